@@ -65,7 +65,7 @@ tests() {
     if cargo nextest --version >/dev/null 2>&1; then
         cargo nextest run --locked --workspace --features "$both" --test-threads $((2 * $(nproc)))
     else
-        cargo test --locked --workspace --features "$both" --lib --bins --tests
+        cargo test --locked --workspace --features "$both" --lib --bins --tests -- --test-threads $((2 * $(nproc)))
     fi
 }
 # Their builds lie beside the ordinary ones, whose binaries were copied before.
