@@ -126,11 +126,21 @@ mod planted {
         TrustsOwnClock,
         /// An entry counts as durable when it is written, before any sync.
         CountsUnsynced,
+        /// A group is known by its epoch alone, whatever life of a boundary it belongs to.
+        GroupsByEpochAlone,
+        /// A sync of the database that failed counts as done.
+        FailedSyncIgnored,
+        /// A node that is no member any more is served like one.
+        ServesRemovedNodes,
+        /// Saves are taken however little space the disks have left.
+        NoDiskReserve,
+        /// An acknowledgement of a parked event is confirmed, and the event stays parked.
+        LateAckConfirmed,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 45] = [
+        pub const ALL: [(&'static str, Self); 50] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -176,6 +186,11 @@ mod planted {
             ("drops-unverified", Self::DropsUnverified),
             ("trusts-own-clock", Self::TrustsOwnClock),
             ("counts-unsynced", Self::CountsUnsynced),
+            ("groups-by-epoch-alone", Self::GroupsByEpochAlone),
+            ("failed-sync-ignored", Self::FailedSyncIgnored),
+            ("serves-removed-nodes", Self::ServesRemovedNodes),
+            ("no-disk-reserve", Self::NoDiskReserve),
+            ("late-ack-confirmed", Self::LateAckConfirmed),
         ];
 
         /// The fault of this name.
