@@ -146,7 +146,8 @@ pub type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
 
 /// One immutable view of a database, for any number of reads from any thread.
 ///
-/// Reads never block writes. A snapshot pins old data (SQLite's WAL, RocksDB's files), so it lives at most
+/// Reads block writes only while SQLite empties a long WAL, for seconds at most.
+/// A snapshot pins old data (SQLite's WAL, RocksDB's files), so it lives at most
 /// 60 seconds; long ascending reads reopen at their cursor. It also keeps its database open: until the last one
 /// is dropped, the directory can be neither opened again nor destroyed.
 pub trait Snapshot: Send + Sync {
@@ -163,10 +164,18 @@ pub trait Snapshot: Send + Sync {
 
     /// Iterates over the rows of `range` in `direction`; several iterators may be advanced in turn.
     fn rows<'a>(&'a self, range: &KeyRange, direction: Direction) -> Result<Rows<'a>, Error>;
+
+    /// Checks those structures of the engine that reading every row does not check. It may read the whole database.
+    fn check_structure(&self) -> Result<(), Error> {
+        Ok(())
+    }
 }
 
 /// Owned rows of a scan. An `Err` item ends the iteration.
 pub type Rows<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes), Error>> + 'a>;
+
+/// Hears of the failure of a database, on the thread that meets it. It must not use the database.
+pub type FailureListener = Box<dyn FnOnce(&Error) + Send>;
 
 /// One open database.
 ///
@@ -202,6 +211,20 @@ pub trait Db: Send + Sync + 'static {
 
     /// Named figures for people and metrics, for example cache use or compactions.
     fn statistics(&self) -> Vec<(String, u64)>;
+
+    /// Calls `listener` when a write or a sync fails, also in the background, or at once if one has failed. Every later commit and
+    /// flush fails with the same error. An engine without background work need not call it.
+    fn on_failure(&self, _listener: FailureListener) {}
+
+    /// Whether open views make the database grow beyond its bound until all of them have ended. A long view should wait then.
+    fn is_held_back_by_views(&self) -> bool {
+        false
+    }
+
+    /// Whether a flush that nobody needs yet does more good than harm.
+    fn is_flush_worthwhile(&self) -> bool {
+        true
+    }
 }
 
 /// Fills an empty database with sorted rows. The database is used for nothing else meanwhile, and is useless unless

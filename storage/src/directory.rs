@@ -3,10 +3,11 @@
 use std::{
     fs::{self, File, OpenOptions, TryLockError},
     io,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 
-use crate::error::{Error, Result, Usage};
+use crate::error::{Error, Result, Usage, uninterrupted};
 
 /// The name of the file whose lock keeps a second process, or a second open, out.
 const LOCK_FILE: &str = "tidemark.lock";
@@ -60,7 +61,7 @@ impl DirectoryLock {
 
 /// Whether `dir` holds anything.
 pub(crate) fn exists(dir: &Path) -> Result<bool> {
-    match fs::read_dir(dir) {
+    match uninterrupted(|| fs::read_dir(dir)) {
         Ok(mut entries) => Ok(entries.next().is_some()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(error) => Err(Error::io("list", dir, error)),
@@ -71,7 +72,7 @@ pub(crate) fn exists(dir: &Path) -> Result<bool> {
 pub(crate) fn destroy(dir: &Path) -> Result<()> {
     if exists(dir)? {
         let lock = DirectoryLock::acquire(dir)?;
-        fs::remove_dir_all(dir).map_err(|error| Error::io("remove", dir, error))?;
+        uninterrupted(|| fs::remove_dir_all(dir)).map_err(|error| Error::io("remove", dir, error))?;
         drop(lock);
     } else if let Err(error) = fs::remove_dir(dir)
         && error.kind() != io::ErrorKind::NotFound
@@ -89,17 +90,18 @@ pub(crate) fn sync(dir: &Path) -> Result<()> {
         .map_err(|error| Error::io("sync the directory", dir, error))
 }
 
-/// Bytes of all files below `dir`.
+/// Bytes of all files below `dir`, without their holes.
 pub(crate) fn bytes(dir: &Path) -> Result<u64> {
     let mut total = 0;
     let mut pending: Vec<PathBuf> = vec![dir.to_path_buf()];
     while let Some(next) = pending.pop() {
-        let entries = fs::read_dir(&next).map_err(|error| Error::io("list", &next, error))?;
+        let entries =
+            uninterrupted(|| fs::read_dir(&next)).map_err(|error| Error::io("list", &next, error))?;
         for entry in entries {
             let entry = entry.map_err(|error| Error::io("list", &next, error))?;
             match entry.metadata() {
                 Ok(metadata) if metadata.is_dir() => pending.push(entry.path()),
-                Ok(metadata) => total += metadata.len(),
+                Ok(metadata) => total += metadata.len().min(metadata.blocks() * 512),
                 // The engine removes files at any time.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(Error::io("measure", &entry.path(), error)),

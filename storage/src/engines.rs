@@ -54,13 +54,27 @@ pub fn default_engine() -> &'static str {
 ///
 /// Errors: [`Usage::UnknownEngine`] if there is no such engine or it was not compiled in.
 pub fn by_name(name: &str, options: &EngineOptions) -> Result<Arc<dyn Engine>> {
+    by_name_with_open_files(name, options, u32::MAX)
+}
+
+/// As [`by_name`]. Each RocksDB database keeps at most `open_files_max` files open (20 if that is less), besides those that
+/// reads and compactions are using. SQLite needs two for each view, and lets further views wait.
+pub fn by_name_with_open_files(
+    name: &str,
+    options: &EngineOptions,
+    open_files_max: u32,
+) -> Result<Arc<dyn Engine>> {
     match name {
         #[cfg(feature = "rocksdb")]
-        crate::rocksdb::NAME => Ok(Arc::new(crate::rocksdb::RocksDbEngine::new(options)?)),
+        crate::rocksdb::NAME => {
+            Ok(Arc::new(crate::rocksdb::RocksDbEngine::new(options)?.with_open_files(open_files_max)))
+        }
         #[cfg(feature = "sqlite")]
-        crate::sqlite::NAME => Ok(Arc::new(crate::sqlite::SqliteEngine::new(options)?)),
+        crate::sqlite::NAME => {
+            Ok(Arc::new(crate::sqlite::SqliteEngine::new(options)?.with_open_files(open_files_max)))
+        }
         _ => {
-            let _ = options;
+            let _ = (options, open_files_max);
             Err(Usage::UnknownEngine { name: name.to_owned(), available: available() }.into())
         }
     }

@@ -21,14 +21,22 @@ pub mod tables;
 mod damage;
 #[cfg(any(feature = "sqlite", feature = "rocksdb"))]
 mod directory;
+#[cfg(any(feature = "sqlite", feature = "rocksdb"))]
+mod failure;
 mod load;
+#[cfg(all(test, any(feature = "sqlite", feature = "rocksdb")))]
+mod removal;
 #[cfg(feature = "rocksdb")]
 pub mod rocksdb;
+#[cfg(feature = "seeded-faults")]
+pub mod seeded_faults;
 pub mod space;
 #[cfg(feature = "sqlite")]
 pub mod sqlite;
 #[cfg(any(test, feature = "suite"))]
 pub mod suite;
+#[cfg(any(feature = "sqlite", feature = "rocksdb"))]
+mod worker;
 
 pub use contract::{Batch, Db, Direction, Durability, Engine, KeyRange, Rows, Snapshot, Visit, Write};
 pub use engines::{EngineOptions, Mode, available, by_name, default_engine};

@@ -6,8 +6,12 @@
 mod database;
 mod families;
 mod gather;
+mod levels;
 mod load;
+mod maintenance;
 mod manifest;
+mod pace;
+mod reclaim;
 mod snapshot;
 
 use std::{
@@ -62,6 +66,11 @@ impl RocksDbEngine {
             }
         };
         Ok(Self { tuning, memory })
+    }
+
+    pub(crate) fn with_open_files(mut self, open_files_max: u32) -> Self {
+        self.tuning.set_open_files(open_files_max);
+        self
     }
 }
 
@@ -152,6 +161,10 @@ fn fault(action: &'static str, path: &Path, error: rocksdb::Error) -> Error {
         // The binding passes the text of a status only, not its sub-code.
         ErrorKind::IOError if error.as_ref().contains("No space left") => {
             Error::no_space(action, path, error)
+        }
+        // RocksDB guesses at the reason if it cannot open CURRENT. Direct I/O is never on.
+        ErrorKind::InvalidArgument if error.as_ref().contains("Direct I/O") => {
+            Error::Io { action, path: path.join(MARKER), source: "the file could not be opened".into() }
         }
         _ => Error::Io { action, path: path.to_path_buf(), source: error.into() },
     }

@@ -10,9 +10,12 @@
 mod checkpointer;
 mod connection;
 mod database;
+mod errors;
+mod free_pages;
 mod inspection;
 mod row;
 mod snapshot;
+mod wal;
 
 use std::{
     collections::BTreeMap,
@@ -26,10 +29,11 @@ use crate::{
     contract::{Db, Engine, Snapshot},
     directory::{self, DirectoryLock, PrivateDirectory},
     engines::{EngineOptions, Mode},
-    error::{Error, Result, Usage},
+    error::{Result, Usage},
 };
 
 use database::SqliteDb;
+use errors::fault;
 use inspection::Inspection;
 
 /// The engine's name.
@@ -38,10 +42,23 @@ pub const NAME: &str = "sqlite";
 /// The database file in its directory; its WAL stands beside it.
 const FILE: &str = "kv.sqlite3";
 
+/// Descriptors of a database without views.
+const OWN_FILES: u32 = 8;
+
+/// Backups and snapshots for other members must leave some views for reads.
+const VIEWS_MIN: u32 = 8;
+
+/// What one database may use.
+#[derive(Clone, Copy, Debug)]
+struct Budget {
+    cache_bytes: usize,
+    views_max: usize,
+}
+
 /// Opens SQLite databases.
 #[derive(Debug)]
 pub struct SqliteEngine {
-    block_cache_bytes: usize,
+    budget: Budget,
     memory: Option<Mutex<BTreeMap<PathBuf, Arc<PrivateDirectory>>>>,
 }
 
@@ -58,7 +75,12 @@ impl SqliteEngine {
                 Some(Mutex::default())
             }
         };
-        Ok(Self { block_cache_bytes: options.block_cache_bytes, memory })
+        Ok(Self { budget: Budget { cache_bytes: options.block_cache_bytes, views_max: usize::MAX }, memory })
+    }
+
+    pub(crate) fn with_open_files(mut self, open_files_max: u32) -> Self {
+        self.budget.views_max = (open_files_max.saturating_sub(OWN_FILES) / 2).max(VIEWS_MIN) as usize;
+        self
     }
 }
 
@@ -70,7 +92,7 @@ impl Engine for SqliteEngine {
     fn create(&self, dir: &Path) -> Result<Arc<dyn Db>> {
         let Some(memory) = &self.memory else {
             let lock = DirectoryLock::create(dir)?;
-            return Ok(Arc::new(SqliteDb::create(dir, self.block_cache_bytes, lock, None)?));
+            return Ok(Arc::new(SqliteDb::create(dir, self.budget, lock, None)?));
         };
         let mut memory = memory.lock();
         if memory.contains_key(dir) {
@@ -79,7 +101,7 @@ impl Engine for SqliteEngine {
         let private = Arc::new(PrivateDirectory::create()?);
         let data = private.path().join("data");
         let lock = DirectoryLock::create(&data)?;
-        let db = SqliteDb::create(&data, self.block_cache_bytes, lock, Some(private.clone()))?;
+        let db = SqliteDb::create(&data, self.budget, lock, Some(private.clone()))?;
         memory.insert(dir.to_path_buf(), private);
         Ok(Arc::new(db))
     }
@@ -87,13 +109,13 @@ impl Engine for SqliteEngine {
     fn open(&self, dir: &Path) -> Result<Arc<dyn Db>> {
         let Some(memory) = &self.memory else {
             let lock = DirectoryLock::open(dir, FILE, NAME)?;
-            return Ok(Arc::new(SqliteDb::open(dir, self.block_cache_bytes, lock, None)?));
+            return Ok(Arc::new(SqliteDb::open(dir, self.budget, lock, None)?));
         };
         let private = memory.lock().get(dir).cloned();
         let private = private.ok_or_else(|| Usage::NoDatabase { path: dir.to_path_buf(), engine: NAME })?;
         let data = private.path().join("data");
         let lock = DirectoryLock::open(&data, FILE, NAME)?;
-        Ok(Arc::new(SqliteDb::open(&data, self.block_cache_bytes, lock, Some(private))?))
+        Ok(Arc::new(SqliteDb::open(&data, self.budget, lock, Some(private))?))
     }
 
     fn inspect(&self, dir: &Path) -> Result<Arc<dyn Snapshot>> {
@@ -101,7 +123,7 @@ impl Engine for SqliteEngine {
             return self.open(dir)?.snapshot();
         }
         let lock = DirectoryLock::open(dir, FILE, NAME)?;
-        Ok(Arc::new(Inspection::open(dir, self.block_cache_bytes, lock)?))
+        Ok(Arc::new(Inspection::open(dir, self.budget.cache_bytes, lock)?))
     }
 
     fn exists(&self, dir: &Path) -> Result<bool> {
@@ -119,20 +141,6 @@ impl Engine for SqliteEngine {
             memory.remove(dir);
         }
         Ok(())
-    }
-}
-
-/// Sorts SQLite's errors into ours.
-fn fault(action: &'static str, path: &Path, error: rusqlite::Error) -> Error {
-    use rusqlite::ErrorCode;
-    match error.sqlite_error_code() {
-        Some(ErrorCode::DiskFull) => Error::no_space(action, path, error),
-        Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => Error::Corruption {
-            damage: crate::error::Damage::Structure("SQLite"),
-            path: path.to_path_buf(),
-            source: Some(error.into()),
-        },
-        _ => Error::Io { action, path: path.to_path_buf(), source: error.into() },
     }
 }
 

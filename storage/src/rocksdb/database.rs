@@ -3,40 +3,64 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use bytes::Bytes;
 use rocksdb::{DB, FlushOptions, ReadOptions, ReadTier, WriteBatch, WriteOptions, checkpoint::Checkpoint};
 
 use crate::{
-    contract::{Batch, BulkLoad, Db, Direction, Durability, KeyRange, Snapshot, Write},
+    contract::{Batch, BulkLoad, Db, Direction, Durability, FailureListener, KeyRange, Snapshot, Write},
     directory::{self, DirectoryLock},
-    error::{Error, Result},
-    tables,
+    error::{Error, Result, uninterrupted},
+    failure::Failure,
+    space, tables,
+    worker::Worker,
 };
 
 use super::{
     NAME,
     families::{self, Family, Tuning},
     fault, gather,
+    levels::Levels,
     load::Load,
+    maintenance,
     manifest::Tear,
+    pace::{AMPLE_BYTES, Pace},
+    reclaim::Removals,
     snapshot::RocksDbSnapshot,
 };
 
 /// Bytes that are in memory only.
-const MEMTABLE_BYTES: &str = "rocksdb.cur-size-all-mem-tables";
+pub(super) const MEMTABLE_BYTES: &str = "rocksdb.cur-size-all-mem-tables";
 
 /// Bytes on the disk that count.
 const TABLE_FILE_BYTES: &str = "rocksdb.total-sst-files-size";
+
+/// While compactions pause, nothing joins flushed files, and each one slows reads down. So they have at least this size.
+const PAUSED_FLUSH_BYTES: u64 = 8 << 20;
 
 /// Where `verify` puts its hard links, below the database's directory.
 const VERIFY_DIR: &str = "verify";
 
 /// An open database; snapshots keep it open too.
 pub(super) struct RocksDb {
+    /// None in memory mode, and for reading only.
+    worker: Option<Worker>,
     shared: Arc<Shared>,
+}
+
+impl Drop for RocksDb {
+    fn drop(&mut self) {
+        // The worker ends only after its compaction, which may take minutes.
+        if self.shared.is_reclaiming.load(Ordering::SeqCst) {
+            self.shared.failure.forget_listeners();
+            self.shared.db.cancel_all_background_work(false);
+        }
+    }
 }
 
 /// The parts of an open database. They close in this order.
@@ -44,11 +68,29 @@ pub(super) struct Shared {
     db: DB,
     dir: PathBuf,
     tuning: Tuning,
+    pub(super) failure: Arc<Failure>,
+    pub(super) removals: Removals,
+    pub(super) is_reclaiming: AtomicBool,
+    /// Whether compactions pause, by family.
+    pub(super) is_paused: [AtomicBool; 2],
     /// None in memory mode.
     lock: Option<DirectoryLock>,
 }
 
 impl Shared {
+    pub(super) fn new(db: DB, dir: &Path, tuning: &Tuning, lock: Option<DirectoryLock>) -> Self {
+        Self {
+            db,
+            dir: dir.to_path_buf(),
+            tuning: tuning.clone(),
+            failure: Arc::new(Failure::new(dir)),
+            removals: Removals::default(),
+            is_reclaiming: AtomicBool::new(false),
+            is_paused: Default::default(),
+            lock,
+        }
+    }
+
     pub(super) fn db(&self) -> &DB {
         &self.db
     }
@@ -65,8 +107,34 @@ impl Shared {
         let mut options = FlushOptions::default();
         options.set_wait(true);
         let families = Family::ALL.map(|family| family.handle(&self.db));
-        let flushed = self.db.flush_cfs_opt(&families, &options);
-        flushed.map_err(|error| fault("flush", &self.dir, error).needing(self.sum(MEMTABLE_BYTES)))
+        self.failure.guard(|| {
+            let flushed = self.db.flush_cfs_opt(&families, &options);
+            flushed.map_err(|error| fault("flush", &self.dir, error).needing(self.sum(MEMTABLE_BYTES)))?;
+            self.check_background()
+        })
+    }
+
+    /// Fails if a flush or a compaction has ever failed. RocksDB tells only the next writer, and not even that one of all errors.
+    pub(super) fn check_background(&self) -> Result<()> {
+        if self.property("rocksdb.background-errors").unwrap_or(0) == 0 {
+            return Ok(());
+        }
+        self.write(WriteBatch::default()).map_err(|error| fault("write", &self.dir, error))?;
+        // A lack of space is the one error after which RocksDB takes writes again, also if a sync reported it.
+        Err(Error::no_space("write table files in", &self.dir, "a flush or a compaction failed"))
+    }
+
+    fn write(&self, writes: WriteBatch) -> Result<(), rocksdb::Error> {
+        let mut options = WriteOptions::default();
+        options.disable_wal(true);
+        self.db.write_opt(writes, &options)
+    }
+
+    pub(super) fn levels(&self, family: Family) -> Result<Levels> {
+        let mut files = self.db.live_files().map_err(|error| fault("list", &self.dir, error))?;
+        files.retain(|file| file.column_family_name == family.name());
+        let base = self.db.property_int_value_cf(family.handle(&self.db), "rocksdb.base-level");
+        Ok(Levels { files, base: base.ok().flatten().and_then(|base| base.try_into().ok()).unwrap_or(1) })
     }
 
     fn get(&self, key: &[u8], options: &ReadOptions) -> Result<Option<Bytes>> {
@@ -76,12 +144,12 @@ impl Shared {
     }
 
     /// A property of the whole database.
-    fn property(&self, name: &str) -> Option<u64> {
+    pub(super) fn property(&self, name: &str) -> Option<u64> {
         self.db.property_int_value(name).ok().flatten()
     }
 
     /// The sum of a property that each family has.
-    fn sum(&self, name: &str) -> u64 {
+    pub(super) fn sum(&self, name: &str) -> u64 {
         let values = Family::ALL.map(|family| self.db.property_int_value_cf(family.handle(&self.db), name));
         values.into_iter().filter_map(|value| value.ok().flatten()).sum()
     }
@@ -122,17 +190,26 @@ impl RocksDb {
                 open(&links)?
             }
         };
-        let shared = Shared { db, dir: dir.to_path_buf(), tuning: tuning.clone(), lock: Some(lock) };
+        let shared = Shared::new(db, dir, tuning, Some(lock));
         let format = shared.get(&tables::format_key(), &ReadOptions::default())?;
         tables::check_format(dir, format.as_deref())?;
-        Ok(Self { shared: Arc::new(shared) })
+        Ok(Self { worker: None, shared: Arc::new(shared) })
     }
 
     fn start(dir: &Path, tuning: &Tuning, lock: Option<DirectoryLock>) -> Result<Self> {
-        let open = || gather::open(dir, tuning);
-        let db = if lock.is_some() { open_mended(dir, open)? } else { open()? };
-        let shared = Shared { db, dir: dir.to_path_buf(), tuning: tuning.clone(), lock };
-        Ok(Self { shared: Arc::new(shared) })
+        if lock.is_none() {
+            let shared = Shared::new(gather::open(dir, tuning)?, dir, tuning, None);
+            return Ok(Self { worker: None, shared: Arc::new(shared) });
+        }
+        // Compactions begin while RocksDB opens, before the worker has seen whether they fit. Moving events needs them.
+        let is_scarce = space::free_bytes(dir).is_ok_and(|free| free < AMPLE_BYTES)
+            && !gather::has_begun(dir)
+            && !families::are_missing(dir);
+        let (pace, opening) =
+            if is_scarce { (Pace::Paused, &tuning.paused()) } else { (Pace::Normal, tuning) };
+        let db = open_mended(dir, || gather::open(dir, opening))?;
+        let shared = Arc::new(Shared::new(db, dir, tuning, lock));
+        Ok(Self { worker: Some(maintenance::start(&shared, pace)?), shared })
     }
 
     pub(super) fn downgrade(&self) -> std::sync::Weak<Shared> {
@@ -166,7 +243,7 @@ impl RocksDb {
 
 fn remove_links(dir: &Path) -> Result<()> {
     let links = dir.join(VERIFY_DIR);
-    match fs::remove_dir_all(&links) {
+    match uninterrupted(|| fs::remove_dir_all(&links)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(Error::io("remove", &links, error)),
         _ => Ok(()),
     }
@@ -225,12 +302,20 @@ impl Db for RocksDb {
                 Write::Delete { key } => writes.delete_cf(family, key),
             }
         }
-        let mut options = WriteOptions::default();
-        options.disable_wal(true);
         // A batch fails for want of space when the memtables before it could not be written out.
         let needed = || batch.bytes() as u64 + self.shared.sum(MEMTABLE_BYTES);
-        let written = self.shared.db.write_opt(writes, &options);
-        written.map_err(|error| fault("write", &self.shared.dir, error).needing(needed()))?;
+        self.shared.failure.guard(|| {
+            self.shared
+                .write(writes)
+                .map_err(|error| fault("write", &self.shared.dir, error).needing(needed()))
+        })?;
+        let mut removed =
+            batch.writes().iter().filter(|write| matches!(write, Write::Delete { .. })).peekable();
+        if self.worker.is_some() && removed.peek().is_some() {
+            self.shared
+                .removals
+                .note(removed.map(|write| &write.key()[..]), self.shared.db.latest_sequence_number());
+        }
         match durability {
             Durability::Buffered => Ok(()),
             Durability::Flushed => self.shared.flush(),
@@ -274,6 +359,15 @@ impl Db for RocksDb {
             Some(_) => directory::bytes(&self.shared.dir),
             None => Ok(self.shared.sum(TABLE_FILE_BYTES) + self.shared.sum(MEMTABLE_BYTES)),
         }
+    }
+
+    fn on_failure(&self, listener: FailureListener) {
+        self.shared.failure.listen(listener);
+    }
+
+    fn is_flush_worthwhile(&self) -> bool {
+        !self.shared.is_paused.iter().any(|is_paused| is_paused.load(Ordering::Relaxed))
+            || self.shared.sum(MEMTABLE_BYTES) >= PAUSED_FLUSH_BYTES
     }
 
     fn statistics(&self) -> Vec<(String, u64)> {

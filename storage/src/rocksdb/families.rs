@@ -44,7 +44,7 @@ impl Family {
         if key.first() == Some(&tables::EVENTS) { Self::Events } else { Self::Others }
     }
 
-    fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         match self {
             Self::Events => "events",
             Self::Others => rocksdb::DEFAULT_COLUMN_FAMILY_NAME,
@@ -116,7 +116,7 @@ const MEMTABLE_FILTER_RATIO: f64 = 0.01;
 /// So many flushed files are compacted together. Those with rows of many tables all overlap, so that every such compaction writes the
 /// whole level below again: half as many of them take a tenth less processor time for a save. Small files of events are joined before
 /// they are moved, again and again with each that is flushed, so that it is better to wait for some. Reads look into more files.
-const FLUSHED_FILES: i32 = 8;
+pub(super) const FLUSHED_FILES: i32 = 8;
 
 /// A file in which so many of so many neighbouring rows are deletion markers is soon compacted: whoever reads there passes
 /// all of them each time.
@@ -175,6 +175,22 @@ impl Tuning {
         let mut tuning = self.clone();
         tuning.database.create_missing_column_families(true);
         tuning
+    }
+
+    /// For a disk on which the first compaction might not fit.
+    pub(super) fn paused(&self) -> Self {
+        let mut tuning = self.clone();
+        tuning.events.set_disable_auto_compactions(true);
+        tuning.others.set_disable_auto_compactions(true);
+        tuning
+    }
+
+    pub(super) fn set_open_files(&mut self, open_files_max: u32) {
+        if let Ok(open_files_max) = i32::try_from(open_files_max) {
+            self.database.set_max_open_files(open_files_max);
+            // Each shard rounds its share up.
+            self.database.set_table_cache_num_shard_bits(2);
+        }
     }
 
     /// Keeps databases and files in `env`.

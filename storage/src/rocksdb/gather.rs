@@ -33,7 +33,7 @@ const EVENTS_END: [u8; 1] = [tables::EVENTS + 1];
 /// Opens the database in `dir`, with all events where they belong.
 pub(super) fn open(dir: &Path, tuning: &Tuning) -> Result<DB> {
     let opened = match tuning.open(dir) {
-        Err(_) if are_missing(dir) => {
+        Err(error) if error.kind() != rocksdb::ErrorKind::IOError && are_missing(dir) => {
             fs::write(dir.join(MOVING), "").map_err(|error| Error::io("write into", dir, error))?;
             directory::sync(dir)?;
             tuning.adding_families().open(dir)

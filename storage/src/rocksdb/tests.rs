@@ -31,6 +31,53 @@ fn rocksdb_in_memory_passes_the_contract_suite_and_writes_no_file() {
     }
 }
 
+#[test]
+fn the_space_of_removed_rows_comes_back() {
+    crate::removal::space_comes_back(&engine(Mode::Disk));
+}
+
+#[test]
+fn compactions_pause_while_they_might_not_fit() {
+    use super::{families::Family, pace::Pace};
+    let dir = tempfile::tempdir().expect("a directory");
+    let tuning = Tuning::new(&EngineOptions::default()).creating();
+    let shared = Shared::new(tuning.open(dir.path()).expect("created"), dir.path(), &tuning, None);
+    let files =
+        || shared.levels(Family::Others).expect("listed").files.iter().filter(|file| file.level == 0).count();
+    let mut pace = Pace::Normal;
+    for round in 0..12 {
+        shared.db().put("row", vec![round; 10_000]).expect("written");
+        shared.flush().expect("flushed");
+        pace = pace.adjust(&shared, Family::Others, 5_000).expect("adjusted");
+    }
+    assert_eq!((pace, files()), (Pace::Paused, 12));
+    assert_eq!(pace.adjust(&shared, Family::Others, 1 << 20).expect("adjusted"), Pace::Small);
+    crate::removal::wait_until("the flushed files are compacted", || files() == 0);
+}
+
+#[test]
+fn open_files_are_bounded() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let db = engine(Mode::Disk).with_open_files(20).create(dir.path()).expect("created");
+    for _ in 0..families::FLUSHED_FILES {
+        // A compaction gives each of them a file of its own.
+        let mut batch = Batch::new();
+        (0..60).for_each(|boundary| batch.put(vec![tables::EVENTS, boundary, 0], "event"));
+        db.commit(batch, Durability::Flushed).expect("committed");
+    }
+    let open = || {
+        let descriptors = fs::read_dir("/proc/self/fd").expect("Linux").flatten();
+        descriptors
+            .filter(|entry| fs::read_link(entry.path()).is_ok_and(|file| file.starts_with(dir.path())))
+            .count()
+    };
+    crate::removal::wait_until("few of many files are open", || {
+        fs::read_dir(dir.path()).expect("readable").count() > 60
+            && rows(&*db.snapshot().expect("a view")).len() == 61
+            && open() <= 25
+    });
+}
+
 /// All rows, in order.
 fn rows(view: &dyn Snapshot) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut rows = Vec::new();

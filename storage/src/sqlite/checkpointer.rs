@@ -1,126 +1,130 @@
-//! Takes the WAL into the database file beside the commits, which a checkpoint of a long WAL would hold up for as long as
-//! its syncs take.
+//! Takes the WAL into the database file, and keeps it short.
+//!
+//! SQLite begins the WAL anew only at a moment at which no reader uses it. Readers that overlap leave no such moment
+//! (<https://sqlite.org/wal.html#avoiding_excessively_large_wal_files>), so commits wait for one when the WAL is long.
 
 use std::{
-    path::Path,
-    sync::{
-        Arc, Weak,
-        mpsc::{Receiver, SyncSender, TrySendError, sync_channel},
-    },
-    thread::JoinHandle,
+    path::{Path, PathBuf},
+    thread,
+    time::{Duration, Instant},
 };
 
-use parking_lot::{Mutex, MutexGuard};
-use rusqlite::{Connection, OpenFlags};
+use rusqlite::Connection;
 
-use super::{connection, database::Shared};
+use super::{connection, errors::uninterrupted, fault, snapshot::Readers};
+use crate::error::Result;
+
+/// Size of the WAL above which a checkpoint is asked for. What it syncs stands before the next sync of the log, and holds up
+/// every save for as long as the disk takes.
+pub(super) const WAL_BYTES_WANTED: u64 = 2 << 20;
+
+/// Size of the WAL above which commits wait until it is empty: bounds the disk use and the recovery time.
+pub(super) const WAL_BYTES_MAX: u64 = 64 << 20;
 
 /// So few pages may be left for the last step, during which commits wait.
-const LEFT_PAGES_MAX: u32 = 64;
+const LEFT_PAGES_MAX: i64 = 64;
 
-/// What the thread is asked for.
-enum Wanted {
-    Checkpoint,
-    Stop,
-}
+/// Commits wait so long for readers; twice as long after each wait in vain, but less than leases and requests last.
+const PATIENCE_MIN: Duration = Duration::from_secs(1);
+const PATIENCE_MAX: Duration = Duration::from_secs(5);
 
-/// Asks for a checkpoint; one that is asked for while another waits is the same one.
-#[derive(Clone)]
-pub(super) struct CheckpointWanted {
-    sender: SyncSender<Wanted>,
-    /// Held during a checkpoint beside the commits: SQLite has one at a time.
-    running: Arc<Mutex<()>>,
-}
+/// Commits wait so long where nothing is urgent.
+const PATIENCE_BRIEF: Duration = Duration::from_millis(50);
 
-impl CheckpointWanted {
-    pub(super) fn ask(&self) {
-        match self.sender.try_send(Wanted::Checkpoint) {
-            // Without a thread the commit itself does it, when the WAL has become longer still.
-            Ok(()) | Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => {}
-        }
-    }
+const POLL: Duration = Duration::from_millis(5);
 
-    /// Waits for a checkpoint that is under way, and keeps others away while it is held.
-    pub(super) fn alone(&self) -> MutexGuard<'_, ()> {
-        self.running.lock()
-    }
-}
-
-/// The other end of what asks, until there is a database to work on.
-pub(super) struct Asked {
-    receiver: Receiver<Wanted>,
-    wanted: CheckpointWanted,
-}
-
-/// What asks, for the hook of a connection, and what is asked.
-pub(super) fn channel() -> (CheckpointWanted, Asked) {
-    let (sender, receiver) = sync_channel(1);
-    let wanted = CheckpointWanted { sender, running: Arc::default() };
-    (wanted.clone(), Asked { receiver, wanted })
-}
-
-/// The thread. It has ended when this is dropped.
+/// Makes all checkpoints of a database.
 pub(super) struct Checkpointer {
-    wanted: CheckpointWanted,
-    thread: Option<JoinHandle<()>>,
+    connection: Connection,
+    file: PathBuf,
+    patience: Duration,
+    /// Readers that began earlier have outlasted a wait, and get no second one.
+    gave_up_at: Option<Instant>,
+}
+
+/// How much it matters that the WAL becomes empty now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Urgency {
+    Low,
+    High,
+}
+
+/// How far a checkpoint came.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Progress {
+    /// Pages of the WAL that the file has.
+    pages: i64,
+    /// The file has all commits, durably, and no reader sees an older state.
+    pub(super) is_complete: bool,
+    /// The WAL has no pages.
+    pub(super) is_empty: bool,
 }
 
 impl Checkpointer {
-    /// Starts it; without threads commits do what they must.
-    pub(super) fn start(asked: Asked, shared: Weak<Shared>, file: &Path) -> Self {
-        let Asked { receiver, wanted } = asked;
-        let (file, running) = (file.to_owned(), Arc::clone(&wanted.running));
-        let thread = std::thread::Builder::new()
-            .name("tidemark-sqlite".to_owned())
-            .spawn(move || run(&receiver, &running, &shared, &file));
-        if let Err(error) = &thread {
-            tracing::warn!(%error, "no thread for checkpoints; commits make them");
-        }
-        Self { wanted, thread: thread.ok() }
+    pub(super) fn open(file: &Path) -> Result<Self> {
+        let connection = connection::checkpointer(file)?;
+        Ok(Self { connection, file: file.to_owned(), patience: PATIENCE_MIN, gave_up_at: None })
     }
-}
 
-impl Drop for Checkpointer {
-    fn drop(&mut self) {
-        if let Some(thread) = self.thread.take() {
-            // An error means that it has ended already.
-            let _ = self.wanted.sender.send(Wanted::Stop);
-            let _ = thread.join();
+    /// Takes nearly all of the WAL into the file while commits go on.
+    pub(super) fn catch_up(&self) -> Result<()> {
+        // Each step has less to do than the one before, because less is added while it works, unless commits are faster.
+        let (mut taken, mut step) = (self.step()?.pages, i64::MAX);
+        loop {
+            let now = self.step()?.pages;
+            let added = now - taken;
+            if added <= LEFT_PAGES_MAX || added > step / 2 {
+                return Ok(());
+            }
+            (taken, step) = (now, added);
         }
     }
-}
 
-fn run(receiver: &Receiver<Wanted>, running: &Mutex<()>, shared: &Weak<Shared>, file: &Path) {
-    let mut own: Option<Connection> = None;
-    while let Ok(Wanted::Checkpoint) = receiver.recv() {
-        // Nearly all of it while commits go on; then, quickly, what they have added, so that the WAL begins anew.
-        let checkpointed = {
-            let _alone = running.lock();
-            checkpoint_beside(&mut own, file)
-        };
-        if let Err(error) = checkpointed {
-            tracing::warn!(file = %file.display(), %error, "a checkpoint failed");
-            own = None;
-            continue;
-        }
-        let Some(shared) = shared.upgrade() else { return };
-        shared.finish_checkpoint();
+    /// Takes as much of the WAL into the file as readers allow; waits for nobody.
+    pub(super) fn step(&self) -> Result<Progress> {
+        self.run("PRAGMA wal_checkpoint(PASSIVE)")
     }
-}
 
-fn checkpoint_beside(own: &mut Option<Connection>, file: &Path) -> rusqlite::Result<()> {
-    let connection = match own {
-        Some(connection) => connection,
-        none => none.insert(connection::checkpointer(file, OpenFlags::empty())?),
-    };
-    // Each step has less to do than the one before, because less is added while it works, unless commits are faster.
-    let (mut taken, mut step) = (connection::checkpoint(connection)?, u32::MAX);
-    loop {
-        let now = connection::checkpoint(connection)?;
-        let added = now.saturating_sub(taken);
-        if added <= LEFT_PAGES_MAX || added > step / 2 {
-            return Ok(());
+    /// Empties the WAL, unless readers take too long. The caller keeps commits out.
+    pub(super) fn drain(&mut self, readers: &Readers, urgency: Urgency) -> Result<Progress> {
+        let began = Instant::now();
+        loop {
+            let progress = self.run("PRAGMA wal_checkpoint(TRUNCATE)")?;
+            if progress.is_empty {
+                self.patience = (2 * began.elapsed()).clamp(PATIENCE_MIN, PATIENCE_MAX);
+                return Ok(progress);
+            }
+            if !self.may_wait_for(readers) || urgency == Urgency::Low && began.elapsed() >= PATIENCE_BRIEF {
+                return Ok(progress);
+            }
+            if began.elapsed() >= self.patience {
+                self.patience = (2 * self.patience).min(PATIENCE_MAX);
+                self.gave_up_at = Some(Instant::now());
+                return Ok(progress);
+            }
+            thread::sleep(POLL);
         }
-        (taken, step) = (now, added);
+    }
+
+    /// Whether all readers may end soon.
+    pub(super) fn may_wait_for(&self, readers: &Readers) -> bool {
+        readers.all(|view| {
+            !view.is_copy && Some(view.began) > self.gave_up_at && view.began.elapsed() < PATIENCE_MAX
+        })
+    }
+
+    fn run(&self, statement: &str) -> Result<Progress> {
+        let progress = uninterrupted(|| {
+            self.connection.query_one(statement, [], |row| {
+                // Both are -1 while another process makes a checkpoint.
+                let (length, pages): (i64, i64) = (row.get(1)?, row.get(2)?);
+                Ok(Progress { pages, is_complete: length >= 0 && pages == length, is_empty: length == 0 })
+            })
+        });
+        #[cfg(feature = "seeded-faults")]
+        if crate::seeded_faults::FAILED_SYNC_IGNORED.load(std::sync::atomic::Ordering::Relaxed) {
+            return Ok(progress.unwrap_or_default());
+        }
+        progress.map_err(|error| fault("make a checkpoint of", &self.file, error))
     }
 }

@@ -1,29 +1,38 @@
 //! Connections and the statements that run on them.
 
-use std::{ops::ControlFlow, path::Path};
+use std::{
+    ops::ControlFlow,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
-use rusqlite::{Connection, OpenFlags, OptionalExtension, hooks::Wal, params_from_iter, wal::CheckpointMode};
+use rusqlite::{Connection, OpenFlags, OptionalExtension, config::DbConfig, hooks::Wal, params_from_iter};
 
 use crate::{
     contract::{Direction, KeyRange, Visit},
     error::{Damage, Error, Result},
 };
 
-use super::{checkpointer::CheckpointWanted, fault, row};
+use super::{
+    errors::{damage, uninterrupted},
+    fault, row,
+};
 
-/// Size of the WAL above which a checkpoint is asked for. What it syncs stands before the next sync of the log, and holds up
-/// every save for as long as the disk takes.
-const WAL_BYTES_WANTED: u64 = 2 << 20;
-
-/// Size of the WAL above which a commit checkpoints it by itself: bounds the disk use and the recovery time.
-const WAL_BYTES_MAX: u64 = 128 << 20;
+/// A WAL that begins anew keeps so much of its file: writing over a file is cheaper than extending it.
+const WAL_BYTES_KEPT: i64 = 32 << 20;
 
 /// The kv table is the keyspace. The flush table has one row, which every flush changes.
 const SCHEMA: &str = "
+    BEGIN;
     CREATE TABLE kv(k BLOB PRIMARY KEY NOT NULL, v BLOB NOT NULL) WITHOUT ROWID;
     CREATE TABLE flush(id INTEGER PRIMARY KEY CHECK (id = 1), count INTEGER NOT NULL);
     INSERT INTO flush VALUES (1, 0);
+    COMMIT;
 ";
 
 const GET: &str = "SELECT v FROM kv WHERE k = ?1";
@@ -37,15 +46,15 @@ const PIN: &str = "SELECT count FROM flush";
 /// Statements that each connection keeps compiled: all of the above and the eight scans.
 const STATEMENTS_CACHED: usize = 24;
 
-/// Opens the writer; with `create` in `flags` also a new, empty file.
+/// Opens the writer; with `create` in `flags` also a new, empty file. Each commit stores the size of the WAL in `wal_bytes`.
 pub(super) fn writer(
     file: &Path,
     flags: OpenFlags,
     cache_bytes: usize,
-    wanted: CheckpointWanted,
+    wal_bytes: Arc<AtomicU64>,
 ) -> Result<Connection> {
     let mut connection = open(file, flags | OpenFlags::SQLITE_OPEN_READ_WRITE, cache_bytes / 2)?;
-    let mode = configure(&mut connection, wanted).map_err(|error| fault("configure", file, error))?;
+    let mode = configure(&mut connection, wal_bytes).map_err(|error| fault("configure", file, error))?;
     if mode != "wal" {
         // SQLite keeps the old mode where the file system or the file itself does not allow the new one.
         let source = std::io::Error::other("SQLite cannot keep a WAL there");
@@ -55,39 +64,40 @@ pub(super) fn writer(
 }
 
 /// Returns the journal mode.
-fn configure(connection: &mut Connection, wanted: CheckpointWanted) -> rusqlite::Result<String> {
-    let mode = connection.pragma_update_and_check(None, "journal_mode", "WAL", |row| row.get(0))?;
+fn configure(connection: &mut Connection, wal_bytes: Arc<AtomicU64>) -> rusqlite::Result<String> {
+    // SQLite commits the new mode after it has returned the row, so the statement has to run to its end.
+    let mode = uninterrupted(|| connection.query_one("PRAGMA journal_mode = WAL", [], |row| row.get(0)))?;
+    connection.pragma_update(None, "journal_size_limit", WAL_BYTES_KEPT)?;
     connection.pragma_update(None, "wal_autocheckpoint", 0)?;
     connection.pragma_update(None, "synchronous", "NORMAL")?;
     let page_bytes: u32 = connection.pragma_query_value(None, "page_size", |row| row.get(0))?;
-    connection.wal_hook(Some(move |wal: &mut Wal, pages: std::ffi::c_int| {
+    connection.wal_hook(Some(move |_: &mut Wal, pages: std::ffi::c_int| {
         let bytes = u64::try_from(pages).unwrap_or_default() * u64::from(page_bytes);
-        if bytes > WAL_BYTES_WANTED {
-            wanted.ask();
-        }
-        if bytes <= WAL_BYTES_MAX {
-            return Ok(());
-        }
-        let _alone = wanted.alone();
-        // Passive: it never waits for readers, and does as much as they allow.
-        wal.checkpoint_v2(CheckpointMode::PASSIVE).map(|_| ())
+        wal_bytes.store(bytes, Ordering::Relaxed);
+        Ok(())
     }))?;
     Ok(mode)
 }
 
 /// Opens a connection for checkpoints only.
-pub(super) fn checkpointer(file: &Path, flags: OpenFlags) -> rusqlite::Result<Connection> {
-    let flags = flags | OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let connection = Connection::open_with_flags(file, flags)?;
-    connection.pragma_update(None, "synchronous", "NORMAL")?;
-    connection.pragma_update(None, "wal_autocheckpoint", 0)?;
+pub(super) fn checkpointer(file: &Path) -> Result<Connection> {
+    let connection = open(file, OpenFlags::SQLITE_OPEN_READ_WRITE, 0)?;
+    let failed = |error| fault("configure", file, error);
+    connection.pragma_update(None, "synchronous", "NORMAL").map_err(failed)?;
+    connection.busy_timeout(Duration::ZERO).map_err(failed)?;
     Ok(connection)
 }
 
-/// Takes as much of the WAL into the file as readers allow; waits for nobody. How many pages of the WAL the file has now.
-pub(super) fn checkpoint(connection: &Connection) -> rusqlite::Result<u32> {
-    // Whether somebody else was at it, and how long the WAL is, does not matter.
-    connection.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |row| row.get(2))
+/// Lets the writer take the WAL into the file and remove it when it closes.
+pub(super) fn checkpoint_on_close(writer: &Connection) {
+    // Otherwise the next opening recovers the WAL.
+    let _ = writer.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, false);
+}
+
+/// The value of a pragma that is a number.
+pub(super) fn number(connection: &Connection, file: &Path, pragma: &str) -> Result<u64> {
+    let number = connection.pragma_query_value(None, pragma, |row| row.get::<_, u32>(0));
+    number.map(u64::from).map_err(|error| fault("read", file, error))
 }
 
 /// Opens a connection that cannot write.
@@ -121,6 +131,10 @@ fn open_as(name: impl AsRef<Path>, file: &Path, flags: OpenFlags, cache_bytes: u
     // The types already keep two threads out of one connection.
     let connection = Connection::open_with_flags(name, flags | OpenFlags::SQLITE_OPEN_NO_MUTEX)
         .map_err(|error| fault("open", file, error))?;
+    // After a failed sync the WAL has the only copy of some pages.
+    connection
+        .set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)
+        .map_err(|error| fault("configure", file, error))?;
     connection.set_prepared_statement_cache_capacity(STATEMENTS_CACHED);
     // A negative size is in KiB.
     let cache_kib = i64::try_from(cache_bytes / 1024).unwrap_or(i64::MAX).max(64);
@@ -131,7 +145,8 @@ fn open_as(name: impl AsRef<Path>, file: &Path, flags: OpenFlags, cache_bytes: u
 }
 
 pub(super) fn create_schema(connection: &Connection, file: &Path) -> Result<()> {
-    connection.execute_batch(SCHEMA).map_err(|error| fault("create the tables of", file, error))
+    uninterrupted(|| connection.execute_batch(SCHEMA))
+        .map_err(|error| fault("create the tables of", file, error))
 }
 
 /// Begins a read transaction and pins its view: `BEGIN` alone pins nothing.
@@ -206,6 +221,6 @@ pub(super) fn check_integrity(connection: &Connection, file: &Path) -> Result<()
     if answer == "ok" {
         return Ok(());
     }
-    let source = Some(answer.into());
-    Err(Error::Corruption { damage: Damage::Structure("SQLite"), path: file.to_path_buf(), source })
+    // The first line only names the database.
+    Err(damage(file, answer.lines().last().unwrap_or_default().into()))
 }

@@ -1,9 +1,15 @@
 //! One open SQLite database: the writer and what it knows to be durable.
+//!
+//! **Invariant**: flushes and checkpoints take turns, and each records its failure before the next begins. So no sync counts
+//! after one has failed, and the WAL stays for the next opening.
 
 use std::{
-    io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::{Duration, Instant},
 };
 
 use bytes::Bytes;
@@ -11,33 +17,60 @@ use parking_lot::Mutex;
 use rusqlite::{Connection, OpenFlags};
 
 use crate::{
-    contract::{Batch, BulkLoad, Db, Direction, Durability, KeyRange, Snapshot, Write},
+    contract::{Batch, BulkLoad, Db, Direction, Durability, FailureListener, KeyRange, Snapshot, Write},
     directory::{self, DirectoryLock, PrivateDirectory},
-    error::{Error, Result},
+    error::Result,
+    failure::Failure,
     load::Checks,
-    tables,
+    space, tables,
+    worker::Worker,
 };
 
 use super::{
-    FILE, NAME,
-    checkpointer::{self, Asked, Checkpointer},
-    connection, fault, row,
+    Budget, FILE, NAME,
+    checkpointer::{Checkpointer, Urgency, WAL_BYTES_MAX, WAL_BYTES_WANTED},
+    connection,
+    errors::uninterrupted,
+    fault,
+    free_pages::FreePages,
+    row,
     snapshot::{Readers, SqliteSnapshot},
+    wal,
 };
 
 /// Bytes of one transaction of a bulk load: enough to spread its cost, little enough for the page cache.
 const LOAD_BATCH_BYTES: usize = 4 << 20;
 
+/// Opening checks the structure of a database up to this size, which takes some tens of milliseconds.
+const CHECKED_BYTES_MAX: u64 = 32 << 20;
+
+/// The thread looks for space to give back so often.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// While it does, commits may wait for readers: at most one part of the time for so many in which they do not.
+const REST_FACTOR: u32 = 10;
+
+/// On a disk with less free space, free pages are worth a long wait for readers.
+const SCARCE_BYTES: u64 = 8 << 30;
+
 /// An open database; snapshots keep it open too.
 pub(super) struct SqliteDb {
+    worker: Worker,
     shared: Arc<Shared>,
-    _checkpointer: Checkpointer,
 }
 
 /// The parts of an open database. They close in this order.
 pub(super) struct Shared {
     readers: Readers,
+    /// Locked before the writer.
+    checkpointer: Mutex<Checkpointer>,
     writer: Mutex<Writer>,
+    free_pages: Mutex<FreePages>,
+    failure: Arc<Failure>,
+    /// Size of the WAL, 0 if all of it is in the file and no commit has followed.
+    wal_bytes: Arc<AtomicU64>,
+    /// Above this size the next commit tries to empty the WAL.
+    drain_at_bytes: AtomicU64,
     /// `raft/applied` as the last flush made it durable.
     durable_applied: Mutex<Option<Bytes>>,
     dir: PathBuf,
@@ -50,8 +83,6 @@ struct Writer {
     connection: Connection,
     /// Reused for each stored value.
     stored: Vec<u8>,
-    /// Set when a sync failed. What the page cache then holds is unknown, so nothing more is written.
-    failed: bool,
 }
 
 impl Shared {
@@ -63,52 +94,109 @@ impl Shared {
         &self.file
     }
 
-    /// Takes what was committed during a checkpoint into the file, so that the WAL begins anew. Commits wait meanwhile.
-    pub(super) fn finish_checkpoint(&self) {
-        let writer = self.writer.lock();
-        if writer.failed {
-            return;
-        }
-        // A later one does what this one did not.
-        if let Err(error) = connection::checkpoint(&writer.connection) {
-            tracing::warn!(file = %self.file.display(), %error, "a checkpoint failed");
-        }
+    /// Runs `work` while no flush or checkpoint runs. Its failure is final.
+    fn in_turn(&self, work: impl FnOnce(&mut Checkpointer) -> Result<()>) -> Result<()> {
+        let mut checkpointer = self.checkpointer.lock();
+        self.failure.guard(|| work(&mut checkpointer))
     }
 
-    /// Makes what is in the WAL durable while commits go on.
-    fn sync_wal(&self) -> Result<()> {
-        let wal = wal(&self.file);
-        let synced = match std::fs::File::open(&wal) {
-            Ok(file) => file.sync_data(),
-            // Nothing was committed yet.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(error),
-        };
-        synced.map_err(|source| {
-            // What the page cache holds of it is unknown from now on.
-            self.writer.lock().failed = true;
-            Error::io("flush", &wal, source)
+    /// Takes the WAL into the file: nearly all of it while commits go on, then what they have added, so that it begins anew.
+    fn checkpoint(&self, checkpointer: &Checkpointer) -> Result<()> {
+        // Even a checkpoint that a reader blocks sorts the whole WAL.
+        if self.wal_bytes.load(Relaxed) > WAL_BYTES_MAX && !checkpointer.may_wait_for(&self.readers) {
+            return Ok(());
+        }
+        checkpointer.catch_up()?;
+        let writer = self.writer.lock();
+        if self.failure.guard(|| checkpointer.step())?.is_complete
+            && self.wal_bytes.load(Relaxed) <= WAL_BYTES_MAX
+        {
+            self.wal_bytes.store(0, Relaxed);
+            self.drain_at_bytes.store(WAL_BYTES_MAX, Relaxed);
+        }
+        self.has_free_pages(&writer).map(drop)
+    }
+
+    /// Tries to empty the WAL while commits wait; whether the file has all of them now.
+    fn drain(&self, checkpointer: &mut Checkpointer, urgency: Urgency) -> Result<bool> {
+        let _writer = self.writer.lock();
+        let progress = self.failure.guard(|| checkpointer.drain(&self.readers, urgency))?;
+        if progress.is_empty {
+            self.wal_bytes.store(0, Relaxed);
+        }
+        // After a wait in vain, commits get on for a while.
+        self.drain_at_bytes
+            .store(WAL_BYTES_MAX.max(self.wal_bytes.load(Relaxed) + WAL_BYTES_MAX / 2), Relaxed);
+        Ok(progress.is_complete)
+    }
+
+    fn has_free_pages(&self, writer: &Writer) -> Result<bool> {
+        Ok(self.free_pages.lock().observe(connection::number(
+            &writer.connection,
+            &self.file,
+            "freelist_count",
+        )?))
+    }
+
+    /// Gives the space of a long WAL and of free pages back; how long commits had to wait.
+    fn give_space_back(&self, checkpointer: &mut Checkpointer) -> Result<Duration> {
+        let has_free_pages = self.has_free_pages(&self.writer.lock())?;
+        let is_long = self.wal_bytes.load(Relaxed) > WAL_BYTES_MAX;
+        if !(has_free_pages || is_long) || !checkpointer.may_wait_for(&self.readers) {
+            return Ok(Duration::ZERO);
+        }
+        let began = Instant::now();
+        let is_urgent = is_long || space::free_bytes(&self.dir).is_ok_and(|free| free < SCARCE_BYTES);
+        let is_complete = self.drain(checkpointer, if is_urgent { Urgency::High } else { Urgency::Low })?;
+        let waited = began.elapsed();
+        if is_complete && has_free_pages {
+            self.free_pages.lock().give_back()?;
+        }
+        Ok(waited)
+    }
+
+    fn start_worker(self: &Arc<Self>) -> Result<Worker> {
+        let (shared, mut rests_until) = (Arc::clone(self), Instant::now());
+        Worker::start("tidemark-sqlite", &self.dir, INTERVAL, Arc::clone(&self.failure), move || {
+            shared.in_turn(|checkpointer| {
+                if shared.wal_bytes.load(Relaxed) > WAL_BYTES_WANTED {
+                    shared.checkpoint(checkpointer)?;
+                }
+                if Instant::now() >= rests_until {
+                    let waited = shared.give_space_back(checkpointer)?;
+                    rests_until = Instant::now() + INTERVAL.max(REST_FACTOR * waited);
+                }
+                Ok(())
+            })
         })
     }
 }
 
-/// The WAL of a database.
-pub(super) fn wal(file: &Path) -> PathBuf {
-    file.with_extension("sqlite3-wal")
+impl Drop for Shared {
+    fn drop(&mut self) {
+        if self.failure.check().is_ok() {
+            connection::checkpoint_on_close(&self.writer.get_mut().connection);
+        }
+    }
 }
 
 impl SqliteDb {
     pub(super) fn create(
         dir: &Path,
-        cache_bytes: usize,
+        budget: Budget,
         lock: DirectoryLock,
         private: Option<Arc<PrivateDirectory>>,
     ) -> Result<Self> {
         let file = dir.join(FILE);
-        let (wanted, asked) = checkpointer::channel();
-        let writer = connection::writer(&file, OpenFlags::SQLITE_OPEN_CREATE, cache_bytes, wanted)?;
+        let wal_bytes = Arc::default();
+        let writer = connection::writer(
+            &file,
+            OpenFlags::SQLITE_OPEN_CREATE,
+            budget.cache_bytes,
+            Arc::clone(&wal_bytes),
+        )?;
         connection::create_schema(&writer, &file)?;
-        let db = Self::new(dir, writer, asked, cache_bytes, lock, private);
+        let db = Self::new(dir, writer, wal_bytes, budget, lock, private)?;
         let mut batch = Batch::new();
         batch.put(tables::format_key(), tables::format_row());
         db.commit(batch, Durability::Flushed)?;
@@ -118,17 +206,24 @@ impl SqliteDb {
 
     pub(super) fn open(
         dir: &Path,
-        cache_bytes: usize,
+        budget: Budget,
         lock: DirectoryLock,
         private: Option<Arc<PrivateDirectory>>,
     ) -> Result<Self> {
         let file = dir.join(FILE);
-        let (wanted, asked) = checkpointer::channel();
-        let writer = connection::writer(&file, OpenFlags::empty(), cache_bytes, wanted)?;
+        wal::rewrite(&file)?;
+        let wal_bytes = Arc::default();
+        let writer =
+            connection::writer(&file, OpenFlags::empty(), budget.cache_bytes, Arc::clone(&wal_bytes))?;
         let format = connection::get(&writer, &file, &tables::format_key())?;
         tables::check_format(dir, format.as_deref())?;
-        let db = Self::new(dir, writer, asked, cache_bytes, lock, private);
-        // The recovered WAL may be in the operating system's cache only.
+        let number = |pragma| connection::number(&writer, &file, pragma);
+        if number("page_count")? * number("page_size")? <= CHECKED_BYTES_MAX {
+            connection::check_integrity(&writer, &file)?;
+        }
+        // The WAL may be new, and SQLite does not report whether its own sync of the directory fails.
+        directory::sync(dir)?;
+        let db = Self::new(dir, writer, wal_bytes, budget, lock, private)?;
         db.flush()?;
         Ok(db)
     }
@@ -136,15 +231,23 @@ impl SqliteDb {
     fn new(
         dir: &Path,
         connection: Connection,
-        asked: Asked,
-        cache_bytes: usize,
+        wal_bytes: Arc<AtomicU64>,
+        budget: Budget,
         lock: DirectoryLock,
         private: Option<Arc<PrivateDirectory>>,
-    ) -> Self {
+    ) -> Result<Self> {
         let file = dir.join(FILE);
         let shared = Shared {
-            readers: Readers::new(&file, cache_bytes),
-            writer: Mutex::new(Writer { connection, stored: Vec::new(), failed: false }),
+            readers: Readers::new(&file, budget),
+            checkpointer: Mutex::new(Checkpointer::open(&file)?),
+            free_pages: Mutex::new(FreePages::open(
+                &file,
+                connection::number(&connection, &file, "page_size")?,
+            )?),
+            writer: Mutex::new(Writer { connection, stored: Vec::new() }),
+            failure: Arc::new(Failure::new(dir)),
+            wal_bytes,
+            drain_at_bytes: AtomicU64::new(WAL_BYTES_MAX),
             durable_applied: Mutex::default(),
             dir: dir.to_path_buf(),
             file,
@@ -152,45 +255,43 @@ impl SqliteDb {
             _private: private,
         };
         let shared = Arc::new(shared);
-        let checkpointer = Checkpointer::start(asked, Arc::downgrade(&shared), &shared.file);
-        Self { shared, _checkpointer: checkpointer }
+        Ok(Self { worker: shared.start_worker()?, shared })
+    }
+
+    fn commit_buffered(&self, batch: &Batch) -> Result<()> {
+        let mut writer = self.shared.writer.lock();
+        // The first commit to a WAL syncs its header, so this failure is final too.
+        self.shared.failure.guard(|| {
+            uninterrupted(|| writer.transaction(batch, &[]))
+                .map_err(|error| fault("write", &self.shared.file, error).needing(batch.bytes() as u64))
+        })
     }
 
     fn commit_flushed(&self, batch: &Batch) -> Result<()> {
         let file = &self.shared.file;
-        // Most of it without holding commits up; what comes meanwhile is little.
-        self.shared.sync_wal()?;
-        let mut writer = self.shared.writer.lock();
-        writer.require_working(file)?;
-        // Cleared again only on the way out with everything durable.
-        writer.failed = true;
-        writer.set_synchronous("FULL").map_err(|error| fault("flush", file, error))?;
-        writer
-            .transaction(batch, &[connection::COUNT_FLUSH])
-            .map_err(|error| fault("flush", file, error).needing(batch.bytes() as u64))?;
-        writer.set_synchronous("NORMAL").map_err(|error| fault("flush", file, error))?;
-        let applied = connection::get(&writer.connection, file, &tables::raft_applied_key())?;
-        *self.shared.durable_applied.lock() = applied;
-        writer.failed = false;
-        Ok(())
+        let failed = |error| fault("flush", file, error).needing(batch.bytes() as u64);
+        self.shared.in_turn(|_| {
+            // Most of it without holding commits up; what comes meanwhile is little.
+            wal::sync(file)?;
+            let mut writer = self.shared.writer.lock();
+            self.shared.failure.guard(|| {
+                writer.set_synchronous("FULL").map_err(failed)?;
+                uninterrupted(|| writer.transaction(batch, &[connection::COUNT_FLUSH])).map_err(failed)?;
+                writer.set_synchronous("NORMAL").map_err(failed)?;
+                *self.shared.durable_applied.lock() =
+                    connection::get(&writer.connection, file, &tables::raft_applied_key())?;
+                Ok(())
+            })
+        })
     }
 
     fn pragma(&self, pragma: &str) -> Option<u64> {
         let reader = self.shared.readers.lend().ok()?;
-        let value: i64 = reader.pragma_query_value(None, pragma, |row| row.get(0)).ok()?;
-        u64::try_from(value).ok()
+        connection::number(&reader, &self.shared.file, pragma).ok()
     }
 }
 
 impl Writer {
-    fn require_working(&self, file: &Path) -> Result<()> {
-        if !self.failed {
-            return Ok(());
-        }
-        let source = io::Error::other("an earlier flush failed");
-        Err(Error::io("write", file, source))
-    }
-
     fn set_synchronous(&self, level: &str) -> rusqlite::Result<()> {
         self.connection.pragma_update(None, "synchronous", level)
     }
@@ -265,20 +366,22 @@ impl Db for SqliteDb {
         if let Some(writer) = self.shared.writer.try_lock() {
             return connection::get(&writer.connection, &self.shared.file, key);
         }
-        connection::get(&*self.shared.readers.lend()?, &self.shared.file, key)
+        SqliteSnapshot::new(Arc::clone(&self.shared))?.get(key)
     }
 
     fn commit(&self, batch: Batch, durability: Durability) -> Result<()> {
-        match durability {
-            Durability::Flushed => self.commit_flushed(&batch),
-            Durability::Buffered => {
-                let mut writer = self.shared.writer.lock();
-                writer.require_working(&self.shared.file)?;
-                writer
-                    .transaction(&batch, &[])
-                    .map_err(|error| fault("write", &self.shared.file, error).needing(batch.bytes() as u64))
-            }
+        let shared = &self.shared;
+        if shared.wal_bytes.load(Relaxed) > shared.drain_at_bytes.load(Relaxed) {
+            shared.in_turn(|checkpointer| shared.drain(checkpointer, Urgency::High).map(drop))?;
         }
+        match durability {
+            Durability::Flushed => self.commit_flushed(&batch)?,
+            Durability::Buffered => self.commit_buffered(&batch)?,
+        }
+        if shared.wal_bytes.load(Relaxed) > WAL_BYTES_WANTED {
+            self.worker.wake();
+        }
+        Ok(())
     }
 
     fn snapshot(&self) -> Result<Arc<dyn Snapshot>> {
@@ -286,7 +389,7 @@ impl Db for SqliteDb {
     }
 
     fn flush(&self) -> Result<()> {
-        self.commit_flushed(&Batch::new())
+        self.commit(Batch::new(), Durability::Flushed)
     }
 
     fn durable_applied(&self) -> Result<Option<Bytes>> {
@@ -315,8 +418,16 @@ impl Db for SqliteDb {
         directory::bytes(&self.shared.dir)
     }
 
+    fn on_failure(&self, listener: FailureListener) {
+        self.shared.failure.listen(listener);
+    }
+
+    fn is_held_back_by_views(&self) -> bool {
+        self.shared.wal_bytes.load(Relaxed) > WAL_BYTES_MAX
+    }
+
     fn statistics(&self) -> Vec<(String, u64)> {
-        let wal_bytes = std::fs::metadata(wal(&self.shared.file)).ok().map(|metadata| metadata.len());
+        let wal_bytes = std::fs::metadata(wal::path(&self.shared.file)).ok().map(|metadata| metadata.len());
         [
             ("pages", self.pragma("page_count")),
             ("free_pages", self.pragma("freelist_count")),

@@ -16,7 +16,7 @@ use crate::{
     tables,
 };
 
-use super::{FILE, connection, database::wal, snapshot::pages};
+use super::{FILE, connection, snapshot::pages, wal};
 
 /// One read transaction on a database that nobody writes to.
 pub(super) struct Inspection {
@@ -30,7 +30,7 @@ impl Inspection {
         let file = dir.join(FILE);
         // After a crash the newest commits are in the WAL. A connection that cannot write reads them there and leaves them
         // there; SQLite makes its index of the WAL anew, which is no data.
-        let has_wal = fs::metadata(wal(&file)).is_ok_and(|wal| wal.len() > 0);
+        let has_wal = fs::metadata(wal::path(&file)).is_ok_and(|wal| wal.len() > 0);
         let open = if has_wal { connection::reader } else { connection::immutable };
         let connection = open(&file, cache_bytes)?;
         let format = connection::get(&connection, &file, &tables::format_key())?;
@@ -51,5 +51,9 @@ impl Snapshot for Inspection {
 
     fn rows<'a>(&'a self, range: &KeyRange, direction: Direction) -> Result<Rows<'a>> {
         pages(self, range, direction)
+    }
+
+    fn check_structure(&self) -> Result<()> {
+        connection::check_integrity(&self.connection.lock(), &self.file)
     }
 }

@@ -1,14 +1,15 @@
 //! Read-only connections, and the snapshots that each hold one in a read transaction.
 
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     ops::{ControlFlow, Deref},
     path::{Path, PathBuf},
     sync::Arc,
+    time::{Duration, Instant},
 };
 
 use bytes::{BufMut, Bytes, BytesMut};
-use parking_lot::{Mutex, ReentrantMutex};
+use parking_lot::{Condvar, Mutex, ReentrantMutex};
 use rusqlite::Connection;
 
 use crate::{
@@ -16,10 +17,12 @@ use crate::{
     error::Result,
 };
 
-use super::{connection, database::Shared};
+use super::{Budget, connection, database::Shared};
 
 /// Idle connections that are kept: each has a page cache of its own.
 const IDLE_MAX: usize = 8;
+/// If no view has begun for so long, one more begins beyond the budget: its reader may hold the others.
+const STALL: Duration = Duration::from_millis(500);
 /// A page of an iterator ends behind this many rows or bytes, whichever comes first.
 const PAGE_ROWS: usize = 256;
 const PAGE_BYTES: usize = 1 << 20;
@@ -27,13 +30,46 @@ const PAGE_BYTES: usize = 1 << 20;
 /// Read-only connections to one file.
 pub(super) struct Readers {
     file: PathBuf,
-    cache_bytes: usize,
+    budget: Budget,
     idle: Mutex<Vec<Connection>>,
+    views: Mutex<BTreeMap<u64, View>>,
+    view_ended: Condvar,
+}
+
+/// An open snapshot.
+pub(super) struct View {
+    pub(super) began: Instant,
+    /// It is read for a backup or for another member, which takes long.
+    pub(super) is_copy: bool,
 }
 
 impl Readers {
-    pub(super) fn new(file: &Path, cache_bytes: usize) -> Self {
-        Self { file: file.to_path_buf(), cache_bytes, idle: Mutex::default() }
+    pub(super) fn new(file: &Path, budget: Budget) -> Self {
+        Self {
+            file: file.to_path_buf(),
+            budget,
+            view_ended: Condvar::new(),
+            idle: Mutex::default(),
+            views: Mutex::default(),
+        }
+    }
+
+    /// Whether `condition` holds for all open snapshots.
+    pub(super) fn all(&self, condition: impl Fn(&View) -> bool) -> bool {
+        self.views.lock().values().all(condition)
+    }
+
+    /// Waits for room for one more view.
+    fn register(&self) -> u64 {
+        let mut views = self.views.lock();
+        while views.len() >= self.budget.views_max
+            && views.last_key_value().is_some_and(|(_, newest)| newest.began.elapsed() < STALL)
+        {
+            self.view_ended.wait_for(&mut views, STALL);
+        }
+        let number = views.last_key_value().map_or(0, |(last, _)| last + 1);
+        views.insert(number, View { began: Instant::now(), is_copy: false });
+        number
     }
 
     /// A connection outside any transaction, kept again when dropped.
@@ -43,7 +79,7 @@ impl Readers {
 
     fn take(&self) -> Result<Connection> {
         let idle = self.idle.lock().pop();
-        idle.map_or_else(|| connection::reader(&self.file, self.cache_bytes), Ok)
+        idle.map_or_else(|| connection::reader(&self.file, self.budget.cache_bytes), Ok)
     }
 
     fn give_back(&self, connection: Connection) {
@@ -80,14 +116,17 @@ impl Drop for Lent<'_> {
 /// The lock is reentrant because a visitor may read the same snapshot.
 pub(super) struct SqliteSnapshot {
     connection: Option<ReentrantMutex<Connection>>,
+    number: u64,
     shared: Arc<Shared>,
 }
 
 impl SqliteSnapshot {
     pub(super) fn new(shared: Arc<Shared>) -> Result<Self> {
-        let reader = shared.readers().take()?;
-        connection::pin(&reader, shared.file())?;
-        Ok(Self { connection: Some(ReentrantMutex::new(reader)), shared })
+        let mut snapshot = Self { connection: None, number: shared.readers().register(), shared };
+        let reader = snapshot.shared.readers().take()?;
+        connection::pin(&reader, snapshot.shared.file())?;
+        snapshot.connection = Some(ReentrantMutex::new(reader));
+        Ok(snapshot)
     }
 
     fn connection(&self) -> &ReentrantMutex<Connection> {
@@ -104,6 +143,8 @@ impl Drop for SqliteSnapshot {
                 self.shared.readers().give_back(connection);
             }
         }
+        self.shared.readers().views.lock().remove(&self.number);
+        self.shared.readers().view_ended.notify_one();
     }
 }
 
@@ -114,6 +155,15 @@ impl Snapshot for SqliteSnapshot {
 
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
         connection::scan(&self.connection().lock(), self.shared.file(), range, direction, visit)
+    }
+
+    fn copy(&self, range: &KeyRange, visit: Visit<'_>) -> Result<()> {
+        self.shared.readers().views.lock().entry(self.number).and_modify(|view| view.is_copy = true);
+        self.scan(range, Direction::Ascending, visit)
+    }
+
+    fn check_structure(&self) -> Result<()> {
+        connection::check_integrity(&self.connection().lock(), self.shared.file())
     }
 
     fn rows<'a>(&'a self, range: &KeyRange, direction: Direction) -> Result<Rows<'a>> {

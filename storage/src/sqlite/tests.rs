@@ -8,7 +8,8 @@ use super::*;
 use crate::{
     contract::{Batch, Direction, Durability, KeyRange},
     damage,
-    error::ErrorKind,
+    error::{Error, ErrorKind},
+    removal::wait_until,
 };
 
 fn engine(mode: Mode) -> SqliteEngine {
@@ -87,17 +88,86 @@ fn the_wal_stays_bounded_while_a_snapshot_comes_and_goes() {
             db.commit(batch, Durability::Buffered).expect("committed");
         }
     };
-    let limit = 144 << 20;
-    write(60);
+    let limit = 72 << 20;
+    write(20);
     assert!(wal_bytes() < limit, "{}", wal_bytes());
     let snapshot = db.snapshot().expect("a snapshot");
-    write(60);
+    write(24);
     assert!(wal_bytes() > limit, "a snapshot pins the WAL");
-    assert_eq!(snapshot.get(&0_u32.to_be_bytes()).expect("readable").map(|value| value[0]), Some(59));
+    assert_eq!(snapshot.get(&0_u32.to_be_bytes()).expect("readable").map(|value| value[0]), Some(19));
+    assert!(db.is_held_back_by_views());
     drop(snapshot);
-    let pinned = wal_bytes();
-    write(60);
-    assert!(wal_bytes() <= pinned + (8 << 20), "the WAL is used again from its start");
+    wait_until("the WAL is empty", || wal_bytes() == 0 && !db.is_held_back_by_views());
+}
+
+/// SQLite never began the WAL anew while one reader or another used it.
+#[test]
+fn the_wal_stays_bounded_while_readers_overlap() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let db = engine(Mode::Disk).create(dir.path()).expect("created");
+    let mut view = db.snapshot().expect("a snapshot");
+    std::thread::scope(|threads| {
+        let writer = threads.spawn(|| {
+            for round in 0..150_u8 {
+                let mut batch = Batch::new();
+                batch.put("row", vec![round; 1 << 20]);
+                db.commit(batch, Durability::Buffered).expect("committed");
+                let bytes = fs::metadata(wal::path(&dir.path().join(FILE))).expect("a WAL").len();
+                assert!(bytes < 2 * checkpointer::WAL_BYTES_MAX + (8 << 20), "{bytes}");
+            }
+        });
+        while !writer.is_finished() {
+            let next = db.snapshot().expect("a snapshot");
+            // The time is the length of a read.
+            std::thread::sleep(std::time::Duration::from_millis(50));
+            view.get(b"row").expect("readable");
+            view = next;
+        }
+    });
+}
+
+#[test]
+fn many_readers_take_turns_with_few_open_files() {
+    use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+    let dir = tempfile::tempdir().expect("a directory");
+    let db = engine(Mode::Disk).with_open_files(24).create(dir.path()).expect("created");
+    let open = AtomicUsize::new(0);
+    std::thread::scope(|threads| {
+        for _ in 0..64 {
+            threads.spawn(|| {
+                let _view = db.snapshot().expect("a snapshot");
+                assert!(open.fetch_add(1, SeqCst) < 16);
+                // The time is the length of a read.
+                std::thread::sleep(std::time::Duration::from_millis(50));
+                open.fetch_sub(1, SeqCst);
+            });
+        }
+    });
+}
+
+#[test]
+fn the_space_of_removed_rows_comes_back() {
+    crate::removal::space_comes_back(&engine(Mode::Disk));
+}
+
+#[test]
+fn an_old_page_is_noticed_by_a_check_and_on_opening() {
+    const PAGE: usize = 4_096;
+    let dir = tempfile::tempdir().expect("a directory");
+    let (engine, file) = (engine(Mode::Disk), dir.path().join(FILE));
+    drop(engine.create(dir.path()).expect("created"));
+    let [old, mut new] = [0..100_u32, 100..200].map(|rows| {
+        let mut batch = Batch::new();
+        rows.for_each(|row| batch.put([&b"z"[..], &row.to_be_bytes()].concat(), vec![1; 100]));
+        engine.open(dir.path()).expect("opened").commit(batch, Durability::Flushed).expect("committed");
+        fs::read(&file).expect("readable")
+    });
+    // The second page is the root of the table.
+    new[PAGE..2 * PAGE].copy_from_slice(&old[PAGE..2 * PAGE]);
+    fs::write(&file, new).expect("written");
+    let checked = engine.inspect(dir.path()).expect("readable").check_structure();
+    assert_eq!(checked.expect_err("damaged").kind(), ErrorKind::Corruption);
+    assert_eq!(engine.open(dir.path()).map(drop).expect_err("damaged").kind(), ErrorKind::Corruption);
 }
 
 #[test]

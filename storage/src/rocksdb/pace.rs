@@ -1,0 +1,73 @@
+//! Fits compactions to the free space of the disk.
+//!
+//! RocksDB looks at free space only after it has run out. So compactions are made small while space gets scarce, and pause
+//! while the next one might not fit. A pause slows reads down, and holds up no write.
+
+use std::sync::atomic::Ordering;
+
+use super::{
+    database::Shared,
+    families::{FLUSHED_FILES, Family},
+    fault,
+};
+use crate::error::{Error, Result};
+
+/// Compactions leave so much free, besides room for the memtables.
+pub(super) const RESERVE_BYTES: u64 = 32 << 20;
+
+/// Compactions are small where the largest one would leave less.
+const SCARCE_BYTES: u64 = 1 << 30;
+
+/// Room for any compaction: RocksDB aims at 1.6 GiB at most.
+pub(super) const AMPLE_BYTES: u64 = 8 << 30;
+
+/// How a family is compacted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pace {
+    Normal,
+    Small,
+    Paused,
+}
+
+impl Pace {
+    /// The pace after this one, where compactions may write `room` bytes.
+    pub(super) fn adjust(self, shared: &Shared, family: Family, room: u64) -> Result<Self> {
+        let needed = if room >= AMPLE_BYTES { 0 } else { shared.levels(family)?.largest_compaction() };
+        // Each change writes a file of options, so the way back needs more room than the way there.
+        let scarce = if self == Self::Small { 2 * SCARCE_BYTES } else { SCARCE_BYTES };
+        let next = match room.checked_sub(needed) {
+            None => Self::Paused,
+            Some(left) if left < scarce => Self::Small,
+            Some(_) => Self::Normal,
+        };
+        if next != self {
+            next.set(shared, family)?;
+        }
+        shared.is_paused[family as usize].store(next == Self::Paused, Ordering::Relaxed);
+        Ok(next)
+    }
+
+    fn set(self, shared: &Shared, family: Family) -> Result<()> {
+        if self == Self::Paused {
+            tracing::warn!(dir = %shared.dir().display(), family = family.name(), "compactions pause until the disk has more free space");
+        }
+        let (flushed_files, file_bytes, level_bytes) = match self {
+            // The sizes are RocksDB's defaults.
+            Self::Normal => (FLUSHED_FILES, "64M", "256M"),
+            Self::Small | Self::Paused => (2, "4M", "16M"),
+        };
+        let flushed_files = flushed_files.to_string();
+        let options = [
+            ("disable_auto_compactions", if self == Self::Paused { "true" } else { "false" }),
+            ("level0_file_num_compaction_trigger", &flushed_files),
+            ("target_file_size_base", file_bytes),
+            ("max_bytes_for_level_base", level_bytes),
+        ];
+        let set = shared.db().set_options_cf(family.handle(shared.db()), &options);
+        match set.map_err(|error| fault("configure", shared.dir(), error)) {
+            // The options hold without their file, which nothing reads.
+            Err(Error::NoSpace { .. }) => Ok(()),
+            set => set,
+        }
+    }
+}
