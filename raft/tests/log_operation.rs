@@ -373,6 +373,40 @@ async fn a_thread_writes_a_real_directory() {
     assert!(records > 3000);
 }
 
+#[tokio::test]
+async fn a_long_log_keeps_only_its_lock_and_its_last_segment_open() {
+    let directory = tempfile::tempdir().unwrap();
+    for written in [0..20, 20..21] {
+        let mut log = SegmentLog::open(Options { cache_bytes: 0, ..on_disk(directory.path()) }).unwrap();
+        append(&mut log, entries(1, written, 40_000)).await.unwrap();
+        assert!(read(&log, 0..20).await.unwrap() == entries(1, 0..20, 40_000));
+        let open =
+            std::fs::read_dir("/proc/self/fd").unwrap().flat_map(|entry| std::fs::read_link(entry?.path()));
+        assert_eq!(open.filter(|file| file.starts_with(directory.path())).count(), 2);
+        log.handle().close().await.unwrap();
+    }
+}
+
+#[test]
+fn a_purge_during_a_read_is_no_fault() {
+    simulate(async {
+        let (sender, jobs) = std::sync::mpsc::channel();
+        let blocking = Arc::new(move |job: Box<dyn FnOnce() + Send>| sender.send(job).unwrap());
+        let options =
+            Options { cache_bytes: 0, blocking, ..simulated_options(&SimulatedDisk::new(1), 1 << 16) };
+        let mut log = SegmentLog::open(options).unwrap();
+        append(&mut log, entries(1, 0..4, 40_000)).await.unwrap();
+        let reader = log.reader();
+        let mut reading = Box::pin(reader.read_limited(0, 4, u64::MAX));
+        assert!(futures::poll!(&mut reading).is_pending());
+        log.handle().set_purge_limit(2);
+        purge(&mut log, log_id(1, 2)).await.unwrap();
+        log.handle().flush().await.unwrap();
+        jobs.try_recv().unwrap()();
+        assert!(reading.await.unwrap() == entries(1, 3..4, 40_000));
+    });
+}
+
 /// Many small appends cost few writes and syncs: they share those that are in flight.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn small_appends_share_writes_and_syncs() {

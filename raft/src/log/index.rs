@@ -3,10 +3,9 @@
 //! The writer brings this index forward in the order of its requests, so it lags behind what readers see; readers
 //! ask it only for entries that have left the cache, and those are durable.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::collections::VecDeque;
 
 use super::record::Salt;
-use crate::vfs::VfsFile;
 
 /// Where an entry's record stands in its segment. Eight bytes each, because there is one per entry of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +19,6 @@ pub(super) struct Place {
 #[derive(Clone, Debug)]
 pub(super) struct IndexedSegment {
     pub sequence: u64,
-    pub file: Arc<dyn VfsFile>,
     pub salt: Salt,
     /// Length of the file.
     pub file_bytes: u64,
@@ -30,8 +28,8 @@ pub(super) struct IndexedSegment {
 }
 
 impl IndexedSegment {
-    pub(super) fn new(sequence: u64, file: Arc<dyn VfsFile>, salt: Salt, file_bytes: u64) -> Self {
-        Self { sequence, file, salt, file_bytes, first: 0, places: VecDeque::new() }
+    pub(super) fn new(sequence: u64, salt: Salt, file_bytes: u64) -> Self {
+        Self { sequence, salt, file_bytes, first: 0, places: VecDeque::new() }
     }
 
     fn end(&self) -> u64 {
@@ -179,19 +177,13 @@ impl Terms {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
-    use crate::vfs::{SimulatedDisk, Vfs};
 
     fn index_of(counts: &[u64]) -> Index {
-        let vfs = SimulatedDisk::new(0).vfs();
-        vfs.create_directory(Path::new("/d")).unwrap();
         let mut index = Index::default();
         let mut next = 1;
         for (sequence, count) in (1..).zip(counts) {
-            let file = vfs.create(&Path::new("/d").join(sequence.to_string())).unwrap();
-            index.push_segment(IndexedSegment::new(sequence, file, Salt(0), 4096));
+            index.push_segment(IndexedSegment::new(sequence, Salt(0), 4096));
             for offset in 0..*count {
                 let offset = u32::try_from(256 + 48 * offset).unwrap();
                 index.push(next, Place { offset, bytes: 48 });

@@ -192,10 +192,8 @@ impl SegmentLog {
                     sticky,
                 };
                 let active = files.create(&header)?;
-                let file = active.file.clone();
                 index.push_segment(index::IndexedSegment::new(
                     active.sequence,
-                    file,
                     active.salt,
                     files.segment_bytes,
                 ));
@@ -215,6 +213,7 @@ impl SegmentLog {
         };
         let shared = Arc::new(Shared::new(
             state,
+            vfs.clone(),
             directory.clone(),
             options.append_body_bytes,
             writer::payload_bytes_max(files.segment_bytes),

@@ -1,4 +1,6 @@
 //! Reading entries: from memory when they are there, else from the segment files.
+//!
+//! A segment is open only while it is read, so a long log needs no more descriptors than a short one.
 
 use std::{
     fmt::Debug,
@@ -22,7 +24,7 @@ use super::{
 use crate::{
     convert::{self, PayloadKind},
     types::{Entry, Types, Vote},
-    vfs::{self, VfsFile},
+    vfs::{self, Access},
 };
 
 /// Consecutive records are read together up to this size.
@@ -53,7 +55,6 @@ enum Amount {
 
 /// Records of one segment that are read with one call.
 struct Run {
-    file: Arc<dyn VfsFile>,
     sequence: u64,
     salt: Salt,
     start: u64,
@@ -89,25 +90,28 @@ impl LogReader {
     }
 
     async fn read(&self, start: u64, end: u64, amount: Amount) -> Result<Vec<Entry>, Arc<Error>> {
-        let plan = self.plan(start, end, amount);
-        if plan.cold.is_empty() {
-            return Ok(plan.cached);
+        loop {
+            let Plan { cold, cold_bytes, cached } = self.plan(start, end, amount);
+            if cold.is_empty() {
+                return Ok(cached);
+            }
+            let shared = self.shared();
+            let read = if cold_bytes <= INLINE_BYTES_MAX {
+                read_cold(shared, &cold)?
+            } else {
+                let (sender, receiver) = oneshot::channel();
+                let job_shared = shared.clone();
+                (shared.blocking)(Box::new(move || {
+                    // Nobody may want the answer any more.
+                    let _ = sender.send(read_cold(&job_shared, &cold));
+                }));
+                receiver.await.unwrap_or_else(|_| Err(shared.end(Error::WriterEnded)))?
+            };
+            if let Some(mut entries) = read {
+                entries.extend(cached);
+                return Ok(entries);
+            }
         }
-        let shared = self.shared().clone();
-        let mut entries = if plan.cold_bytes <= INLINE_BYTES_MAX {
-            read_cold(&shared, &plan.cold)?
-        } else {
-            let (sender, receiver) = oneshot::channel();
-            let cold = plan.cold;
-            let job_shared = shared.clone();
-            (shared.blocking)(Box::new(move || {
-                // Nobody may want the answer any more.
-                let _ = sender.send(read_cold(&job_shared, &cold));
-            }));
-            receiver.await.unwrap_or_else(|_| Err(shared.end(Error::WriterEnded)))?
-        };
-        entries.extend(plan.cached);
-        Ok(entries)
     }
 
     fn plan(&self, start: u64, end: u64, amount: Amount) -> Plan {
@@ -147,7 +151,6 @@ impl LogReader {
                     run.entries.push((index, from));
                 }
                 _ => plan.cold.push(Run {
-                    file: segment.file.clone(),
                     sequence: segment.sequence,
                     salt: segment.salt,
                     start: from,
@@ -165,20 +168,25 @@ impl LogReader {
     }
 }
 
-/// Reads runs from their files. What cannot be read ends the log.
-fn read_cold(shared: &Shared, runs: &[Run]) -> Result<Vec<Entry>, Arc<Error>> {
+/// Reads runs from their files; nothing if one was purged since it was planned. What cannot be read ends the log.
+fn read_cold(shared: &Shared, runs: &[Run]) -> Result<Option<Vec<Entry>>, Arc<Error>> {
     let mut entries = Vec::with_capacity(runs.iter().map(|run| run.entries.len()).sum());
     for run in runs {
-        read_run(shared, run, &mut entries).map_err(|error| shared.end(error))?;
+        if let Err(error) = read_run(shared, run, &mut entries) {
+            let is_purged =
+                shared.state.lock().index.segments().all(|segment| segment.sequence != run.sequence);
+            return if is_purged { Ok(None) } else { Err(shared.end(error)) };
+        }
     }
-    Ok(entries)
+    Ok(Some(entries))
 }
 
 fn read_run(shared: &Shared, run: &Run, entries: &mut Vec<Entry>) -> Result<(), Error> {
     let path = segment::path(&shared.directory, run.sequence);
     let length = usize::try_from(run.end - run.start).expect("runs are limited");
     let mut buffer = vec![0; length];
-    vfs::read_exact_at(&*run.file, run.start, &mut buffer).map_err(Error::io(Action::Read, &path))?;
+    let file = shared.vfs.open(&path, Access::Read).map_err(Error::io(Action::Open, &path))?;
+    vfs::read_exact_at(&*file, run.start, &mut buffer).map_err(Error::io(Action::Read, &path))?;
     let buffer = Bytes::from(buffer);
     for (index, offset) in run.entries.iter().copied() {
         let at = usize::try_from(offset - run.start).expect("runs are limited");

@@ -71,7 +71,6 @@ pub(super) type Visitor<'a> = &'a mut dyn FnMut(Visited<'_>);
 struct Opened {
     path: PathBuf,
     header: Header,
-    file: Arc<dyn VfsFile>,
 }
 
 /// Reads the log in `directory` and changes nothing.
@@ -93,14 +92,15 @@ pub(super) fn read(
     let mut active = None;
     let mut torn_bytes = 0;
     for (position, opened) in segments.iter().enumerate() {
-        let buffer = vfs::read_whole(&*opened.file).map_err(Error::io(Action::Read, &opened.path))?;
+        let file = vfs.open(&opened.path, access).map_err(Error::io(Action::Open, &opened.path))?;
+        let buffer = vfs::read_whole(&*file).map_err(Error::io(Action::Read, &opened.path))?;
         let mut scan = Scan::begin(opened, &mut replay, buffer.len() as u64)?;
         scan.run(opened, &buffer, &mut replay, visitor)?;
         match segments.get(position + 1) {
             Some(successor) => scan.check_end(opened, successor.header.previous_end, &replay)?,
             None => {
                 torn_bytes = scan.check_tail(opened, &buffer, &replay)?;
-                active = Some(scan.into_active(opened));
+                active = Some(scan.into_active(opened, file));
             }
         }
     }
@@ -136,6 +136,15 @@ pub(super) fn clean_up(files: &Files, recovered: &mut Recovered) -> Result<(), E
             offset += piece as u64;
         }
     }
+    // After a failed sync the system shows pages that the disk lacks, and syncs them only if they are written again.
+    let mut unproven = vec![
+        0;
+        usize::try_from(active.end.saturating_sub(active.noted))
+            .expect("segments are smaller than 4 GiB")
+    ];
+    vfs::read_exact_at(&*active.file, active.noted, &mut unproven).map_err(Error::io(Action::Read, &path))?;
+    let failed = Error::write(Action::Write, &path, unproven.len() as u64, &*files.vfs);
+    active.file.write_at(active.noted, &unproven).map_err(failed)?;
     active.file.sync_all().map_err(Error::write(Action::Sync, &path, torn_bytes, &*files.vfs))?;
     active.synced = active.end;
     active.content_synced = active.content_end;
@@ -173,7 +182,7 @@ fn open_segments(
                 if header.sequence != sequence {
                     return Err(corrupt(Damage::MisplacedSegment(header.sequence)));
                 }
-                segments.push(Opened { path, header, file });
+                segments.push(Opened { path, header });
             }
             Err(Invalid::Version(found)) => {
                 return Err(Error::UnsupportedFormat {
@@ -252,7 +261,7 @@ impl Scan {
             return Err(Error::Corrupt { file: opened.path.clone(), offset: 0, index: replay.next, damage });
         }
         let salt = segment::salt(identity, *sequence);
-        replay.index.push_segment(IndexedSegment::new(*sequence, opened.file.clone(), salt, file_bytes));
+        replay.index.push_segment(IndexedSegment::new(*sequence, salt, file_bytes));
         let end = segment::HEADER_BYTES;
         Ok(Self { salt, end, content_end: end, noted: 0, ends_with_closing: false })
     }
@@ -308,10 +317,10 @@ impl Scan {
         Ok((written_end(buffer) as u64).saturating_sub(self.end))
     }
 
-    fn into_active(self, opened: &Opened) -> Active {
+    fn into_active(self, opened: &Opened, file: Arc<dyn VfsFile>) -> Active {
         Active {
             sequence: opened.header.sequence,
-            file: opened.file.clone(),
+            file,
             salt: self.salt,
             end: self.end,
             // Nothing is known to be durable before the sync in `clean_up`.

@@ -12,7 +12,7 @@ use super::{
     queue::{Queue, Request},
     segment::Sticky,
 };
-use crate::{convert, types::LogId};
+use crate::{convert, types::LogId, vfs::Vfs};
 
 /// How many syncs the latency percentiles look back on.
 const SYNC_WINDOW: usize = 1024;
@@ -36,6 +36,7 @@ pub struct SyncTimes {
 pub(super) struct Shared {
     pub state: Mutex<State>,
     pub queue: Queue,
+    pub vfs: Arc<dyn Vfs>,
     pub directory: PathBuf,
     /// Bytes of entries in one answer to a peer.
     pub append_body_bytes: u64,
@@ -140,6 +141,7 @@ impl State {
 impl Shared {
     pub(super) fn new(
         state: State,
+        vfs: Arc<dyn Vfs>,
         directory: PathBuf,
         append_body_bytes: u64,
         entry_bytes_max: u64,
@@ -147,7 +149,16 @@ impl Shared {
     ) -> Self {
         let (progress, _) = watch::channel(Progress { durable_next: state.durable_next, ended: None });
         let state = Mutex::new(state);
-        Self { state, queue: Queue::new(), directory, append_body_bytes, entry_bytes_max, blocking, progress }
+        Self {
+            state,
+            queue: Queue::new(),
+            vfs,
+            directory,
+            append_body_bytes,
+            entry_bytes_max,
+            blocking,
+            progress,
+        }
     }
 
     /// What waiters wait for, from now on.

@@ -392,8 +392,8 @@ impl LogWriter {
             sticky: self.sticky,
         };
         self.active = self.files.create(&header)?;
-        let Active { sequence, file, salt, .. } = &self.active;
-        let segment = IndexedSegment::new(*sequence, file.clone(), *salt, self.files.segment_bytes);
+        let Active { sequence, salt, .. } = &self.active;
+        let segment = IndexedSegment::new(*sequence, *salt, self.files.segment_bytes);
         effects.push(Effect::Segment(Box::new(segment)));
         Ok(())
     }
