@@ -2,6 +2,10 @@
 //!
 //! Each part is examined for itself, so that damage in one does not hide the state of the others.
 
+mod entries;
+mod rows;
+mod start;
+
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
@@ -14,6 +18,8 @@ use tidemark_storage::{
     error::{Error as StorageError, Usage},
 };
 
+pub(crate) use self::start::check_at_start;
+use self::{entries::Entries, rows::Rows};
 use crate::{
     backup::point::Point,
     database,
@@ -154,24 +160,43 @@ pub fn examine(vfs: &dyn Vfs, engines: &[Arc<dyn Engine>], dir: &Path, group_id:
         node_id: identity.node_id,
         group_id,
     });
-    let log = examine_log(vfs, &dir.join("log"), owner);
     let database = examine_database(vfs, engines, &dir.join("kv"));
+    let mut entries =
+        Entries::new(database.as_ref().map_or(0, |(database, _)| database.applied_index), group_id);
+    let log = examine_log(vfs, &dir.join("log"), owner, &mut entries);
     let mismatch = match (&log, &database) {
-        (Ok(log), Ok(database)) => compare(log, database),
+        (Ok(log), Ok((database, view))) => compare(log, database).or_else(|| {
+            let rows = Rows { view: &**view, dir: &database.dir };
+            let term = Point::read(rows.view).map(|point| point.applied.map_or(0, |applied| applied.term));
+            let checked = term.and_then(|term| entries.check(&rows, log.first_index, term));
+            checked.err().map(|fault| problem(&database.dir, fault))
+        }),
         _ => None,
     };
+    let database = database.map(|(database, _)| database);
     Examination { identity, log, database, mismatch }
 }
 
-fn examine_log(vfs: &dyn Vfs, dir: &Path, owner: Option<LogIdentity>) -> Result<Log, Problem> {
+fn examine_log(
+    vfs: &dyn Vfs,
+    dir: &Path,
+    owner: Option<LogIdentity>,
+    entries: &mut Entries,
+) -> Result<Log, Problem> {
     let lock = dir.join(log::LOCK_NAME);
     // Without it nobody has ever written a log there, and taking the lock would make the file.
     if !vfs.exists(&lock).unwrap_or(false) {
         return Err(Problem::Missing(dir.to_owned()));
     }
-    let _lock = vfs.lock(&lock).map_err(|_| log::Error::InUse { directory: dir.to_owned() })?;
+    let _lock = vfs.lock(&lock).map_err(|source| match source.kind() {
+        std::io::ErrorKind::WouldBlock => log::Error::InUse { directory: dir.to_owned() },
+        _ => log::Error::Io { action: log::Action::Lock, path: lock.clone(), source },
+    })?;
     let mut segments = BTreeSet::new();
-    let found = log::inspect(vfs, dir, owner, |record| _ = segments.insert(record.segment))?;
+    let found = log::inspect(vfs, dir, owner, |record| {
+        segments.insert(record.segment);
+        entries.add(&record);
+    })?;
     Ok(Log {
         dir: dir.to_owned(),
         segments: segments.len(),
@@ -181,7 +206,11 @@ fn examine_log(vfs: &dyn Vfs, dir: &Path, owner: Option<LogIdentity>) -> Result<
     })
 }
 
-fn examine_database(vfs: &dyn Vfs, engines: &[Arc<dyn Engine>], dir: &Path) -> Result<Database, Problem> {
+fn examine_database(
+    vfs: &dyn Vfs,
+    engines: &[Arc<dyn Engine>],
+    dir: &Path,
+) -> Result<(Database, View), Problem> {
     let number = database::current_number(vfs, dir)?.ok_or_else(|| Problem::Missing(dir.to_owned()))?;
     let dir = database::directory(dir, number);
     let unknown = || Problem::UnknownDatabase {
@@ -189,9 +218,12 @@ fn examine_database(vfs: &dyn Vfs, engines: &[Arc<dyn Engine>], dir: &Path) -> R
         engines: engines.iter().map(|engine| engine.name()).collect(),
     };
     let (engine, view) = open(engines, &dir)?.ok_or_else(unknown)?;
-    let unreadable = |source| Problem::Rows { dir: dir.clone(), source };
+    let unreadable = |fault| problem(&dir, fault);
+    view.check_structure()?;
+    let rows = Rows { view: &*view, dir: &dir };
+    rows.check_counters().and_then(|()| rows.check_index_entries()).map_err(unreadable)?;
     let Point { applied, last_event_id, clock_ms } = Point::read(&*view).map_err(unreadable)?;
-    Ok(Database {
+    let database = Database {
         engine,
         digest: digest::digest(&*view).map_err(unreadable)?,
         applied_index: applied.map_or(0, |applied| applied.index),
@@ -199,7 +231,17 @@ fn examine_database(vfs: &dyn Vfs, engines: &[Arc<dyn Engine>], dir: &Path) -> R
         clock_ms,
         from_snapshot: number > 1,
         dir,
-    })
+    };
+    Ok((database, view))
+}
+
+/// The storage gives its own advice: a read that failed is no reason to replace a member.
+fn problem(dir: &Path, fault: Fault) -> Problem {
+    if let Fault::Storage(error) = fault {
+        Problem::Database(error)
+    } else {
+        Problem::Rows { dir: dir.to_owned(), source: fault }
+    }
 }
 
 /// The database in `dir`, if it is one of `engines`.

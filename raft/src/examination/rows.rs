@@ -1,0 +1,125 @@
+//! Whether the rows of a database agree with each other and with the log.
+//!
+//! A write that the disk has lost leaves an old page with right checksums. Only contradictions show it.
+
+use std::{ops::ControlFlow, path::Path};
+
+use tidemark_state_machine::{
+    Boundary, BoundaryState, Fault,
+    command::{AppendBatch, AppendRequest, Due},
+    conditional::is_pending,
+    counters::counters,
+    first_format::is_first_format,
+    read,
+};
+use tidemark_storage::{
+    Direction, EventKey, Snapshot,
+    error::{Damage, Error},
+    tables,
+};
+
+/// A view of the database in `dir`. A contradiction is reported as damage there.
+pub(super) struct Rows<'a> {
+    pub(super) view: &'a dyn Snapshot,
+    pub(super) dir: &'a Path,
+}
+
+impl Rows<'_> {
+    /// Counts the events of each boundary, and compares that with its counters.
+    pub(super) fn check_counters(&self) -> Result<(), Fault> {
+        if is_first_format(self.view)? {
+            return Ok(());
+        }
+        let boundaries = read::boundaries(self.view, None, usize::MAX)?.boundaries;
+        // The counters of a deleted boundary go before its events do.
+        let mut active = boundaries.iter().filter(|boundary| boundary.state == BoundaryState::Active);
+        active.try_for_each(|boundary| self.count(boundary))
+    }
+
+    fn count(&self, boundary: &Boundary) -> Result<(), Fault> {
+        let (mut events, mut bytes, mut newest) = (0, 0, 0);
+        self.view.copy(&tables::boundary_range(tables::EVENTS, boundary.hash()), &mut |key, value| {
+            events += 1;
+            bytes += value.len() as u64;
+            newest = tables::parse_event_key(key).map_or(u64::MAX, |key| key.event_id.get()).max(newest);
+            ControlFlow::Continue(())
+        })?;
+        // Conditional events count while they are pending.
+        for row in self.view.rows(
+            &tables::boundary_range(tables::CONDITIONAL_EVENTS, boundary.hash()),
+            Direction::Ascending,
+        )? {
+            let (key, value) = row?;
+            if is_pending(&key, &value)? {
+                events += 1;
+                bytes += value.len() as u64;
+            }
+        }
+        let (name, kept) = (&boundary.definition.name, counters(self.view, boundary.hash())?);
+        if (events, bytes) != (kept.events, kept.bytes) {
+            return Err(self.damage(format!(
+                "the boundary {name} holds {events} events of {bytes} bytes, but its counters say {} of {}",
+                kept.events, kept.bytes
+            )));
+        }
+        let last = read::last_event_id(self.view)?.get();
+        if newest > last {
+            return Err(self.damage(format!(
+                "the boundary {name} holds event {newest}, but the last event id is {last}"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Reads the index entries, which no digest covers, so that the engine checks their checksums.
+    pub(super) fn check_index_entries(&self) -> Result<(), Fault> {
+        let entries = tables::table_range(tables::INDEX_ENTRIES);
+        Ok(self.view.scan(&entries, Direction::Ascending, &mut |_, _| ControlFlow::Continue(()))?)
+    }
+
+    /// Looks for what the applied entry `index` must have left.
+    pub(super) fn check_batch(&self, index: u64, batch: &AppendBatch) -> Result<(), Fault> {
+        let takes_ids = batch.requests.iter().any(|request| !request.events.is_empty());
+        if takes_ids && read::last_event_id(self.view)? < batch.first_event_id {
+            return Err(
+                self.damage(format!("the last event id is older than entry {index}, which is applied"))
+            );
+        }
+        let mut first_id = batch.first_event_id.position_part();
+        for request in &batch.requests {
+            if let Some(name) = self.lacks_last_event(request, first_id)? {
+                return Err(self.damage(format!(
+                    "the boundary {name} lacks an event that entry {index} of the log saved"
+                )));
+            }
+            first_id = first_id.saturating_add_unsigned(request.events.len() as u64);
+        }
+        Ok(())
+    }
+
+    /// The name of the boundary, if the save was accepted and its last event is missing without a reason. The log does not say
+    /// which saves were accepted; their idempotency rows do.
+    fn lacks_last_event(&self, request: &AppendRequest, first_id: i64) -> Result<Option<String>, Fault> {
+        if let Some(idempotency) = &request.idempotency
+            && request.events.last().is_some_and(|event| event.due == Due::Now && event.ttl_ms.is_none())
+            && let Some(boundary) = read::boundary(self.view, request.boundary)?
+            && (boundary.state, boundary.incarnation) == (BoundaryState::Active, request.incarnation)
+            && let Some(save) = read::recorded_save(self.view, request.boundary, idempotency.key_hash)?
+            && (save.written.first.prepare_position, save.request_digest)
+                == (first_id, idempotency.request_digest)
+            && save.written.last > boundary.removed_to
+            && self
+                .view
+                .get(&tables::event_key(&EventKey::at(request.boundary, save.written.last)))?
+                .is_none()
+        {
+            return Ok(Some(boundary.definition.name));
+        }
+        Ok(None)
+    }
+
+    pub(super) fn damage(&self, what: String) -> Fault {
+        let damage = Damage::Structure("database");
+        Error::Corruption { damage, path: self.dir.to_owned(), source: Some(what.into()) }.into()
+    }
+}

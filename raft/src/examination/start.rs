@@ -1,0 +1,42 @@
+//! The part of an examination that costs a start a few reads.
+
+use tidemark_state_machine::Command;
+
+use super::{Problem, rows::Rows};
+use crate::{error::StartError, machine::Replica, types::Payload};
+
+/// The newest saves are looked for among so many entries.
+const ENTRIES_MAX: usize = 256;
+
+/// Checks that the log reaches back to the database, and that the database has the newest saves that it has applied.
+pub(crate) async fn check_at_start(replica: &Replica, group_id: u32) -> Result<(), StartError> {
+    let dir = replica.databases.dir().to_owned();
+    let progress = *replica.progress.borrow();
+    let (applied, first) = (progress.index(), replica.log.purged_index().map_or(0, |purged| purged + 1));
+    if applied + 1 < first {
+        return Err(StartError::Consensus(Problem::Gap { applied, first }.to_string()));
+    }
+    let reader = replica.log.reader();
+    for index in (first..=applied).rev().take(ENTRIES_MAX) {
+        let read = reader.read_limited(index, index + 1, 0).await;
+        let mut read =
+            read.map_err(|source| StartError::LogAccess { dir: dir.with_file_name("log"), source })?;
+        // After a snapshot the log may end earlier, or hold entries that were never committed.
+        let Some(entry) = read.pop().filter(|entry| index < applied || Some(entry.log_id) == progress.log_id)
+        else {
+            break;
+        };
+        if let Payload::Normal(command) = entry.payload
+            && let Ok(Command::AppendBatch(batch)) = Command::decode(command.0, group_id)
+        {
+            let (db, place) = (replica.databases.current(), dir.clone());
+            let check = move || Rows { view: &*db.snapshot()?, dir: &place }.check_batch(index, &batch);
+            return replica
+                .environment
+                .blocking(check)
+                .await
+                .map_err(|source| StartError::State { dir, source });
+        }
+    }
+    Ok(())
+}
