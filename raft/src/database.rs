@@ -15,7 +15,11 @@ use tidemark_storage::contract::{Db, Engine};
 use tokio::sync::watch;
 
 use self::watched::Watched;
-use crate::{error::StartError, files, vfs::Vfs};
+use crate::{
+    error::StartError,
+    files,
+    vfs::{self, Vfs},
+};
 
 const POINTER: &str = "CURRENT";
 
@@ -46,6 +50,9 @@ impl Databases {
     pub(crate) fn open(engine: Arc<dyn Engine>, vfs: Arc<dyn Vfs>, dir: &Path) -> Result<Self, StartError> {
         let database = |source| StartError::Database { dir: dir.to_owned(), source };
         files::create_directory(&*vfs, dir)?;
+        // An earlier process may have ended before its last names were durable: the pointer, the identity, the directories.
+        files::sync_directory(&*vfs, dir)?;
+        files::sync_directory(&*vfs, &vfs::parent_of(dir))?;
         let pointer = dir.join(POINTER);
         let pointed = current_number(&*vfs, dir)?;
         let number = pointed.unwrap_or(1);

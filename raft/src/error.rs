@@ -111,6 +111,16 @@ pub enum StartError {
     Consensus(String),
 }
 
+impl StartError {
+    /// Whether the disk failed a read, a write or a sync. Wrong permissions, settings and contents are no such failure.
+    pub fn is_disk_failure(&self) -> bool {
+        // RocksDB and openraft pass on only the text of the operating system's error.
+        const SIGNS: [&str; 4] = ["input/output error", "i/o error", "no space left", "quota exceeded"];
+        let text = self.to_string().to_lowercase();
+        SIGNS.iter().any(|sign| text.contains(sign))
+    }
+}
+
 /// Why a command was not proposed, or what became of it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {

@@ -16,6 +16,10 @@ pub(crate) fn create_directory(vfs: &dyn Vfs, dir: &Path) -> Result<(), StartErr
     vfs.create_directory(dir).map_err(failed("create the directory", dir))
 }
 
+pub(crate) fn sync_directory(vfs: &dyn Vfs, dir: &Path) -> Result<(), StartError> {
+    vfs.sync_directory(dir).map_err(failed("sync the directory", dir))
+}
+
 /// The content of a small file, `None` if there is none.
 pub(crate) fn read(vfs: &dyn Vfs, path: &Path) -> Result<Option<Vec<u8>>, StartError> {
     let read = || -> io::Result<Option<Vec<u8>>> {

@@ -10,7 +10,9 @@ use std::sync::{
 
 use bytes::Bytes;
 use tidemark_storage::{
-    contract::{Batch, BulkLoad, Db, Direction, Durability, KeyRange, Rows, Snapshot, Visit},
+    contract::{
+        Batch, BulkLoad, Db, Direction, Durability, FailureListener, KeyRange, Rows, Snapshot, Visit,
+    },
     error::{Error, Result},
 };
 use tokio::sync::watch;
@@ -24,11 +26,13 @@ struct Witness {
 
 impl Witness {
     fn seen<T>(&self, result: Result<T>) -> Result<T> {
-        result.inspect_err(|error| {
-            if !self.is_retired.load(Ordering::Relaxed) {
-                report(error, &self.fault);
-            }
-        })
+        result.inspect_err(|error| self.report(error))
+    }
+
+    fn report(&self, error: &Error) {
+        if !self.is_retired.load(Ordering::Relaxed) {
+            report(error, &self.fault);
+        }
     }
 }
 
@@ -53,7 +57,14 @@ pub(crate) struct Watched {
 impl Watched {
     /// Failures of `db` go to `fault`.
     pub(super) fn new(db: Arc<dyn Db>, fault: watch::Sender<Option<String>>) -> Self {
-        Self { db, witness: Arc::new(Witness { fault, is_retired: AtomicBool::new(false) }) }
+        #[cfg(feature = "seeded-faults")]
+        if tidemark_state_machine::seeded!(FailedSyncIgnored) {
+            tidemark_storage::seeded_faults::FAILED_SYNC_IGNORED.store(true, Ordering::Relaxed);
+        }
+        let witness = Arc::new(Witness { fault, is_retired: AtomicBool::new(false) });
+        let listener = Arc::clone(&witness);
+        db.on_failure(Box::new(move |error| listener.report(error)));
+        Self { db, witness }
     }
 
     /// Another database has taken its place: it reports nothing any more.
@@ -102,6 +113,18 @@ impl Db for Watched {
         self.db.disk_bytes()
     }
 
+    fn on_failure(&self, listener: FailureListener) {
+        self.db.on_failure(listener);
+    }
+
+    fn is_held_back_by_views(&self) -> bool {
+        self.db.is_held_back_by_views()
+    }
+
+    fn is_flush_worthwhile(&self) -> bool {
+        self.db.is_flush_worthwhile()
+    }
+
     fn statistics(&self) -> Vec<(String, u64)> {
         self.db.statistics()
     }
@@ -136,6 +159,10 @@ impl Snapshot for View {
 
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
         self.witness.seen(self.view.scan(range, direction, visit))
+    }
+
+    fn check_structure(&self) -> Result<()> {
+        self.witness.seen(self.view.check_structure())
     }
 
     fn copy(&self, range: &KeyRange, visit: Visit<'_>) -> Result<()> {

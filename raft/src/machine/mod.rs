@@ -282,7 +282,9 @@ impl Replica {
         let progress =
             received.database.db.snapshot().map_err(Fault::from).and_then(|view| read_progress(&*view));
         let progress = progress.map_err(io::Error::other)?;
-        let retired = self.databases.switch(received.database).map_err(io::Error::other)?;
+        let retired = self.databases.switch(received.database);
+        let retired =
+            retired.inspect_err(|error| _ = self.fault.set(error.to_string())).map_err(io::Error::other)?;
         // The new state is on stable storage, so the log may go up to it, as consensus demands next: an entry behind
         // the snapshot would leave a gap otherwise.
         self.log.set_purge_limit(progress.index());
@@ -321,8 +323,11 @@ pub(crate) fn read_applied(
         return Ok((log_id, StoredMembership::default()));
     };
     let stored = record::StoredMembership::decode(row).map_err(|source| Fault::Undecodable { source })?;
-    let stored = convert::stored_membership_from_record(&stored)
-        .expect("the membership row was written from a valid membership");
+    let stored = convert::stored_membership_from_record(&stored).map_err(|_| Fault::CorruptRow {
+        table: "metadata",
+        key: tables::raft_membership_key().to_vec(),
+        source: None,
+    })?;
     Ok((log_id, stored))
 }
 
@@ -460,5 +465,24 @@ impl<RT: AsyncRuntime> RaftSnapshotBuilder<Types<RT>> for SnapshotBuilder<RT> {
         let (meta, snapshot) =
             view.ok_or_else(|| io::Error::other("nothing is applied, so there is no snapshot"))?;
         Ok(openraft::storage::Snapshot { meta, snapshot: SnapshotData::Source(Source { snapshot }) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemark_storage::Overlay;
+
+    use super::*;
+
+    #[test]
+    fn a_membership_row_that_makes_no_sense_is_an_error() {
+        // A voter that is no member.
+        let mut membership = record::Membership::default();
+        membership.configs.push(Default::default());
+        membership.configs[0].node_ids.push(7);
+        let row = record::StoredMembership { membership: Some(membership), ..Default::default() };
+        let mut state = Overlay::empty();
+        state.put(tables::raft_membership_key(), row.encode_to_vec());
+        assert!(matches!(read_applied(&state), Err(Fault::CorruptRow { .. })));
     }
 }

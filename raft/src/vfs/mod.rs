@@ -184,7 +184,7 @@ pub fn read_whole(file: &dyn VfsFile) -> io::Result<Content> {
 }
 
 /// The directory that holds a path's name.
-fn parent_of(path: &Path) -> PathBuf {
+pub(crate) fn parent_of(path: &Path) -> PathBuf {
     match path.parent() {
         Some(parent) if parent.as_os_str().is_empty() => PathBuf::from("."),
         Some(parent) => parent.to_path_buf(),

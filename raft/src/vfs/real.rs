@@ -8,7 +8,11 @@ use std::{
     sync::Arc,
 };
 
-use rustix::fs::{Advice, FallocateFlags, FlockOperation};
+use rustix::{
+    fs::{Advice, FallocateFlags, FlockOperation},
+    io::retry_on_intr,
+};
+use tidemark_storage::error::uninterrupted;
 
 use super::{Access, Vfs, VfsFile, VfsLock, parent_of};
 
@@ -20,10 +24,12 @@ impl Vfs for RealVfs {
     fn create_directory(&self, directory: &Path) -> io::Result<()> {
         let missing: Vec<PathBuf> =
             directory.ancestors().take_while(|path| !path.exists()).map(Path::to_path_buf).collect();
-        std::fs::create_dir_all(directory)?;
+        uninterrupted(|| std::fs::create_dir_all(directory))?;
         // Outermost first: a directory is reachable only once its parent's entry is durable.
         for created in missing.iter().rev().filter(|path| !path.as_os_str().is_empty()) {
-            self.sync_directory(&parent_of(created))?;
+            // The next call would take directories that exist for durable.
+            self.sync_directory(&parent_of(created))
+                .inspect_err(|_| missing.iter().for_each(|path| _ = std::fs::remove_dir(path)))?;
         }
         Ok(())
     }
@@ -38,16 +44,16 @@ impl Vfs for RealVfs {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        std::fs::rename(from, to)
+        uninterrupted(|| std::fs::rename(from, to))
     }
 
     fn unlink(&self, path: &Path) -> io::Result<()> {
-        std::fs::remove_file(path)
+        uninterrupted(|| std::fs::remove_file(path))
     }
 
     fn list(&self, directory: &Path) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in std::fs::read_dir(directory)? {
+        for entry in uninterrupted(|| std::fs::read_dir(directory))? {
             // Our own names are ASCII; others are not ours and need only be told apart.
             names.push(entry?.file_name().to_string_lossy().into_owned());
         }
@@ -65,7 +71,7 @@ impl Vfs for RealVfs {
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn VfsLock>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
-        rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive)?;
+        retry_on_intr(|| rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive))?;
         Ok(Box::new(RealLock { _file: file }))
     }
 
@@ -104,7 +110,7 @@ impl VfsFile for RealFile {
     }
 
     fn preallocate(&self, length: u64) -> io::Result<()> {
-        match rustix::fs::fallocate(&self.0, FallocateFlags::empty(), 0, length) {
+        match retry_on_intr(|| rustix::fs::fallocate(&self.0, FallocateFlags::empty(), 0, length)) {
             // Not every file system can reserve space; writes then find out by themselves.
             Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => {
                 if self.0.metadata()?.len() < length {
