@@ -1,7 +1,8 @@
 //! Backups: the state of this node at one entry of the log, as the bytes of a file.
 //!
 //! A backup reads one view of the database from its first row to its last, and what the view shows cannot be removed
-//! meanwhile. So there are few at a time, and a receiver that takes nothing is given up.
+//! meanwhile. So there are few at a time, and a receiver that takes nothing is given up. Backups that overlap would let
+//! SQLite's WAL grow for ever, so one that finds it long waits for the other to end.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,7 +11,7 @@ use futures::{StreamExt, stream::BoxStream};
 use tidemark_proto::{ApiError, LimitKind, v1};
 use tidemark_raft::backup::Encoder;
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, mpsc},
+    sync::{OwnedRwLockReadGuard, OwnedSemaphorePermit, RwLock, Semaphore, mpsc},
     time::Instant,
 };
 
@@ -28,19 +29,29 @@ const MESSAGE_BYTES_MAX: usize = 1 << 20;
 /// A receiver may take so long for one message.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A backup that waits sends an empty message so often.
+const WAIT_STEP: Duration = Duration::from_millis(250);
+
+/// After the other backup has ended, the database gets so many steps to catch up.
+const CATCH_UP_STEPS: u32 = 40;
+
 /// Room for the backups of a node.
 #[derive(Debug)]
-pub(super) struct Backups(Arc<Semaphore>);
+pub(super) struct Backups {
+    places: Arc<Semaphore>,
+    /// Shared by those that hold a view.
+    reading: Arc<RwLock<()>>,
+}
 
 impl Default for Backups {
     fn default() -> Self {
-        Self(Arc::new(Semaphore::new(BACKUPS_MAX)))
+        Self { places: Arc::new(Semaphore::new(BACKUPS_MAX)), reading: Arc::default() }
     }
 }
 
 impl Backups {
     fn begin(&self) -> Result<OwnedSemaphorePermit, ApiError> {
-        Arc::clone(&self.0).try_acquire_owned().map_err(|_| ApiError::LimitExceeded {
+        Arc::clone(&self.places).try_acquire_owned().map_err(|_| ApiError::LimitExceeded {
             limit: "backups of one node at a time".to_owned(),
             maximum: BACKUPS_MAX as u64,
             actual: BACKUPS_MAX as u64 + 1,
@@ -72,15 +83,27 @@ impl Api {
         let level = validate::level(request.consistency.as_ref())?;
         let permit = self.backups.begin()?;
         self.fresh_enough(level, deadline).await?;
-        let (raft, boundary) = (self.raft.clone(), request.boundary.clone());
-        let only = move || raft.backup((!boundary.is_empty()).then_some(&*boundary));
-        let encoder = self.environment.blocking(only).await;
-        let encoder = encoder.map_err(|fault| outcome::fault(&fault))?;
+        let boundary = request.boundary.clone();
+        let view = if self.raft.database().is_held_back_by_views() {
+            None
+        } else {
+            Some(self.backup_view(&boundary).await?)
+        };
         let (parts, received) = mpsc::channel(1);
         let executor = Arc::clone(&self.environment.executor);
         executor.spawn(Box::pin(async move {
+            let write = async {
+                let (encoder, _reading) = match view {
+                    Some(view) => view,
+                    None => {
+                        self.wait_for_other_backups(&parts).await?;
+                        self.backup_view(&boundary).await?
+                    }
+                };
+                self.write(encoder, &parts).await
+            };
             let written = tokio::select! {
-                written = self.write(encoder, &parts) => written,
+                written = write => written,
                 () = self.stopping() => Err(ApiError::Stopping),
             };
             drop(permit);
@@ -90,6 +113,25 @@ impl Api {
             }
         }));
         Ok(messages(received))
+    }
+
+    async fn backup_view(&self, boundary: &str) -> Result<(Encoder, OwnedRwLockReadGuard<()>), ApiError> {
+        let reading = Arc::clone(&self.backups.reading).read_owned().await;
+        let (raft, boundary) = (self.raft.clone(), boundary.to_owned());
+        let only = move || raft.backup((!boundary.is_empty()).then_some(&*boundary));
+        let encoder = self.environment.blocking(only).await.map_err(|fault| outcome::fault(&fault))?;
+        Ok((encoder, reading))
+    }
+
+    async fn wait_for_other_backups(&self, parts: &Parts) -> Result<(), ApiError> {
+        tracing::info!("a backup waits until the database has emptied its write-ahead file");
+        let mut steps_alone = 0;
+        while steps_alone < CATCH_UP_STEPS && self.raft.database().is_held_back_by_views() {
+            steps_alone += u32::from(self.backups.reading.try_write().is_ok());
+            hand_on(parts, Part::Message(v1::TakeBackupResponse::default())).await?;
+            tokio::time::sleep(WAIT_STEP).await;
+        }
+        Ok(())
     }
 
     async fn write(&self, mut encoder: Encoder, parts: &Parts) -> Result<(), ApiError> {
