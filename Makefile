@@ -2,7 +2,7 @@
 
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help demo test fix chaos leases kill-loop chaos-power racers catalog boundaries subscriptions relay schedules groups recovery nemeses worst-nemeses bench release upgrade rocksdb-lib fresh-machine
+.PHONY: help demo test fix chaos leases kill-loop chaos-power chaos-syscalls racers catalog boundaries subscriptions relay schedules groups recovery nemeses worst-nemeses bench release upgrade rocksdb-lib fresh-machine
 
 help: ## Shows this list
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | while IFS=$$'\t' read -r name text; do printf '  make %-14s %s\n' "$$name" "$$text"; done
@@ -44,7 +44,7 @@ racers: ## Lets clients decide on the same facts at once: one wins (N=200 ENGINE
 	$${CARGO_TARGET_DIR:-target}/debug/chaos racers --rounds $(N) --kills $(N) --engine $(ENGINE)
 
 nemeses: TIME ?= 30
-nemeses: NEMESES ?= none kill kill-all pause storm halves one-way bridge flapping leader-alone clock membership disk-full power kill,pause,halves,clock,membership
+nemeses: NEMESES ?= none kill kill-all pause storm halves one-way bridge flapping leader-alone clock membership disk-full all-disks-full power kill,pause,halves,clock,membership
 nemeses: REPORTS ?= target/nemeses
 nemeses: ## Runs all workloads against one nemesis after the other; needs root (TIME=30 ENGINE=rocksdb or sqlite)
 worst-nemeses: TIME ?= 180
@@ -72,6 +72,12 @@ chaos-power: ## Cuts the power of all servers at once, many times: unsynced writ
 	@scripts/system-packages.sh disks
 	$(with_engine) cargo build --locked -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
 	$${CARGO_TARGET_DIR:-target}/debug/chaos power --rounds $(N) --engine $(ENGINE)
+
+chaos-syscalls: ENGINES ?= $(or $(ENGINE),sqlite rocksdb)
+chaos-syscalls: ## Lets each system call on a server's files fail once, then cuts the power (ENGINES="sqlite rocksdb", ARGS="--only Sync")
+	@scripts/system-packages.sh disks
+	scripts/with-rocksdb.sh cargo build --locked -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/rocksdb,tidemark-chaos-tests/rocksdb
+	for engine in $(ENGINES); do $${CARGO_TARGET_DIR:-target}/debug/chaos syscalls --engine $$engine $(ARGS) || exit 1; done
 
 catalog: N ?= 100
 catalog: ENGINE ?= rocksdb

@@ -11,7 +11,7 @@ use tidemark_state_machine::seeded_faults::SeededFault;
 use crate::{
     processes::{
         boundaries, catalog, groups, kill_loop, power, racers, recovery, relay, run, schedules,
-        subscriptions, upgrade,
+        subscriptions, syscalls, upgrade,
     },
     simulation,
 };
@@ -34,6 +34,8 @@ enum Command {
     KillLoop(kill_loop::Args),
     /// Cuts the power of all nodes at once, under load, many times: what was not synced is lost.
     Power(power::Args),
+    /// Lets each system call of a server on its files fail once, and cuts the power afterwards.
+    Syscalls(syscalls::Args),
     /// Runs workloads on real processes while something breaks, and judges what clients saw.
     Run(run::Args),
     /// Lets many clients decide on the same facts at once, on real processes: exactly one may win each time.
@@ -71,6 +73,7 @@ pub fn main() -> ExitCode {
         Command::Leases(args) => simulation::leases::main(args),
         Command::KillLoop(args) => kill_loop::main(args),
         Command::Power(args) => power::main(args),
+        Command::Syscalls(args) => syscalls::main(args),
         Command::Run(args) => run::main(args),
         Command::Racers(args) => racers::main(args),
         Command::Catalog(args) => catalog::main(args),

@@ -98,6 +98,15 @@ impl File {
         }
     }
 
+    /// As Linux after a failed sync: what was written can still be read, and no later sync takes it to the disk.
+    pub(super) fn drop_unsynced(&mut self) {
+        for change in &mut self.unsynced {
+            if matches!(change, Change::Write { .. }) {
+                *change = Change::Length(self.current.length());
+            }
+        }
+    }
+
     /// Keeps what is durable and, as `random` says, parts of the rest.
     pub(super) fn lose_power(&mut self, random: &mut SmallRng) {
         let parts = self.parts();
@@ -204,6 +213,16 @@ mod tests {
         file.set_length(0);
         let left = after_power_cuts(&file);
         assert!(left.iter().any(|left| left == b"tide") && left.iter().any(Vec::is_empty));
+    }
+
+    #[test]
+    fn what_a_failed_sync_dropped_is_read_and_never_durable() {
+        let mut file = File::default();
+        file.write(0, b"a");
+        file.drop_unsynced();
+        file.sync(file.now());
+        assert_eq!(file.read(0, 1), b"a");
+        assert!(after_power_cuts(&file).iter().all(|left| left == b"\0"));
     }
 
     #[test]

@@ -6,6 +6,7 @@
 //!
 //! The simulation has a disk of its own (`tidemark_raft::vfs`), which our code calls without a kernel between them.
 
+pub(crate) mod calls;
 mod content;
 mod file;
 mod model;

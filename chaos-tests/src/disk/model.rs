@@ -10,6 +10,7 @@ use fuser::Errno;
 use rand::{SeedableRng, rngs::SmallRng};
 
 use super::{
+    calls::{Action, Calls, Failure},
     file::{File, Moment},
     names::{Names, ROOT},
 };
@@ -28,6 +29,8 @@ pub struct Disk {
     next: u64,
     capacity_bytes: u64,
     fails: bool,
+    /// None unless somebody watches.
+    calls: Option<Calls>,
 }
 
 #[derive(Clone, Debug)]
@@ -67,6 +70,7 @@ impl Disk {
             next: ROOT + 1,
             capacity_bytes: CAPACITY_BYTES,
             fails: false,
+            calls: None,
         }
     }
 
@@ -90,6 +94,36 @@ impl Disk {
     /// From now on nothing can grow: ENOSPC.
     pub fn fill(&mut self) {
         self.capacity_bytes = self.used_bytes();
+    }
+
+    /// From now on files can grow by `bytes` together.
+    pub fn leave_free(&mut self, bytes: u64) {
+        self.capacity_bytes = self.used_bytes() + bytes;
+    }
+
+    /// Counts calls anew and lets `failure` happen. Gives the calls so far.
+    pub(crate) fn watch(&mut self, failure: Option<Failure>) -> Calls {
+        self.calls.replace(Calls { failure, ..Calls::default() }).unwrap_or_default()
+    }
+
+    /// Whether a failure is still to happen.
+    pub(crate) fn is_to_fail(&self) -> bool {
+        self.calls.as_ref().is_some_and(|calls| calls.failure.is_some())
+    }
+
+    /// Whether the kernel must pass on each read of a file, so that it can fail. Files that are mapped need the kernel's cache.
+    pub(super) fn is_uncached(&self, inode: u64) -> bool {
+        self.calls.is_some() && !self.names.path(inode).ends_with("-shm")
+    }
+
+    /// Counts a call on `inode`, or on a `name` in it, and fails if its turn has come.
+    pub(super) fn attempt(&mut self, action: Action, inode: u64, name: Option<&OsStr>) -> Result<()> {
+        let Some(calls) = &mut self.calls else { return Ok(()) };
+        let mut path = self.names.path(inode);
+        if name.is_some() || inode == ROOT {
+            path += &format!("/{}", name.unwrap_or_default().display());
+        }
+        calls.attempt(action, &path)
     }
 
     /// There is space again.
@@ -162,6 +196,7 @@ impl Disk {
         kind: Kind,
         permissions: u16,
     ) -> Result<Attributes> {
+        self.attempt(Action::Create, directory, Some(name))?;
         self.check()?;
         if self.names.get(directory, name).is_some() {
             return Err(Errno::EEXIST);
@@ -185,6 +220,7 @@ impl Disk {
 
     /// Removes a name of a file, or an empty directory.
     pub(super) fn remove(&mut self, directory: u64, name: &OsStr) -> Result<()> {
+        self.attempt(Action::Remove, directory, Some(name))?;
         self.check()?;
         let inode = self.names.get(directory, name).ok_or(Errno::ENOENT)?;
         if self.names.list(inode).next().is_some() {
@@ -196,6 +232,7 @@ impl Disk {
 
     /// Replaces what has the new name, unless that is a directory with something in it.
     pub(super) fn rename(&mut self, from: (u64, &OsStr), to: (u64, &OsStr)) -> Result<()> {
+        self.attempt(Action::Rename, to.0, Some(to.1))?;
         self.check()?;
         let inode = self.names.get(from.0, from.1).ok_or(Errno::ENOENT)?;
         let replaced = self.names.get(to.0, to.1);
@@ -230,10 +267,12 @@ impl Disk {
     }
 
     pub(super) fn read(&mut self, inode: u64, offset: u64, size: u32) -> Result<Vec<u8>> {
+        self.attempt(Action::Read, inode, None)?;
         Ok(self.file(inode)?.read(in_memory(offset)?, in_memory(size.into())?))
     }
 
     pub(super) fn write(&mut self, inode: u64, offset: u64, bytes: &[u8]) -> Result<()> {
+        self.attempt(Action::Write, inode, None)?;
         self.reserve(inode, offset + bytes.len() as u64)?;
         self.file(inode)?.write(in_memory(offset)?, bytes);
         Ok(())
@@ -241,6 +280,7 @@ impl Disk {
 
     /// Cuts the end off, or adds zeros, for which there must be space.
     pub(super) fn set_length(&mut self, inode: u64, length: u64) -> Result<()> {
+        self.attempt(Action::Resize, inode, None)?;
         self.reserve(inode, length)?;
         self.file(inode)?.set_length(in_memory(length)?);
         Ok(())
@@ -260,12 +300,19 @@ impl Disk {
 
     /// Makes that durable.
     pub(super) fn sync(&mut self, inode: u64, moment: Moment) -> Result<()> {
+        if let Err(error) = self.attempt(Action::Sync, inode, None) {
+            if error != Errno::EINTR {
+                self.file(inode)?.drop_unsynced();
+            }
+            return Err(error);
+        }
         self.file(inode)?.sync(moment);
         Ok(())
     }
 
     /// Makes the names in a directory durable.
     pub(super) fn sync_directory(&mut self, directory: u64) -> Result<()> {
+        self.attempt(Action::Sync, directory, None)?;
         self.check()?;
         self.names.sync(directory);
         self.forget_unnamed();

@@ -35,6 +35,14 @@ impl Names {
         within.map(|((_, name), inode)| (name.as_os_str(), *inode))
     }
 
+    /// A path of `inode` from the root; empty for the root, and for what has no name.
+    pub(super) fn path(&self, inode: u64) -> String {
+        let place = self.current.iter().find(|(_, named)| **named == inode);
+        place
+            .map(|((directory, name), _)| format!("{}/{}", self.path(*directory), name.display()))
+            .unwrap_or_default()
+    }
+
     pub(super) fn links(&self, inode: u64) -> usize {
         self.current.values().filter(|named| **named == inode).count()
     }

@@ -14,7 +14,10 @@ use fuser::{
 };
 use parking_lot::Mutex;
 
-use super::model::{Attributes, Disk, Kind};
+use super::{
+    calls::Action,
+    model::{Attributes, Disk, Kind},
+};
 
 /// The kernel may remember names and attributes: nobody else changes them.
 const REMEMBERED: Duration = Duration::from_secs(3_600);
@@ -23,6 +26,9 @@ const BLOCK_BYTES: u32 = 4_096;
 
 /// `fallocate` with this flag reserves space and leaves the length.
 const KEEP_SIZE: i32 = 1;
+
+/// With these it makes a hole. Here a hole is zeros, and frees no space.
+const PUNCH_HOLE: i32 = 2 | KEEP_SIZE;
 
 /// What a directory had when it was opened: names that are removed meanwhile must not hide others.
 type Listing = Vec<(u64, Kind, OsString)>;
@@ -76,6 +82,10 @@ fn file_type(kind: Kind) -> FileType {
 
 fn permissions(mode: u32, umask: u32) -> u16 {
     u16::try_from(mode & !umask & 0o7777).expect("twelve bits are left")
+}
+
+fn open_flags(disk: &Disk, inode: u64) -> FopenFlags {
+    if disk.is_uncached(inode) { FopenFlags::FOPEN_DIRECT_IO } else { FopenFlags::empty() }
 }
 
 fn done(result: Result<(), Errno>, reply: ReplyEmpty) {
@@ -157,7 +167,13 @@ impl Filesystem for Server {
         match created.and_then(|created| disk.open(created.inode).map(|()| created)) {
             Ok(created) => {
                 let shown = self.shown(&created);
-                reply.created(&REMEMBERED, &shown, Generation(0), FileHandle(0), FopenFlags::empty());
+                reply.created(
+                    &REMEMBERED,
+                    &shown,
+                    Generation(0),
+                    FileHandle(0),
+                    open_flags(&disk, created.inode),
+                );
             }
             Err(error) => reply.error(error),
         }
@@ -193,8 +209,9 @@ impl Filesystem for Server {
     }
 
     fn open(&self, _: &Request, inode: INodeNo, _: OpenFlags, _kill_suid_gid: bool, reply: ReplyOpen) {
-        match self.disk.lock().open(inode.0) {
-            Ok(()) => reply.opened(FileHandle(0), FopenFlags::empty()),
+        let mut disk = self.disk.lock();
+        match disk.attempt(Action::Open, inode.0, None).and_then(|()| disk.open(inode.0)) {
+            Ok(()) => reply.opened(FileHandle(0), open_flags(&disk, inode.0)),
             Err(error) => reply.error(error),
         }
     }
@@ -264,6 +281,10 @@ impl Filesystem for Server {
                 if attributes.length < end { disk.set_length(inode.0, end) } else { Ok(()) }
             }),
             KEEP_SIZE => disk.reserve(inode.0, end),
+            PUNCH_HOLE => disk.attributes(inode.0).and_then(|attributes| {
+                let zeros = vec![0; end.min(attributes.length).saturating_sub(offset) as usize];
+                disk.write(inode.0, offset.min(attributes.length), &zeros)
+            }),
             _ => Err(Errno::EOPNOTSUPP),
         };
         done(result, reply);
@@ -281,7 +302,8 @@ impl Filesystem for Server {
     }
 
     fn opendir(&self, _: &Request, inode: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        match self.disk.lock().list(inode.0) {
+        let mut disk = self.disk.lock();
+        match disk.attempt(Action::Open, inode.0, None).and_then(|()| disk.list(inode.0)) {
             Ok(listing) => {
                 let mut listings = self.listings.lock();
                 let handle = listings.last_key_value().map_or(0, |(last, _)| last + 1);

@@ -25,6 +25,7 @@ mod report;
 pub mod run;
 pub mod schedules;
 pub mod subscriptions;
+pub mod syscalls;
 pub mod upgrade;
 mod verify;
 
