@@ -11,10 +11,15 @@ use std::{
 
 use futures::future::BoxFuture;
 
-pub use self::executor::TokioExecutor;
+pub use self::{
+    executor::TokioExecutor,
+    supervisor::{SupervisedRuntime, Supervisor},
+};
 use crate::{network::Transport, vfs::Vfs};
 
 mod executor;
+mod pool;
+mod supervisor;
 
 /// Wall and monotonic time.
 pub trait Clock: Send + Sync + 'static {
@@ -39,7 +44,7 @@ pub trait Random: Send + Sync + 'static {
 
 /// Where tasks and blocking work run.
 pub trait Executor: Send + Sync + 'static {
-    /// Runs `task` concurrently until it ends or the node stops.
+    /// Runs `task` concurrently until it ends or the node stops. Its panic is a fault of the node.
     fn spawn(&self, task: BoxFuture<'static, ()>);
 
     /// Runs `job`, which may block on disk, where it cannot starve tasks.

@@ -1,48 +1,22 @@
 //! Where a real node runs its tasks and its blocking work.
 
-use std::{
-    collections::VecDeque,
-    panic::{AssertUnwindSafe, catch_unwind},
-    sync::Arc,
-};
-
 use futures::future::BoxFuture;
-use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-use super::Executor;
-
-type Job = Box<dyn FnOnce() + Send>;
+use super::{
+    Executor, Supervisor,
+    pool::{Job, Pool},
+};
 
 /// Tasks on a tokio runtime and blocking work on its blocking pool; everything ends when the executor is stopped.
-///
-/// A thread that is done with a job takes the next one. The pool alone would wake another thread for each, and that costs
-/// more than most of them: a read of an event takes microseconds.
 #[derive(Clone)]
 pub struct TokioExecutor {
     runtime: Handle,
-    /// Its threads run background work.
-    background: Handle,
+    blocking: Pool,
+    background: Pool,
     stop: CancellationToken,
-    jobs: Arc<Mutex<Jobs>>,
-}
-
-/// Blocking work that waits for a thread.
-///
-/// **Invariant**: while there is some, a thread is on its way. So a job that takes long holds up no other.
-#[derive(Default)]
-struct Jobs {
-    waiting: VecDeque<Job>,
-    /// A thread was asked for and has not begun.
-    is_one_coming: bool,
-}
-
-impl Jobs {
-    /// Whether a thread is to be asked for.
-    fn needs_another(&mut self) -> bool {
-        !self.waiting.is_empty() && !std::mem::replace(&mut self.is_one_coming, true)
-    }
+    supervisor: Supervisor,
 }
 
 impl std::fmt::Debug for TokioExecutor {
@@ -54,46 +28,42 @@ impl std::fmt::Debug for TokioExecutor {
 impl TokioExecutor {
     /// An executor on `runtime`.
     pub fn new(runtime: Handle) -> Self {
-        Self { background: runtime.clone(), runtime, stop: CancellationToken::new(), jobs: Arc::default() }
+        let blocking = Pool::new(runtime.clone());
+        Self {
+            runtime,
+            background: blocking.clone(),
+            blocking,
+            stop: CancellationToken::new(),
+            supervisor: Supervisor::default(),
+        }
     }
 
     /// Background work is done by the blocking threads of `background`, which ought to have a low priority.
     #[must_use]
     pub fn with_background(self, background: Handle) -> Self {
-        Self { background, ..self }
+        Self { background: Pool::new(background), ..self }
+    }
+
+    /// Tells `supervisor` of a task that panics, and of work for which the system starts no thread.
+    #[must_use]
+    pub fn supervised(self, supervisor: Supervisor) -> Self {
+        let executor = Self { supervisor, ..self };
+        for pool in [executor.blocking.clone(), executor.background.clone()] {
+            let supervisor = executor.supervisor.clone();
+            executor.spawn(Box::pin(async move { supervisor.fail(pool.starved().await) }));
+        }
+        executor
     }
 
     /// Cancels every task at its next await point.
     pub fn stop(&self) {
         self.stop.cancel();
     }
-
-    fn ask_for_a_thread(&self) {
-        let executor = self.clone();
-        self.runtime.spawn_blocking(move || executor.work());
-    }
-
-    /// Does what waits until nothing does.
-    fn work(&self) {
-        self.jobs.lock().is_one_coming = false;
-        loop {
-            let (job, needs_another) = {
-                let mut jobs = self.jobs.lock();
-                let Some(job) = jobs.waiting.pop_front() else { return };
-                (job, jobs.needs_another())
-            };
-            if needs_another {
-                self.ask_for_a_thread();
-            }
-            // The panic was reported, and whoever waits for a result learns of it when there is none.
-            let _ = catch_unwind(AssertUnwindSafe(job));
-        }
-    }
 }
 
 impl Executor for TokioExecutor {
     fn spawn(&self, task: BoxFuture<'static, ()>) {
-        let stop = self.stop.clone();
+        let (stop, task) = (self.stop.clone(), self.supervisor.clone().watch(task));
         self.runtime.spawn(async move {
             // First: a runtime that ends drops blocking work, and whoever waits for that must not notice.
             tokio::select! {
@@ -105,26 +75,28 @@ impl Executor for TokioExecutor {
     }
 
     fn spawn_blocking(&self, job: Job) {
-        let needs_another = {
-            let mut jobs = self.jobs.lock();
-            jobs.waiting.push_back(job);
-            jobs.needs_another()
-        };
-        if needs_another {
-            self.ask_for_a_thread();
-        }
+        self.blocking.run(job);
     }
 
     fn spawn_background(&self, job: Job) {
-        self.background.spawn_blocking(job);
+        self.background.run(job);
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc;
+    use std::sync::{Arc, mpsc};
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_task_that_panics_is_a_fault() {
+        let supervisor = Supervisor::default();
+        let executor = TokioExecutor::new(Handle::current()).supervised(supervisor.clone());
+        executor.spawn(Box::pin(async { panic!("on purpose") }));
+        let fault = tokio::time::timeout(std::time::Duration::from_secs(1), supervisor.fault()).await;
+        assert!(fault.expect("it is noticed").contains("on purpose"));
+    }
 
     #[tokio::test]
     async fn jobs_that_wait_for_each_other_all_run() {
