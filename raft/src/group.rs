@@ -17,6 +17,7 @@ use openraft::{AsyncRuntime, SnapshotPolicy, errors::RaftError};
 use tidemark_state_machine::Fault;
 use tidemark_storage::contract::Engine;
 
+pub(crate) use self::duties::flush;
 use self::{
     adapter::Openraft,
     duties::run_duties,
@@ -127,6 +128,7 @@ pub async fn start<RT: AsyncRuntime>(
     let replica = Arc::new(replica);
     check_log_reaches_state(&options, &replica)?;
     check_feature_level(&options, &replica)?;
+    crate::examination::check_at_start(&replica, options.group_id).await?;
 
     let activity = Arc::<Activity>::default();
     let network = Network::<RT>::new(Shared {
@@ -282,7 +284,7 @@ fn assemble<RT: AsyncRuntime>(
         environment: environment.clone(),
     };
     let barrier = ReadIndex::start(&environment, Arc::new(remote_round), round_timeout);
-    run_duties(&environment, &options, &replica, &raft);
+    run_duties(&environment, &options, &replica, &contacts.space, &raft);
     let members = Arc::new(Members {
         raft: raft.clone(),
         own_id: identity.node_id,

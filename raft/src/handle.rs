@@ -31,6 +31,7 @@ use crate::{
         service::{Contacts, Upcalls},
     },
     snapshot::{self, Pace},
+    space::Space,
     types::{LogId, NodeId},
     wake_ups::Listener,
 };
@@ -347,6 +348,11 @@ impl Handle {
         Clocks::new(self.inner.contacts.wall_clocks(self.inner.identity.node_id), voters)
     }
 
+    /// How much space the disks of the members have left.
+    pub fn space(&self) -> &Space {
+        &self.inner.contacts.space
+    }
+
     /// What this member has done since it started.
     pub fn activity(&self) -> &Activity {
         &self.inner.activity
@@ -418,6 +424,11 @@ impl Handle {
     /// Why this member had to stop; `None` while it runs. Changes are announced.
     pub fn fault(&self) -> watch::Receiver<Option<String>> {
         self.inner.fault.clone()
+    }
+
+    /// Why log or database have failed, if they have; also after [`shutdown`](Self::shutdown).
+    pub fn storage_fault(&self) -> Option<String> {
+        self.inner.replica.fault()
     }
 
     /// Stops consensus, puts everything applied on stable storage and closes the log.

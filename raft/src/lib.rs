@@ -25,6 +25,7 @@ mod machine;
 mod members;
 pub mod network;
 pub mod snapshot;
+pub mod space;
 pub mod types;
 pub mod vfs;
 pub mod wake_ups;

@@ -1,20 +1,29 @@
 //! What every member does beside consensus: flush the database, cut the log, build indexes.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use openraft::{AsyncRuntime, async_runtime::watch::WatchReceiver};
 use tidemark_state_machine::index::fill::Filler;
 
 use super::{Options, Raft, Retention};
-use crate::{environment::Environment, machine::Replica, types::NodeId};
+use crate::{
+    environment::Environment,
+    machine::Replica,
+    space::Space,
+    types::{LogId, NodeId},
+};
 
 /// The log may be cut at most this often.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// After a step of building indexes has failed.
+const BUILD_AGAIN: Duration = Duration::from_secs(5);
 
 pub(super) fn run_duties<RT: AsyncRuntime>(
     environment: &Environment,
     options: &Options,
     replica: &Arc<Replica>,
+    space: &Arc<Space>,
     raft: &Raft<RT>,
 ) {
     let retention = &options.retention;
@@ -25,18 +34,21 @@ pub(super) fn run_duties<RT: AsyncRuntime>(
         raft: raft.clone(),
         retention: retention.clone(),
         data_dir: options.data_dir.clone(),
+        space: Arc::clone(space),
+        patience: Duration::from_millis(options.timing.election_max_ms),
         waits_for: None,
     };
     environment.executor.spawn(Box::pin(cut.run()));
-    environment.executor.spawn(Box::pin(build_indexes(Arc::clone(replica))));
+    environment.executor.spawn(Box::pin(build_indexes(Arc::clone(replica), Arc::clone(space))));
 }
 
 /// Builds indexes over the history, and removes the entries of dropped ones, step by step; at least half of the time is
-/// apply's.
-async fn build_indexes(replica: Arc<Replica>) {
+/// apply's. On a disk that is nearly full it only removes.
+async fn build_indexes(replica: Arc<Replica>, space: Arc<Space>) {
     loop {
         let mut filler = Filler::default();
         loop {
+            filler.set_removes_only(space.is_low());
             let building = Arc::clone(&replica);
             let step = move || building.fill_indexes(&mut filler).map(|more| (filler, more));
             match replica.environment.in_turn(replica.environment.blocking(step)).await {
@@ -44,8 +56,9 @@ async fn build_indexes(replica: Arc<Replica>) {
                 Ok((next, true)) => filler = next,
                 // Queries do without the index, and apply will tell what is wrong with the database.
                 Err(fault) => {
-                    tracing::error!(%fault, "could not build an index; a restart tries again");
-                    return;
+                    tracing::error!(%fault, "could not build an index; trying again");
+                    tokio::time::sleep(BUILD_AGAIN).await;
+                    filler = Filler::default();
                 }
             }
         }
@@ -58,24 +71,28 @@ async fn flush_regularly(replica: Arc<Replica>, interval: Duration) {
     loop {
         tokio::time::sleep(interval).await;
         let applied = replica.progress.borrow().log_id;
-        if applied == flushed {
-            continue;
-        }
-        let flushing = Arc::clone(&replica);
-        match replica.environment.blocking(move || flushing.flush()).await {
-            Ok(_) => flushed = applied,
-            // The log stays as long as it is needed, and the node stops if disk or data have failed.
-            Err(fault) => tracing::error!(%fault, "could not flush the database"),
+        if applied != flushed && replica.databases.current().is_flush_worthwhile() && flush(&replica).await {
+            flushed = applied;
         }
     }
 }
 
-/// Cuts the log when it has grown long enough.
+/// Whether it succeeded. Otherwise the log stays as long as it is needed, and the node stops if disk or data have failed.
+pub(crate) async fn flush(replica: &Arc<Replica>) -> bool {
+    let flushing = Arc::clone(replica);
+    let flushed = replica.environment.blocking(move || flushing.flush()).await;
+    flushed.inspect_err(|fault| tracing::error!(%fault, "could not flush the database")).is_ok()
+}
+
+/// Cuts the log when it has grown long enough, or the disk is nearly full.
 struct LogCutter<RT: AsyncRuntime> {
     replica: Arc<Replica>,
     raft: Raft<RT>,
     retention: Retention,
     data_dir: PathBuf,
+    space: Arc<Space>,
+    /// A member that has not answered for this long is down.
+    patience: Duration,
     /// For this member, which catches up.
     waits_for: Option<NodeId>,
 }
@@ -89,11 +106,7 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
             self.replica.catch_ups.follow(recent, &matched);
             let applied = self.replica.progress.borrow().log_id;
             recent = applied.map_or(0, |log_id| log_id.index);
-            let log = &self.replica.log;
-            if log.stats().bytes_on_disk <= self.retention.snapshot_log_bytes {
-                continue;
-            }
-            let Some(upto) = log.purge_candidate(self.retention.keep_log_bytes) else { continue };
+            let Some(upto) = self.candidate(&matched).await else { continue };
             let Some(applied) = applied else { continue };
             if self.waits(upto).await {
                 continue;
@@ -108,6 +121,26 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
                 return;
             }
         }
+    }
+
+    /// The last entry to purge now, if any; `matched` says how far the logs of the followers reach.
+    async fn candidate(&self, matched: &BTreeMap<NodeId, Option<LogId>>) -> Option<u64> {
+        let log = &self.replica.log;
+        let stats = log.stats();
+        let is_long = stats.bytes_on_disk > self.retention.snapshot_log_bytes;
+        let usual = is_long.then(|| log.purge_candidate(self.retention.keep_log_bytes)).flatten();
+        if stats.segments == 1 || !self.space.is_low() {
+            return usual;
+        }
+        flush(&self.replica).await;
+        // A follower that only lags must not need a snapshot: it has no room for a second database.
+        let answering = self.space.heard_within(self.patience);
+        let reached =
+            answering.keys().filter_map(|node_id| *matched.get(node_id)?).map(|log_id| log_id.index);
+        let all_but_newest_segment = log.purge_candidate(1)?;
+        usual
+            .max(reached.chain([all_but_newest_segment]).min())
+            .filter(|upto| Some(*upto) > stats.purged_index)
     }
 
     /// Whether the log has to stay as it is, for a member that would need another snapshot otherwise.
@@ -134,7 +167,7 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
     async fn has_room(&self) -> bool {
         let (vfs, data_dir) = (Arc::clone(&self.replica.environment.vfs), self.data_dir.clone());
         let free = self.replica.environment.blocking(move || vfs.free_bytes(&data_dir)).await;
-        free.is_ok_and(|free| free >= self.replica.log.stats().bytes_on_disk)
+        !self.space.is_low() && free.is_ok_and(|free| free >= self.replica.log.stats().bytes_on_disk)
     }
 }
 

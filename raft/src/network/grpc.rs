@@ -33,6 +33,7 @@ use super::{
     socket,
     tls::Certificates,
 };
+use crate::types::NodeId;
 
 /// Limits and time-outs of peer connections.
 #[derive(Clone, Debug)]
@@ -87,6 +88,8 @@ impl GrpcTransport {
             .http2_keep_alive_interval(self.options.keep_alive)
             .keep_alive_timeout(self.options.keep_alive)
             .keep_alive_while_idle(true)
+            // Late answers to calls that were given up count here, over the whole life of a connection.
+            .http2_max_local_error_reset_streams(None)
             .initial_stream_window_size(stream_window)
             .initial_connection_window_size(connection_window);
         let timeout = self.options.connect_timeout;
@@ -300,6 +303,22 @@ impl GrpcService {
         let requests = self.admit(request)?;
         Ok(requests.scan((), |(), message| std::future::ready(message.ok())).boxed())
     }
+
+    /// Who calls, if it is a member. Only for what is asked of a leader: a follower may not know its leader as a member yet.
+    fn member<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
+        let caller = handshake::caller(request.metadata()).filter(|caller| self.stores.is_member(*caller));
+        caller.ok_or_else(|| Status::failed_precondition("the caller is not a member of this cluster"))
+    }
+
+    /// A stream of requests that ends when its caller is removed.
+    fn admit_member_stream<T: Send + 'static>(
+        &self,
+        request: Request<Streaming<T>>,
+    ) -> Result<Stream<T>, Status> {
+        let (caller, stores) = (self.member(&request)?, self.stores.clone());
+        let requests = self.admit_stream(request)?;
+        Ok(requests.take_while(move |_| std::future::ready(stores.is_member(caller))).boxed())
+    }
 }
 
 fn reply<T>(answer: Result<T, PeerError>) -> Result<Response<T>, Status> {
@@ -364,6 +383,7 @@ impl peer::peer_server::Peer for GrpcService {
         &self,
         request: Request<peer::ReadIndexRequest>,
     ) -> Result<Response<peer::ReadIndexResponse>, Status> {
+        self.member(&request)?;
         reply(self.peer.read_index(self.admit(request)?).await)
     }
 
@@ -371,7 +391,7 @@ impl peer::peer_server::Peer for GrpcService {
         &self,
         request: Request<Streaming<peer::ForwardRequest>>,
     ) -> Result<Response<Self::ForwardStream>, Status> {
-        reply_stream(self.peer.forward(self.admit_stream(request)?).await)
+        reply_stream(self.peer.forward(self.admit_member_stream(request)?).await)
     }
 
     async fn describe(
@@ -392,7 +412,7 @@ impl peer::peer_server::Peer for GrpcService {
         &self,
         request: Request<Streaming<peer::ConsumeRequest>>,
     ) -> Result<Response<Self::ConsumeStream>, Status> {
-        reply_stream(self.peer.consume(self.admit_stream(request)?).await)
+        reply_stream(self.peer.consume(self.admit_member_stream(request)?).await)
     }
 
     async fn describe_groups(
@@ -413,6 +433,7 @@ impl peer::peer_server::Peer for GrpcService {
         &self,
         request: Request<peer::ChangeMembersRequest>,
     ) -> Result<Response<peer::ChangeMembersResponse>, Status> {
+        self.member(&request)?;
         reply(self.peer.change_members(self.admit(request)?).await)
     }
 }

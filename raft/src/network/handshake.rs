@@ -79,6 +79,11 @@ impl Interceptor for Stamp {
     }
 }
 
+/// The node that a call says it comes from.
+pub(super) fn caller(metadata: &MetadataMap) -> Option<NodeId> {
+    metadata.get(FROM)?.to_str().ok()?.parse().ok()
+}
+
 /// Checks that a call is for this member and comes from who it says.
 pub(super) fn check(metadata: &MetadataMap, own: &PeerIdentity, stores: &Stores) -> Result<(), Status> {
     let header = |name: &str| metadata.get(name).and_then(|value| value.to_str().ok());
@@ -103,8 +108,7 @@ pub(super) fn check(metadata: &MetadataMap, own: &PeerIdentity, stores: &Stores)
     {
         return Err(Status::failed_precondition(stores::wiped(own.node_id)));
     }
-    let from = header(FROM).and_then(|from| from.parse().ok());
-    if let (Some(from), Some(shown)) = (from, store(FROM_STORE))
+    if let (Some(from), Some(shown)) = (caller(metadata), store(FROM_STORE))
         && stores.check_caller(from, shown).is_err()
     {
         return Err(Status::failed_precondition(stores::wiped(from)));

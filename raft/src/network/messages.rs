@@ -113,6 +113,7 @@ pub(crate) fn append_answer<RT: AsyncRuntime>(
         wall_clock_ms: 0,
         feature_level: 0,
         applied_index: None,
+        disk: None,
     }
 }
 

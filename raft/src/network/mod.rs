@@ -8,6 +8,7 @@ pub(crate) mod client;
 mod connector;
 pub mod grpc;
 mod handshake;
+pub mod listener;
 pub(crate) mod messages;
 pub mod service;
 pub mod socket;

@@ -25,6 +25,7 @@ use crate::{
     environment::{Clock, Environment},
     machine::{Digests, Machine},
     snapshot::{self, SnapshotData},
+    space::Space,
     types::{NodeId, Types},
 };
 
@@ -79,6 +80,7 @@ pub struct Contacts {
     readings: Mutex<Readings>,
     feature_levels: Mutex<BTreeMap<NodeId, u32>>,
     unapplied: Mutex<BTreeMap<NodeId, u64>>,
+    pub(crate) space: Arc<Space>,
     /// Monotonic milliseconds of the last message of a leader, plus one; 0: none yet.
     leader_contact: AtomicU64,
 }
@@ -94,6 +96,7 @@ impl Contacts {
             readings: Mutex::default(),
             feature_levels: Mutex::default(),
             unapplied: Mutex::default(),
+            space: Arc::default(),
             leader_contact: AtomicU64::new(0),
         }
     }
@@ -258,6 +261,7 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
             wall_clock_ms: self.environment.clock.wall_ms(),
             feature_level: self.contacts.own_feature_level(),
             applied_index: Some(applied.map_or(0, |log_id| log_id.index)),
+            disk: self.contacts.space.own(),
             ..answer
         })
     }

@@ -12,7 +12,7 @@ use tonic::transport::Uri;
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(1);
 
 /// A failure shows in what follows.
-fn prepare(stream: &TcpStream) {
+pub(super) fn prepare(stream: &TcpStream) {
     // Small messages must not wait for the delayed acknowledgement of those before.
     let _ = stream.set_nodelay(true);
     #[cfg(target_os = "linux")]

@@ -7,6 +7,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::RwLock;
+use tidemark_state_machine::seeded;
 use tokio::sync::watch;
 
 use crate::types::{Membership, NodeId};
@@ -19,7 +20,7 @@ pub type StoreId = [u8; 16];
 pub struct Stores {
     own_id: NodeId,
     own: StoreId,
-    known: Arc<RwLock<BTreeMap<NodeId, StoreId>>>,
+    known: Arc<RwLock<BTreeMap<NodeId, Option<StoreId>>>>,
     disowned: watch::Sender<Option<String>>,
 }
 
@@ -38,15 +39,20 @@ impl Stores {
 
     /// Takes over what the newest membership says.
     pub(crate) fn learn(&self, membership: &Membership) {
-        let known = membership.nodes().filter_map(|(node_id, member)| {
-            Some((*node_id, StoreId::try_from(member.store_id.as_ref()).ok()?))
-        });
+        let known = membership
+            .nodes()
+            .map(|(node_id, member)| (*node_id, StoreId::try_from(member.store_id.as_ref()).ok()));
         *self.known.write() = known.collect();
     }
 
     /// The store of a member, if it is known.
     pub(super) fn of(&self, node_id: NodeId) -> Option<StoreId> {
-        self.known.read().get(&node_id).copied()
+        self.known.read().get(&node_id).copied().flatten()
+    }
+
+    /// Whether the newest membership has this node.
+    pub(super) fn is_member(&self, node_id: NodeId) -> bool {
+        self.known.read().contains_key(&node_id) || seeded!(ServesRemovedNodes)
     }
 
     /// Checks what a caller shows of itself.

@@ -4,14 +4,14 @@
 //! for the name or the address by which it is called. Everybody with such a certificate is trusted as a member, so the
 //! authority should sign for nobody else.
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{borrow::Borrow, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use futures::StreamExt;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::{
-    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
+    io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
     net::{TcpListener, TcpStream},
     time::Instant,
 };
@@ -166,16 +166,27 @@ impl Certificates {
         self,
         listener: TcpListener,
     ) -> impl futures::Stream<Item = io::Result<TlsStream<TcpStream>>> {
+        self.secure(socket::incoming(listener))
+    }
+
+    /// As [`incoming`](Self::incoming), for connections that were accepted already.
+    pub fn secure<S>(
+        self,
+        connections: impl futures::Stream<Item = io::Result<S>>,
+    ) -> impl futures::Stream<Item = io::Result<TlsStream<S>>>
+    where
+        S: AsyncRead + AsyncWrite + Borrow<TcpStream> + Unpin,
+    {
         let refusals = Arc::<Refusals>::default();
         // Side by side: one that is slow to show its certificate holds up no other.
-        let checked = socket::incoming(listener).map(move |stream| {
+        let checked = connections.map(move |stream| {
             let (certificates, refusals) = (self.clone(), Arc::clone(&refusals));
             async move {
                 let stream = match stream {
                     Ok(stream) => stream,
                     Err(error) => return Some(Err(error)),
                 };
-                let caller = stream.peer_addr().ok();
+                let caller = stream.borrow().peer_addr().ok();
                 let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, certificates.admit(stream)).await;
                 let admitted =
                     admitted.unwrap_or_else(|_| Err("it showed no certificate in time".to_owned()));
@@ -186,9 +197,13 @@ impl Certificates {
     }
 
     /// The connection of a caller with a certificate; otherwise why it is refused.
-    async fn admit(&self, mut stream: TcpStream) -> Result<TlsStream<TcpStream>, String> {
+    async fn admit<S>(&self, mut stream: S) -> Result<TlsStream<S>, String>
+    where
+        S: AsyncRead + AsyncWrite + Borrow<TcpStream> + Unpin,
+    {
         let mut first = [0];
-        if stream.peek(&mut first).await.is_ok_and(|read| read > 0) && first != [TLS_HANDSHAKE] {
+        let socket: &TcpStream = stream.borrow();
+        if socket.peek(&mut first).await.is_ok_and(|read| read > 0) && first != [TLS_HANDSHAKE] {
             refuse_in_clear(&mut stream).await;
             return Err("it does not encrypt; see peer_tls in its configuration".to_owned());
         }
@@ -202,7 +217,7 @@ const TLS_HANDSHAKE: u8 = 0x16;
 
 /// Tells a caller that speaks HTTP/2 without encryption what is missing, in the way that its protocol has for it (RFC 9113,
 /// sections 6.5 and 6.8): an empty SETTINGS frame, and GOAWAY with the reason INADEQUATE_SECURITY and a text.
-async fn refuse_in_clear(stream: &mut TcpStream) {
+async fn refuse_in_clear(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) {
     const TEXT: &[u8] = b"members show each other certificates here: set peer_tls";
     const GOAWAY_BYTES: u8 = 8 + TEXT.len() as u8;
     let mut frames = vec![0, 0, 0, 4, 0, 0, 0, 0, 0];
