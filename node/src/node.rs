@@ -1,7 +1,10 @@
 //! The composition root: the only place where concrete types meet.
 
+mod addresses;
 mod certificates;
 mod consensus;
+pub(crate) mod descriptors;
+mod disk;
 mod examine;
 mod force_new;
 mod founders;
@@ -9,23 +12,19 @@ mod group;
 mod join;
 mod listeners;
 mod options;
+mod removal;
 mod restore;
 #[cfg(feature = "seeded-faults")]
 mod shifted_clock;
 mod upcalls;
 
-use std::{
-    net::SocketAddr,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tidemark_proto::{ApiError, peer::admission_server::AdmissionServer};
 use tidemark_raft::{
     Handle, Leadership,
-    environment::{Clock, Environment, SystemClock, TokioExecutor},
+    environment::{Clock, Environment, Executor, Supervisor, SystemClock, TokioExecutor},
     error::StartError as GroupError,
     network::tls::CertificateError,
 };
@@ -42,14 +41,17 @@ use crate::{
     relay::{self, RelayStates, Source},
     telemetry::metrics::{self, Metrics},
 };
+use addresses::bind;
 use consensus::Consensus;
+use descriptors::Descriptors;
 use group::{GroupParts, start_group};
-use listeners::{bind, bind_metrics, listen_error, serve_clients, serve_metrics, serve_peers};
+use listeners::{serve_clients, serve_metrics, serve_peers};
 use options::{
     checker_options, engine, grpc_options, half_of_the_cores, nats_source, relay_options, sequencer_options,
 };
 use upcalls::NodeUpcalls;
 
+pub(crate) use consensus::start_runtime;
 pub use examine::examine;
 pub use force_new::force_new;
 pub use restore::{RestoreError, restore};
@@ -72,11 +74,7 @@ pub enum StartError {
     #[error("start the threads of consensus: {0}")]
     Threads(#[source] std::io::Error),
     /// The disk of the data directory is full.
-    #[error(
-        "the disk of {} is full: {shortage} (the log reserves each of its files, raft.segment_bytes, in one piece); \
-         free space there, then start the node again",
-        path.display()
-    )]
+    #[error("the disk of {} is full: {shortage}; free space there, then start the node again", path.display())]
     DiskFull {
         /// The data directory.
         path: PathBuf,
@@ -121,10 +119,18 @@ pub enum StartError {
     Interrupted,
 }
 
+impl StartError {
+    /// Whether the cluster has removed this node.
+    pub fn is_removed(&self) -> bool {
+        matches!(self, Self::Join { source, .. } if removal::says_removed(source))
+    }
+}
+
 /// Why a running node ended by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StopReason {
-    /// A disk failed, data is damaged, or an entry cannot be applied: the node must not go on.
+    /// A disk failed, data is damaged, an entry cannot be applied, a task has ended, or the node
+    /// [was removed](Node::is_removed): it must not go on.
     Fault(String),
     /// A listener ended.
     Listener(String),
@@ -142,6 +148,9 @@ pub struct Node {
     listeners: CancellationToken,
     served: watch::Receiver<Option<String>>,
     clients: Mutex<Option<JoinHandle<()>>>,
+    supervisor: Supervisor,
+    /// Cancelled when the node has learned that it is no member any more.
+    removed: CancellationToken,
     executor: TokioExecutor,
     client_tasks: TokioExecutor,
     /// Consensus has threads of its own, so that client load cannot starve heartbeats.
@@ -188,20 +197,45 @@ impl Node {
     ) -> Result<Self, StartError> {
         let memory_dir = memory_dir(&config)?;
         let data_dir = memory_dir.clone().unwrap_or_else(|| config.data_dir.clone());
-        check_space(&data_dir, config.raft.segment_bytes)?;
+        disk::check_space(&config, &data_dir)?;
         let engine = engine(&config)?;
-        let clients = bind(&config.listen).await?;
-        let client_address = clients.local_addr().map_err(listen_error(&config.listen))?;
-        let metrics_listener = bind_metrics(&config).await?;
-        let advertised = config.advertise.clone().unwrap_or_else(|| client_address.into()).to_string();
+        let descriptors = Descriptors::of(&config);
+        let connections = descriptors.clients.connections;
+        if config.limits.connections.is_some_and(|wanted| wanted > connections) {
+            tracing::warn!(
+                connections,
+                "the limit of open files leaves less than limits.connections: raise it"
+            );
+        }
+        let clients = bind(&config, &config.listen, descriptors.clients).await?;
+        let client_address = clients.address();
+        let metrics_listener = match &config.metrics.listen {
+            Some(address) => Some(bind(&config, address, descriptors.metrics).await?),
+            None => None,
+        };
+        let advertised = addresses::advertised(&config, &clients).to_string();
         let consensus = Consensus::start(half_of_the_cores(config.server.raft_threads))?;
         let grpc = grpc_options(&config)?;
         let group =
             GroupParts { data_dir, engine, advertised: advertised.clone(), grpc: grpc.clone(), clock };
-        let executor =
-            TokioExecutor::new(consensus.runtime().handle().clone()).with_background(consensus.background());
-        let (raft, environment) =
-            consensus.run(start_group(config.clone(), group, executor.clone())).await??;
+        let supervisor = Supervisor::default();
+        let executor = consensus.executor(consensus.runtime().handle().clone(), &supervisor);
+        let starting = Box::pin(start_group(config.clone(), group, executor.clone()));
+        let (raft, environment) = tokio::select! {
+            started = consensus.run(supervisor.clone().watch(starting)) => started??,
+            why = supervisor.fault() => return Err(GroupError::Consensus(why).into()),
+        };
+        let removed = CancellationToken::new();
+        let silence = Duration::from_millis(config.raft.election_min_ms);
+        executor.spawn(Box::pin({
+            let removal = removal::removed(raft.clone(), grpc.certificates.clone(), silence);
+            let (supervisor, removed) = (supervisor.clone(), removed.clone());
+            async move {
+                let why = removal.await;
+                removed.cancel();
+                supervisor.fail(why);
+            }
+        }));
         if let Some((files, certificates)) = certificates::Files::of(&config).zip(grpc.certificates.clone()) {
             certificates::follow(files, certificates, &environment);
         }
@@ -222,8 +256,7 @@ impl Node {
         let catalog = catalog::start(&raft, &environment, router.checker(), &router, &leases);
         let relays = Arc::<RelayStates>::default();
         // What relays and requests do is done by the threads of clients, not by those of consensus.
-        let client_tasks =
-            TokioExecutor::new(tokio::runtime::Handle::current()).with_background(consensus.background());
+        let client_tasks = consensus.executor(tokio::runtime::Handle::current(), &supervisor);
         let client_environment =
             Environment { executor: Arc::new(client_tasks.clone()), ..environment.clone() };
         let api = Arc::new(Api::new(Parts {
@@ -263,8 +296,14 @@ impl Node {
         }
 
         let listeners = CancellationToken::new();
-        let metrics_address = metrics_listener.map(|(listener, address)| {
-            tokio::spawn(serve_metrics(Arc::downgrade(&metrics), listener, listeners.clone()));
+        let metrics_address = metrics_listener.map(|listener| {
+            let address = listener.address();
+            tracing::info!(%address, "serving metrics");
+            tokio::spawn(supervisor.clone().watch(serve_metrics(
+                Arc::downgrade(&metrics),
+                listener,
+                listeners.clone(),
+            )));
             address
         });
         // Whoever asks there shows no certificate.
@@ -273,27 +312,27 @@ impl Node {
         let (ended, served) = watch::channel(None);
         if let Some(address) = config.peer_address() {
             let listener = {
-                let address = address.clone();
-                consensus.run(async move { bind(&address).await }).await??
+                let (config, address) = (config.clone(), address.clone());
+                consensus.run(async move { bind(&config, &address, descriptors.peers).await }).await??
             };
-            consensus.runtime().spawn(serve_peers(
+            consensus.runtime().spawn(supervisor.clone().watch(serve_peers(
                 Arc::downgrade(&api),
                 raft.clone(),
                 grpc,
                 listener,
                 listeners.clone(),
                 ended.clone(),
-            ));
+            )));
         }
-        let clients = tokio::spawn(serve_clients(
+        let clients = tokio::spawn(supervisor.clone().watch(serve_clients(
             Arc::clone(&api),
             clients,
             listeners.clone(),
             ended,
             readiness_receiver,
             admissions,
-        ));
-        spawn_recovery(raft.clone(), catalog, readiness.clone());
+        )));
+        client_tasks.spawn(Box::pin(recover(raft.clone(), catalog, readiness.clone())));
         Ok(Self {
             raft,
             api,
@@ -305,6 +344,8 @@ impl Node {
             listeners,
             served,
             clients: Mutex::new(Some(clients)),
+            supervisor,
+            removed,
             executor,
             client_tasks,
             consensus: Mutex::new(Some(consensus)),
@@ -350,6 +391,8 @@ impl Node {
         let (mut fault, mut served) = (self.raft.fault(), self.served.clone());
         let why = |reason: &Option<String>| reason.clone().unwrap_or_else(|| "it ended".to_owned());
         tokio::select! {
+            biased;
+            why = self.supervisor.fault() => StopReason::Fault(why),
             fault = fault.wait_for(Option::is_some) => StopReason::Fault(match fault {
                 Ok(fault) => why(&fault),
                 Err(_) => "consensus ended".to_owned(),
@@ -361,13 +404,29 @@ impl Node {
         }
     }
 
+    /// Whether the node has learned that its cluster has removed it.
+    pub fn is_removed(&self) -> bool {
+        self.removed.is_cancelled()
+    }
+
     /// Stops in order: hands leadership over, answers what is in progress, flushes log and database.
     pub async fn shutdown(self) {
+        // The log has said what failed.
+        let _ = self.close().await;
+    }
+
+    /// As [`shutdown`](Self::shutdown).
+    ///
+    /// # Errors
+    ///
+    /// Why log or database have failed, up to their last sync.
+    pub async fn close(self) -> Result<(), String> {
         let deadline = tokio::time::Instant::now() + self.shutdown_timeout;
         self.readiness.send_replace(Readiness::Stopping);
         if tokio::time::timeout_at(deadline, self.stop()).await.is_err() {
             tracing::warn!("the shutdown took too long; the next start replays the log");
         }
+        self.raft.storage_fault().map_or(Ok(()), Err)
     }
 
     async fn stop(&self) {
@@ -436,16 +495,6 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a leader that stops waits for its successor.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A node that cannot begin the next file of its log would stop soon: better to say so before it takes part.
-fn check_space(path: &Path, needed_bytes: u64) -> Result<(), StartError> {
-    let shortage = Shortage::at(path, Some(needed_bytes));
-    match shortage.free_bytes {
-        Some(free) if free < needed_bytes => Err(StartError::DiskFull { path: path.to_path_buf(), shortage }),
-        // A file system that does not say how much is free is found out by writing to it.
-        Some(_) | None => Ok(()),
-    }
-}
-
 /// A node that keeps nothing has its log in shared memory: one code path, and nothing to find after a restart.
 fn memory_dir(config: &Config) -> Result<Option<PathBuf>, StartError> {
     if config.engine != EngineName::Memory {
@@ -457,20 +506,18 @@ fn memory_dir(config: &Config) -> Result<Option<PathBuf>, StartError> {
         .map_err(|source| StartError::MemoryDirectory { path, source })
 }
 
-fn spawn_recovery(raft: Handle, catalog: Arc<Catalog>, readiness: watch::Sender<Readiness>) {
-    tokio::spawn(async move {
-        raft.wait_for_recovery().await;
-        // Requests meet a catalog that is as old as the node's state.
-        if let Err(fault) = catalog.refresh().await {
-            tracing::error!(%fault, "cannot read the catalog");
+async fn recover(raft: Handle, catalog: Arc<Catalog>, readiness: watch::Sender<Readiness>) {
+    raft.wait_for_recovery().await;
+    // Requests meet a catalog that is as old as the node's state.
+    if let Err(fault) = catalog.refresh().await {
+        tracing::error!(%fault, "cannot read the catalog");
+    }
+    readiness.send_if_modified(|readiness| {
+        let recovering = *readiness == Readiness::Recovering;
+        if recovering {
+            *readiness = Readiness::Serving;
+            tracing::info!("recovered; serving");
         }
-        readiness.send_if_modified(|readiness| {
-            let recovering = *readiness == Readiness::Recovering;
-            if recovering {
-                *readiness = Readiness::Serving;
-                tracing::info!("recovered; serving");
-            }
-            recovering
-        });
+        recovering
     });
 }

@@ -49,6 +49,7 @@ impl Api {
             wall_clock_ms: self.environment.clock.wall_ms(),
             stamp_offset_ms,
             feature_level: self.raft.contacts().own_feature_level(),
+            disk: self.raft.space().own(),
         }
     }
 
@@ -148,6 +149,8 @@ impl Api {
                 nats_problem: described.nats_problem,
                 stamp_offset_ms: described.stamp_offset_ms,
                 feature_level: described.feature_level,
+                free_bytes: described.disk.map(|disk| disk.free_bytes),
+                min_free_bytes: described.disk.map_or(0, |disk| disk.min_free_bytes),
                 ..known
             },
         }

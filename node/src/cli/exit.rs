@@ -13,8 +13,10 @@ Exit codes:
     0  done
     1  failed: the request was refused, a check did not hold, input is wrong, or the server cannot start
     2  usage: the command line or the configuration is wrong
+       (also: the server was removed from its cluster)
     3  unavailable: no node answered in time, or the outcome is unknown
     4  fault: the server stopped because of its disk or its data; its log says more
+       (also: a task of the server has failed, or it could start no thread)
   130  interrupted";
 
 /// Why a command did not do what it was asked for.
@@ -153,6 +155,9 @@ pub enum CliError {
     /// The server stopped because of a fault.
     #[error("the server stopped because of a fault: {0}")]
     Fault(String),
+    /// The cluster has removed the server.
+    #[error("{0}")]
+    Removed(String),
     /// Logging could not be set up.
     #[error(transparent)]
     Logging(#[from] crate::telemetry::logging::LoggingError),
@@ -176,7 +181,7 @@ impl CliError {
         match self {
             Self::Client(Error::InvalidAddress { .. } | Error::NoAddress) => 2,
             Self::Client(error) | Self::EventRefused { source: error, .. } if may_succeed_later(error) => 3,
-            Self::Config(_) | Self::Usage(_) => 2,
+            Self::Config(_) | Self::Usage(_) | Self::Removed(_) => 2,
             Self::TimedOut { .. } | Self::Unconfirmed { .. } => 3,
             Self::Fault(_) => 4,
             Self::Interrupted => 130,

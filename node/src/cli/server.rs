@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     config::{Config, ConfigError, Effective, KEYS, Key, Sources, reference},
-    node::{Node, StartError, StopReason},
+    node::{Node, StartError, StopReason, descriptors, start_runtime},
     telemetry::logging,
 };
 
@@ -129,13 +129,13 @@ pub fn run(args: ServerArgs, output: Output) -> Result<(), CliError> {
     }
     let config = effective.config;
     logging::init(&config.log)?;
+    descriptors::raise_limit();
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.enable_all().thread_name("tidemark");
     if config.server.runtime_threads > 0 {
         builder.worker_threads(config.server.runtime_threads);
     }
-    let runtime = builder
-        .build()
+    let runtime = start_runtime(&mut builder)
         .map_err(|source| CliError::System { what: "start the threads of the server", source })?;
     #[cfg(feature = "seeded-faults")]
     args.faults.iter().for_each(|fault| fault.plant_everywhere());
@@ -166,7 +166,7 @@ async fn serve(
     tokio::pin!(interrupted);
 
     let node = tokio::select! {
-        started = start => started.map_err(|error| CliError::Start(Box::new(error)))?,
+        started = start => started.map_err(start_error)?,
         () = &mut interrupted => return Ok(()),
         () = &mut parent_gone => return Ok(()),
     };
@@ -182,10 +182,20 @@ async fn serve(
         () = &mut interrupted => None,
         () = &mut parent_gone => None,
     };
-    node.shutdown().await;
+    let is_removed = node.is_removed();
+    let closed = node.close().await;
     match fault {
+        Some(reason) if is_removed => Err(CliError::Removed(reason)),
         Some(reason) => Err(CliError::Fault(reason)),
-        None => Ok(()),
+        None => closed.map_err(CliError::Fault),
+    }
+}
+
+fn start_error(error: StartError) -> CliError {
+    match error {
+        error if error.is_removed() => CliError::Removed(error.to_string()),
+        StartError::Group(error) if error.is_disk_failure() => CliError::Fault(error.to_string()),
+        error => CliError::Start(Box::new(error)),
     }
 }
 

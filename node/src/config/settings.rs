@@ -258,6 +258,13 @@ settings! {
         check_scan_keys: u64 as Count = 4_000_000;
         /// Time that a consistency check may take.
         check_scan_ms: u64 as Millis = 10_000;
+        /// Space that the disk of the data directory keeps free. Saves are refused unless a majority of the voters has it; reading,
+        /// settling and deleting go on. A node keeps at least 1.25 times `raft.segment_bytes`, which its log needs.
+        min_free_bytes: Option<u64> as Optional<Size> = None,
+            shown "what the log needs, and 5 % of the disk up to 1 GiB";
+        /// Connections of clients to this node. It takes fewer if its limit of open files leaves fewer.
+        connections: Option<usize> as Optional<Count> = None,
+            shown "what the limit of open files leaves: 704 of 1,024";
     }
 
     /// Group commit: how saves become entries of the log.
@@ -309,8 +316,8 @@ settings! {
         tls_required: bool as Flag = false;
         /// Replicas of the streams that relays create.
         replicas: usize as Count = 1;
-        /// What a relay does when its stream is gone, or ends before what was published: `stop`, and say so; or `replay`,
-        /// which publishes again what the stream lacks.
+        /// What a relay does when its stream was deleted: `stop`, and say so; or `replay`, which publishes all events again, also
+        /// into a stream that was purged.
         missing_stream: MissingStream as Name = MissingStream::Stop;
     }
 

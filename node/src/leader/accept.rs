@@ -96,6 +96,7 @@ fn decode(kind: Option<forward_request::Kind>) -> Result<Work, ApiError> {
             CommitPositions::from_record(commit).map(Single::CommitPositions)
         }
         forward_request::Kind::ImportRows(import) => ImportRows::from_record(import).map(Single::ImportRows),
+        forward_request::Kind::ChangeGroups(change) => GroupWork::forwarded(change).map(Single::Group),
         forward_request::Kind::CreateGroup(create) => {
             CreateGroup::from_record(create).map(GroupWork::Create).map(Single::Group)
         }

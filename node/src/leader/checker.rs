@@ -10,6 +10,7 @@
 mod attempt;
 mod lanes;
 mod repeats;
+mod space;
 
 use std::sync::Arc;
 
@@ -24,7 +25,7 @@ use tokio::{sync::watch, time::Instant};
 
 use super::{
     clock::{ClockOptions, Leading},
-    sequencer::{Sequencer, SequencerStats, idempotency_key},
+    sequencer::{Sequencer, SequencerStats, idempotency_key, size},
     work::{Answer, SubmitError, Work},
 };
 pub(super) use attempt::Attempt;
@@ -91,6 +92,14 @@ impl Checker {
     ///
     /// [`SubmitError`]; anything but `Unknown` means that nothing was written.
     pub async fn submit(&self, work: Work, deadline: Instant) -> Result<Answer, SubmitError> {
+        let _admission = if space::needs_room(&work) {
+            match self.inner.raft.space().admit(size(&work) as u64, deadline).await {
+                Ok(admission) => Some(admission),
+                Err(refusal) => return Box::pin(self.refuse(work, refusal, deadline)).await,
+            }
+        } else {
+            None
+        };
         match work {
             Work::Append(request) if request.context.is_some() => {
                 Box::pin(self.inner.save(Arc::unwrap_or_clone(request), deadline)).await

@@ -1,7 +1,14 @@
 //! The threads of consensus: client load cannot starve heartbeats, and the copying of whole states starves neither.
 
-use std::{sync::mpsc, thread, time::Duration};
+use std::{
+    io,
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::mpsc,
+    thread,
+    time::Duration,
+};
 
+use tidemark_raft::environment::{Supervisor, TokioExecutor};
 use tokio::runtime::{Handle, Runtime};
 
 use super::StartError;
@@ -12,6 +19,13 @@ const LAST_TASKS_TIMEOUT: Duration = Duration::from_secs(3);
 /// What is added to the nice value of threads for background work. They get a tenth of what a thread of another kind gets that
 /// wants the processor at the same time.
 const BACKGROUND_NICENESS: i32 = 10;
+
+/// Builds a runtime. tokio panics if the system refuses it a thread.
+pub(crate) fn start_runtime(builder: &mut tokio::runtime::Builder) -> io::Result<Runtime> {
+    catch_unwind(AssertUnwindSafe(|| builder.build())).unwrap_or_else(|_| {
+        Err(io::Error::other("the system starts none: raise the limit of processes (`ulimit -u`)"))
+    })
+}
 
 /// The threads of consensus.
 pub(super) struct Consensus {
@@ -35,12 +49,10 @@ impl Runtimes {
 
 impl Consensus {
     pub(super) fn start(threads: usize) -> Result<Self, StartError> {
-        let consensus = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(threads)
-            .thread_name("tidemark-raft")
-            .enable_all()
-            .build()
-            .map_err(StartError::Threads)?;
+        let mut builder = tokio::runtime::Builder::new_multi_thread();
+        let consensus =
+            start_runtime(builder.worker_threads(threads).thread_name("tidemark-raft").enable_all())
+                .map_err(StartError::Threads)?;
         let background = tokio::runtime::Builder::new_current_thread()
             .thread_name("tidemark-copy")
             .on_thread_start(|| {
@@ -63,15 +75,17 @@ impl Consensus {
         &self.runtimes().consensus
     }
 
-    /// Blocking threads with a low priority.
-    pub(super) fn background(&self) -> Handle {
-        self.runtimes().background.handle().clone()
+    /// An executor on `runtime` whose background work runs on the threads with a low priority.
+    pub(super) fn executor(&self, runtime: Handle, supervisor: &Supervisor) -> TokioExecutor {
+        let background = self.runtimes().background.handle().clone();
+        TokioExecutor::new(runtime).with_background(background).supervised(supervisor.clone())
     }
 
     /// Waits as dropping does, but does not hold up the caller's runtime.
     pub(super) async fn end(self) {
         // An error means that this runtime is ending too. The closure is then dropped without being run, and `self` with it.
-        let _ = tokio::task::spawn_blocking(move || drop(self)).await;
+        // The task takes tokio's panic if the system starts no thread.
+        let _ = tokio::spawn(async { tokio::task::spawn_blocking(move || drop(self)).await }).await;
     }
 
     /// Runs `task` on these threads.

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use tidemark_raft::{
-    Handle, Identity, TokioRuntime,
-    environment::{Clock, Environment, Executor, SystemRandom, TokioExecutor},
+    Handle, Identity,
+    environment::{Clock, Environment, Executor, SupervisedRuntime, SystemRandom, TokioExecutor},
     log::Driver,
     network::grpc::{GrpcOptions, GrpcTransport, PeerIdentity},
     vfs::RealVfs,
@@ -12,7 +12,7 @@ use tidemark_raft::{
 use tidemark_storage::contract::Engine;
 
 use super::{
-    StartError,
+    StartError, disk,
     founders::Founders,
     join,
     options::{SNAPSHOT_BLOCK_BYTES, segment_bytes},
@@ -68,6 +68,7 @@ pub(super) async fn start_group(
     } else {
         founders.members
     };
+    let space = disk::space_options(&config, &parts.data_dir);
     let options = tidemark_raft::Options {
         data_dir: parts.data_dir,
         identity,
@@ -95,6 +96,7 @@ pub(super) async fn start_group(
         feature_level: config.feature_level(),
         log_driver: Driver::Thread,
     };
-    let handle = tidemark_raft::start::<TokioRuntime>(options, environment.clone()).await?;
+    let handle = tidemark_raft::start::<SupervisedRuntime>(options, environment.clone()).await?;
+    tidemark_raft::space::monitor(handle.clone(), space).await;
     Ok((handle, environment))
 }

@@ -34,12 +34,7 @@ pub(super) async fn join(
     let peer_address = config.peer_address().map(ToString::to_string).unwrap_or_default();
     let (stays_learner, feature_level) = (config.cluster.learner, config.feature_level());
     if let Some(identity) = Identity::load(vfs, data_dir)? {
-        let joined =
-            Membership { cluster_id: identity.cluster_id.to_vec().into(), node_id: identity.node_id };
-        let store_id = identity.store_id.to_vec().into();
-        let request =
-            JoinRequest { store_id, peer_address, stays_learner, joined: Some(joined), feature_level };
-        return match ask(address, certificates, request, CONFIRM_TIMEOUT).await {
+        return match confirm(address, certificates, identity, feature_level).await {
             Err(source) if is_final(&source) => Err(StartError::Join { address: address.clone(), source }),
             // The cluster may be down as a whole, and needs this member to get up again.
             Ok(_) | Err(_) => Ok(identity),
@@ -67,6 +62,19 @@ pub(super) async fn join(
     identity.write(vfs, data_dir)?;
     tracing::info!(node_id = identity.node_id, "joined the cluster; catching up");
     Ok(identity)
+}
+
+/// Asks the member at `address` whether the node `identity` is still a member. Changes nothing.
+pub(super) async fn confirm(
+    address: &Address,
+    certificates: Option<&Certificates>,
+    identity: Identity,
+    feature_level: u32,
+) -> Result<JoinResponse, ApiError> {
+    let joined = Membership { cluster_id: identity.cluster_id.to_vec().into(), node_id: identity.node_id };
+    let store_id = identity.store_id.to_vec().into();
+    let request = JoinRequest { store_id, joined: Some(joined), feature_level, ..JoinRequest::default() };
+    ask(address, certificates, request, CONFIRM_TIMEOUT).await
 }
 
 async fn ask(

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tidemark_raft::network::grpc::GrpcOptions;
 use tidemark_storage::{EngineOptions, Mode, contract::Engine};
 
-use super::{StartError, certificates};
+use super::{StartError, certificates, descriptors::Descriptors};
 use crate::{
     config::{Config, Engine as EngineName},
     leader::{CheckerOptions, ClockOptions, SequencerOptions},
@@ -105,5 +105,6 @@ pub(super) fn engine(config: &Config) -> Result<Arc<dyn Engine>, StartError> {
         block_cache_bytes: bytes(config.storage.block_cache_bytes),
         memtable_bytes: bytes(config.storage.memtable_bytes),
     };
-    tidemark_storage::by_name(name, &options).map_err(StartError::Engine)
+    let open_files = u32::try_from(Descriptors::of(config).database).unwrap_or(u32::MAX);
+    tidemark_storage::engines::by_name_with_open_files(name, &options, open_files).map_err(StartError::Engine)
 }

@@ -123,8 +123,9 @@ fn status_table(info: &GetClusterInfoResponse) -> Table {
         "fsync p50",
         "clock",
         "uptime",
+        "free",
     ];
-    let mut table = Table::new(headings).numeric([0, 4, 5, 6, 7, 8, 9, 10, 11, 14, 15, 16]);
+    let mut table = Table::new(headings).numeric([0, 4, 5, 6, 7, 8, 9, 10, 11, 14, 15, 16, 17]);
     for member in &info.members {
         table.row([
             member.node_id.to_string(),
@@ -145,6 +146,7 @@ fn status_table(info: &GetClusterInfoResponse) -> Table {
             format!("{:.1} ms", member.fsync_p50_us as f64 / 1000.0),
             member.clock_offset_ms.map_or_else(|| "?".to_owned(), |ahead_ms| format!("{ahead_ms:+} ms")),
             duration_ms(member.uptime_ms),
+            member.free_bytes.map_or_else(|| "?".to_owned(), bytes),
         ]);
     }
     table
@@ -176,7 +178,8 @@ fn status_json(info: &GetClusterInfoResponse, verdict: &Verdict) -> serde_json::
             "uptime_ms": member.uptime_ms, "nats_problem": member.nats_problem,
             "becomes_voter": member.becomes_voter, "store_id": hex(&member.store_id),
             "clock_offset_ms": member.clock_offset_ms, "stamp_offset_ms": member.stamp_offset_ms,
-            "feature_level": member.feature_level,
+            "feature_level": member.feature_level, "free_bytes": member.free_bytes,
+            "min_free_bytes": member.min_free_bytes,
         })
     });
     json!({

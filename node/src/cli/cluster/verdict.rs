@@ -2,7 +2,7 @@
 
 use tidemark_proto::v1::{GetClusterInfoResponse, MemberInfo, Role};
 
-use crate::cli::output::{duration_ms, grouped};
+use crate::cli::output::{bytes, duration_ms, grouped};
 
 /// Entries that a healthy follower may be behind: what is on its way under full load.
 pub const LAG_ENTRIES: u64 = 64;
@@ -18,7 +18,7 @@ const SLOW_DISK_US: u64 = 5_000;
 pub enum Health {
     /// All members are up to date.
     Good,
-    /// It takes writes, but a member is missing or behind.
+    /// It has a quorum, but a member is missing, lags or has a full disk.
     Degraded,
     /// It takes no writes.
     Down,
@@ -56,6 +56,7 @@ pub fn verdict(info: &GetClusterInfoResponse) -> Verdict {
     let mut problems: Vec<String> =
         info.members.iter().filter_map(|member| problem(member, leader)).collect();
     problems.extend(clock_problems(info, leader));
+    problems.extend(info.members.iter().filter_map(disk_problem));
     if problems.is_empty() {
         let text = match info.members.len() {
             1 => format!("the only node is up to date and leads in term {}", info.term),
@@ -73,7 +74,10 @@ pub fn verdict(info: &GetClusterInfoResponse) -> Verdict {
         ));
         return Verdict { health: Health::Down, text };
     }
-    if reachable == quorum && voters > 1 {
+    let full = info.members.iter().filter(|member| member.voter).filter_map(disk_problem).count();
+    if reachable < quorum + full {
+        text.push_str("; saves are refused until you free space or delete a boundary");
+    } else if reachable == quorum + full && voters > 1 {
         text.push_str("; writes go on, but no further node may fail");
     }
     Verdict { health: Health::Degraded, text }
@@ -121,6 +125,11 @@ fn problem(member: &MemberInfo, leader: &MemberInfo) -> Option<String> {
         Role::Candidate => Some(format!("node {id} stands for election: it does not hear the leader")),
         Role::Leader | Role::Follower | Role::Learner | Role::Unspecified => None,
     }
+}
+
+fn disk_problem(member: &MemberInfo) -> Option<String> {
+    let free = bytes(member.free_bytes.filter(|free| *free < member.min_free_bytes)?);
+    Some(format!("node {} has {free} free and needs {}", member.node_id, bytes(member.min_free_bytes)))
 }
 
 /// Clocks that are further from the others than the cluster was told to expect.
@@ -261,6 +270,19 @@ mod tests {
             info.members[1..].iter_mut().for_each(|member| member.reachable = false);
         });
         says(&alone, Health::Down, "1 of 3 voters are reachable and 2 are needed; node 2 is unreachable");
+    }
+
+    #[test]
+    fn full_disks_are_named_with_what_follows() {
+        let full = |count: usize| {
+            three(|info| {
+                for member in &mut info.members[..count] {
+                    (member.free_bytes, member.min_free_bytes) = (Some(10), 20);
+                }
+            })
+        };
+        says(&full(1), Health::Degraded, "node 1 has 10 B free and needs 20 B; writes go on");
+        says(&full(2), Health::Degraded, "saves are refused until you free space");
     }
 
     #[test]

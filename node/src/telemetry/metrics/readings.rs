@@ -194,6 +194,17 @@ impl Readings {
         page.counter("tidemark_log_written_bytes", "Bytes written to the log", log.written_bytes)?;
         page.gauge("tidemark_log_bytes", "Size of the log on disk", log.bytes_on_disk)?;
         page.gauge("tidemark_database_bytes", "Size of the database on disk", stored.bytes)?;
+        let disk = self.sources.raft.space().own();
+        page.optional(
+            "tidemark_disk_free_bytes",
+            "Free space on the disk of the data directory",
+            disk.map(|disk| disk.free_bytes as f64),
+        )?;
+        page.optional(
+            "tidemark_disk_min_free_bytes",
+            "Saves are refused unless a majority of the voters has this much free",
+            disk.map(|disk| disk.min_free_bytes as f64),
+        )?;
         page.gauge("tidemark_stored_events", "Events in the database", stored.counters.events)?;
         page.gauge(
             "tidemark_stored_event_bytes",

@@ -3,9 +3,15 @@
 
 #![expect(clippy::print_stdout, reason = "what was measured, or why nothing was")]
 
+mod connections;
+mod equal_disks;
+mod host_names;
+mod removed;
+
 use std::{
+    collections::BTreeMap,
     path::{Path, PathBuf},
-    process::Command,
+    process::{Command, Stdio},
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::SeqCst},
@@ -32,8 +38,26 @@ fn engines() -> impl Iterator<Item = &'static str> {
     compiled_in.into_iter().filter(|(_, is_there)| *is_there).map(|(engine, _)| engine)
 }
 
+/// For what does not depend on the engine.
+fn any_engine() -> &'static str {
+    engines().next().expect("an engine is compiled in")
+}
+
+/// Waits until `condition` holds.
+async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !condition().await {
+        assert!(Instant::now() < deadline, "not in time: {what}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
 /// Processes whose segments are so small that many fit on a small disk.
 fn processes(directory: &Path, engine: &str) -> Cluster {
+    processes_with(directory, engine, 3, &[])
+}
+
+fn processes_with(directory: &Path, engine: &str, nodes: u64, more: &[(&str, &str)]) -> Cluster {
     let settings = [
         ("engine", engine),
         ("limits-max-event-bytes", "128 KiB"),
@@ -42,9 +66,10 @@ fn processes(directory: &Path, engine: &str) -> Cluster {
         ("limits-max-entry-bytes", "1 MiB"),
         ("raft-segment-bytes", "4 MiB"),
     ];
+    let settings: BTreeMap<_, _> = settings.iter().chain(more).copied().collect();
     let arguments = settings.iter().map(|(key, value)| format!("--{key}={value}")).collect();
     let program = PathBuf::from(env!("CARGO_BIN_EXE_tidemark"));
-    let options = ClusterOptions { program, directory: directory.to_owned(), nodes: 3, arguments };
+    let options = ClusterOptions { program, directory: directory.to_owned(), nodes, arguments };
     Cluster::new(options).expect("ports are free")
 }
 
@@ -195,7 +220,7 @@ async fn a_flipped_bit_of_a_database_is_never_copied_and_stops_its_node() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_flipped_bit_of_a_log_is_refused_with_its_place_and_the_others_go_on() {
     let directory = TempDir::new().expect("a temporary directory");
-    let mut cluster = processes(directory.path(), engines().next().expect("an engine is compiled in"));
+    let mut cluster = processes(directory.path(), any_engine());
     let leader = cluster.start_all(PATIENCE).await.expect("the nodes start");
     let all = client(cluster.client_addresses(), Discovery::Members, PATIENCE).await;
     create(&all).await;
@@ -222,12 +247,16 @@ const OWN_MOUNTS: &str = "TEST_HAS_OWN_MOUNTS";
 
 /// Runs the test `name` of this program again where it may mount file systems without being root. `true`: this is there.
 fn has_own_mounts(name: &str) -> bool {
+    has_own_namespaces(name, &["--mount"])
+}
+
+fn has_own_namespaces(name: &str, namespaces: &[&str]) -> bool {
     if std::env::var_os(OWN_MOUNTS).is_some() {
         return true;
     }
     let apart = |program: &Path| {
         let mut command = Command::new("unshare");
-        command.args(["--map-root-user", "--mount", "--"]).arg(program);
+        command.arg("--map-root-user").args(namespaces).arg("--").arg(program);
         command
     };
     if !apart(Path::new("true")).status().is_ok_and(|status| status.success()) {
@@ -236,18 +265,22 @@ fn has_own_mounts(name: &str) -> bool {
     }
     let this = std::env::current_exe().expect("this program has a path");
     let mut again = apart(&this);
-    let status = again.args([name, "--exact", "--nocapture"]).env(OWN_MOUNTS, "1").status();
-    assert!(status.expect("it runs").success(), "{name} failed");
+    let output =
+        again.args([name, "--exact", "--nocapture"]).env(OWN_MOUNTS, "1").stderr(Stdio::inherit()).output();
+    let printed = String::from_utf8(output.expect("it runs").stdout).expect("text");
+    println!("{printed}");
+    assert!(printed.contains("test result: ok. 1 passed"), "{name} failed");
     false
 }
 
 /// A disk of its own for each node.
-fn mount_disks(directory: &Path) {
+fn mount_disks(directory: &Path, size: &str) {
     for id in 1..=3 {
         let path = directory.join(format!("node-{id}"));
         std::fs::create_dir(&path).expect("created");
         let mut mount = Command::new("mount");
-        let status = mount.args(["-t", "tmpfs", "-o", "size=128m", "tidemark-test"]).arg(&path).status();
+        let status =
+            mount.args(["-t", "tmpfs", "-o", &format!("size={size}"), "tidemark-test"]).arg(&path).status();
         assert!(status.expect("mount runs").success());
     }
 }
@@ -326,7 +359,7 @@ fn a_full_disk_stops_one_node_which_catches_up_when_there_is_space() {
 
 async fn disks_fill(engine: &str) {
     let directory = TempDir::new().expect("a temporary directory");
-    mount_disks(directory.path());
+    mount_disks(directory.path(), "128m");
     let mut cluster = processes(directory.path(), engine);
     let leader = cluster.start_all(PATIENCE).await.expect("the nodes start");
     let all = client(cluster.client_addresses(), Discovery::Members, PATIENCE).await;
@@ -350,7 +383,8 @@ async fn disks_fill(engine: &str) {
         // How long it may be is for `chaos recovery` to judge, on a machine that does nothing else.
         println!("{engine}: the disk of {part} was full; the longest save took {:?}", load.longest());
 
-        // Without space it does not begin, and says so.
+        // Without space it does not begin, and says so. It may have removed files before it stopped.
+        fill(&ballast);
         cluster.start(victim).expect("it starts");
         let (code, log) = end_of(&mut cluster, victim).await;
         assert!(code == Some(1) && log.contains("is full: 4194304 bytes are needed"), "{code:?}: {log}");

@@ -1,0 +1,51 @@
+//! How a node learns that it was removed. Nobody tells it, so it asks the members that it knows whenever it has no leader.
+
+use std::time::Duration;
+
+use futures::{StreamExt, stream::FuturesUnordered};
+use tidemark_proto::ApiError;
+use tidemark_raft::{Handle, Role, network::tls::Certificates};
+
+use super::join;
+use crate::config::Address;
+
+/// What the answer of a member contains, in every release, if the node that asks is no member any more.
+const REMOVED: &str = "was removed from this cluster";
+
+/// Whether this answer to [`join::confirm`] says that the node was removed.
+pub(super) fn says_removed(error: &ApiError) -> bool {
+    matches!(error, ApiError::MembersUnchanged { why } if why.contains(REMOVED))
+}
+
+/// Waits until a member has confirmed with a quorum that this node was removed; gives what its operator has to know.
+pub(super) async fn removed(raft: Handle, certificates: Option<Certificates>, silence: Duration) -> String {
+    loop {
+        tokio::time::sleep(silence).await;
+        if !has_leader(&raft, silence).await && is_removed(&raft, certificates.as_ref()).await {
+            return format!(
+                "node {} {REMOVED}: do not start it again. To use this machine as a new member, empty the data \
+                 directory and start the node with --join instead of --node-id and --initial-members",
+                raft.identity().node_id
+            );
+        }
+    }
+}
+
+async fn has_leader(raft: &Handle, silence: Duration) -> bool {
+    if raft.status().role == Role::Leader {
+        // A leader that was cut off and replaced still believes in itself.
+        return raft.in_quorum(silence).await;
+    }
+    raft.contacts().since_leader_contact().is_some_and(|since| since < silence)
+}
+
+async fn is_removed(raft: &Handle, certificates: Option<&Certificates>) -> bool {
+    let (identity, feature_level) = (raft.identity(), raft.contacts().own_feature_level());
+    let others = raft.status().members.into_iter().filter(|member| member.node_id != identity.node_id);
+    let addresses: Vec<Address> = others.filter_map(|member| member.peer_address.parse().ok()).collect();
+    let answers: FuturesUnordered<_> = addresses
+        .iter()
+        .map(|address| join::confirm(address, certificates, identity, feature_level))
+        .collect();
+    answers.any(|answer| std::future::ready(answer.is_err_and(|error| says_removed(&error)))).await
+}

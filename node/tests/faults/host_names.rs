@@ -1,0 +1,54 @@
+//! Where the hosts file says `127.0.1.1 NAME`, nodes once listened on loopback alone and formed no cluster.
+
+use std::process::Command;
+
+use tempfile::TempDir;
+use tidemark_node::{
+    config::{Address, Config},
+    node::Node,
+};
+use tokio::net::TcpStream;
+
+use crate::has_own_namespaces;
+
+/// A network of this test alone, in which db1 has an address in the members' network and one in another.
+const MACHINE: &str = r#"
+    PATH=$PATH:/usr/sbin:/sbin
+    ip link set lo up
+    ip address add 10.9.0.1/32 dev lo
+    ip address add 10.8.0.1/32 dev lo
+    ip route add 10.9.0.0/24 dev lo src 10.9.0.1
+    printf '127.0.1.1 db1\n10.9.0.2 db2\n10.7.0.2 far\n' > hosts
+    mount --bind hosts /etc/hosts
+"#;
+
+#[tokio::test]
+async fn a_name_that_means_loopback_here_is_served_where_the_others_reach_it() {
+    let name = "host_names::a_name_that_means_loopback_here_is_served_where_the_others_reach_it";
+    if !has_own_namespaces(name, &["--mount", "--net"]) {
+        return;
+    }
+    let directory = TempDir::new().expect("a temporary directory");
+    let prepared = Command::new("sh").args(["-ec", MACHINE]).current_dir(&directory).status();
+    assert!(prepared.expect("sh runs").success());
+    let beside = |other: &str| {
+        let (data_dir, listen) = (directory.path().join(other), Address::new("db1", 7400));
+        let mut config = Config { data_dir, listen, insecure: true, ..Config::default() };
+        config.cluster.node_id = Some(1);
+        config.cluster.initial_members =
+            [(1, Address::new("db1", 7401)), (2, Address::new(other, 7401))].into();
+        config
+    };
+
+    let refused = Node::start(beside("far")).await.err().expect("nobody could reach it").to_string();
+    assert!(refused.contains("far:7401") && refused.contains("/etc/hosts"), "{refused}");
+
+    let node = Node::start(beside("db2")).await.expect("the node starts");
+    for port in [7400, 7401] {
+        for (host, listens) in [("127.0.1.1", true), ("10.9.0.1", true), ("10.8.0.1", false)] {
+            assert_eq!(TcpStream::connect((host, port)).await.is_ok(), listens, "{host}:{port}");
+        }
+    }
+    assert_eq!(node.api().describe().await.client_address, "db1:7400");
+    node.shutdown().await;
+}
