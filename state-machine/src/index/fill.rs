@@ -40,9 +40,18 @@ pub struct Filler {
     /// The last entry that was removed. Nothing is left in front of it in its index, and engines are spared the markers of
     /// what was deleted there: looking at them again in each step took longer the more there were.
     removed: Option<Bytes>,
+    removes_only: bool,
 }
 
 impl Filler {
+    /// While this is set, steps remove the entries of dropped indexes and deleted boundaries, and build nothing.
+    pub fn set_removes_only(&mut self, removes_only: bool) {
+        if self.removes_only != removes_only {
+            // Boundaries that this round has passed may have something to build.
+            *self = Self { removes_only, ..Self::default() };
+        }
+    }
+
     /// The next step over the newest state, looking at no more than `rows_max` events or entries; nothing once no
     /// boundary needs one. Its batch, which is empty if there was nothing to do for the boundaries of this step, must be
     /// committed before anything else is.
@@ -55,7 +64,7 @@ impl Filler {
         for _ in 0..STEP_BOUNDARIES_MAX / PAGE_BOUNDARIES {
             let page = read::boundaries(&source, self.from, PAGE_BOUNDARIES)?;
             for boundary in &page.boundaries {
-                if let Some(batch) = step_of(&source, boundary, &mut self.removed, rows_max)? {
+                if let Some(batch) = step_of(&source, boundary, self, rows_max)? {
                     self.from = Some(boundary.hash());
                     return Ok(Some(batch));
                 }
@@ -63,7 +72,7 @@ impl Filler {
             match page.next {
                 Some(next) => self.from = Some(next),
                 None => {
-                    *self = Self::default();
+                    *self = Self { removes_only: self.removes_only, ..Self::default() };
                     return Ok(None);
                 }
             }
@@ -75,7 +84,7 @@ impl Filler {
 fn step_of(
     source: &(impl Read + ?Sized),
     boundary: &Boundary,
-    removed: &mut Option<Bytes>,
+    filler: &mut Filler,
     rows_max: usize,
 ) -> Result<Option<Batch>, Fault> {
     let hash = boundary.hash();
@@ -85,7 +94,10 @@ fn step_of(
     let prefixes = if boundary.state == BoundaryState::Deleted { Vec::new() } else { indexes.prefixes() };
     let dropped = progress.prefixes().find(|known| !prefixes.iter().any(|prefix| prefix == known));
     if let Some(dropped) = dropped.map(<[u8]>::to_vec) {
-        return remove(source, hash, &dropped, progress, removed, rows_max).map(Some);
+        return remove(source, hash, &dropped, progress, &mut filler.removed, rows_max).map(Some);
+    }
+    if filler.removes_only {
+        return Ok(None);
     }
     // Those that are equally far are built together: after a snapshot that is all of them.
     let unfinished = |prefix: &Vec<u8>| progress.cursor(prefix).map(|cursor| (cursor, prefix.clone()));

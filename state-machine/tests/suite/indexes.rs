@@ -541,3 +541,16 @@ fn a_replica_that_got_a_snapshot_answers_before_its_indexes_are_built() {
     assert_eq!(run.replica.index_entries().len(), 2_000);
     run.ask(&asked, 3, 4);
 }
+
+#[test]
+fn a_filler_that_only_removes_builds_nothing() {
+    let mut run = thousand_orders();
+    run.step(&Step::Create(index("by_order", &["order"])));
+    run.step(&Step::Fill { rows: 500 });
+    let mut filler = tidemark_state_machine::index::fill::Filler::default();
+    filler.set_removes_only(true);
+    let mut has_step = |run: &Run| filler.step(&*run.replica.snapshot(), 100).expect("readable").is_some();
+    assert_eq!([has_step(&run), has_step(&run)], [false; 2]);
+    run.step(&Step::Drop { name: "by_order".into() });
+    assert!(has_step(&run));
+}
