@@ -13,7 +13,7 @@ use tidemark_proto::{ApiError, v1};
 use tidemark_raft::error::StartError as GroupError;
 use tidemark_state_machine::{
     Fault,
-    command::{FEATURE_LEVEL, FEATURE_LEVEL_COMMON},
+    command::{FEATURE_LEVEL, FEATURE_LEVEL_AGREED, FEATURE_LEVEL_COMMON},
 };
 
 /// What a release supports that every cluster can be upgraded from.
@@ -43,7 +43,7 @@ async fn a_feature_level_is_agreed_on_once_the_last_member_supports_it() {
     let Error::Api(ApiError::MemberOutdated { node_id, feature_level, needed_level }) = refused else {
         panic!("{refused:?}")
     };
-    assert_eq!((node_id, feature_level, needed_level), (3, FEATURE_LEVEL_COMMON, FEATURE_LEVEL));
+    assert_eq!((node_id, feature_level, needed_level), (3, FEATURE_LEVEL_COMMON, FEATURE_LEVEL_AGREED));
     assert_eq!(agreed(&client).await, FEATURE_LEVEL_COMMON);
     // What the old release knows goes on in the meantime.
     create(&client, boundary("orders")).await;

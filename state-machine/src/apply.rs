@@ -7,6 +7,7 @@ mod acquire_lease;
 mod advance_floors;
 pub(crate) mod append_batch;
 mod bootstrap;
+mod change_groups;
 mod change_scheduled;
 mod commit_positions;
 mod create_group;
@@ -64,16 +65,17 @@ pub(crate) fn apply(state: &mut State<'_>, command: &Command) -> Result<Outcome,
         Command::ChangeScheduled(change) => change_scheduled::apply(state, change),
         Command::Sweep(sweep) => sweep::apply(state, sweep),
         Command::CreateGroup(create) => create_group::apply(state, create),
-        Command::DeleteGroup(delete) => delete_group::apply(state, delete),
-        Command::Settle(settle) => settle::apply(state, settle),
-        Command::AdvanceFloors(advance) => advance_floors::apply(state, advance),
-        Command::ReplayParked(range) => replay_parked::apply(state, range),
-        Command::PurgeParked(range) => purge_parked::apply(state, range),
+        Command::DeleteGroup(delete) => delete_group::apply(state, delete, None),
+        Command::Settle(settle) => settle::apply(state, settle, &[]),
+        Command::AdvanceFloors(advance) => advance_floors::apply(state, advance, &[]),
+        Command::ReplayParked(range) => replay_parked::apply(state, range, None),
+        Command::PurgeParked(range) => purge_parked::apply(state, range, None),
         Command::RemoveSettled(remove) => remove_settled::apply(state, remove),
         Command::ResolveConditional(resolve) => resolve_conditional::apply(state, resolve),
         Command::GiveNodeIds(give) => give_node_ids::apply(state, give),
         Command::RaiseFeatureLevel(raise) => Ok(raise_feature_level::apply(state, raise)),
         Command::ImportRows(import) => import_rows::apply(state, import),
+        Command::ChangeGroups(change) => change_groups::apply(state, change),
     }
 }
 

@@ -5,10 +5,12 @@
 //! finds valid values only.
 
 mod append;
+mod change_groups;
 mod conditional;
 mod create_boundary;
 mod groups;
 mod import;
+mod indexes;
 
 use bytes::Bytes;
 use prost::Message;
@@ -19,12 +21,12 @@ use tidemark_storage::{BoundaryHash, EventId, Position};
 use crate::{
     context::position_to_record,
     fault::{Fault, Malformed},
-    index::IndexDefinition,
     lease::{Fence, Holder, LeaseName},
     positions::{PositionReader, place_from_record},
 };
 
 pub use append::{AppendBatch, AppendRequest, Due, EventToAppend, Idempotency, Tracking, feature_level};
+pub use change_groups::{ChangeGroups, GroupChange};
 pub use conditional::{FireOrDrop, Resolution, ResolveConditional};
 pub use create_boundary::CreateBoundary;
 pub use groups::{
@@ -32,6 +34,7 @@ pub use groups::{
     Settle, Settlement, Verdict,
 };
 pub use import::{IMPORTED_ID_MAX, ImportRows};
+pub use indexes::{CreateIndex, DropIndex};
 
 /// The first feature level: unconditional append batches, ticks and digests.
 pub const FEATURE_LEVEL_FIRST: u32 = 1;
@@ -60,8 +63,11 @@ pub const FEATURE_LEVEL_MEMBERS: u32 = 8;
 /// The feature level from which on members agree on levels, and of boundaries that are imported.
 pub const FEATURE_LEVEL_AGREED: u32 = 9;
 
+/// The feature level of changes of consumer groups that name the incarnations of their boundaries.
+pub const FEATURE_LEVEL_INCARNATIONS: u32 = 10;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_AGREED;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_INCARNATIONS;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.
@@ -124,6 +130,8 @@ pub enum Command {
     RaiseFeatureLevel(RaiseFeatureLevel),
     /// Puts rows of another cluster into a boundary.
     ImportRows(ImportRows),
+    /// Changes consumer groups, in the named incarnations of their boundaries only.
+    ChangeGroups(ChangeGroups),
 }
 
 /// Moves the replicated clock when something waits for it.
@@ -238,34 +246,6 @@ pub struct RaiseFeatureLevel {
     pub level: u32,
 }
 
-/// Creates an index of a boundary.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CreateIndex {
-    /// The leader's stamp, milliseconds since 1970; at most [`TIME_MS_MAX`].
-    pub time_ms: u64,
-    /// Consumed whether or not the index is created; its id.
-    pub event_id: EventId,
-    /// The boundary.
-    pub boundary: BoundaryHash,
-    /// The incarnation of the boundary that the request was checked against.
-    pub incarnation: EventId,
-    /// What to create.
-    pub definition: IndexDefinition,
-}
-
-/// Drops an index of a boundary.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DropIndex {
-    /// The leader's stamp, milliseconds since 1970; at most [`TIME_MS_MAX`].
-    pub time_ms: u64,
-    /// The boundary.
-    pub boundary: BoundaryHash,
-    /// The incarnation of the boundary that the request was checked against.
-    pub incarnation: EventId,
-    /// The name of the index.
-    pub name: String,
-}
-
 /// Grants a lease that nobody holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AcquireLease {
@@ -333,6 +313,7 @@ impl Command {
         match self {
             Self::AppendBatch(batch) => append::feature_level(&batch.requests),
             Self::RaiseFeatureLevel(_) | Self::ImportRows(_) => FEATURE_LEVEL_AGREED,
+            Self::ChangeGroups(_) => FEATURE_LEVEL_INCARNATIONS,
             Self::GiveNodeIds(_) => FEATURE_LEVEL_MEMBERS,
             Self::ResolveConditional(_)
             | Self::ChangeScheduled(ChangeScheduled { event: ScheduledEvent::Conditional(_), .. }) => {
@@ -397,6 +378,7 @@ impl Command {
                 record::command::Kind::RaiseFeatureLevel(record::RaiseFeatureLevel { level: raise.level })
             }
             Self::ImportRows(import) => record::command::Kind::ImportRows(import.to_record()),
+            Self::ChangeGroups(change) => record::command::Kind::ChangeGroups(change.to_record()),
         };
         encode(kind, self.feature_level(), group_id)
     }
@@ -481,6 +463,9 @@ impl Command {
                 Self::RaiseFeatureLevel(RaiseFeatureLevel { level: raise.level })
             }
             record::command::Kind::ImportRows(import) => Self::ImportRows(ImportRows::from_record(import)?),
+            record::command::Kind::ChangeGroups(change) => {
+                Self::ChangeGroups(ChangeGroups::from_record(change)?)
+            }
         })
     }
 }
@@ -576,52 +561,6 @@ impl PositionCommit {
             reader: PositionReader::new(commit.reader, commit.name)?,
             position: place_from_record(commit.position)?,
             fence: commit.fence.map(Fence::from_record).transpose()?,
-        })
-    }
-}
-
-impl CreateIndex {
-    /// The command as it is forwarded and logged.
-    pub fn to_record(&self) -> record::CreateIndex {
-        record::CreateIndex {
-            time_ms: self.time_ms,
-            event_id: self.event_id.get(),
-            boundary_hash: self.boundary.0,
-            incarnation: self.incarnation.get(),
-            definition: Some(self.definition.to_record()),
-        }
-    }
-
-    /// Reads a forwarded or logged command.
-    pub fn from_record(create: record::CreateIndex) -> Result<Self, Malformed> {
-        Ok(Self {
-            time_ms: checked_time(create.time_ms)?,
-            event_id: checked_id(create.event_id)?,
-            boundary: BoundaryHash(create.boundary_hash),
-            incarnation: checked_id(create.incarnation)?,
-            definition: IndexDefinition::from_record(create.definition.ok_or(Malformed::IndexDefinition)?)?,
-        })
-    }
-}
-
-impl DropIndex {
-    /// The command as it is forwarded and logged.
-    pub fn to_record(&self) -> record::DropIndex {
-        record::DropIndex {
-            time_ms: self.time_ms,
-            boundary_hash: self.boundary.0,
-            incarnation: self.incarnation.get(),
-            name: self.name.clone(),
-        }
-    }
-
-    /// Reads a forwarded or logged command.
-    pub fn from_record(drop: record::DropIndex) -> Result<Self, Malformed> {
-        Ok(Self {
-            time_ms: checked_time(drop.time_ms)?,
-            boundary: BoundaryHash(drop.boundary_hash),
-            incarnation: checked_id(drop.incarnation)?,
-            name: drop.name,
         })
     }
 }

@@ -36,13 +36,15 @@ use crate::{
     boundary::{Boundary, BoundaryState},
     command::checked_id,
     fault::{Fault, Malformed},
+    seeded,
     state::State,
 };
 
 pub use definition::GroupDefinition;
 pub(crate) use ledger::{Joined, Ledger};
 pub use read::{
-    GroupPage, ParkedPage, SettledPage, group, groups, parked, progress, retries, retries_due, settled,
+    GroupPage, ParkedPage, SettledPage, Unfinished, group, groups, parked, progress, retries, retries_due,
+    settled, unfinished,
 };
 pub use retention::removable;
 pub(crate) use rows::is_intact;
@@ -54,7 +56,7 @@ pub const GROUPS_MAX: usize = 256;
 
 /// Settled ranges that a group keeps above its floor: some 3 MiB. Joined in time they are fewer than `max_in_flight`; a
 /// group that reaches this settles nothing more until its ranges are joined. A replay, which may part a range in two, is
-/// bounded by `max_in_flight` alone.
+/// bounded by `max_in_flight` alone. From feature level 10 on, ordered groups may keep more.
 pub const SETTLED_MAX: u32 = 32_768;
 
 /// Parked events of a group: a person has to look at them. When there are so many, events that fail wait on.
@@ -70,7 +72,7 @@ pub struct GroupLife {
     pub boundary: BoundaryHash,
     /// The name, unique in the boundary.
     pub name: String,
-    /// The event id that its creation consumed. Nothing else has it, so it names the life of the boundary, too.
+    /// The event id that its creation consumed. An import keeps it, so it does not name the incarnation of the boundary.
     pub epoch: EventId,
 }
 
@@ -92,12 +94,25 @@ impl GroupLife {
 }
 
 impl State<'_> {
+    /// The boundary of a group, if it is active and of this incarnation. Commands below feature level 10 name none.
+    pub(crate) fn boundary_of(
+        &mut self,
+        life: &GroupLife,
+        incarnation: Option<EventId>,
+    ) -> Result<Option<Arc<Boundary>>, Fault> {
+        let Some(boundary) = self.boundary(life.boundary)? else { return Ok(None) };
+        let is_meant =
+            incarnation.is_none_or(|meant| meant == boundary.incarnation) || seeded!(GroupsByEpochAlone);
+        Ok((is_meant && boundary.state == BoundaryState::Active).then(|| Arc::clone(boundary)))
+    }
+
     /// The group of this life, with its boundary; nothing if either is gone.
-    pub(crate) fn group(&mut self, life: &GroupLife) -> Result<Option<(Arc<Boundary>, Group)>, Fault> {
-        let Some(boundary) = self.boundary(life.boundary)?.cloned() else { return Ok(None) };
-        if boundary.state != BoundaryState::Active {
-            return Ok(None);
-        }
+    pub(crate) fn group(
+        &mut self,
+        life: &GroupLife,
+        incarnation: Option<EventId>,
+    ) -> Result<Option<(Arc<Boundary>, Group)>, Fault> {
+        let Some(boundary) = self.boundary_of(life, incarnation)? else { return Ok(None) };
         let group = group(&self.overlay, life.boundary, &life.name)?;
         Ok(group.filter(|group| group.life == *life && !group.is_deleted).map(|group| (boundary, group)))
     }

@@ -182,6 +182,7 @@ fn keys(payload: &Payload, group: u32) -> Vec<[u8; 16]> {
         | Command::CreateGroup(_)
         | Command::DeleteGroup(_)
         | Command::Settle(_)
+        | Command::ChangeGroups(_)
         | Command::AdvanceFloors(_)
         | Command::ReplayParked(_)
         | Command::PurgeParked(_)

@@ -1,7 +1,7 @@
 //! Applies what a leader knows about parts of boundaries: nothing is left to deliver there. That no event waits there for
 //! another delivery is checked, for it would never come.
 
-use tidemark_storage::Position;
+use tidemark_storage::{EventId, Position};
 
 use crate::{
     command::{AdvanceFloors, FloorAdvance},
@@ -15,25 +15,37 @@ use crate::{
 /// Settled ranges that one command joins: a few milliseconds, for which everybody waits.
 const RANGES_MAX: usize = 512;
 
-pub(super) fn apply(state: &mut State<'_>, command: &AdvanceFloors) -> Result<Outcome, Fault> {
+pub(super) fn apply(
+    state: &mut State<'_>,
+    command: &AdvanceFloors,
+    incarnations: &[EventId],
+) -> Result<Outcome, Fault> {
     let now_ms = state.advance_clock(command.time_ms)?;
     let mut room = RANGES_MAX;
-    let answers = command.advances.iter().map(|advance| advance_one(state, advance, now_ms, &mut room));
+    let answers = command.advances.iter().enumerate().map(|(index, advance)| {
+        advance_one(state, advance, incarnations.get(index).copied(), now_ms, &mut room)
+    });
     Ok(Outcome::AdvanceFloors(answers.collect::<Result<_, _>>()?))
 }
 
 fn advance_one(
     state: &mut State<'_>,
     advance: &FloorAdvance,
+    incarnation: Option<EventId>,
     now_ms: u64,
     room: &mut usize,
 ) -> Result<FloorOutcome, Fault> {
-    let Some((boundary, group)) = state.group(&advance.group)? else { return Ok(FloorOutcome::GroupGone) };
+    let Some((boundary, group)) = state.group(&advance.group, incarnation)? else {
+        return Ok(FloorOutcome::GroupGone);
+    };
     let frontier = Position::new(boundary.clock_bucket(now_ms), state.memory.last_id);
     if advance.to > frontier {
         return Ok(FloorOutcome::Beyond { frontier });
     }
     let mut ledger = Ledger::load(&mut state.overlay, &group)?;
+    if incarnation.is_some() {
+        ledger.allow_gaps(&group.definition.ordering);
+    }
     let floor = ledger.progress.floor;
     let after = advance.after.map_or(floor, |after| after.max(floor));
     if advance.to <= after {

@@ -1,10 +1,12 @@
 //! Applies one step of deleting a consumer group. The first one ends it; its name is free when the last row is gone.
 
-use tidemark_storage::tables::{self, GroupPlace};
+use tidemark_storage::{
+    EventId,
+    tables::{self, GroupPlace},
+};
 
 use super::some_keys;
 use crate::{
-    boundary::BoundaryState,
     command::DeleteGroup,
     fault::Fault,
     group::{self, Group},
@@ -15,14 +17,22 @@ use crate::{
 /// Rows that one step removes: a few milliseconds, for which everybody waits.
 const ROWS_MAX: usize = 512;
 
-pub(super) fn apply(state: &mut State<'_>, delete: &DeleteGroup) -> Result<Outcome, Fault> {
+pub(super) fn apply(
+    state: &mut State<'_>,
+    delete: &DeleteGroup,
+    incarnation: Option<EventId>,
+) -> Result<Outcome, Fault> {
     state.advance_clock(delete.time_ms)?;
-    Ok(Outcome::DeleteGroup(deleted(state, delete)?))
+    Ok(Outcome::DeleteGroup(deleted(state, delete, incarnation)?))
 }
 
-fn deleted(state: &mut State<'_>, delete: &DeleteGroup) -> Result<DeleteGroupOutcome, Fault> {
+fn deleted(
+    state: &mut State<'_>,
+    delete: &DeleteGroup,
+    incarnation: Option<EventId>,
+) -> Result<DeleteGroupOutcome, Fault> {
     let life = &delete.group;
-    let is_active = state.boundary(life.boundary)?.is_some_and(|known| known.state == BoundaryState::Active);
+    let is_active = state.boundary_of(life, incarnation)?.is_some();
     let group = group::group(&state.overlay, life.boundary, &life.name)?;
     let Some(group) = group.filter(|group| is_active && group.life == *life) else {
         return Ok(DeleteGroupOutcome::GroupGone);

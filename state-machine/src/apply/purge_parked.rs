@@ -1,5 +1,7 @@
 //! Applies the purge of parked events: the group is done with them.
 
+use tidemark_storage::EventId;
+
 use crate::{
     command::ParkedRange,
     fault::Fault,
@@ -11,9 +13,13 @@ use crate::{
 /// Rows that one command removes: a few milliseconds, for which everybody waits.
 const ROWS_MAX: usize = 512;
 
-pub(super) fn apply(state: &mut State<'_>, range: &ParkedRange) -> Result<Outcome, Fault> {
+pub(super) fn apply(
+    state: &mut State<'_>,
+    range: &ParkedRange,
+    incarnation: Option<EventId>,
+) -> Result<Outcome, Fault> {
     state.advance_clock(range.time_ms)?;
-    let Some((_, group)) = state.group(&range.group)? else {
+    let Some((_, group)) = state.group(&range.group, incarnation)? else {
         return Ok(Outcome::PurgeParked(ParkedOutcome::GroupGone));
     };
     let mut ledger = Ledger::load(&mut state.overlay, &group)?;

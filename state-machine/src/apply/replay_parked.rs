@@ -1,5 +1,7 @@
 //! Applies the replay of parked events: each becomes a retry that is due at once, and its attempts are counted anew.
 
+use tidemark_storage::EventId;
+
 use crate::{
     command::ParkedRange,
     fault::Fault,
@@ -11,9 +13,13 @@ use crate::{
 /// Events that one command replays: a few milliseconds, for which everybody waits.
 const EVENTS_MAX: usize = 256;
 
-pub(super) fn apply(state: &mut State<'_>, range: &ParkedRange) -> Result<Outcome, Fault> {
+pub(super) fn apply(
+    state: &mut State<'_>,
+    range: &ParkedRange,
+    incarnation: Option<EventId>,
+) -> Result<Outcome, Fault> {
     let now_ms = state.advance_clock(range.time_ms)?;
-    let Some((_, group)) = state.group(&range.group)? else {
+    let Some((_, group)) = state.group(&range.group, incarnation)? else {
         return Ok(Outcome::ReplayParked(ParkedOutcome::GroupGone));
     };
     state.touched.insert(range.group.boundary);

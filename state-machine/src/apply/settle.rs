@@ -1,7 +1,7 @@
 //! Applies what became of deliveries: each by itself, so that one that is refused holds up no other. Attempts are counted
 //! here, so nobody forgets them.
 
-use tidemark_storage::Position;
+use tidemark_storage::{EventId, Position};
 
 use crate::{
     command::{GroupSettlements, Settle, Settlement, Verdict},
@@ -12,16 +12,34 @@ use crate::{
     state::State,
 };
 
-pub(super) fn apply(state: &mut State<'_>, settle: &Settle) -> Result<Outcome, Fault> {
+pub(super) fn apply(
+    state: &mut State<'_>,
+    settle: &Settle,
+    incarnations: &[EventId],
+) -> Result<Outcome, Fault> {
     let now_ms = state.advance_clock(settle.time_ms)?;
-    let answers = settle.groups.iter().map(|group| settle_group(state, group, now_ms));
+    let answers = settle
+        .groups
+        .iter()
+        .enumerate()
+        .map(|(index, group)| settle_group(state, group, incarnations.get(index).copied(), now_ms));
     Ok(Outcome::Settle(answers.collect::<Result<_, _>>()?))
 }
 
-fn settle_group(state: &mut State<'_>, of: &GroupSettlements, now_ms: u64) -> Result<GroupSettled, Fault> {
-    let Some((boundary, group)) = state.group(&of.group)? else { return Ok(GroupSettled::GroupGone) };
+fn settle_group(
+    state: &mut State<'_>,
+    of: &GroupSettlements,
+    incarnation: Option<EventId>,
+    now_ms: u64,
+) -> Result<GroupSettled, Fault> {
+    let Some((boundary, group)) = state.group(&of.group, incarnation)? else {
+        return Ok(GroupSettled::GroupGone);
+    };
     let frontier = Position::new(boundary.clock_bucket(now_ms), state.memory.last_id);
     let mut ledger = Ledger::load(&mut state.overlay, &group)?;
+    if incarnation.is_some() {
+        ledger.allow_gaps(&group.definition.ordering);
+    }
     let answers = of.settlements.iter().map(|settlement| {
         if settlement.position > frontier {
             return Ok(SettleOutcome::Rejected(SettleRejection::Beyond { frontier }));

@@ -10,6 +10,7 @@ use tidemark_storage::{
 
 use super::{
     PARKED_MAX, SETTLED_MAX,
+    definition::Ordering,
     ranges::Ranges,
     read::page,
     rows::{Group, GroupProgress, Parked, Retry, SettledRange, before, places_from},
@@ -23,6 +24,7 @@ pub(crate) struct Ledger<'o, 'b> {
     epoch: EventId,
     pub(crate) progress: GroupProgress,
     ranges: Ranges,
+    settled_max: u32,
 }
 
 /// What came of joining ranges.
@@ -41,7 +43,15 @@ impl<'o, 'b> Ledger<'o, 'b> {
         group.store(overlay);
         let progress = GroupProgress { floor: start, settled: 0, retries: 0, parked: 0 };
         let (boundary, epoch) = (group.life.boundary, group.life.epoch);
-        Self { overlay, boundary, epoch, progress, ranges: Ranges::new(boundary, epoch) }.store();
+        Self {
+            overlay,
+            boundary,
+            epoch,
+            progress,
+            ranges: Ranges::new(boundary, epoch),
+            settled_max: SETTLED_MAX,
+        }
+        .store();
     }
 
     pub(crate) fn load(overlay: &'o mut Overlay<'b>, group: &Group) -> Result<Self, Fault> {
@@ -49,7 +59,23 @@ impl<'o, 'b> Ledger<'o, 'b> {
         let corrupt = || Fault::CorruptRow { table: "consumer groups", key: physical.to_vec(), source: None };
         let progress = super::progress(overlay, &group.life)?.ok_or_else(corrupt)?;
         let (boundary, epoch) = (group.life.boundary, group.life.epoch);
-        Ok(Self { overlay, boundary, epoch, progress, ranges: Ranges::new(boundary, epoch) })
+        Ok(Self {
+            overlay,
+            boundary,
+            epoch,
+            progress,
+            ranges: Ranges::new(boundary, epoch),
+            settled_max: SETTLED_MAX,
+        })
+    }
+
+    /// In an ordered group each event of a value that waits parts the settled ranges, so only the number of events bounds
+    /// them. Commands below feature level 10 keep [`SETTLED_MAX`], because earlier releases apply them too.
+    pub(crate) fn allow_gaps(&mut self, ordering: &Ordering) {
+        if matches!(ordering, Ordering::ByKey(_)) {
+            // Replays part ranges without asking, and the count must not overflow.
+            self.settled_max = u32::MAX / 2;
+        }
     }
 
     pub(crate) fn store(mut self) {
@@ -86,7 +112,7 @@ impl<'o, 'b> Ledger<'o, 'b> {
 
     /// Whether the event at `position` can be settled: its range has room.
     pub(crate) fn can_settle(&self, position: Position) -> bool {
-        position <= self.progress.floor || self.progress.settled < SETTLED_MAX
+        position <= self.progress.floor || self.progress.settled < self.settled_max
     }
 
     pub(crate) fn can_park(&self, position: Position) -> bool {
@@ -176,7 +202,7 @@ impl<'o, 'b> Ledger<'o, 'b> {
             joined.to = if is_part { last.to } else { to.max(last.to) };
         } else if is_part {
             return Ok(Joined::Part);
-        } else if after > self.progress.floor && self.progress.settled >= SETTLED_MAX {
+        } else if after > self.progress.floor && self.progress.settled >= self.settled_max {
             return Ok(Joined::Nothing);
         }
         touched.into_iter().for_each(|range| self.remove_range(range));

@@ -11,7 +11,7 @@ use super::{
     GroupLife,
     rows::{Group, GroupProgress, Parked, Retry, SettledRange, places_from, visit},
 };
-use crate::fault::Fault;
+use crate::{fault::Fault, seeded};
 
 /// The group of this name; also one whose rows are being removed.
 pub fn group(
@@ -110,6 +110,28 @@ pub fn parked(
     let range = places_from(group.boundary, GroupPlace::Parked, group.epoch, from);
     let (parked, next) = page(source, &range, Parked::decode, count_max)?;
     Ok(ParkedPage { parked, next: next.map(|parked| parked.position) })
+}
+
+/// Why a group is not done with an event that it has delivered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unfinished {
+    /// The event is parked.
+    Parked,
+    /// It waits for another delivery.
+    Retrying,
+}
+
+/// What a group keeps about the event at `position`; nothing if the event neither is parked nor waits.
+pub fn unfinished(
+    source: &(impl Read + ?Sized),
+    group: &GroupLife,
+    position: Position,
+) -> Result<Option<Unfinished>, Fault> {
+    let row = |place| source.get(&tables::group_place_key(group.boundary, place, group.epoch, position));
+    if row(GroupPlace::Parked)?.is_some() && !seeded!(LateAckConfirmed) {
+        return Ok(Some(Unfinished::Parked));
+    }
+    Ok(row(GroupPlace::Retry)?.map(|_| Unfinished::Retrying))
 }
 
 /// At most `count_max` rows, and the one behind them.

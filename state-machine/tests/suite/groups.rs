@@ -1,5 +1,6 @@
 //! Consumer groups against a naive model, which knows the fate of each event and no ranges.
 
+pub mod late;
 mod limits;
 mod retention;
 

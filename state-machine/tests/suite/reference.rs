@@ -96,6 +96,7 @@ impl Reference {
             | Command::CreateGroup(_)
             | Command::DeleteGroup(_)
             | Command::Settle(_)
+            | Command::ChangeGroups(_)
             | Command::AdvanceFloors(_)
             | Command::ReplayParked(_)
             | Command::PurgeParked(_)

@@ -289,3 +289,17 @@ fn ids_that_nobody_checks_are_given_twice() {
     let Outcome::AppendBatch(outcomes) = entry_with_taken_ids() else { panic!("the batch was applied") };
     assert!(matches!(outcomes[..], [AppendOutcome::Written(_)]), "an event was overwritten: {outcomes:?}");
 }
+
+#[test]
+#[should_panic(expected = "another incarnation was changed")]
+fn a_group_that_is_known_by_its_epoch_alone_is_found() {
+    let _planted = SeededFault::GroupsByEpochAlone.plant();
+    groups::late::check_incarnations();
+}
+
+#[test]
+#[should_panic(expected = "a parked event counts as done")]
+fn a_late_acknowledgement_that_is_confirmed_is_found() {
+    let _planted = SeededFault::LateAckConfirmed.plant();
+    groups::late::check_late_acknowledgement();
+}

@@ -3,10 +3,10 @@
 use super::*;
 use tidemark_state_machine::{
     GroupRejection,
-    command::TIME_MS_MAX,
+    command::{ChangeGroups, GroupChange, TIME_MS_MAX},
     group::{
         GROUPS_MAX, PARKED_MAX, REASON_BYTES_MAX, SETTLED_MAX,
-        definition::{GroupDefinitionError, QUERY_BYTES_MAX},
+        definition::{GroupDefinitionError, Ordering, QUERY_BYTES_MAX},
     },
     query::{Criterion, Operator, Query, Tag},
 };
@@ -221,4 +221,18 @@ fn a_long_reason_is_cut_between_characters() {
     let page = group::parked(&*run.snapshot(), &group, Position::START, 1).expect("readable");
     let expected = format!("a{}", "ä".repeat((REASON_BYTES_MAX - 1) / 2));
     assert_eq!((page.parked[0].reason.as_str(), page.parked[0].parked_at_ms), (&expected[..], run.time_ms));
+}
+
+#[test]
+fn an_ordered_group_settles_between_any_number_of_waiting_events_from_level_10_on() {
+    let mut run = Run::new();
+    let group = run
+        .created(GroupDefinition { ordering: Ordering::ByKey("customer".into()), ..definition("billing") });
+    let events = run.append(2 * SETTLED_MAX as usize + 1, None);
+    let outcomes = run.settle(&group, events.iter().step_by(2).copied().map(ack).collect());
+    assert_eq!(outcomes.last(), Some(&SettleOutcome::Rejected(SettleRejection::Full)));
+    let groups = vec![GroupSettlements { group, settlements: vec![ack(events[events.len() - 1])] }];
+    let change = GroupChange::Settle(Settle { time_ms: run.time_ms, groups });
+    let outcome = run.apply(&Command::ChangeGroups(ChangeGroups { change, incarnations: vec![id(1)] }));
+    assert_eq!(outcome, Outcome::Settle(vec![GroupSettled::Answered(vec![SettleOutcome::Done])]));
 }

@@ -1,0 +1,20 @@
+//! Applies a change of consumer groups in the incarnations that it names.
+
+use super::{advance_floors, delete_group, purge_parked, replay_parked, settle};
+use crate::{
+    command::{ChangeGroups, GroupChange},
+    fault::Fault,
+    outcome::Outcome,
+    state::State,
+};
+
+pub(super) fn apply(state: &mut State<'_>, command: &ChangeGroups) -> Result<Outcome, Fault> {
+    let (all, only) = (&command.incarnations, command.incarnations.first().copied());
+    match &command.change {
+        GroupChange::Delete(delete) => delete_group::apply(state, delete, only),
+        GroupChange::Settle(settle) => settle::apply(state, settle, all),
+        GroupChange::Advance(advance) => advance_floors::apply(state, advance, all),
+        GroupChange::Replay(range) => replay_parked::apply(state, range, only),
+        GroupChange::Purge(range) => purge_parked::apply(state, range, only),
+    }
+}

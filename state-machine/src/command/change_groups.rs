@@ -1,0 +1,83 @@
+//! A change of consumer groups that names the incarnations of their boundaries.
+//!
+//! A boundary that is deleted and imported again has groups of the same names and epochs as before. Only the incarnation
+//! keeps a late command from changing them.
+
+use tidemark_proto::record::{self, change_groups::Change};
+use tidemark_storage::EventId;
+
+use super::{AdvanceFloors, DeleteGroup, ParkedRange, Settle, checked_id};
+use crate::fault::Malformed;
+
+/// Changes consumer groups. The outcome is that of the change alone; a group counts as gone if its boundary has another
+/// incarnation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChangeGroups {
+    /// What to do.
+    pub change: GroupChange,
+    /// One for each [`GroupLife`](crate::GroupLife) in the change, in the same order.
+    pub incarnations: Vec<EventId>,
+}
+
+/// What can be done to groups that exist.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum GroupChange {
+    /// Deletes a group and removes its next rows.
+    Delete(DeleteGroup),
+    /// Says what became of deliveries.
+    Settle(Settle),
+    /// Says where nothing is left to deliver.
+    Advance(AdvanceFloors),
+    /// Delivers parked events again.
+    Replay(ParkedRange),
+    /// Forgets parked events.
+    Purge(ParkedRange),
+}
+
+impl ChangeGroups {
+    /// The command with the leader's stamp, in milliseconds since 1970.
+    #[must_use]
+    pub fn stamped(mut self, time_ms: u64) -> Self {
+        match &mut self.change {
+            GroupChange::Delete(delete) => delete.time_ms = time_ms,
+            GroupChange::Settle(settle) => settle.time_ms = time_ms,
+            GroupChange::Advance(advance) => advance.time_ms = time_ms,
+            GroupChange::Replay(range) | GroupChange::Purge(range) => range.time_ms = time_ms,
+        }
+        self
+    }
+
+    /// The command as it is forwarded and logged.
+    pub fn to_record(&self) -> record::ChangeGroups {
+        let change = match &self.change {
+            GroupChange::Delete(delete) => Change::Delete(delete.to_record()),
+            GroupChange::Settle(settle) => Change::Settle(settle.to_record()),
+            GroupChange::Advance(advance) => Change::Advance(advance.to_record()),
+            GroupChange::Replay(range) => Change::Replay(range.to_record()),
+            GroupChange::Purge(range) => Change::Purge(range.to_record()),
+        };
+        let incarnations = self.incarnations.iter().map(|incarnation| incarnation.get()).collect();
+        record::ChangeGroups { incarnations, change: Some(change) }
+    }
+
+    /// Reads a forwarded or logged command.
+    pub fn from_record(command: record::ChangeGroups) -> Result<Self, Malformed> {
+        let change = match command.change.ok_or(Malformed::Group)? {
+            Change::Delete(delete) => GroupChange::Delete(DeleteGroup::from_record(delete)?),
+            Change::Settle(settle) => GroupChange::Settle(Settle::from_record(settle)?),
+            Change::Advance(advance) => GroupChange::Advance(AdvanceFloors::from_record(advance)?),
+            Change::Replay(range) => GroupChange::Replay(ParkedRange::from_record(range)?),
+            Change::Purge(range) => GroupChange::Purge(ParkedRange::from_record(range)?),
+        };
+        let groups = match &change {
+            GroupChange::Settle(settle) => settle.groups.len(),
+            GroupChange::Advance(advance) => advance.advances.len(),
+            GroupChange::Delete(_) | GroupChange::Replay(_) | GroupChange::Purge(_) => 1,
+        };
+        if command.incarnations.len() != groups {
+            return Err(Malformed::Group);
+        }
+        let incarnations = command.incarnations.into_iter().map(checked_id).collect::<Result<_, _>>()?;
+        Ok(Self { change, incarnations })
+    }
+}
