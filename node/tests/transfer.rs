@@ -65,7 +65,8 @@ impl Known {
         let mut contexts = Vec::new();
         for event in events.iter().step_by(100) {
             let (boundary, write_id) = (name.to_owned(), event.write_id.clone());
-            let request = v1::GetWriteContextRequest { boundary, write_id, consistency: None };
+            let request =
+                v1::GetWriteContextRequest { boundary, write_id, consistency: None, ..Default::default() };
             contexts.push(client.get_write_context(request).await.expect("the save is known").observations);
         }
         let boundary = || name.to_owned();
@@ -172,7 +173,7 @@ async fn an_exported_boundary_is_the_same_in_another_cluster() {
     assert!(compared.equal, "{compared:?}");
 
     let (code, printed) = tidemark(&target.address(0), &["import", &compressed]).await;
-    assert!(code == Some(1) && printed.contains("exists"), "{printed}");
+    assert!(code == Some(1) && printed.contains("exists already; choose another name"), "{printed}");
     // Beside the first one, under another name.
     ok(&target.address(0), &["import", &plain, "--as", "copies"]).await;
     let copies: Vec<_> = Known::to(&after, "copies").await.events;

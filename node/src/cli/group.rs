@@ -219,7 +219,21 @@ impl Name {
     }
 }
 
+/// A field that no event has orders nothing, and nobody notices. Events may have a field of any name, so it is not refused.
+#[expect(clippy::print_stderr, reason = "a warning is no result")]
+fn warn_of_unlikely_field(field: &str) {
+    if !tidemark_proto::query_text::parse_field(field).is_ok_and(|(name, _)| field.starts_with(&name)) {
+        eprintln!(
+            "tidemark: warning: --ordered-by takes {field:?} as it stands, for a root field of data or an attribute; \
+             events without it come in any order"
+        );
+    }
+}
+
 fn creation(args: CreateArgs) -> CreateGroupRequest {
+    if let Some(field) = args.ordered_by.as_deref().filter(|field| !field.is_empty()) {
+        warn_of_unlikely_field(field);
+    }
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let definition = GroupDefinition {
         name: args.name.name,

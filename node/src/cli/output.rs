@@ -128,8 +128,9 @@ impl Table {
 
     fn laid_out(&self, row: &[String], widths: &[usize]) -> String {
         let cells = row.iter().enumerate().map(|(column, cell)| {
-            let width = widths[column];
-            if self.numeric[column] { format!("{cell:>width$}") } else { format!("{cell:<width$}") }
+            // A width in a format string has at most 16 bits.
+            let padding = " ".repeat(widths[column] - cell.chars().count());
+            if self.numeric[column] { padding + cell } else { format!("{cell}{padding}") }
         });
         cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
     }
@@ -218,6 +219,13 @@ mod tests {
         table.row(["1".to_owned(), "leader".to_owned(), "0".to_owned()]);
         table.row(["22".to_owned(), "f".to_owned(), "1,234".to_owned()]);
         assert_eq!(table.lines(), ["id  role      lag", "1   leader      0", "22  f       1,234"]);
+    }
+
+    #[test]
+    fn a_cell_may_be_as_wide_as_an_event() {
+        let mut table = Table::new(["data"]);
+        table.row(["x".repeat(1 << 17)]);
+        assert_eq!(table.lines(), ["data".to_owned(), "x".repeat(1 << 17)]);
     }
 
     #[test]

@@ -31,14 +31,20 @@ pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
 
 /// The text is no moment.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("use a date and time of RFC 3339, for example 2026-12-24T18:00:00Z")]
+#[error(
+    "use a date and time of RFC 3339 with its zone, for example 2026-12-24T18:00:00Z or 2026-12-24T19:00:00+01:00"
+)]
 pub struct MomentError;
 
-/// A moment such as `2026-12-24T18:00:00Z`, in milliseconds since 1970.
+/// A moment such as `2026-12-24T18:00:00Z`, in milliseconds since 1970. A date alone is midnight UTC, as in queries.
 ///
 /// # Errors
 /// The text is none.
 pub fn parse_moment(text: &str) -> Result<i64, MomentError> {
+    // The parser takes a time without a zone for UTC, but people mean their own.
+    if text.split_once(':').is_some_and(|(_, rest)| !rest.contains(['Z', 'z', '+', '-'])) {
+        return Err(MomentError);
+    }
     let moment: Timestamp = text.parse().map_err(|_| MomentError)?;
     let ms = moment.seconds.checked_mul(1_000).ok_or(MomentError)?;
     Ok(ms + i64::from(moment.nanos / 1_000_000))
@@ -77,7 +83,10 @@ mod tests {
     fn moments_are_dates_with_a_zone() {
         assert_eq!(parse_moment("1970-01-01T00:00:01.5Z"), Ok(1_500));
         assert_eq!(parse_moment("1970-01-01T01:00:00+01:00"), Ok(0));
-        for wrong in ["", "tomorrow", "12:00", "2026-13-01T00:00:00Z"] {
+        assert_eq!(parse_moment("1970-01-01"), Ok(0));
+        for wrong in
+            ["", "tomorrow", "12:00", "2026-12-24T18:00:00", "2026-12-24 18:00:00.5", "2026-13-01T00:00:00Z"]
+        {
             assert_eq!(parse_moment(wrong), Err(MomentError), "{wrong:?}");
         }
         let moment = parse_moment("2026-12-24T18:00:00.250Z").unwrap();

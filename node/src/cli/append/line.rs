@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{error::Category, value::RawValue};
@@ -36,6 +37,12 @@ pub enum LineError {
     /// Data or metadata is JSON, but no object.
     #[error("{0} is not a JSON object")]
     NotAnObject(&'static str),
+    /// The bytes cannot be read.
+    #[error("data_base64 is not base64 with padding: {0}")]
+    Base64(#[from] base64::DecodeError),
+    /// One of the two was changed.
+    #[error("data and data_base64 differ: give only one of them")]
+    TwoPayloads,
     /// An event cannot happen at two times.
     #[error("delay_ms and deliver_at_ms exclude each other")]
     TwoTimes,
@@ -57,6 +64,10 @@ struct Line<'a> {
     event_type: String,
     #[serde(borrow)]
     data: Option<&'a RawValue>,
+    #[serde(default)]
+    content_type: String,
+    /// The data byte for byte, of any content type.
+    data_base64: Option<String>,
     #[serde(borrow)]
     metadata: Option<&'a RawValue>,
     #[serde(default)]
@@ -70,6 +81,8 @@ struct Line<'a> {
     /// It happens only if all of these hold when its time has come; as `--expect` takes them.
     #[serde(default)]
     fire_if: Vec<String>,
+    #[serde(rename = "expires_at")]
+    _expires_at: Option<IgnoredAny>,
     #[serde(rename = "handle")]
     _handle: Option<IgnoredAny>,
     #[serde(rename = "position")]
@@ -104,6 +117,7 @@ pub fn without_mark(line: &[u8]) -> Result<&[u8], LineError> {
 /// The event that a line describes; `data` and `metadata` keep their bytes.
 pub fn parse(line: &[u8]) -> Result<EventToSave, LineError> {
     let parsed: Line<'_> = serde_json::from_slice(line).map_err(|error| explain(&error, line))?;
+    let data = data(&parsed)?;
     let attributes = parsed.attributes.into_iter().map(|(key, value)| {
         let value = match value {
             Value::Integer(number) => attribute::Value::Integer(number),
@@ -121,14 +135,32 @@ pub fn parse(line: &[u8]) -> Result<EventToSave, LineError> {
     Ok(EventToSave {
         event_id: parsed.event_id,
         event_type: parsed.event_type,
-        data: object("data", parsed.data)?.unwrap_or_else(|| Bytes::from_static(b"{}")),
+        data,
+        content_type: parsed.content_type,
         metadata: object("metadata", parsed.metadata)?.unwrap_or_default(),
         attributes: attributes.collect(),
         delivery,
         ttl_ms: parsed.ttl_ms,
         fire_if: fire_if.collect::<Result<_, _>>()?,
-        ..EventToSave::default()
     })
+}
+
+fn data(line: &Line<'_>) -> Result<Bytes, LineError> {
+    let text = || line.data.and_then(|data| serde_json::from_str::<String>(data.get()).ok());
+    if let Some(encoded) = &line.data_base64 {
+        let bytes = BASE64_STANDARD.decode(encoded)?;
+        let json = |bytes: &[u8]| serde_json::from_slice::<serde_json::Value>(bytes).ok();
+        let agrees = line.data.is_none_or(|data| {
+            text().is_some_and(|text| text.as_bytes() == bytes) || json(data.get().as_bytes()) == json(&bytes)
+        });
+        return if agrees { Ok(bytes.into()) } else { Err(LineError::TwoPayloads) };
+    }
+    if !line.content_type.is_empty()
+        && let Some(text) = text()
+    {
+        return Ok(text.into());
+    }
+    Ok(object("data", line.data)?.unwrap_or_else(|| Bytes::from_static(b"{}")))
 }
 
 /// Puts the parser's words into the terms of one line of an input.
@@ -231,6 +263,29 @@ mod tests {
     }
 
     #[test]
+    fn a_printed_event_keeps_its_bytes_its_content_type_and_its_lifetime() {
+        let at = |seconds, nanos| Some(prost_types::Timestamp { seconds, nanos });
+        for data in [&b"\x89PNG\0"[..], b"two\nlines", b"\"quoted\"", b" {\"a\":\n1.50}", b"null", b""] {
+            let event = tidemark_proto::v1::Event {
+                data: data.into(),
+                content_type: "application/x-scan".to_owned(),
+                date_created: at(5, 900_000_000),
+                expires_at: at(7, 0),
+                ..Default::default()
+            };
+            let copy = parse(crate::cli::read::ndjson(&event).unwrap().as_bytes()).unwrap();
+            assert_eq!(
+                (copy.data, copy.content_type, copy.ttl_ms),
+                (event.data, event.content_type, Some(1_100))
+            );
+        }
+        assert_eq!(
+            parse(br#"{"event_type":"T","content_type":"text/plain","data":"hi"}"#).unwrap().data,
+            "hi"
+        );
+    }
+
+    #[test]
     fn wrong_lines_say_what_is_wrong() {
         for (line, reason) in [
             (&br#"{"event_type":"T""#[..], "column 17: the line ends inside an object, found '\"'"),
@@ -243,6 +298,8 @@ mod tests {
             (br#"{"event_type":"T","data":[1]}"#, "data is not a JSON object"),
             (br#"{"event_type":"T","metadata":"x"}"#, "metadata is not a JSON object"),
             (br#"{"event_type":"T","attributes":{"a":1.5}}"#, "did not match"),
+            (br#"{"event_type":"T","data_base64":"?"}"#, "not base64"),
+            (br#"{"event_type":"T","data":"ho","data_base64":"aGk="}"#, "differ"),
             (br#"{"event_type":1}"#, "invalid type"),
         ] {
             let error = parse(line).expect_err(reason).to_string();

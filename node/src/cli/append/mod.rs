@@ -42,6 +42,8 @@ type Batches = mpsc::Receiver<Result<Batch, CliError>>;
 /// {"event_id":"…","event_type":"…","data":{…},"metadata":{…},"attributes":{"key":"text or integer"}}
 /// Only event_type is required. delay_ms or deliver_at_ms let an event happen later, and fire_if only if facts hold then:
 /// {"event_type":"…","delay_ms":600000,"fire_if":["none: orderId=o-1 and @type=Paid"]}
+/// Data that is not JSON has a content_type, and its bytes in data_base64 or its text in data. An event expires ttl_ms after
+/// it happens. What `tidemark read` prints can be appended: each copy happens anew, and its ttl_ms counts from then.
 /// Input may be compressed with gzip. Batches are sent one after another, so that the
 /// events of the boundary have the order of the input also when the leader changes in the middle.
 ///
@@ -149,6 +151,15 @@ pub async fn run(api: &dyn Api, args: AppendArgs, output: Output) -> Result<(), 
     let noted = recorder.note();
     report(output, &tally, earlier, started.elapsed())?;
     result.map_err(|error| stopped(error, &tally, repeat)).and(noted)
+}
+
+/// Ends an import that could not connect. Scripts get a count whether the cluster was lost before or after the first save.
+pub(super) fn not_begun(error: CliError, output: Output) -> Result<(), CliError> {
+    if matches!(error, CliError::Client(tidemark_client::Error::Unavailable { .. })) {
+        // The error that ends the import matters more than one of the output.
+        let _ = report(output, &Tally::default(), 0, Duration::ZERO);
+    }
+    Err(error)
 }
 
 /// All events as one batch, or nothing is sent.

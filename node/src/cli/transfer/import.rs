@@ -188,7 +188,7 @@ async fn fill(
     if let Some(name) = &renamed {
         head.definition.name.clone_from(name);
     }
-    let boundary = client.begin_import(head.definition.clone()).await?;
+    let boundary = client.begin_import(head.definition.clone()).await.map_err(not_begun)?;
     let request = v1::ImportRowsRequest {
         boundary: head.definition.name.clone(),
         incarnation: boundary.incarnation,
@@ -228,6 +228,14 @@ async fn fill(
     }
     finish(client, &head, boundary.incarnation).await?;
     Ok(Imported { name: head.definition.name, rows, indexes: indexes.len(), left_out })
+}
+
+/// An import needs a free name, whatever definition the boundary of that name has.
+fn not_begun(error: Error) -> CliError {
+    let Error::Api(ApiError::BoundaryExists { boundary }) = error else { return error.into() };
+    let why =
+        format!("{boundary} exists already; choose another name with --as, or delete that boundary first");
+    CliError::System { what: "import the boundary", source: std::io::Error::other(why) }
 }
 
 /// The row for a boundary of another name.
