@@ -212,9 +212,14 @@ impl Delivery {
         }
     }
 
-    /// Tells the group from others that have had its name.
-    pub(crate) fn group_epoch(&self) -> u64 {
-        self.group().map_or(0, |group| group.epoch)
+    /// Tells the group from others that have had its name: the incarnation of its boundary, and its epoch.
+    pub(crate) fn group_life(&self) -> (u64, u64) {
+        self.group().map_or((0, 0), |group| (group.incarnation, group.epoch))
+    }
+
+    /// Whether the node knows the verdict `release`.
+    pub(crate) fn can_be_released(&self) -> bool {
+        self.group().is_some_and(|group| group.incarnation != 0)
     }
 
     fn group(&self) -> Option<&v1::Group> {
@@ -257,7 +262,7 @@ fn cut(mut reason: String) -> String {
 pub enum Settled {
     /// As it was asked for, now or before.
     Done,
-    /// The attempt that failed was the last one: the event is parked.
+    /// The event is parked: the attempt that failed was the last one, or the verdict came after the event was parked.
     Parked,
 }
 

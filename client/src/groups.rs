@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::pages::FULL_PAGE;
 use crate::retry::Attempts;
 
 impl Client {
@@ -18,7 +19,10 @@ impl Client {
     pub async fn create_group(&self, request: v1::CreateGroupRequest) -> Result<v1::Group, Error> {
         let answer = self
             .call(self.patience(), &request, |channel, request| async move {
-                GroupsClient::new(channel).create_group(request).await
+                GroupsClient::new(channel)
+                    .max_decoding_message_size(self.options().max_message_bytes)
+                    .create_group(request)
+                    .await
             })
             .await?;
         Ok(answer.group.unwrap_or_default())
@@ -60,7 +64,10 @@ impl Client {
         let request = v1::GetGroupRequest { boundary: boundary.into(), name: name.into() };
         let answer = self
             .call(self.patience(), &request, |channel, request| async move {
-                GroupsClient::new(channel).get_group(request).await
+                GroupsClient::new(channel)
+                    .max_decoding_message_size(self.options().max_message_bytes)
+                    .get_group(request)
+                    .await
             })
             .await?;
         Ok(answer.group.unwrap_or_default())
@@ -72,14 +79,22 @@ impl Client {
     /// As [`get_events`](Self::get_events).
     pub async fn list_groups(&self, boundary: impl Into<String>) -> Result<Vec<v1::Group>, Error> {
         let limit = self.options().max_message_bytes;
-        let request = v1::ListGroupsRequest { boundary: boundary.into() };
-        let answer = self
-            .call(self.patience(), &request, move |channel, request| async move {
-                let mut client = GroupsClient::new(channel).max_decoding_message_size(limit);
-                client.list_groups(request).await
-            })
-            .await?;
-        Ok(answer.groups)
+        let mut request =
+            v1::ListGroupsRequest { boundary: boundary.into(), from_name: String::new(), count: FULL_PAGE };
+        let mut groups = Vec::new();
+        loop {
+            let answer = self
+                .call(self.patience(), &request, move |channel, request| async move {
+                    let mut client = GroupsClient::new(channel).max_decoding_message_size(limit);
+                    client.list_groups(request).await
+                })
+                .await?;
+            groups.extend(answer.groups);
+            if answer.next_name.is_empty() {
+                return Ok(groups);
+            }
+            request.from_name = answer.next_name;
+        }
     }
 
     /// A page of the events that a group delivers no more, each with the reason.

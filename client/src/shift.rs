@@ -31,8 +31,8 @@ const LOOK_PAUSE_MAX: Duration = Duration::from_secs(3600);
 /// What is given back at the end is confirmed within this time, or not at all.
 const GIVE_BACK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// An event, whichever delivery brought it: the epoch of its group, and its position.
-type Key = (u64, v1::Position);
+/// An event, whichever delivery brought it: the life of its group, and its position.
+type Key = ((u64, u64), v1::Position);
 
 struct InHand {
     /// The latest one.
@@ -108,7 +108,7 @@ where
 
     /// Handles events until it is to stop, has begun and finished as many as it may, or the consumer fails for good.
     pub(crate) async fn work(&mut self, mut stop: BoxFuture<'static, ()>) -> Result<(), Error> {
-        while self.left > 0 || !self.in_hand.is_empty() {
+        while self.taking == Taking::Handles && (self.left > 0 || !self.in_hand.is_empty()) {
             self.ask_for_more();
             tokio::select! {
                 biased;
@@ -121,9 +121,7 @@ where
 
     /// Finishes what is in hand, and gives back what is not done by then.
     pub(crate) async fn finish(mut self, until: Instant) -> Summary {
-        if self.taking == Taking::Handles {
-            self.taking = Taking::GivesBack;
-        }
+        self.stop_taking();
         let finishing = async {
             while !self.in_hand.is_empty() || !self.settling.is_empty() {
                 // Without a consumer nothing more can be settled, and handlers are finished all the same.
@@ -153,6 +151,12 @@ where
             }
         }
         self.summary
+    }
+
+    fn stop_taking(&mut self) {
+        if self.taking == Taking::Handles {
+            self.taking = Taking::GivesBack;
+        }
     }
 
     /// As much credit as there are idle handlers, so that no event waits here while another consumer is idle.
@@ -191,7 +195,7 @@ where
     }
 
     fn take(&mut self, delivery: Delivery) {
-        let key = (delivery.group_epoch(), delivery.event.position.unwrap_or_default());
+        let key = (delivery.group_life(), delivery.event.position.unwrap_or_default());
         let since = Instant::now();
         if self.done.contains(&key) {
             // Its acknowledgement was lost with a stream, or came too late.
@@ -229,13 +233,21 @@ where
                 }
                 self.send(key, About::Success, delivery, Verdict::Ack(v1::Ack {}));
             }
+            Err(NotDone(Verdict::Release(_))) => {
+                self.stop_taking();
+                self.give_back(key, delivery);
+            }
             Err(NotDone(verdict @ Verdict::Park(_))) => self.send(key, About::Parking, delivery, verdict),
             Err(NotDone(verdict)) => self.send(key, About::Failure, delivery, verdict),
         }
     }
 
     fn give_back(&mut self, key: Key, delivery: Delivery) {
-        let verdict = nack(Some(Duration::ZERO), "the worker ended before the event was handled");
+        let verdict = if delivery.can_be_released() {
+            Verdict::Release(v1::Release {})
+        } else {
+            nack(Some(Duration::ZERO), "the worker ended before the event was handled")
+        };
         self.send(key, About::GivingBack, delivery, verdict);
     }
 
@@ -265,12 +277,15 @@ where
 
     fn count(&mut self, Outcome { key, about, result }: Outcome) {
         match (about, result) {
-            (About::Success, Ok(_)) => {
+            (About::Success, Ok(settled)) => {
                 // Close to the front: acknowledgements are confirmed about in order.
                 if let Some(found) = self.done.iter().position(|done| *done == key) {
                     self.done.remove(found);
                 }
-                self.summary.acked += 1;
+                match settled {
+                    Settled::Done => self.summary.acked += 1,
+                    Settled::Parked => self.summary.parked += 1,
+                }
             }
             (About::Parking, Ok(_)) | (About::Failure, Ok(Settled::Parked)) => self.summary.parked += 1,
             (About::Failure, Ok(Settled::Done)) => self.summary.failed += 1,

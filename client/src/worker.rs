@@ -111,6 +111,12 @@ impl NotDone {
     pub fn park(reason: impl Into<String>) -> Self {
         Self(park(reason))
     }
+
+    /// This worker cannot handle any event. It gives the event back without using up an attempt, and ends as it does by
+    /// [`Worker::stop_when`].
+    pub fn stop_worker() -> Self {
+        Self(Verdict::Release(v1::Release {}))
+    }
 }
 
 impl<E: Display> From<E> for NotDone {
@@ -129,7 +135,7 @@ pub struct Summary {
     pub failed: u64,
     /// Events that were parked, by a handler or after their last attempt.
     pub parked: u64,
-    /// Events that were given back at the end because there was no time for them.
+    /// Events that were given back at the end without being handled.
     pub given_back: u64,
     /// Verdicts that were not confirmed: these events may have come again, to this worker or another.
     pub unconfirmed: u64,

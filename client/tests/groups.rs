@@ -30,7 +30,9 @@ async fn group_calls_arrive_and_come_back_as_they_are() {
     let (boundary, name) = (|| "orders".to_owned(), || "billing".to_owned());
     groups.created.on(|_, _| Ok(CreateGroupResponse { group: Some(group()) }));
     groups.shown.on(|_, _| Ok(GetGroupResponse { group: Some(group()) }));
-    groups.listed.on(|_, _| Ok(ListGroupsResponse { groups: vec![group(), Group::default()] }));
+    groups.listed.on(|_, _| {
+        Ok(ListGroupsResponse { groups: vec![group(), Group::default()], next_name: String::new() })
+    });
 
     let create = CreateGroupRequest {
         boundary: boundary(),
@@ -42,7 +44,9 @@ async fn group_calls_arrive_and_come_back_as_they_are() {
     assert_eq!(client.get_group("orders", "billing").await, Ok(group()));
     assert_eq!(groups.shown.asked(), [GetGroupRequest { boundary: boundary(), name: name() }]);
     assert_eq!(client.list_groups("orders").await, Ok(vec![group(), Group::default()]));
-    assert_eq!(groups.listed.asked(), [ListGroupsRequest { boundary: boundary() }]);
+    assert!(
+        matches!(&groups.listed.asked()[..], [ListGroupsRequest { boundary: asked, count: 1.., .. }] if *asked == boundary())
+    );
     assert_eq!(client.delete_group("orders", "billing").await, Ok(()));
     assert_eq!(groups.deleted.asked(), [DeleteGroupRequest { boundary: boundary(), name: name() }]);
 }

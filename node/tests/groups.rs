@@ -3,6 +3,13 @@
 #[allow(dead_code)] // Each test binary uses a part of it.
 mod support;
 
+#[path = "groups/retention.rs"]
+mod retention;
+#[path = "groups/setbacks.rs"]
+mod setbacks;
+#[path = "groups/sizes.rs"]
+mod sizes;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -190,7 +197,9 @@ async fn groups_are_created_shown_and_deleted() {
     let shown = billing_now(&groups).await;
     assert_eq!((shown.backlog, shown.floor), (3, Some(START)));
     assert!(shown.oldest_unsettled_ms > 0);
-    let listed = groups.list_groups(v1::ListGroupsRequest { boundary: "orders".to_owned() }).await;
+    let listed = groups
+        .list_groups(v1::ListGroupsRequest { boundary: "orders".to_owned(), ..Default::default() })
+        .await;
     assert_eq!(listed.expect("listed").into_inner().groups.len(), 1);
     let mut consumer = Consumer::of_billing(&mut groups, 1).await;
     let delivery = consumer.delivery().await.expect("delivered");
@@ -313,37 +322,6 @@ async fn an_event_that_fails_comes_again_and_is_parked_after_its_last_attempt() 
     assert_eq!(groups.purge_parked(purge).await.expect("purged").into_inner().purged, 1);
     assert!(groups.list_parked(list).await.expect("listed").into_inner().events.is_empty());
     assert_eq!(groups.replay_parked(replay).await.expect("nothing").into_inner().replayed, 0);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_consumer_had_goes_to_another_when_it_leaves_or_takes_too_long() {
-    let (_cluster, client, mut groups) = one_node().await;
-    save(&client, 0..1).await;
-    // So long that only the disconnect can be what returns the event.
-    create_group(&mut groups, v1::GroupDefinition { ack_timeout_ms: 600_000, ..billing() }).await;
-    let mut gone = Consumer::of_billing(&mut groups, 1).await;
-    assert_eq!(number(&gone.delivery().await.expect("delivered")), 0);
-    let mut stays = Consumer::of_billing(&mut groups, 5).await;
-    drop(gone);
-    let delivery = stays.delivery().await.expect("delivered again");
-    assert_eq!((number(&delivery), delivery.attempt), (0, 2));
-    assert_eq!(stays.ack(&delivery).await, Ok(SettleResult::Done));
-
-    let hasty = v1::GroupDefinition {
-        name: "hasty".to_owned(),
-        ack_timeout_ms: 300,
-        shortest_backoff_ms: 1,
-        ..billing()
-    };
-    create_group(&mut groups, hasty).await;
-    let of_hasty = v1::ConsumeOpen { group: "hasty".to_owned(), ..open(1) };
-    let mut slow = Consumer::open(&mut groups, of_hasty.clone()).await.expect("it is served");
-    let late = slow.delivery().await.expect("delivered");
-    let mut other = Consumer::open(&mut groups, of_hasty).await.expect("it is served");
-    let taken = other.delivery().await.expect("delivered to the other one");
-    assert!(taken.attempt > late.attempt);
-    // Whoever is late disturbs nobody, whether or not the other one is late by now, too.
-    assert_ne!(slow.ack(&late).await, Ok(SettleResult::UnknownTag));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -589,42 +567,4 @@ async fn when_leaders_go_nothing_is_lost_and_nothing_confirmed_comes_again() {
         assert!(!consumer.is_finished(), "a consumer found something wrong");
         consumer.abort();
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_boundary_keeps_events_until_every_group_is_done_with_them() {
-    let cluster = Cluster::start(1, |_| {}).await;
-    let client = cluster.client(0).await;
-    let retention = Some(v1::Retention { until_settled: true, ..Default::default() });
-    let created = create(&client, v1::BoundaryDefinition { retention, ..boundary("orders") }).await;
-    assert_eq!(created.definition.expect("described").retention, retention);
-    let mut groups = groups(&cluster, 0).await;
-    create_group(&mut groups, billing()).await;
-    create_group(&mut groups, v1::GroupDefinition { name: "search".to_owned(), ..billing() }).await;
-    save(&client, 0..10).await;
-    let mut consumers = Vec::new();
-    for group in ["billing", "search"] {
-        let open = v1::ConsumeOpen { group: group.to_owned(), ..open(10) };
-        consumers.push(Consumer::open(&mut groups, open).await.expect("it is served"));
-    }
-    for consumer in &mut consumers {
-        for _ in 0..10 {
-            let delivery = consumer.delivery().await.expect("delivered");
-            // One event is not settled by one group, and holds back what is behind it.
-            if number(&delivery) == 6 && consumer.started.group.as_ref().is_some_and(is_search) {
-                continue;
-            }
-            assert_eq!(consumer.ack(&delivery).await, Ok(SettleResult::Done));
-        }
-    }
-    let left = async || {
-        let events = client.get_events(support::everything("orders")).await.expect("read").events;
-        events.iter().map(|event| event.event_id.parse().expect("a number")).collect::<Vec<usize>>()
-    };
-    wait_until("settled events are gone", async || left().await.len() <= 4).await;
-    assert_eq!(left().await, [6, 7, 8, 9]);
-}
-
-fn is_search(group: &v1::Group) -> bool {
-    group.definition.as_ref().is_some_and(|definition| definition.name == "search")
 }

@@ -1,6 +1,6 @@
 //! A consumer group misses nothing: in the end each event was acknowledged by somebody who had it, or is parked. One that nobody
 //! ever saw is parked when all its deliveries got lost on their way; whether there were enough of them is for
-//! [`attempts_counted`](super::attempts_counted) to say.
+//! [`attempts_counted`](super::attempts_counted) to say. An event whose acknowledgement was confirmed is not parked.
 
 use std::collections::BTreeSet;
 
@@ -29,6 +29,9 @@ fn settled(jobs: &[String], group: &Consumed) -> Verdict {
             }
             // What was not answered may have counted.
             Handled::Said(said) if said.word == Word::Ack && said.answer != Some(Answer::Stale) => {
+                if said.answer == Some(Answer::Done) && parked.contains_key(&said.event_id) {
+                    return Err(format!("{} was confirmed as done, and is parked", said.event_id));
+                }
                 acknowledged.insert(&said.event_id);
             }
             Handled::Said(_) | Handled::Left { .. } => {}
@@ -63,6 +66,8 @@ mod tests {
         assert_eq!(verdict(with(Word::Park, Some(Answer::Done)), &[("a", 1)]), Ok(()));
         assert!(verdict(with(Word::Park, Some(Answer::Done)), &[]).unwrap_err().contains("not parked"));
         assert!(verdict(with(Word::Ack, Some(Answer::Stale)), &[]).unwrap_err().contains("not parked"));
+        assert_eq!(verdict(with(Word::Ack, Some(Answer::Parked)), &[("a", 3)]), Ok(()));
+        assert!(verdict(with(Word::Ack, Some(Answer::Done)), &[("a", 3)]).unwrap_err().contains("confirmed"));
         assert!(verdict(Vec::new(), &[]).unwrap_err().contains("never delivered"));
         assert_eq!(verdict(Vec::new(), &[("a", 3)]), Ok(()), "its deliveries got lost on their way");
     }

@@ -239,7 +239,7 @@ impl<N: Nodes> Consumer<N> {
             Verdict::Ack(_) => Word::Ack,
             Verdict::Nack(_) => Word::Nack,
             Verdict::Park(_) => Word::Park,
-            Verdict::Extend(_) => unreachable!("nobody intends that"),
+            Verdict::Extend(_) | Verdict::Release(_) => unreachable!("nobody intends that"),
         };
         let (stream, at, ended) = (self.stream, self.nodes.now(), Duration::ZERO);
         let said = Said { stream, event_id, attempt: tag.attempt, word, at, answer: None, ended };

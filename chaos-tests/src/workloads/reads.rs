@@ -72,6 +72,7 @@ pub(super) async fn latest_by_criteria(
         boundary: boundary.to_owned(),
         criteria: query.criteria,
         consistency: Some(v1::ReadConsistency { level: Some(level) }),
+        ..Default::default()
     };
     nodes.ask(node, request, deadline).await.ok()?.ok()?.context_position.map(history::position)
 }

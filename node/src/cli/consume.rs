@@ -3,7 +3,7 @@
 use std::{
     process::Stdio,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -45,6 +45,9 @@ const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
 /// At a second Ctrl-C commands are ended within this time.
 const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// A shell ends with these if it cannot execute a command, or cannot find it (POSIX, Shell Command Language, 2.8.2).
+const NOT_STARTED: [i32; 2] = [126, 127];
+
 /// Takes events of a consumer group: prints each as one JSON object per line, and acknowledges it. An event that was
 /// printed right before a failure may come again.
 ///
@@ -60,7 +63,8 @@ pub struct ConsumeArgs {
     group: String,
     /// Runs this in a shell for each event, with the event as JSON on its standard input. Exit code 0 acknowledges the
     /// event. After any other one it is delivered again later, and parked after the last attempt with the last line of
-    /// standard error as the reason.
+    /// standard error as the reason. Exit codes 126 and 127 say that the command cannot be started: the consumer gives its
+    /// events back without using up their attempts, and ends with exit code 1.
     #[arg(long, value_name = "COMMAND")]
     exec: Option<String>,
     /// So many commands run at the same time. With 1 the events are handled in the order in which they come.
@@ -97,6 +101,8 @@ pub async fn run(client: &Client, args: ConsumeArgs, output: Output) -> Result<(
     let (alive, mut all_gone) = mpsc::channel::<()>(1);
     let was_interrupted = Arc::new(AtomicBool::new(false));
     let stopping = was_interrupted.clone();
+    let not_started = Arc::new(OnceLock::new());
+    let why = not_started.clone();
     let working = client
         .worker(&args.boundary, &args.group)
         .name(args.name)
@@ -108,9 +114,9 @@ pub async fn run(client: &Client, args: ConsumeArgs, output: Output) -> Result<(
             stopping.store(true, Ordering::Relaxed);
         })
         .run(move |work| {
-            let (command, alive) = (command.clone(), alive.clone());
+            let (command, alive, why) = (command.clone(), alive.clone(), why.clone());
             async move {
-                let handled = handle(command, work).await;
+                let handled = execute(command, work, &why).await;
                 drop(alive);
                 handled
             }
@@ -128,6 +134,10 @@ pub async fn run(client: &Client, args: ConsumeArgs, output: Output) -> Result<(
         }
     };
     told(summary, output)?;
+    if let Some(why) = not_started.get() {
+        let source = std::io::Error::other(format!("{why}; correct the command and consume again"));
+        return Err(CliError::System { what: "start the command of --exec", source });
+    }
     if was_interrupted.load(Ordering::Relaxed) { Err(CliError::Interrupted) } else { Ok(()) }
 }
 
@@ -171,7 +181,8 @@ impl Printing {
         let mut settling = FuturesUnordered::new();
         let mut printed = 0;
         let mut unconfirmed = 0;
-        let mut count = |settled: Result<Settled, SettleError>| unconfirmed += u64::from(settled.is_err());
+        let mut count =
+            |settled: Result<Settled, SettleError>| unconfirmed += u64::from(settled != Ok(Settled::Done));
         let mut stop = std::pin::pin!(interrupted());
         let ended = loop {
             if printed == limit {
@@ -220,8 +231,12 @@ impl Printing {
     }
 }
 
-/// Runs the command for one event.
-async fn handle(command: String, work: Work) -> Result<(), NotDone> {
+/// Runs the command for one event. If it cannot be started, the worker stops and `not_started` says why.
+async fn execute(command: String, work: Work, not_started: &OnceLock<String>) -> Result<(), NotDone> {
+    let stop = |why: String| {
+        not_started.get_or_init(|| why);
+        NotDone::stop_worker()
+    };
     let mut line = ndjson(&work.event)?;
     line.push('\n');
     let mut child = Command::new("sh")
@@ -231,7 +246,8 @@ async fn handle(command: String, work: Work) -> Result<(), NotDone> {
         // Ctrl-C on a terminal goes to a whole process group: the command is to finish.
         .process_group(0)
         .kill_on_drop(true)
-        .spawn()?;
+        .spawn()
+        .map_err(|error| stop(format!("sh: {error}")))?;
     let mut group = ProcessGroup::of(&child);
     let (stdin, stderr) = (child.stdin.take(), child.stderr.take());
     let mut tail = Vec::new();
@@ -263,7 +279,11 @@ async fn handle(command: String, work: Work) -> Result<(), NotDone> {
         return Ok(());
     }
     let said = last_line(&tail);
-    Err(NotDone::retry(if said.is_empty() { format!("the command ended with {status}") } else { said }))
+    let why = if said.is_empty() { format!("the command ended with {status}") } else { said };
+    match status.code() {
+        Some(code) if NOT_STARTED.contains(&code) => Err(stop(format!("{why} (exit code {code})"))),
+        _ => Err(NotDone::retry(why)),
+    }
 }
 
 /// Whatever a shell has started, ended with it if nobody waits for it any more.
@@ -311,6 +331,10 @@ mod tests {
     use tidemark_proto::v1::Event;
 
     use super::*;
+
+    async fn handle(command: String, work: Work) -> Result<(), NotDone> {
+        execute(command, work, &OnceLock::new()).await
+    }
 
     fn work() -> Work {
         Work { event: Event { data: (&b"{\"a\":1}"[..]).into(), ..Event::default() }, attempt: 1 }

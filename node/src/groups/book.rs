@@ -1,8 +1,11 @@
 //! What the leader knows of the deliveries of one group, in memory. Events, time and consumers come from outside, so that
 //! everything here is decided by the calls alone.
 //!
-//! **Invariant**: every event up to the cursor that is not open is settled, or does not match. So the floor may follow the
-//! cursor up to the first event that is open.
+//! **Invariant**: every event up to the cursor that is not open is settled, does not match, or was skipped. So the floor may
+//! follow the cursor up to the first event that is open or skipped.
+
+mod advances;
+mod skipped;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +13,8 @@ use tidemark_state_machine::{
     GroupDefinition, SettleOutcome, SettleRejection, command::Verdict, group::Retry, seeded,
 };
 use tidemark_storage::Position;
+
+use self::skipped::Skipped;
 
 /// Tells consumers of one group apart.
 pub(super) type ConsumerId = u64;
@@ -20,11 +25,11 @@ pub(super) type Key = [u8; 16];
 /// Settled events behind one that is open are joined when there are so many, so that their rows do not pile up.
 const JOINED_AT: usize = 256;
 
-/// Floors and joined ranges that one command advances for a group.
-const ADVANCES_MAX: usize = 64;
-
 /// An event that failed and could not be noted, for the group keeps as much as it may, is tried again after so long.
 const FULL_PAUSE_MS: u64 = 1_000;
+
+/// Of the events that can be delivered, for the first time or again, so many are offered to consumers at once.
+const OFFERED_MAX: usize = 256;
 
 /// Where an open event is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,9 +52,17 @@ struct Open {
     has_row: bool,
     key: Option<Key>,
     state: State,
+    /// Who last let the time for it run out.
+    missed_by: Option<ConsumerId>,
+    /// When to look whether it has expired.
+    check_at_ms: Option<u64>,
 }
 
 impl Open {
+    fn new(key: Option<Key>) -> Self {
+        Self { attempts: 0, has_row: false, key, state: State::Ready, missed_by: None, check_at_ms: None }
+    }
+
     fn is_busy(&self) -> bool {
         matches!(self.state, State::Held { .. } | State::Settling { .. })
     }
@@ -76,8 +89,10 @@ pub(super) enum Ruling {
     Propose,
     /// It is to be proposed behind another one that is on its way.
     Ask,
-    /// There is nothing left to do: it was settled before.
+    /// It is done, and the log need not know.
     Done,
+    /// The event was settled or parked before; the state knows which.
+    Closed,
     /// The event is somebody else's by now, or in another attempt.
     Stale,
 }
@@ -105,6 +120,9 @@ pub(super) struct Book {
     held: BTreeSet<(u64, Position)>,
     consumers: BTreeMap<ConsumerId, BTreeSet<Position>>,
     lines: BTreeMap<Key, Line>,
+    skipped: Skipped,
+    /// Events that may expire, unless they are busy.
+    checks: BTreeSet<(u64, Position)>,
     /// Open events that were not delivered yet.
     new: usize,
     rows: usize,
@@ -128,6 +146,8 @@ impl Book {
             held: BTreeSet::new(),
             consumers: BTreeMap::new(),
             lines: BTreeMap::new(),
+            skipped: Skipped::default(),
+            checks: BTreeSet::new(),
             new: 0,
             rows: 0,
             settled: BTreeSet::new(),
@@ -181,20 +201,38 @@ impl Book {
             return;
         }
         let state = State::Waiting { until_ms: retry.not_before_ms };
-        self.insert(retry.position, Open { attempts: retry.attempts, has_row: true, key, state });
+        // The row does not say when the event expires.
+        let check_at_ms = Some(0);
+        self.insert(
+            retry.position,
+            Open { attempts: retry.attempts, has_row: true, state, check_at_ms, ..Open::new(key) },
+        );
     }
 
     /// Takes over an event behind the cursor that is not settled, with what its value orders it by.
     pub(super) fn found(&mut self, position: Position, key: Option<Key>) {
-        if position > self.cursor && !self.knows(position) {
-            self.insert(position, Open { attempts: 0, has_row: false, key, state: State::Ready });
+        if position > self.cursor && !self.knows(position) && !key.is_some_and(|key| self.skip(position, key))
+        {
+            self.insert(position, Open::new(key));
         }
     }
 
     /// Everything up to `cursor` was looked at; `passed` ends settled ranges on the way.
     pub(super) fn looked_to(&mut self, cursor: Position, passed: impl IntoIterator<Item = Position>) {
         self.cursor = self.cursor.max(cursor);
-        self.settled.extend(passed.into_iter().filter(|settled| *settled > self.floor));
+        passed.into_iter().for_each(|settled| self.note_settled(settled));
+    }
+
+    /// Notes when to look whether the event at `position` has expired; none: it never does.
+    pub(super) fn check_at(&mut self, position: Position, at_ms: Option<u64>) {
+        if self.open.get(&position).is_some_and(|open| open.check_at_ms != at_ms) {
+            self.change(position, |open| open.check_at_ms = at_ms);
+        }
+    }
+
+    /// Events that may expire, each with the time to look at it, the earliest first.
+    pub(super) fn checks(&self) -> impl Iterator<Item = (u64, Position)> {
+        self.checks.iter().copied()
     }
 
     /// There is no such event any more. One that waits by the state is to be settled there; its attempt is returned.
@@ -226,6 +264,13 @@ impl Book {
     pub(super) fn expire(&mut self, now_ms: u64) -> Vec<(Position, u32)> {
         let due = self.held.iter().take_while(|(until_ms, _)| *until_ms <= now_ms);
         let due: Vec<_> = due.map(|(_, position)| *position).collect();
+        for position in &due {
+            self.change(*position, |open| {
+                if let State::Held { by, .. } = open.state {
+                    open.missed_by = Some(by);
+                }
+            });
+        }
         due.into_iter().map(|position| (position, self.take_back(position))).collect()
     }
 
@@ -233,6 +278,23 @@ impl Book {
     pub(super) fn leave(&mut self, consumer: ConsumerId) -> Vec<(Position, u32)> {
         let held = self.consumers.get(&consumer).cloned().unwrap_or_default();
         held.into_iter().map(|position| (position, self.take_back(position))).collect()
+    }
+
+    /// Takes everything back that `consumer` has, and counts no attempt.
+    pub(super) fn release_all(&mut self, consumer: ConsumerId) {
+        for position in self.consumers.get(&consumer).cloned().unwrap_or_default() {
+            self.change(position, |open| open.state = State::Ready);
+        }
+    }
+
+    /// Who last let the time for the event at `position` run out.
+    pub(super) fn missed_by(&self, position: Position) -> Option<ConsumerId> {
+        self.open.get(&position)?.missed_by
+    }
+
+    /// Whether the event at `position` has not failed yet, and is not parked if it does.
+    pub(super) fn can_spare_attempt(&self, position: Position) -> bool {
+        self.definition.max_attempts > 1 && self.open.get(&position).is_some_and(|open| open.attempts == 0)
     }
 
     fn take_back(&mut self, position: Position) -> u32 {
@@ -250,10 +312,10 @@ impl Book {
         self.open.len() - self.new < self.definition.max_in_flight as usize
     }
 
-    /// Up to `count_max` events that can be delivered now, those first that were delivered before.
-    pub(super) fn deliverable(&self, count_max: usize) -> Vec<Position> {
-        let fresh = self.fresh.iter().filter(|_| self.has_room());
-        self.again.iter().chain(fresh).take(count_max).copied().collect()
+    /// The next events that can be delivered now, those first that were delivered before.
+    pub(super) fn offered(&self) -> impl Iterator<Item = Position> {
+        let fresh = self.fresh.iter().take(if self.has_room() { OFFERED_MAX } else { 0 });
+        self.again.iter().take(OFFERED_MAX).chain(fresh).copied()
     }
 
     /// Whether the event at `position` can be delivered now.
@@ -278,15 +340,30 @@ impl Book {
         now_ms: u64,
     ) -> Ruling {
         let until_ms = now_ms.saturating_add(self.definition.ack_timeout_ms);
+        self.change_held(position, attempt, consumer, State::Held { by: consumer, until_ms })
+    }
+
+    /// Takes an event back that `consumer` has not tried, and counts no attempt.
+    pub(super) fn release(&mut self, position: Position, attempt: u32, consumer: ConsumerId) -> Ruling {
+        self.change_held(position, attempt, consumer, State::Ready)
+    }
+
+    fn change_held(
+        &mut self,
+        position: Position,
+        attempt: u32,
+        consumer: ConsumerId,
+        state: State,
+    ) -> Ruling {
         match self.open.get(&position) {
             Some(Open { state: State::Held { by, .. }, attempts, .. })
                 if *by == consumer && attempts + 1 == attempt =>
             {
-                self.change(position, |open| open.state = State::Held { by: consumer, until_ms });
+                self.change(position, |open| open.state = state);
                 Ruling::Done
             }
             Some(_) => Ruling::Stale,
-            None => Ruling::Done,
+            None => Ruling::Closed,
         }
     }
 
@@ -298,7 +375,7 @@ impl Book {
         consumer: ConsumerId,
         verdict: &Verdict,
     ) -> Ruling {
-        let Some(open) = self.open.get(&position).copied() else { return Ruling::Done };
+        let Some(open) = self.open.get(&position).copied() else { return Ruling::Closed };
         let is_present = open.attempts + 1 == attempt;
         let ruling = match open.state {
             State::Held { by, .. } if by == consumer && is_present => Ruling::Propose,
@@ -370,44 +447,6 @@ impl Book {
         }
     }
 
-    /// Where nothing is left to deliver and the state does not know it yet.
-    pub(super) fn advances(&self) -> Vec<Advance> {
-        let mut advances = Vec::new();
-        let end = self.end_behind(self.floor);
-        let is_worth_it = end.prepare_position != self.floor.prepare_position
-            || self.settled.first().is_some_and(|first| *first <= end);
-        if end > self.floor && is_worth_it {
-            advances.push(Advance { after: None, to: end });
-        }
-        if self.settled.len() < JOINED_AT {
-            return advances;
-        }
-        let mut joined_to = end.max(self.floor);
-        while advances.len() < ADVANCES_MAX
-            && let Some(first) = self.settled.range(behind(joined_to)..).next()
-            && *first <= self.cursor
-        {
-            let hole = self.open.range(..*first).next_back().map(|(position, _)| *position);
-            let to = self.end_behind(*first);
-            advances.push(Advance { after: hole, to });
-            joined_to = to;
-        }
-        advances
-    }
-
-    /// How far nothing is open behind `position`. Events that wait are known ahead of the cursor, but not what lies between.
-    fn end_behind(&self, position: Position) -> Position {
-        let next = self.open.range(behind(position)..).next();
-        next.map_or(self.cursor, |(open, _)| before(*open).min(self.cursor))
-    }
-
-    /// The state has taken `advance` over, and has its floor there.
-    pub(super) fn advanced(&mut self, advance: Advance, floor: Position) {
-        self.floor = self.floor.max(floor);
-        let from = advance.after.unwrap_or(Position::START);
-        self.settled.retain(|settled| *settled > floor && !(from < *settled && *settled <= advance.to));
-    }
-
     fn insert(&mut self, position: Position, open: Open) {
         self.open.insert(position, open);
         self.link(position, &open);
@@ -424,8 +463,9 @@ impl Book {
         if let Some(open) = self.open.remove(&position) {
             self.unlink(position, &open);
             self.closed.insert(position);
-            if position > self.floor {
-                self.settled.insert(position);
+            self.note_settled(position);
+            if let Some(key) = open.key.filter(|key| !self.lines.contains_key(key)) {
+                self.skipped.drain(key);
             }
         }
     }
@@ -433,6 +473,9 @@ impl Book {
     fn link(&mut self, position: Position, open: &Open) {
         self.new += usize::from(open.is_new());
         self.rows += usize::from(open.has_row);
+        if let Some(at_ms) = open.check_at_ms.filter(|_| !open.is_busy()) {
+            self.checks.insert((at_ms, position));
+        }
         match open.state {
             State::Ready | State::Settling { .. } => {}
             State::Waiting { until_ms } => {
@@ -458,6 +501,9 @@ impl Book {
     fn unlink(&mut self, position: Position, open: &Open) {
         self.new -= usize::from(open.is_new());
         self.rows -= usize::from(open.has_row);
+        if let Some(at_ms) = open.check_at_ms {
+            self.checks.remove(&(at_ms, position));
+        }
         match open.state {
             State::Ready | State::Settling { .. } => {}
             State::Waiting { until_ms } => {

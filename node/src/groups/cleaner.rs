@@ -8,14 +8,15 @@ use tidemark_raft::{
     environment::{Environment, Executor},
 };
 use tidemark_state_machine::{
-    Boundary, BoundaryState, DeleteGroupOutcome, Fault, RemoveSettledOutcome,
+    Boundary, BoundaryState, DeleteGroupOutcome, Fault, Group, RemoveSettledOutcome,
     command::{DeleteGroup, RemoveSettled, Retention},
     group::{self, GROUPS_MAX},
     read,
 };
-use tidemark_storage::{BoundaryHash, Direction, KeyRange, Snapshot};
+use tidemark_storage::{BoundaryHash, Direction, EventId, KeyRange, Position, Snapshot};
 use tokio::time::Instant;
 
+use super::{Groups, Shared};
 use crate::leader::{Answer, Checker, GroupAnswer, GroupWork, Single, Work};
 
 /// Between two rounds: nobody sees what is left meanwhile.
@@ -32,14 +33,24 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const BOUNDARIES_AT_ONCE: usize = 256;
 
 /// Starts it.
-pub(super) fn start(raft: Handle, environment: Environment, executor: &dyn Executor, checker: Checker) {
-    executor.spawn(Box::pin(Cleaner { raft, environment, checker }.run()));
+pub(super) fn start(groups: Groups, executor: &dyn Executor) {
+    let Shared { raft, environment, checker, .. } = groups.shared.clone();
+    executor.spawn(Box::pin(Cleaner { raft, environment, checker, groups }.run()));
 }
 
 struct Cleaner {
     raft: Handle,
     environment: Environment,
     checker: Checker,
+    groups: Groups,
+}
+
+/// What is left to do in some boundaries, each with the incarnation of its boundary.
+#[derive(Default)]
+struct Left {
+    removals: Vec<(GroupWork, EventId)>,
+    /// Groups whose floors keep events from being removed. Only the task of a group moves its floor.
+    behind: Vec<(Group, EventId, Position)>,
 }
 
 impl Cleaner {
@@ -89,11 +100,9 @@ impl Cleaner {
                 let left = left(&*snapshot, &page.boundaries)?;
                 Ok::<_, Fault>((left, page))
             };
-            let (works, page) = self.environment.blocking(look).await?;
+            let (left, page) = self.environment.blocking(look).await?;
             forgetting.extend(page.boundaries.iter().filter(|known| forgets(known)).map(Boundary::hash));
-            for work in works {
-                self.finish(work).await;
-            }
+            self.clean(left).await;
             match page.next {
                 Some(next) => from = Some(next),
                 None => return Ok(forgetting),
@@ -111,11 +120,18 @@ impl Cleaner {
             let left = left(&*snapshot, &known)?;
             Ok::<_, Fault>((left, known))
         };
-        let (works, known) = self.environment.blocking(look).await?;
-        for work in works {
-            self.finish(work).await;
-        }
+        let (left, known) = self.environment.blocking(look).await?;
+        self.clean(left).await;
         Ok(known.iter().filter(|known| forgets(known)).map(Boundary::hash).collect())
+    }
+
+    async fn clean(&self, left: Left) {
+        for (group, incarnation, floor) in left.behind {
+            self.groups.catch_up(&group, incarnation, floor).await;
+        }
+        for (work, incarnation) in left.removals {
+            self.finish(work.within(vec![incarnation], &self.raft)).await;
+        }
     }
 
     /// Repeats one step until nothing is left.
@@ -150,20 +166,30 @@ fn forgets(boundary: &Boundary) -> bool {
 }
 
 /// What is left to remove in some boundaries.
-fn left(snapshot: &dyn Snapshot, boundaries: &[Boundary]) -> Result<Vec<GroupWork>, Fault> {
-    let mut works = Vec::new();
+fn left(snapshot: &dyn Snapshot, boundaries: &[Boundary]) -> Result<Left, Fault> {
+    let mut left = Left::default();
     for boundary in boundaries.iter().filter(|boundary| boundary.state == BoundaryState::Active) {
-        let groups = group::groups(snapshot, boundary.hash(), "", GROUPS_MAX)?.groups;
-        let deleted = groups.into_iter().filter(|group| group.is_deleted);
-        works.extend(deleted.map(|group| GroupWork::Delete(DeleteGroup { time_ms: 0, group: group.life })));
+        let incarnation = boundary.incarnation;
+        let last = if forgets(boundary) { read::last(snapshot, boundary)? } else { None };
+        for group in group::groups(snapshot, boundary.hash(), "", GROUPS_MAX)?.groups {
+            if group.is_deleted {
+                let delete = DeleteGroup { time_ms: 0, group: group.life };
+                left.removals.push((GroupWork::Delete(delete), incarnation));
+            } else if let Some(last) = last
+                && let Some(progress) = group::progress(snapshot, &group.life)?
+                && (progress.floor < last || progress.retries > 0)
+            {
+                left.behind.push((group, incarnation, progress.floor));
+            }
+        }
         if let Some(range) = group::removable(snapshot, boundary)?
             && has_rows(snapshot, &range)?
         {
-            let (boundary, incarnation) = (boundary.hash(), boundary.incarnation);
-            works.push(GroupWork::RemoveSettled(RemoveSettled { time_ms: 0, boundary, incarnation }));
+            let remove = RemoveSettled { time_ms: 0, boundary: boundary.hash(), incarnation };
+            left.removals.push((GroupWork::RemoveSettled(remove), incarnation));
         }
     }
-    Ok(works)
+    Ok(left)
 }
 
 /// Whether there is anything in `range`: a command that removes nothing would be a reason to look again.

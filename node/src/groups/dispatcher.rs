@@ -4,6 +4,7 @@
 //! **Invariant**: events are sent only within a second after the beginning of a read barrier. A leader that was replaced
 //! stops by itself then, and nothing is sent under a barrier that began after the event's settlement was confirmed.
 
+mod late;
 mod looking;
 mod messages;
 mod settling;
@@ -19,15 +20,16 @@ use futures::future::BoxFuture;
 use tidemark_proto::{ApiError, v1};
 use tidemark_raft::{Handle, Leadership, environment::Environment, wake_ups::Listener};
 use tidemark_state_machine::{Group, group::Retry, read::Asked};
-use tidemark_storage::Position;
+use tidemark_storage::{EventId, Position};
 use tokio::{
     sync::{mpsc, watch},
     time::Instant,
 };
 
 pub(super) use self::looking::SENDS_FOR;
-pub(super) use self::messages::{Claims, Consumer, Live, Message, Said};
+pub(super) use self::messages::{Claims, Conduct, Consumer, Live, Message, Said};
 use self::{
+    late::{Checked, Late},
     looking::Looked,
     messages::CREDIT_MAX,
     settling::{Advanced, Pending, Queued, Settled},
@@ -63,6 +65,7 @@ pub(super) struct Dispatcher {
     term: u64,
     leadership: watch::Receiver<Leadership>,
     group: Group,
+    incarnation: EventId,
     asked: Option<Arc<Asked>>,
     clock: LeaderClock,
     inbox: mpsc::Receiver<Message>,
@@ -83,6 +86,8 @@ pub(super) struct Dispatcher {
     is_complete: bool,
     /// There may be something behind the cursor.
     must_search: bool,
+    /// The search goes on to the end even without a consumer.
+    catches_up: bool,
     sends_until: Option<Instant>,
     look: Option<BoxFuture<'static, Looked>>,
     look_not_before: Instant,
@@ -90,6 +95,8 @@ pub(super) struct Dispatcher {
     queue: VecDeque<Queued>,
     pending: BTreeMap<u64, Pending>,
     next_request: u64,
+    late: VecDeque<Late>,
+    check: Option<BoxFuture<'static, Checked>>,
     settle: Option<BoxFuture<'static, Settled>>,
     advance: Option<BoxFuture<'static, Advanced>>,
     may_advance: bool,
@@ -102,6 +109,8 @@ pub(super) struct Dispatcher {
 pub(super) struct Start {
     pub(super) term: u64,
     pub(super) group: Group,
+    /// Of its boundary.
+    pub(super) incarnation: EventId,
     pub(super) floor: Position,
     pub(super) clock: LeaderClock,
     /// How long nothing is sent.
@@ -113,7 +122,7 @@ pub(super) struct Start {
 
 impl Dispatcher {
     pub(super) fn new(shared: Shared, start: Start) -> Self {
-        let Start { term, group, floor, clock, quiet, inbox, ended } = start;
+        let Start { term, group, incarnation, floor, clock, quiet, inbox, ended } = start;
         let now = Instant::now();
         Self {
             term,
@@ -131,6 +140,7 @@ impl Dispatcher {
             must_count: false,
             is_complete: false,
             must_search: true,
+            catches_up: false,
             sends_until: None,
             look: None,
             look_not_before: now,
@@ -138,6 +148,8 @@ impl Dispatcher {
             queue: VecDeque::new(),
             pending: BTreeMap::new(),
             next_request: 0,
+            late: VecDeque::new(),
+            check: None,
             settle: None,
             advance: None,
             may_advance: false,
@@ -146,6 +158,7 @@ impl Dispatcher {
             redelivered: 0,
             clock,
             group,
+            incarnation,
             shared,
         }
     }
@@ -170,6 +183,7 @@ impl Dispatcher {
             }
             self.pass_time();
             self.start_settling();
+            self.start_checking();
             self.start_advancing();
             self.start_looking();
             let wake = self.next_wake();
@@ -180,6 +194,11 @@ impl Dispatcher {
                 },
                 (batch, outcome) = finished(&mut self.settle) => {
                     if let Err(why) = self.settled(batch, outcome) {
+                        return why;
+                    }
+                }
+                checked = finished(&mut self.check) => {
+                    if let Err(why) = self.checked(checked) {
                         return why;
                     }
                 }
@@ -211,6 +230,9 @@ impl Dispatcher {
         let now_ms = self.clock.now_ms();
         self.book.wake(now_ms);
         for (position, attempt) in self.book.expire(now_ms) {
+            if let Some(consumer) = self.book.missed_by(position).and_then(|id| self.consumers.get_mut(&id)) {
+                consumer.conduct = Conduct::Silent;
+            }
             self.failed(position, attempt, None, "it was not acknowledged in time");
         }
     }
@@ -224,11 +246,18 @@ impl Dispatcher {
             Message::Credit(id, more) => {
                 if let Some(consumer) = self.consumers.get_mut(&id) {
                     consumer.credit = consumer.credit.saturating_add(more).min(CREDIT_MAX);
+                    consumer.conduct = Conduct::Answers;
                 }
             }
-            Message::Settle(id, claims) => self.claim(id, claims),
+            Message::Settle(id, claims) => {
+                self.heard(id, &claims.said);
+                self.claim(id, claims);
+            }
+            Message::Search => self.catches_up = true,
             Message::Leave(id) => {
-                self.consumers.remove(&id);
+                if self.consumers.remove(&id).is_some_and(|consumer| consumer.conduct == Conduct::Leaving) {
+                    self.book.release_all(id);
+                }
                 for (position, attempt) in self.book.leave(id) {
                     self.failed(position, attempt, Some(0), "its consumer was disconnected");
                 }
@@ -237,6 +266,16 @@ impl Dispatcher {
                 // Whoever asked may have gone away.
                 let _ = reply.send(self.live());
             }
+        }
+    }
+
+    fn heard(&mut self, id: ConsumerId, said: &Said) {
+        let Some(consumer) = self.consumers.get_mut(&id) else { return };
+        consumer.active_until_ms = self.clock.now_ms() + self.group.definition.ack_timeout_ms;
+        if matches!(said, Said::Release) {
+            (consumer.conduct, consumer.credit) = (Conduct::Leaving, 0);
+        } else if consumer.conduct == Conduct::Silent {
+            consumer.conduct = Conduct::Answers;
         }
     }
 
@@ -258,9 +297,17 @@ impl Dispatcher {
         let now = Instant::now();
         let at = |moment_ms| now + self.clock.until(moment_ms);
         let is_stuck = self.consumers.values().any(|consumer| consumer.credit > 0 && !consumer.can_take());
-        let is_quiet = self.clock.now_ms() < self.quiet_until_ms;
+        let now_ms = self.clock.now_ms();
+        let is_quiet = now_ms < self.quiet_until_ms;
+        // An event may wait for a consumer that asks for nothing more.
+        let active = self.consumers.values().map(|consumer| consumer.active_until_ms);
+        let check = self.book.checks().next().filter(|_| self.look.is_none());
         let wakes = [
             self.book.next_ms().map(at),
+            active.filter(|until_ms| *until_ms > now_ms).min().map(at),
+            check.map(|(at_ms, _)| {
+                at(at_ms.min(now_ms + WATCHDOG.as_secs() * 1_000)).max(self.look_not_before)
+            }),
             is_quiet.then(|| at(self.quiet_until_ms)),
             is_stuck.then(|| now + PAUSE),
             (self.may_advance && self.advance.is_none()).then_some(self.advance_not_before),

@@ -13,7 +13,7 @@ use tidemark_state_machine::{
     query::fields::Fields,
     read::{self, Asked, Budget, PageRequest},
 };
-use tidemark_storage::{Direction, Position, Read};
+use tidemark_storage::{Direction, EventId, Position, Read};
 
 use super::book::{Key, before, behind};
 use crate::api::{ScanBudget, event};
@@ -36,6 +36,8 @@ const RANGES_MAX: usize = 256;
 /// What to look for.
 pub(super) struct Request {
     pub(super) life: GroupLife,
+    /// Of its boundary.
+    pub(super) incarnation: EventId,
     pub(super) asked: Option<Arc<Asked>>,
     /// The field that orders the group.
     pub(super) ordered_by: Option<String>,
@@ -51,6 +53,7 @@ pub(super) struct Request {
 pub(super) struct Body {
     pub(super) event: v1::Event,
     pub(super) key: Option<Key>,
+    pub(super) expires_at_ms: Option<u64>,
 }
 
 /// What was found.
@@ -75,7 +78,9 @@ pub(super) fn look(
     request: &Request,
     clock: &Arc<dyn Clock>,
 ) -> Result<Option<Found>, Fault> {
-    let Some((boundary, _, progress)) = living(source, &request.life)? else { return Ok(None) };
+    let Some((boundary, _, progress)) = living(source, &request.life, request.incarnation)? else {
+        return Ok(None);
+    };
     // Whoever served the group before may have moved the floor since this search was planned. No range says any more that
     // what lies below it is settled.
     let after = request.after.map(|after| after.max(progress.floor));
@@ -113,9 +118,12 @@ pub(super) fn look(
 pub(super) fn living(
     source: &(impl Read + ?Sized),
     life: &GroupLife,
+    incarnation: EventId,
 ) -> Result<Option<(Boundary, Group, GroupProgress)>, Fault> {
     let boundary = read::boundary(source, life.boundary)?;
-    let Some(boundary) = boundary.filter(|known| known.state == BoundaryState::Active) else {
+    let Some(boundary) =
+        boundary.filter(|known| known.state == BoundaryState::Active && known.incarnation == incarnation)
+    else {
         return Ok(None);
     };
     let group = group::group(source, life.boundary, &life.name)?;
@@ -204,7 +212,7 @@ impl Budget for OneEvent {
 
 fn to_body(event: Event, ordered_by: Option<&str>) -> Result<Body, Fault> {
     let key = ordered_by.and_then(|field| key_of(&event, field));
-    Ok(Body { event: event::to_message(event)?, key })
+    Ok(Body { expires_at_ms: event.stored.expires_at_ms, event: event::to_message(event)?, key })
 }
 
 /// Values are as long as they like; a digest stands for them. Events without a value are in no order.
@@ -232,6 +240,7 @@ pub(crate) fn describe(
 ) -> Result<Option<Described>, Fault> {
     let request = |asked| Request {
         life: group.life.clone(),
+        incarnation: boundary.incarnation,
         asked,
         ordered_by: None,
         after: None,

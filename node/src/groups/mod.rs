@@ -11,6 +11,7 @@ mod session;
 mod settler;
 mod stats;
 mod tag;
+mod turns;
 
 use std::{
     collections::BTreeMap,
@@ -27,7 +28,7 @@ use tidemark_raft::{
     Handle, Leadership,
     environment::{Environment, Executor},
 };
-use tidemark_state_machine::{Fault, Group, GroupDefinition, GroupLife, group::definition::Ordering};
+use tidemark_state_machine::{Fault, Group, GroupDefinition, GroupLife, group::definition::Ordering, seeded};
 use tidemark_storage::{BoundaryHash, EventId, Position};
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -97,16 +98,20 @@ struct Served {
 
 impl Served {
     fn of(group: &GroupLife, incarnation: EventId) -> Self {
+        if seeded!(GroupsByEpochAlone) {
+            return Self { boundary: BoundaryHash(0), incarnation: EventId::ZERO, epoch: group.epoch };
+        }
         Self { boundary: group.boundary, incarnation, epoch: group.epoch }
     }
 }
 
 /// The groups that this node serves while it leads.
+#[derive(Clone)]
 pub(crate) struct Groups {
     shared: Shared,
     began: watch::Receiver<Option<Began>>,
-    running: Mutex<BTreeMap<Served, Running>>,
-    last_consumer: AtomicU64,
+    running: Arc<Mutex<BTreeMap<Served, Running>>>,
+    last_consumer: Arc<AtomicU64>,
 }
 
 impl Groups {
@@ -117,12 +122,13 @@ impl Groups {
         background: &dyn Executor,
         checker: Checker,
     ) -> Self {
-        let settler = Settler::start(checker.clone(), background);
-        cleaner::start(raft.clone(), environment.clone(), background, checker.clone());
+        let settler = Settler::start(raft.clone(), checker.clone(), background);
         let (began, receiver) = watch::channel(None);
         background.spawn(Box::pin(follow(raft.clone(), checker.leading(), began)));
         let shared = Shared { raft, environment, checker, settler, stats: Arc::default() };
-        Self { shared, began: receiver, running: Mutex::default(), last_consumer: AtomicU64::new(0) }
+        let groups = Self { shared, began: receiver, running: Arc::default(), last_consumer: Arc::default() };
+        cleaner::start(groups.clone(), background);
+        groups
     }
 
     /// The task that serves `group`, of that incarnation of its boundary, under the leadership of `term`; it is started if there
@@ -146,7 +152,7 @@ impl Groups {
         let mut all = self.running.lock();
         all.retain(|_, running| running.term == term && running.consumed_for() != Some(Duration::ZERO));
         let served = Served::of(&group.life, incarnation);
-        let mut quiet = quiet(group, &began);
+        let mut quiet = quiet(group, incarnation, &began);
         if let Some(running) = all.get(&served) {
             match running.consumed_for() {
                 None => return Ok(running.clone()),
@@ -160,6 +166,7 @@ impl Groups {
             Start {
                 term,
                 group: group.clone(),
+                incarnation,
                 floor,
                 quiet,
                 clock: began.clock,
@@ -170,6 +177,15 @@ impl Groups {
         self.shared.environment.executor.spawn(Box::pin(dispatcher.run()));
         all.insert(served, running.clone());
         Ok(running)
+    }
+
+    /// Lets the floor of a group follow what is settled, has expired or does not match, also while nobody consumes.
+    async fn catch_up(&self, group: &Group, incarnation: EventId, floor: Position) {
+        let Leadership::Ready { term } = *self.shared.raft.leadership().borrow() else { return };
+        if let Ok(running) = self.serve(term, group, incarnation, floor).await {
+            // A full inbox means that the group has consumers, and then it searches anyway.
+            let _ = running.inbox.try_send(Message::Search);
+        }
     }
 
     /// What a group does at the moment; nothing if nobody has consumed it since this node leads.
@@ -205,8 +221,8 @@ fn holds_for(definition: &GroupDefinition) -> Duration {
 
 /// How long nothing is sent to consumers of a group, for those of an earlier leader, which may have sent for a moment longer,
 /// may still be at the events that they got.
-fn quiet(group: &Group, began: &Began) -> Duration {
-    let is_new = group.life.epoch.get() > began.last_event_id;
+fn quiet(group: &Group, incarnation: EventId, began: &Began) -> Duration {
+    let is_new = group.life.epoch.max(incarnation).get() > began.last_event_id;
     let holds_for = holds_for(&group.definition);
     if is_new || holds_for.is_zero() {
         return Duration::ZERO;

@@ -12,7 +12,7 @@ use futures::{
 };
 use tidemark_proto::{ApiError, v1};
 use tidemark_raft::environment::Executor;
-use tidemark_state_machine::Group;
+use tidemark_state_machine::{Group, group::REASON_BYTES_MAX};
 use tidemark_storage::{EventId, Position};
 use tokio::{
     sync::{mpsc, oneshot},
@@ -22,7 +22,7 @@ use tokio::{
 use super::{
     Ended, Groups,
     book::ConsumerId,
-    dispatcher::{Claims, Consumer, Message, Said},
+    dispatcher::{Claims, Conduct, Consumer, Message, Said},
     stats::GroupStats,
     tag::Tags,
 };
@@ -104,6 +104,8 @@ impl Groups {
             credit: opening.credit,
             tags: Arc::clone(&tags),
             deliveries: sender,
+            conduct: Conduct::Answers,
+            active_until_ms: 0,
         };
         let id = self.next_consumer();
         let inbox = running.inbox;
@@ -199,10 +201,13 @@ impl Session {
         let said = match request.verdict {
             Some(v1::settle_request::Verdict::Ack(v1::Ack {})) => Said::Ack,
             Some(v1::settle_request::Verdict::Nack(v1::Nack { delay_ms, reason })) => {
-                Said::Nack { delay_ms, reason }
+                Said::Nack { delay_ms, reason: cut(reason) }
             }
             Some(v1::settle_request::Verdict::Extend(v1::Extend {})) => Said::Extend,
-            Some(v1::settle_request::Verdict::Park(v1::Park { reason })) => Said::Park { reason },
+            Some(v1::settle_request::Verdict::Park(v1::Park { reason })) => {
+                Said::Park { reason: cut(reason) }
+            }
+            Some(v1::settle_request::Verdict::Release(v1::Release {})) => Said::Release,
             None => return Err(ApiError::invalid("settle.verdict", "is missing")),
         };
         let tags = request.deliveries.iter();
@@ -225,4 +230,10 @@ impl Session {
         self.answers.push(answered.boxed());
         Ok(())
     }
+}
+
+/// As much of a reason as is kept. The log repeats it for each delivery, in an entry that other groups share.
+fn cut(mut reason: String) -> String {
+    reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
+    reason
 }

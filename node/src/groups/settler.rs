@@ -3,11 +3,12 @@
 
 use std::time::Duration;
 
-use tidemark_raft::environment::Executor;
+use tidemark_raft::{Handle, environment::Executor};
 use tidemark_state_machine::{
     GroupSettled,
     command::{GroupSettlements, Settle},
 };
+use tidemark_storage::EventId;
 use tokio::{
     sync::{mpsc, oneshot},
     time::Instant,
@@ -32,6 +33,7 @@ const QUEUE_PAUSE: Duration = Duration::from_millis(50);
 
 struct Waiting {
     term: u64,
+    incarnation: EventId,
     group: GroupSettlements,
     reply: oneshot::Sender<GroupSettled>,
 }
@@ -43,29 +45,36 @@ pub(super) struct Settler {
 }
 
 impl Settler {
-    pub(super) fn start(checker: Checker, executor: &dyn Executor) -> Self {
+    pub(super) fn start(raft: Handle, checker: Checker, executor: &dyn Executor) -> Self {
         let (inbox, waiting) = mpsc::channel(WAITING);
-        executor.spawn(Box::pin(run(checker, waiting)));
+        executor.spawn(Box::pin(run(raft, checker, waiting)));
         Self { inbox }
     }
 
     /// Settles deliveries that were made under the leadership of `term`; nothing if what became of that is unknown, or if
     /// that leadership is over.
-    pub(super) async fn settle(&self, term: u64, group: GroupSettlements) -> Option<GroupSettled> {
+    pub(super) async fn settle(
+        &self,
+        term: u64,
+        incarnation: EventId,
+        group: GroupSettlements,
+    ) -> Option<GroupSettled> {
         let (reply, answer) = oneshot::channel();
-        self.inbox.send(Waiting { term, group, reply }).await.ok()?;
+        self.inbox.send(Waiting { term, incarnation, group, reply }).await.ok()?;
         answer.await.ok()
     }
 }
 
-async fn run(checker: Checker, mut inbox: mpsc::Receiver<Waiting>) {
+async fn run(raft: Handle, checker: Checker, mut inbox: mpsc::Receiver<Waiting>) {
     let mut waiting = Vec::new();
     while inbox.recv_many(&mut waiting, GROUPS_AT_ONCE).await > 0 {
         let term = waiting.iter().map(|waiting| waiting.term).max().unwrap_or(0);
         // Those of an earlier leadership are dropped, and with them their replies.
         waiting.retain(|waiting| waiting.term == term);
         let groups = waiting.iter().map(|waiting| waiting.group.clone()).collect();
-        let outcomes = submit(&checker, term, Settle { time_ms: 0, groups }).await;
+        let incarnations = waiting.iter().map(|waiting| waiting.incarnation).collect();
+        let work = GroupWork::Settle { term, settle: Settle { time_ms: 0, groups } };
+        let outcomes = submit(&checker, work.within(incarnations, &raft)).await;
         let outcomes = outcomes.filter(|outcomes| outcomes.len() == waiting.len()).unwrap_or_default();
         for (waiting, outcome) in std::mem::take(&mut waiting).into_iter().zip(outcomes) {
             // The group may be served no more.
@@ -74,9 +83,9 @@ async fn run(checker: Checker, mut inbox: mpsc::Receiver<Waiting>) {
     }
 }
 
-async fn submit(checker: &Checker, term: u64, settle: Settle) -> Option<Vec<GroupSettled>> {
+async fn submit(checker: &Checker, settle: GroupWork) -> Option<Vec<GroupSettled>> {
     loop {
-        let work = Work::Single(Single::Group(GroupWork::Settle { term, settle: settle.clone() }));
+        let work = Work::Single(Single::Group(settle.clone()));
         match checker.submit(work, Instant::now() + QUEUE_TIMEOUT).await {
             Ok(Answer::Group(GroupAnswer::Settled(outcomes))) => return Some(outcomes),
             // Nothing was written.

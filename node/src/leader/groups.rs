@@ -7,12 +7,18 @@ use tidemark_proto::{
         DeleteGroupResult, GroupResult, ParkedDone, ParkedResult, delete_group_result, forward_request,
         forward_response, parked_result,
     },
+    record,
 };
+use tidemark_raft::Handle;
 use tidemark_state_machine::{
     Command, CreateGroupOutcome, DeleteGroupOutcome, FloorOutcome, Group, GroupSettled, Outcome,
     ParkedOutcome, RemoveSettledOutcome,
-    command::{AdvanceFloors, CreateGroup, DeleteGroup, ParkedRange, RemoveSettled, Settle},
+    command::{
+        AdvanceFloors, ChangeGroups, CreateGroup, DeleteGroup, FEATURE_LEVEL_INCARNATIONS, GroupChange,
+        ParkedRange, RemoveSettled, Settle,
+    },
     context::{position_from_record, position_to_record},
+    fault::Malformed,
 };
 use tidemark_storage::{BoundaryHash, EventId};
 
@@ -45,6 +51,13 @@ pub enum GroupWork {
         /// The floors.
         advance: AdvanceFloors,
     },
+    /// A deletion, replay, purge, settlement or advance that names the incarnations of its boundaries.
+    Change {
+        /// The only term under which it may enter the log; none: any.
+        term: Option<u64>,
+        /// The change.
+        change: ChangeGroups,
+    },
 }
 
 /// What became of a [`GroupWork`].
@@ -65,10 +78,28 @@ pub enum GroupAnswer {
 }
 
 impl GroupWork {
+    /// Limits the work to these incarnations, one for each group that it names, if all members can apply that.
+    pub(crate) fn within(self, incarnations: Vec<EventId>, raft: &Handle) -> Self {
+        if raft.progress().borrow().feature_level < FEATURE_LEVEL_INCARNATIONS {
+            return self;
+        }
+        let term = self.term();
+        let change = match self {
+            Self::Delete(delete) => GroupChange::Delete(delete),
+            Self::Replay(range) => GroupChange::Replay(range),
+            Self::Purge(range) => GroupChange::Purge(range),
+            Self::Settle { settle, .. } => GroupChange::Settle(settle),
+            Self::Advance { advance, .. } => GroupChange::Advance(advance),
+            Self::Create(_) | Self::RemoveSettled(_) | Self::Change { .. } => return self,
+        };
+        Self::Change { term, change: ChangeGroups { change, incarnations } }
+    }
+
     /// The only term under which it may enter the log; none: any.
     pub(super) fn term(&self) -> Option<u64> {
         match self {
             Self::Settle { term, .. } | Self::Advance { term, .. } => Some(*term),
+            Self::Change { term, .. } => *term,
             Self::Create(_) | Self::Delete(_) | Self::Replay(_) | Self::Purge(_) | Self::RemoveSettled(_) => {
                 None
             }
@@ -82,6 +113,7 @@ impl GroupWork {
             Self::Delete(delete) => delete.group.name.len() + 64,
             Self::Replay(range) | Self::Purge(range) => range.group.name.len() + 128,
             Self::RemoveSettled(_) => 32,
+            Self::Change { change, .. } => change.to_record().encoded_len(),
             Self::Settle { settle, .. } => settle.to_record().encoded_len(),
             Self::Advance { advance, .. } => advance.to_record().encoded_len(),
         }
@@ -93,6 +125,7 @@ impl GroupWork {
             Self::Create(create) => {
                 Command::CreateGroup(CreateGroup { time_ms, event_id: take_id(), ..create.clone() })
             }
+            Self::Change { change, .. } => Command::ChangeGroups(change.clone().stamped(time_ms)),
             Self::Delete(delete) => Command::DeleteGroup(DeleteGroup { time_ms, ..delete.clone() }),
             Self::Replay(range) => Command::ReplayParked(ParkedRange { time_ms, ..range.clone() }),
             Self::Purge(range) => Command::PurgeParked(ParkedRange { time_ms, ..range.clone() }),
@@ -104,6 +137,18 @@ impl GroupWork {
         }
     }
 
+    /// Reads a change that another node has forwarded.
+    pub(super) fn forwarded(change: record::ChangeGroups) -> Result<Self, Malformed> {
+        let change = ChangeGroups::from_record(change)?;
+        match change.change {
+            GroupChange::Delete(_) | GroupChange::Replay(_) | GroupChange::Purge(_) => {
+                Ok(Self::Change { term: None, change })
+            }
+            // Only the leader that delivered knows these.
+            GroupChange::Settle(_) | GroupChange::Advance(_) => Err(Malformed::Group),
+        }
+    }
+
     /// The work as it is forwarded; nothing for what a leader does by itself.
     pub(super) fn into_request(self) -> Option<forward_request::Kind> {
         Some(match self {
@@ -111,7 +156,10 @@ impl GroupWork {
             Self::Delete(delete) => forward_request::Kind::DeleteGroup(delete.to_record()),
             Self::Replay(range) => forward_request::Kind::ReplayParked(range.to_record()),
             Self::Purge(range) => forward_request::Kind::PurgeParked(range.to_record()),
-            Self::RemoveSettled(_) | Self::Settle { .. } | Self::Advance { .. } => return None,
+            Self::Change { term: None, change } => forward_request::Kind::ChangeGroups(change.to_record()),
+            Self::RemoveSettled(_) | Self::Settle { .. } | Self::Advance { .. } | Self::Change { .. } => {
+                return None;
+            }
         })
     }
 }

@@ -179,7 +179,7 @@ fn append_size(request: &AppendRequest) -> usize {
     request.events.iter().map(event).sum::<usize>() + context + 64
 }
 
-fn size(work: &Work) -> usize {
+pub(super) fn size(work: &Work) -> usize {
     match work {
         Work::Append(request) => append_size(request),
         Work::Single(single) => single.size(),

@@ -7,7 +7,7 @@ use prost::Message;
 use tidemark_proto::{ApiError, peer, v1};
 use tidemark_raft::Leadership;
 use tidemark_state_machine::{
-    Group,
+    Fault, Group,
     group::{self, GROUPS_MAX, definition::Ordering},
 };
 use tokio::time::Instant;
@@ -37,7 +37,7 @@ impl Api {
         Ok(v1::GetGroupResponse { group: Some(group) })
     }
 
-    /// All consumer groups of a boundary, ascending by name.
+    /// A page of the consumer groups of a boundary, ascending by name.
     ///
     /// # Errors
     ///
@@ -48,7 +48,13 @@ impl Api {
         deadline: Instant,
     ) -> Result<v1::ListGroupsResponse, ApiError> {
         validate::boundary_of(&request.boundary, &self.limits)?;
-        Ok(v1::ListGroupsResponse { groups: self.describe_groups(&request.boundary, "", deadline).await? })
+        let name = |group: &v1::Group| {
+            group.definition.as_ref().map(|definition| definition.name.clone()).unwrap_or_default()
+        };
+        let all = self.describe_groups(&request.boundary, "", deadline).await?;
+        let rest = all.into_iter().skip_while(|group| name(group) < request.from_name);
+        let (groups, next) = self.page_size(request.count).take(rest);
+        Ok(v1::ListGroupsResponse { groups, next_name: next.as_ref().map(name).unwrap_or_default() })
     }
 
     /// A page of the parked events of a group.
@@ -63,30 +69,29 @@ impl Api {
     ) -> Result<v1::ListParkedResponse, ApiError> {
         let from = validate::list_parked(request, &self.limits)?;
         let (name, count) = (request.group.clone(), request.count as usize);
-        let bytes_max = usize::try_from(self.limits.max_page_bytes).unwrap_or(usize::MAX);
+        let size = self.page_size(request.count);
         let found =
             self.read(&request.boundary, ReadLevel::Linearizable, deadline, move |snapshot, boundary| {
                 let Some((group, _)) = groups::find(snapshot, boundary.hash(), &name)? else {
                     return Ok(None);
                 };
                 let page = group::parked(snapshot, &group.life, from, count)?;
-                let (mut events, mut next, mut bytes) = (Vec::new(), page.next, 0);
-                for parked in page.parked {
-                    let event = groups::event_at(snapshot, boundary, parked.position)?;
-                    bytes += event.as_ref().map_or(0, Message::encoded_len) + parked.reason.len();
-                    if bytes > bytes_max && !events.is_empty() {
-                        next = Some(parked.position);
-                        break;
-                    }
-                    events.push(v1::ParkedEvent {
-                        event,
+                let events = page.parked.into_iter().map(|parked| {
+                    Ok::<_, Fault>(v1::ParkedEvent {
+                        event: groups::event_at(snapshot, boundary, parked.position)?,
                         position: Some(outcome::position(parked.position)),
                         attempts: parked.attempts,
                         reason: parked.reason,
                         parked_at: Some(timestamp(parked.parked_at_ms)),
-                    });
-                }
-                Ok(Some(v1::ListParkedResponse { events, next_position: next.map(outcome::position) }))
+                    })
+                });
+                let (events, next) =
+                    size.take_by(events, |event| event.as_ref().map_or(0, Message::encoded_len));
+                let next = next.transpose()?.and_then(|event| event.position);
+                Ok(Some(v1::ListParkedResponse {
+                    events: events.into_iter().collect::<Result<_, _>>()?,
+                    next_position: next.or(page.next.map(outcome::position)),
+                }))
             });
         found.await?.0.ok_or_else(|| unknown(&request.group))
     }
@@ -212,6 +217,7 @@ impl Api {
                 delivered: live.delivered,
                 redelivered: live.redelivered,
                 consumers: live.consumers,
+                incarnation: incarnation.get(),
                 ..definition(&group)
             }
         });

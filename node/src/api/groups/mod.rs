@@ -27,6 +27,13 @@ use crate::{
 /// The rows of a deleted group are gone soon; whoever creates it again asks again after this long.
 const DELETION_PAUSE: Duration = Duration::from_millis(20);
 
+/// The present life of a group and of its boundary, and the frontier of the view that has them.
+struct FoundGroup {
+    life: GroupLife,
+    incarnation: EventId,
+    frontier: Position,
+}
+
 impl Api {
     /// Creates a consumer group; the same name and definition again is no error.
     ///
@@ -49,8 +56,19 @@ impl Api {
 
     async fn ensure_group(&self, wanted: &ValidGroup, deadline: Instant) -> Result<Group, ApiError> {
         self.serving(deadline).await?;
+        self.in_boundary(&wanted.boundary, deadline, |incarnation| {
+            self.ensure_group_in(wanted, incarnation, deadline)
+        })
+        .await
+    }
+
+    async fn ensure_group_in(
+        &self,
+        wanted: &ValidGroup,
+        incarnation: EventId,
+        deadline: Instant,
+    ) -> Result<Group, ApiError> {
         loop {
-            let (incarnation, known) = self.incarnation(&wanted.boundary, deadline).await?;
             let create = CreateGroup {
                 time_ms: 0,
                 event_id: EventId::ZERO,
@@ -71,9 +89,6 @@ impl Api {
                 _ => return Err(mismatch()),
             };
             match error {
-                ApiError::BoundaryNotInstalled { .. } if known.may_be_outdated() => {
-                    self.look_again(deadline).await?;
-                }
                 // An earlier group of this name is being removed.
                 ApiError::DeadlineExceeded if Instant::now() + DELETION_PAUSE < deadline => {
                     tokio::time::sleep(DELETION_PAUSE).await;
@@ -97,11 +112,12 @@ impl Api {
         deadline: Instant,
     ) -> Result<v1::DeleteGroupResponse, ApiError> {
         validate::group_of(&request.boundary, "name", &request.name, &self.limits)?;
-        let (group, _) = self.find_group(&request.boundary, &request.name, deadline).await?;
+        let FoundGroup { life, incarnation, .. } =
+            self.find_group(&request.boundary, &request.name, deadline).await?;
         loop {
-            let delete = DeleteGroup { time_ms: 0, group: group.clone() };
-            match self.router.submit(Work::Single(Single::Group(GroupWork::Delete(delete))), deadline).await?
-            {
+            let delete = GroupWork::Delete(DeleteGroup { time_ms: 0, group: life.clone() });
+            let delete = delete.within(vec![incarnation], &self.raft);
+            match self.router.submit(Work::Single(Single::Group(delete)), deadline).await? {
                 Answer::Group(GroupAnswer::Deleted(DeleteGroupOutcome::Deleted { more: true })) => {}
                 // Gone: somebody else was faster.
                 Answer::Group(GroupAnswer::Deleted(
@@ -151,7 +167,7 @@ impl Api {
     /// Changes parked events step by step: how many, and the first one for which there was no room.
     async fn change_parked(
         &self,
-        (group, frontier): (GroupLife, Position),
+        FoundGroup { life: group, incarnation, frontier }: FoundGroup,
         range: ValidParkedRange,
         work: fn(ParkedRange) -> GroupWork,
         deadline: Instant,
@@ -161,7 +177,8 @@ impl Api {
         let last = range.last.map_or(frontier, |last| last.min(frontier));
         loop {
             let range = ParkedRange { time_ms: 0, group: group.clone(), first, last };
-            match self.router.submit(Work::Single(Single::Group(work(range))), deadline).await? {
+            let work = work(range).within(vec![incarnation], &self.raft);
+            match self.router.submit(Work::Single(Single::Group(work)), deadline).await? {
                 Answer::Group(GroupAnswer::Parked(ParkedOutcome::Done { count, next })) => {
                     changed += u64::from(count);
                     match next {
@@ -178,18 +195,21 @@ impl Api {
         }
     }
 
-    /// The present life of a group, and the frontier of the view that has it.
     async fn find_group(
         &self,
         boundary: &str,
         name: &str,
         deadline: Instant,
-    ) -> Result<(GroupLife, Position), ApiError> {
+    ) -> Result<FoundGroup, ApiError> {
         let asked = name.to_owned();
         let found = self.read(boundary, ReadLevel::Linearizable, deadline, move |snapshot, boundary| {
             let clock_bucket = boundary.clock_bucket(read::clock_ms(snapshot)?);
             let frontier = Position::new(clock_bucket, read::last_event_id(snapshot)?);
-            Ok(groups::find(snapshot, boundary.hash(), &asked)?.map(|(group, _)| (group.life, frontier)))
+            Ok(groups::find(snapshot, boundary.hash(), &asked)?.map(|(group, _)| FoundGroup {
+                life: group.life,
+                incarnation: boundary.incarnation,
+                frontier,
+            }))
         });
         found.await?.0.ok_or_else(|| unknown(name))
     }

@@ -39,6 +39,8 @@ impl Registry {
 
 /// A subscription while it runs.
 pub(super) struct Active {
+    /// Counts the subscriptions of this node.
+    pub(super) id: u64,
     pub(super) description: Description,
     state: Mutex<State>,
 }
@@ -79,7 +81,7 @@ impl Registration {
     pub(super) fn new(registry: Arc<Registry>, description: Description, after: Option<Position>) -> Self {
         let id = registry.next.fetch_add(1, Ordering::Relaxed);
         let state = Mutex::new(State { position: after, events_sent: 0 });
-        let active = Arc::new(Active { description, state });
+        let active = Arc::new(Active { id, description, state });
         registry.all.lock().insert(id, Arc::clone(&active));
         Self { registry, id, active }
     }

@@ -1,4 +1,13 @@
-use super::*;
+use super::{
+    skipped::{CROWDED_AT, LINE_MIN},
+    *,
+};
+
+impl Book {
+    fn deliverable(&self, count_max: usize) -> Vec<Position> {
+        self.offered().take(count_max).collect()
+    }
+}
 
 fn at(id: i64) -> Position {
     Position { commit_position: 1, prepare_position: id }
@@ -55,7 +64,7 @@ fn a_late_acknowledgement_counts_until_somebody_else_has_the_event() {
     book.settled(at(1), &nack(1, 31_000), SettleOutcome::Done, 30_000);
     assert_eq!(book.settle(at(1), 1, 1, &Verdict::Ack), Ruling::Propose);
     book.settled(at(1), &Verdict::Ack, SettleOutcome::Done, 30_000);
-    assert_eq!(book.settle(at(1), 1, 1, &Verdict::Ack), Ruling::Done);
+    assert_eq!(book.settle(at(1), 1, 1, &Verdict::Ack), Ruling::Closed);
     assert_eq!((book.open(), book.rows(), book.next_ms()), (0, 0, None));
 }
 
@@ -261,4 +270,42 @@ fn an_event_that_has_expired_is_settled_where_it_waits() {
     assert!(book.gone(at(0)));
     book.settled(at(0), &Verdict::Ack, SettleOutcome::EventGone, 0);
     assert_eq!((book.open(), book.rows()), (0, 0));
+}
+
+/// The search stopped at 20,000 open events, so a value that waited with so many held up all others.
+#[test]
+fn skipped_events_come_in_order_and_no_advance_passes_them() {
+    const COUNT: i64 = 30_000;
+    // Every other event is of the value 0, which waits until the others are done.
+    let key = |id: i64| [if id % 2 == 1 { 0 } else { 1 + (id * id / 7 % 5) as u8 }; 16];
+    let mut book = book(usual());
+    book.allow_skipping();
+    (1..=COUNT).for_each(|id| book.found(at(id), Some(key(id))));
+    book.looked_to(at(COUNT), []);
+    book.deliver(at(1), 2, 0);
+    let mut unsettled: BTreeSet<i64> = (1..=COUNT).collect();
+    let mut last = BTreeMap::new();
+    while !unsettled.is_empty() {
+        assert!(book.open() <= CROWDED_AT + 6 * LINE_MIN);
+        if let Some(after) = book.refill_after() {
+            let read: Vec<_> = unsettled.range(after.prepare_position + 1..).take(64).copied().collect();
+            book.begin_look();
+            book.refill(after, at(*read.last().unwrap()), read.iter().map(|id| (at(*id), key(*id))));
+            for advance in book.advances() {
+                let from = advance.after.map_or(0, |after| after.prepare_position);
+                assert!(unsettled.range(from + 1..).next().is_none_or(|id| at(*id) > advance.to));
+            }
+        } else if let Some(position) = book.deliverable(10).pop() {
+            let id = position.prepare_position;
+            assert!(last.insert(key(id), id) < Some(id), "{id} is out of order");
+            book.deliver(position, 1, 0);
+            ack(&mut book, id, 1, 1);
+            unsettled.remove(&id);
+        } else {
+            assert!(unsettled.iter().all(|id| id % 2 == 1), "another value is held up");
+            ack(&mut book, 1, 1, 2);
+            unsettled.remove(&1);
+        }
+    }
+    assert_eq!(book.advances(), [Advance { after: None, to: at(COUNT) }]);
 }

@@ -1,11 +1,11 @@
 //! Finds what is open, and hands it to consumers.
 
-use std::{collections::BTreeMap, ops::Bound, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     Fault,
-    command::{Settlement, Verdict},
+    command::{FEATURE_LEVEL_INCARNATIONS, Settlement, Verdict},
     group::definition::Ordering,
 };
 use tidemark_storage::Position;
@@ -17,6 +17,7 @@ use crate::{
     groups::{
         book::{ConsumerId, Key},
         look::{self, Body, CANDIDATES_MAX, Found, look},
+        turns::Turns,
     },
 };
 
@@ -26,12 +27,17 @@ pub(in crate::groups) const SENDS_FOR: Duration = Duration::from_secs(1);
 /// How long a barrier may take, each time.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Open events that are known. Above it nothing more is looked for: one value that waits may hold up very many.
+/// The replicated clock follows that of the leader: an event that should have expired is looked at again after so long.
+const CHECK_PAUSE_MS: u64 = 250;
+
+/// Below feature level 10 the book cannot skip events, and the search stops at so many open ones.
 const OPEN_MAX: usize = 20_000;
 
 pub(super) struct Looked {
     /// Events may be sent until then.
     sends_until: Option<Instant>,
+    /// It searched after this position for skipped events, not after the cursor.
+    refill_after: Option<Position>,
     /// Nothing: the barrier failed.
     found: Option<Result<Option<Found>, Fault>>,
 }
@@ -52,21 +58,23 @@ impl Dispatcher {
             return;
         }
         let is_late = now >= self.looked_at + WATCHDOG;
-        let takers = self.consumers.values().filter(|consumer| consumer.can_take());
-        let credit = takers.map(|consumer| consumer.credit as usize).fold(0, usize::saturating_add);
-        let mut wanted: Vec<_> = self.unordered.keys().take(CANDIDATES_MAX).copied().collect();
-        if self.is_open() {
-            wanted.extend(self.book.deliverable(credit.min(CANDIDATES_MAX)));
-        }
+        let wanted = self.wanted();
         let with_retries = self.read_retries_at.is_some_and(|at| at <= now);
         let counts = self.must_count && self.settle.is_none() && self.queue.is_empty();
-        let has_room = self.book.fresh() < CANDIDATES_MAX && self.book.open() < OPEN_MAX;
-        let is_watched = !self.consumers.is_empty() || is_late;
-        let searches = (self.must_search || is_late) && self.is_complete && has_room && is_watched;
+        let skips = self.shared.raft.progress().borrow().feature_level >= FEATURE_LEVEL_INCARNATIONS;
+        if skips {
+            self.book.allow_skipping();
+        }
+        let has_room = self.book.fresh() < CANDIDATES_MAX && (skips || self.book.open() < OPEN_MAX);
+        let may_search =
+            self.is_complete && has_room && (!self.consumers.is_empty() || self.catches_up || is_late);
+        let refill_after = may_search.then(|| self.book.refill_after()).flatten();
+        let searches = may_search && (self.must_search || is_late || refill_after.is_some());
+        self.catches_up &= searches || !self.is_complete;
         if wanted.is_empty() && !searches && !with_retries && !counts && !is_late {
             return;
         }
-        if searches {
+        if searches && refill_after.is_none() {
             self.must_search = false;
             self.listener.take();
         }
@@ -77,12 +85,13 @@ impl Dispatcher {
         self.book.begin_look();
         let request = look::Request {
             life: self.group.life.clone(),
+            incarnation: self.incarnation,
             asked: self.asked.clone(),
             ordered_by: match &self.group.definition.ordering {
                 Ordering::Unordered => None,
                 Ordering::ByKey(field) => Some(field.clone()),
             },
-            after: searches.then(|| self.book.cursor()),
+            after: searches.then(|| refill_after.unwrap_or(self.book.cursor())),
             wanted,
             with_retries,
         };
@@ -96,14 +105,34 @@ impl Dispatcher {
                     Ok(()) => now + SENDS_FOR,
                     Err(error) => {
                         tracing::debug!(%error, "cannot confirm the leadership to consumers");
-                        return Looked { sends_until: None, found: None };
+                        return Looked { sends_until: None, refill_after, found: None };
                     }
                 },
             };
             let (db, clock) = (raft.database(), Arc::clone(&environment.clock));
             let found = environment.blocking(move || look(&*db.snapshot()?, &request, &clock)).await;
-            Looked { sends_until: Some(sends_until), found: Some(found) }
+            Looked { sends_until: Some(sends_until), refill_after, found: Some(found) }
         }));
+    }
+
+    /// Events to read: to learn their place in the order, to deliver them, or to see whether they have expired.
+    fn wanted(&self) -> Vec<Position> {
+        let now_ms = self.clock.now_ms();
+        let mut wanted: Vec<_> = self.unordered.keys().take(CANDIDATES_MAX).copied().collect();
+        if self.is_open() {
+            let takers = self.consumers.values().filter(|consumer| consumer.can_take());
+            let credit = takers.map(|consumer| consumer.credit as usize).fold(0, usize::saturating_add);
+            let taken = self.book.offered().filter(|position| self.taker(*position, now_ms).is_some());
+            wanted.extend(taken.take(credit.min(CANDIDATES_MAX)));
+        }
+        let due = self.book.checks().take_while(|(at_ms, _)| *at_ms <= now_ms);
+        wanted.extend(due.take(CANDIDATES_MAX).map(|(_, position)| position));
+        wanted
+    }
+
+    fn taker(&self, position: Position, now_ms: u64) -> Option<ConsumerId> {
+        Turns { consumers: &self.consumers, book: &self.book, last_served: self.last_served, now_ms }
+            .taker(position)
     }
 
     pub(super) fn looked(&mut self, looked: Looked) -> Result<(), ApiError> {
@@ -119,36 +148,18 @@ impl Dispatcher {
                 return Ok(());
             }
         };
-        let key = |bodies: &BTreeMap<Position, Option<Body>>, position: &Position| -> Option<Key> {
-            bodies.get(position)?.as_ref()?.key
-        };
-        if let Some(retries) = found.retries {
+        if let Some(retries) = &found.retries {
             let is_by_key = self.group.definition.ordering != Ordering::Unordered;
             for retry in retries {
                 if !is_by_key {
-                    self.book.waits(&retry, None);
+                    self.book.waits(retry, None);
                 } else if !self.book.knows(retry.position) {
-                    self.unordered.insert(retry.position, retry);
+                    self.unordered.insert(retry.position, *retry);
                 }
             }
         }
-        for position in &found.open {
-            self.book.found(*position, key(&found.bodies, position));
-        }
-        if !found.open.is_empty() || !found.passed.is_empty() || found.cursor > self.book.cursor() {
-            self.book.looked_to(found.cursor, found.passed);
-            self.may_advance = true;
-        }
-        self.must_search |= found.more;
-        for (position, body) in &found.bodies {
-            if let Some(retry) = self.unordered.remove(position) {
-                self.book.waits(&retry, body.as_ref().and_then(|body| body.key));
-            }
-            if body.is_none() && self.book.gone(*position) {
-                let settlement = Settlement { position: *position, verdict: Verdict::Ack };
-                self.queue.push_back(Queued { settlement, decides: true, asked_by: None });
-            }
-        }
+        self.take_open(&found, looked.refill_after);
+        self.take_bodies(&found.bodies);
         self.is_complete |= self.read_retries_at.is_none() && self.unordered.is_empty();
         // Somebody has replayed events that were parked, or a failure is in the state and not yet known here.
         if found.progress.retries as usize > self.book.rows() + self.unordered.len() {
@@ -160,6 +171,40 @@ impl Dispatcher {
         Ok(())
     }
 
+    fn take_open(&mut self, found: &Found, refill_after: Option<Position>) {
+        let key = |position: &Position| -> Option<Key> { found.bodies.get(position)?.as_ref()?.key };
+        if let Some(after) = refill_after {
+            let events = found.open.iter().filter_map(|position| Some((*position, key(position)?)));
+            self.book.refill(after, found.cursor, events);
+            self.may_advance = true;
+            return;
+        }
+        for position in &found.open {
+            self.book.found(*position, key(position));
+        }
+        if !found.open.is_empty() || !found.passed.is_empty() || found.cursor > self.book.cursor() {
+            self.book.looked_to(found.cursor, found.passed.iter().copied());
+            self.may_advance = true;
+        }
+        self.must_search |= found.more;
+    }
+
+    fn take_bodies(&mut self, bodies: &BTreeMap<Position, Option<Body>>) {
+        let soon_ms = self.clock.now_ms() + CHECK_PAUSE_MS;
+        for (position, body) in bodies {
+            if let Some(retry) = self.unordered.remove(position) {
+                self.book.waits(&retry, body.as_ref().and_then(|body| body.key));
+            }
+            let expires_at_ms = body.as_ref().map_or(Some(soon_ms), |body| body.expires_at_ms);
+            self.book.check_at(*position, expires_at_ms.map(|at_ms| at_ms.max(soon_ms)));
+            self.may_advance |= body.is_none();
+            if body.is_none() && self.book.gone(*position) {
+                let settlement = Settlement { position: *position, verdict: Verdict::Ack };
+                self.queue.push_back(Queued { settlement, decides: true, asked_by: None });
+            }
+        }
+    }
+
     /// Hands events to the consumers that want some, one after another.
     pub(super) fn deliver(&mut self, bodies: BTreeMap<Position, Option<Body>>) {
         if !self.is_open() || self.sends_until.is_none_or(|until| Instant::now() >= until) {
@@ -169,10 +214,7 @@ impl Dispatcher {
         let mut batches = BTreeMap::<ConsumerId, Vec<v1::Delivery>>::new();
         for (position, body) in bodies {
             let Some(Body { event, .. }) = body.filter(|_| self.book.can_deliver(position)) else { continue };
-            let behind = (Bound::Excluded(self.last_served), Bound::Unbounded);
-            let turns = self.consumers.range(behind).chain(self.consumers.range(..=self.last_served));
-            let next = turns.filter(|(_, consumer)| consumer.can_take()).map(|(id, _)| *id).next();
-            let Some(id) = next else { break };
+            let Some(id) = self.taker(position, now_ms) else { continue };
             let Some(consumer) = self.consumers.get_mut(&id) else { break };
             self.last_served = id;
             consumer.credit -= 1;

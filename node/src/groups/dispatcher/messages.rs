@@ -21,6 +21,8 @@ pub(in crate::groups) enum Message {
     Settle(ConsumerId, Claims),
     /// A consumer is gone.
     Leave(ConsumerId),
+    /// The group is to look for open events even if it has no consumer.
+    Search,
     /// What the group does at the moment.
     Describe(oneshot::Sender<Live>),
 }
@@ -32,10 +34,23 @@ pub(in crate::groups) struct Consumer {
     pub(in crate::groups) credit: u32,
     pub(in crate::groups) tags: Arc<Tags>,
     pub(in crate::groups) deliveries: mpsc::Sender<Vec<v1::Delivery>>,
+    pub(in crate::groups) conduct: Conduct,
+    /// It has spoken lately, and counts as working until then even without credit or events.
+    pub(in crate::groups) active_until_ms: u64,
+}
+
+/// What a consumer did last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::groups) enum Conduct {
+    Answers,
+    /// The time for one of its events ran out, and it has said nothing since.
+    Silent,
+    /// It has released an event, and has given no credit since.
+    Leaving,
 }
 
 impl Consumer {
-    pub(super) fn can_take(&self) -> bool {
+    pub(in crate::groups) fn can_take(&self) -> bool {
         self.credit > 0 && self.deliveries.capacity() > 0
     }
 }
@@ -55,6 +70,7 @@ pub(in crate::groups) enum Said {
     Ack,
     Nack { delay_ms: Option<u64>, reason: String },
     Extend,
+    Release,
     Park { reason: String },
 }
 

@@ -11,7 +11,7 @@ use tidemark_state_machine::{
 use tidemark_storage::Position;
 use tokio::{sync::oneshot, time::Instant};
 
-use super::{Claims, Dispatcher, Said};
+use super::{Claims, Dispatcher, Late, Said};
 use crate::{
     groups::{
         book::{Advance, ConsumerId, Ruling},
@@ -77,18 +77,25 @@ impl Dispatcher {
                     reason: reason.clone(),
                 }),
                 Said::Park { reason } => Some(Verdict::Park { attempt, reason: reason.clone() }),
-                Said::Extend => None,
+                Said::Extend | Said::Release => None,
             };
             let ruling = match &verdict {
                 Some(verdict) => self.book.settle(position, attempt, consumer, verdict),
+                None if matches!(claims.said, Said::Release) => {
+                    self.book.release(position, attempt, consumer)
+                }
                 None => self.book.extend(position, attempt, consumer, self.clock.now_ms()),
             };
             results.push(match ruling {
                 Ruling::Done => v1::SettleResult::Done,
                 Ruling::Stale => v1::SettleResult::Stale,
-                Ruling::Propose | Ruling::Ask => v1::SettleResult::UnknownOutcome,
+                Ruling::Propose | Ruling::Ask | Ruling::Closed => v1::SettleResult::UnknownOutcome,
             });
-            if let (Ruling::Propose | Ruling::Ask, Some(verdict)) = (ruling, verdict) {
+            if ruling == Ruling::Closed {
+                missing += 1;
+                let parks = matches!(claims.said, Said::Park { .. });
+                self.late.push_back(Late { position, parks, asked_by: (request, index) });
+            } else if let (Ruling::Propose | Ruling::Ask, Some(verdict)) = (ruling, verdict) {
                 missing += 1;
                 let settlement = Settlement { position, verdict };
                 let (decides, asked_by) = (ruling == Ruling::Propose, Some((request, index)));
@@ -112,8 +119,8 @@ impl Dispatcher {
         batch.sort_by_key(|queued| queued.settlement.position);
         let settlements = batch.iter().map(|queued| queued.settlement.clone()).collect();
         let group = GroupSettlements { group: self.group.life.clone(), settlements };
-        let (settler, term) = (self.shared.settler.clone(), self.term);
-        self.settle = Some(Box::pin(async move { (batch, settler.settle(term, group).await) }));
+        let (settler, term, incarnation) = (self.shared.settler.clone(), self.term, self.incarnation);
+        self.settle = Some(Box::pin(async move { (batch, settler.settle(term, incarnation, group).await) }));
     }
 
     pub(super) fn settled(
@@ -136,7 +143,11 @@ impl Dispatcher {
             } else {
                 self.book.asked(*position, verdict, outcome, now_ms);
             }
-            if let Some((request, index)) = queued.asked_by {
+            let Some((request, index)) = queued.asked_by else { continue };
+            if outcome == SettleOutcome::AlreadySettled {
+                let parks = matches!(verdict, Verdict::Park { .. });
+                self.late.push_back(Late { position: *position, parks, asked_by: (request, index) });
+            } else {
                 self.answer(request, index, result_of(outcome));
             }
         }
@@ -170,7 +181,9 @@ impl Dispatcher {
             to: advance.to,
         };
         let command = AdvanceFloors { time_ms: 0, advances: advances.iter().map(of_group).collect() };
-        let work = Work::Single(Single::Group(GroupWork::Advance { term: self.term, advance: command }));
+        let work = GroupWork::Advance { term: self.term, advance: command };
+        let work = work.within(vec![self.incarnation; advances.len()], &self.shared.raft);
+        let work = Work::Single(Single::Group(work));
         let checker = self.shared.checker.clone();
         self.advance = Some(Box::pin(async move {
             match checker.submit(work, Instant::now() + ADVANCE_TIMEOUT).await {

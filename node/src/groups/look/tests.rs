@@ -127,6 +127,7 @@ fn what_lies_below_the_floor_is_not_open_whatever_floor_was_known() {
     let group = replica.create_group(5);
     let request = Request {
         life: group.clone(),
+        incarnation: id(1),
         asked: None,
         ordered_by: None,
         after: Some(Position::START),
