@@ -19,7 +19,7 @@ use crate::{
 };
 
 use super::{
-    errors::{damage, uninterrupted},
+    errors::{damage, is_interrupted, uninterrupted},
     fault, row,
 };
 
@@ -53,8 +53,15 @@ pub(super) fn writer(
     cache_bytes: usize,
     wal_bytes: Arc<AtomicU64>,
 ) -> Result<Connection> {
-    let mut connection = open(file, flags | OpenFlags::SQLITE_OPEN_READ_WRITE, cache_bytes / 2)?;
-    let mode = configure(&mut connection, wal_bytes).map_err(|error| fault("configure", file, error))?;
+    // A connection whose change of mode failed still says "wal", so each attempt takes a new one.
+    let (connection, mode) = loop {
+        let mut connection = open(file, flags | OpenFlags::SQLITE_OPEN_READ_WRITE, cache_bytes / 2)?;
+        match configure(&mut connection, Arc::clone(&wal_bytes)) {
+            Ok(mode) => break (connection, mode),
+            Err(error) if is_interrupted(&error) => {}
+            Err(error) => return Err(fault("configure", file, error)),
+        }
+    };
     if mode != "wal" {
         // SQLite keeps the old mode where the file system or the file itself does not allow the new one.
         let source = std::io::Error::other("SQLite cannot keep a WAL there");
@@ -66,7 +73,7 @@ pub(super) fn writer(
 /// Returns the journal mode.
 fn configure(connection: &mut Connection, wal_bytes: Arc<AtomicU64>) -> rusqlite::Result<String> {
     // SQLite commits the new mode after it has returned the row, so the statement has to run to its end.
-    let mode = uninterrupted(|| connection.query_one("PRAGMA journal_mode = WAL", [], |row| row.get(0)))?;
+    let mode = connection.query_one("PRAGMA journal_mode = WAL", [], |row| row.get(0))?;
     connection.pragma_update(None, "journal_size_limit", WAL_BYTES_KEPT)?;
     connection.pragma_update(None, "wal_autocheckpoint", 0)?;
     connection.pragma_update(None, "synchronous", "NORMAL")?;

@@ -49,13 +49,16 @@ pub(super) fn damage(path: &Path, complaint: Source) -> Error {
 pub(super) fn uninterrupted<T>(mut operation: impl FnMut() -> rusqlite::Result<T>) -> rusqlite::Result<T> {
     for _ in 0..REPEATS_MAX {
         match operation() {
-            Err(error)
-                if extended_code(&error) == Some(ffi::SQLITE_IOERR_FSYNC)
-                    && io::Error::last_os_error().kind() == io::ErrorKind::Interrupted => {}
+            Err(error) if is_interrupted(&error) => {}
             result => return result,
         }
     }
     operation()
+}
+
+pub(super) fn is_interrupted(error: &rusqlite::Error) -> bool {
+    extended_code(error) == Some(ffi::SQLITE_IOERR_FSYNC)
+        && io::Error::last_os_error().kind() == io::ErrorKind::Interrupted
 }
 
 fn extended_code(error: &rusqlite::Error) -> Option<i32> {

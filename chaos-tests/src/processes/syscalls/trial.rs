@@ -155,6 +155,11 @@ impl Trial<'_> {
         }
         let Some(status) = self.cluster.ended(self.node)? else {
             self.outcome.reaction = "goes on".to_owned();
+            // Without a WAL it would go on only until the log is cut.
+            let wal = self.cluster.data_dir(self.node).join("kv/db-1/kv.sqlite3-wal");
+            if engine == "sqlite" && self.case.phase != Phase::Join && !wal.exists() {
+                self.outcome.problems.push("SQLite runs without a WAL".to_owned());
+            }
             self.outcome
                 .problems
                 .extend(must_end.then(|| "the server goes on after a failed sync".to_owned()));
