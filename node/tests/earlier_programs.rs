@@ -87,3 +87,22 @@ async fn the_answer_to_a_creation_says_that_it_failed_and_keeps_the_deadline() {
     assert!(began.elapsed() < Duration::from_millis(1_500), "{:?}: {refused}", began.elapsed());
     assert_ne!(refused.code(), tonic::Code::DeadlineExceeded, "the node has something to say: {refused}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_health_of_every_service_is_known() {
+    use tonic_health::pb::{
+        HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient,
+    };
+    let cluster = Cluster::start(1, |_| {}).await;
+    let health = HealthClient::new(channel(&cluster, 0).await);
+    for name in
+        "EventStore Backups Boundaries Indexes Groups Leases Schedules Subscriptions Cluster".split(' ')
+    {
+        support::wait_until(name, async || {
+            let answer =
+                health.clone().check(HealthCheckRequest { service: format!("tidemark.v1.{name}") }).await;
+            answer.expect(name).get_ref().status() == ServingStatus::Serving
+        })
+        .await;
+    }
+}

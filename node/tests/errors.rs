@@ -4,6 +4,11 @@
 #[allow(dead_code)] // Each test binary uses a part of it.
 mod support;
 
+#[path = "errors/large_requests.rs"]
+mod large_requests;
+#[path = "errors/pages.rs"]
+mod pages;
+
 use support::{Cluster, boundary, everything};
 use tidemark_client::{Client, Error, EventToSave, NOTHING, SaveRequest, tag};
 use tidemark_node::config::Config;
@@ -291,8 +296,8 @@ async fn calls_that_are_given_up_together_do_not_end_the_others_of_their_connect
     const END_STREAM: u8 = 1;
     const END_HEADERS: u8 = 4;
     const CANCEL: [u8; 4] = 8u32.to_be_bytes();
-    /// As many as may be open at the same time.
-    const GIVEN_UP: u32 = 200;
+    /// As many as the queue of saves holds.
+    const GIVEN_UP: u32 = 4_096;
     const LAST: u32 = 2 * GIVEN_UP + 1;
 
     let mut cluster = Cluster::start(3, |_| {}).await;

@@ -8,6 +8,15 @@ use tonic::Code;
 pub use crate::v1::LeaderHint;
 use crate::v1::{Position, Reason};
 
+/// The `limit` of [`ApiError::LimitExceeded`] when the disks are nearly full; `actual` is the free bytes.
+pub const MIN_FREE_BYTES_LIMIT: &str = "min_free_bytes";
+
+/// The `limit` when a node takes no further connection.
+const CONNECTIONS_LIMIT: &str = "connections";
+
+/// Stands between a limit and the field that exceeds it.
+pub(crate) const FOR_FIELD: &str = " for ";
+
 /// An error of the public API.
 ///
 /// The texts in `why`, `failure`, `what` and `message` are cut to 1 KiB on the wire.
@@ -106,9 +115,10 @@ pub enum ApiError {
         cause: UnknownCause,
     },
     /// A limit was exceeded; nothing was written.
-    #[error("{limit} is {maximum}, exceeded by {actual}")]
+    #[error("{}", Exceeded(.limit, *.maximum, *.actual))]
     LimitExceeded {
-        /// Name of the limit as in the configuration, for example `max_event_bytes`.
+        /// Name of the limit as in the configuration, for example `max_event_bytes`. A limit of one field names that, too:
+        /// `max_key_bytes for events[3].event_type`.
         limit: String,
         /// Its value.
         maximum: u64,
@@ -332,6 +342,16 @@ impl ApiError {
         matches!(self, Self::Transport { .. }) && self.retryable() == Retry::WithIdempotencyKey
     }
 
+    /// Whether the disks are nearly full. That lasts until somebody frees space.
+    pub fn is_out_of_space(&self) -> bool {
+        matches!(self, Self::LimitExceeded { limit, .. } if limit == MIN_FREE_BYTES_LIMIT)
+    }
+
+    /// Whether the node takes no further connection. Another node may.
+    pub fn is_out_of_connections(&self) -> bool {
+        matches!(self, Self::LimitExceeded { limit, .. } if limit == CONNECTIONS_LIMIT)
+    }
+
     /// The reason as it stands on the wire; [`Reason::Unspecified`] for [`ApiError::Transport`].
     pub fn reason(&self) -> Reason {
         match self {
@@ -371,6 +391,25 @@ impl ApiError {
         }
     }
 
+    /// The path of the request's field that was refused, for example `events[3].data`.
+    pub fn field(&self) -> Option<&str> {
+        if let Self::InvalidRequest { field, .. } = self {
+            return Some(field);
+        }
+        let Self::LimitExceeded { limit, .. } = self else { return None };
+        limit.split_once(FOR_FIELD).map(|(_, field)| field)
+    }
+
+    /// An [`ApiError::LimitExceeded`] for a request that never passes.
+    pub fn too_large(limit: impl Into<String>, maximum: u64, actual: u64) -> Self {
+        Self::LimitExceeded { limit: limit.into(), maximum, actual, kind: LimitKind::Size }
+    }
+
+    /// As [`too_large`](Self::too_large), for one field of the request.
+    pub fn field_too_large(field: impl std::fmt::Display, limit: &str, maximum: u64, actual: u64) -> Self {
+        Self::too_large(format!("{limit}{FOR_FIELD}{field}"), maximum, actual)
+    }
+
     /// An [`ApiError::InvalidRequest`].
     pub fn invalid(field: impl Into<String>, why: impl Into<String>) -> Self {
         Self::InvalidRequest { field: field.into(), why: why.into() }
@@ -390,8 +429,9 @@ fn retry_of_code(code: Code) -> Retry {
         | Code::Unimplemented
         | Code::DataLoss
         | Code::Unauthenticated => Retry::Never,
-        Code::ResourceExhausted => Retry::AfterBackoff,
-        Code::Cancelled
+        // gRPC says this of an answer that was too large, and of a connection that ended with ENHANCE_YOUR_CALM.
+        Code::ResourceExhausted
+        | Code::Cancelled
         | Code::Unknown
         | Code::DeadlineExceeded
         | Code::Aborted
@@ -408,6 +448,31 @@ impl std::fmt::Display for Shown<'_> {
         match (commit_position, prepare_position) {
             (-1, -1) => f.write_str("none"),
             _ => write!(f, "{commit_position}/{prepare_position}"),
+        }
+    }
+}
+
+/// A limit, its value, and the value found.
+struct Exceeded<'a>(&'a str, u64, u64);
+
+impl std::fmt::Display for Exceeded<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self(limit, maximum, actual) = *self;
+        match (limit, limit.split_once(FOR_FIELD)) {
+            (MIN_FREE_BYTES_LIMIT, _) => write!(
+                f,
+                "the disks are nearly full: {actual} bytes are free and limits.min_free_bytes is {maximum}; free space or \
+                 delete a boundary, then try again"
+            ),
+            (CONNECTIONS_LIMIT, _) => write!(
+                f,
+                "the node has {maximum} connections, as many as limits.connections and its limit of open files allow; close \
+                 some or raise both"
+            ),
+            (_, Some((limit, field))) => {
+                write!(f, "{field} is too large: it has {actual}, and {limit} is {maximum}")
+            }
+            (_, None) => write!(f, "{limit} is {maximum}, exceeded by {actual}"),
         }
     }
 }

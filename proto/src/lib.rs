@@ -18,7 +18,7 @@ mod status;
 #[cfg(feature = "grpc")]
 pub use causes::with_causes;
 #[cfg(feature = "grpc")]
-pub use error::{ApiError, LeaderHint, LimitKind, Retry, UnknownCause};
+pub use error::{ApiError, LeaderHint, LimitKind, MIN_FREE_BYTES_LIMIT, Retry, UnknownCause};
 #[cfg(feature = "grpc")]
 pub use status::ERROR_DOMAIN;
 
@@ -48,6 +48,10 @@ pub mod v1 {
 
     include!(concat!(env!("OUT_DIR"), "/api/tidemark.v1.rs"));
 }
+
+/// The key of the gRPC metadata that names the incarnation of a subscription's boundary, in decimal digits.
+#[cfg(feature = "grpc")]
+pub const INCARNATION_KEY: &str = "tidemark-incarnation";
 
 /// The encoded `google.protobuf.FileDescriptorSet` of `tidemark.v1` and its imports, for server reflection.
 #[cfg(feature = "grpc")]

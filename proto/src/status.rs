@@ -10,7 +10,7 @@ use tonic::{Code, Status};
 use tonic_types::pb;
 
 use crate::causes::with_causes;
-use crate::error::{ApiError, LimitKind, UnknownCause};
+use crate::error::{ApiError, FOR_FIELD, LimitKind, UnknownCause};
 use crate::v1;
 use crate::v1::Reason;
 use crate::v1::error::Detail;
@@ -19,8 +19,11 @@ use crate::v1::error::Detail;
 pub const ERROR_DOMAIN: &str = "tidemark";
 
 /// Longest text of an error on the wire. A status travels in HTTP/2 headers, several times over, and many peers
-/// refuse header lists of more than 16 KiB.
+/// refuse header lists of more than 8 KiB.
 const TEXT_BYTES_MAX: usize = 1024;
+
+/// Longest message of a status, whose header takes up to three bytes for each.
+const MESSAGE_BYTES_MAX: usize = 512;
 
 const ERROR_INFO_URL: &str = "type.googleapis.com/google.rpc.ErrorInfo";
 
@@ -121,7 +124,9 @@ fn detail_of(error: ApiError) -> Option<Detail> {
                 LimitKind::Size => v1::LimitKind::Size,
                 LimitKind::Queue => v1::LimitKind::Queue,
             } as i32;
-            Some(Detail::LimitExceeded(v1::LimitExceeded { limit: cut(limit), maximum, actual, kind }))
+            let (limit, field) = limit.split_once(FOR_FIELD).unwrap_or((&limit, ""));
+            let (limit, field) = (cut(limit.to_owned()), cut(field.to_owned()));
+            Some(Detail::LimitExceeded(v1::LimitExceeded { limit, maximum, actual, kind, field }))
         }
         ApiError::NotCaughtUp { applied_event_id, wanted_event_id } => {
             Some(Detail::NotCaughtUp(v1::NotCaughtUp { applied_event_id, wanted_event_id }))
@@ -295,7 +300,8 @@ fn limit_exceeded(detail: Detail) -> Option<ApiError> {
         v1::LimitKind::Unspecified | v1::LimitKind::Size => LimitKind::Size,
         v1::LimitKind::Queue => LimitKind::Queue,
     };
-    let v1::LimitExceeded { limit, maximum, actual, .. } = exceeded;
+    let v1::LimitExceeded { limit, maximum, actual, field, .. } = exceeded;
+    let limit = if field.is_empty() { limit } else { format!("{limit}{FOR_FIELD}{field}") };
     Some(ApiError::LimitExceeded { limit, maximum, actual, kind })
 }
 
@@ -303,7 +309,7 @@ impl From<ApiError> for Status {
     fn from(error: ApiError) -> Self {
         let (code, reason) = (error.code(), error.reason());
         let detail = v1::Error::from(error);
-        let message = detail.message.clone();
+        let message = detail.message[..detail.message.floor_char_boundary(MESSAGE_BYTES_MAX)].to_owned();
         if reason == Reason::Unspecified {
             return Status::new(code, message);
         }
@@ -416,6 +422,7 @@ mod tests {
             ApiError::OutcomeUnknown { cause: UnknownCause::Stopping },
             limit(LimitKind::Size),
             limit(LimitKind::Queue),
+            ApiError::field_too_large("events[3].event_type", "max_key_bytes", 128, 129),
             ApiError::NotCaughtUp { applied_event_id: 4, wanted_event_id: 9 },
             ApiError::DeadlineExceeded,
             ApiError::NotSupported { what: "retention".to_owned() },
@@ -496,6 +503,7 @@ mod tests {
     fn an_answer_is_lost_if_it_may_have_been_another_one() {
         let of_connection = |code| ApiError::Transport { code, message: "broken".to_owned() };
         assert!(of_connection(Code::Unavailable).is_lost());
+        assert!(of_connection(Code::ResourceExhausted).is_lost());
         assert!(!of_connection(Code::Unauthenticated).is_lost(), "something refused the request");
         assert!(!ApiError::OutcomeUnknown { cause: UnknownCause::Deadline }.is_lost(), "a node said so");
     }
@@ -536,7 +544,10 @@ mod tests {
     fn long_texts_are_cut_so_that_the_status_fits_into_headers() {
         let status = Status::from(ApiError::invalid("é".repeat(5_000), "ü".repeat(5_000)));
         assert!(status.details().len() < 6 * TEXT_BYTES_MAX);
-        assert!(status.message().len() <= TEXT_BYTES_MAX);
+        let response = status.clone().into_http::<()>();
+        // As RFC 9113, section 6.5.2, counts them.
+        let headers = response.headers().iter().map(|(name, value)| name.as_str().len() + value.len() + 32);
+        assert!(headers.sum::<usize>() < 8 << 10);
         assert!(matches!(ApiError::from(status), ApiError::InvalidRequest { .. }));
 
         let fields = vec!["f".repeat(128); 100];

@@ -18,21 +18,6 @@ use tokio::time::Instant;
 use super::{Api, event, outcome, validate};
 use crate::leader::{Answer, Work, catalog_request};
 
-/// Where knowledge about a boundary comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Known {
-    /// From memory, which may be behind.
-    Before,
-    /// From a read that saw everything acknowledged before the request came.
-    ByBarrier,
-}
-
-impl Known {
-    pub(super) fn may_be_outdated(self) -> bool {
-        self == Self::Before
-    }
-}
-
 /// Boundaries read at a time when all are listed.
 const LIST_PAGE: usize = 1_000;
 
@@ -142,6 +127,19 @@ impl Api {
     ///
     /// [`ApiError`] when the list cannot be shown to be current.
     pub async fn list_boundaries(&self, deadline: Instant) -> Result<v1::ListBoundariesResponse, ApiError> {
+        self.boundaries_page(&v1::ListBoundariesRequest::default(), deadline).await
+    }
+
+    /// A page of the boundaries, ascending by name.
+    ///
+    /// # Errors
+    ///
+    /// [`ApiError`] when the list cannot be shown to be current.
+    pub async fn boundaries_page(
+        &self,
+        request: &v1::ListBoundariesRequest,
+        deadline: Instant,
+    ) -> Result<v1::ListBoundariesResponse, ApiError> {
         self.serving(deadline).await?;
         self.raft.read_barrier(deadline).await.map_err(outcome::barrier)?;
         let db = self.raft.database();
@@ -158,41 +156,13 @@ impl Api {
             }
         });
         let mut boundaries = listed.await.map_err(|fault| outcome::fault(&fault))?;
-        boundaries.retain(|boundary| boundary.state != BoundaryState::Deleted);
+        boundaries.retain(|boundary| {
+            boundary.state != BoundaryState::Deleted && boundary.definition.name >= request.from_name
+        });
         boundaries.sort_by(|a, b| a.definition.name.cmp(&b.definition.name));
-        Ok(v1::ListBoundariesResponse { boundaries: boundaries.into_iter().map(to_message).collect() })
-    }
-
-    /// The incarnation of a boundary that takes requests and is installed on this node.
-    pub(super) async fn incarnation(
-        &self,
-        name: &str,
-        deadline: Instant,
-    ) -> Result<(EventId, Known), ApiError> {
-        self.incarnation_in(&[BoundaryState::Active], name, deadline).await
-    }
-
-    /// The incarnation of a boundary that is in one of these states.
-    pub(super) async fn incarnation_in(
-        &self,
-        states: &[BoundaryState],
-        name: &str,
-        deadline: Instant,
-    ) -> Result<(EventId, Known), ApiError> {
-        if let Some(boundary) = self.catalog.get(name).filter(|known| states.contains(&known.state)) {
-            return Ok((boundary.incarnation, Known::Before));
-        }
-        // This node may lag behind one that has just activated it.
-        self.look_again(deadline).await?;
-        self.provisioned(name, deadline).await;
-        match self.catalog.get(name) {
-            Some(boundary) if states.contains(&boundary.state) => {
-                Ok((boundary.incarnation, Known::ByBarrier))
-            }
-            Some(boundary) => Err(outcome::unavailable(&boundary)),
-            None if self.catalog.get(ADMIN_BOUNDARY).is_none() => Err(ApiError::Recovering),
-            None => Err(ApiError::BoundaryUnknown { boundary: name.to_owned() }),
-        }
+        let (boundaries, next) = self.page_size(request.count).take(boundaries.into_iter().map(to_message));
+        let next_name = next.and_then(|next| next.definition).unwrap_or_default().name;
+        Ok(v1::ListBoundariesResponse { boundaries, next_name })
     }
 
     /// Takes over all changes of the catalog that were acknowledged before the call.

@@ -39,6 +39,7 @@ pub(crate) fn pending_to_message(pending: &PendingEvent, boundary: &Boundary) ->
     let condition = v1::Condition {
         handle: pending.key.handle.get(),
         fire_if: pending.fire_if.observations().iter().map(observation_to_message).collect(),
+        next_index: 0,
     };
     let event = to_message(pending.to_event(boundary)?)?;
     Ok(v1::Event { position: None, write_id: String::new(), condition: Some(condition), ..event })

@@ -1,16 +1,21 @@
 //! The gRPC services: they read deadlines, call the API and map errors. Nothing is decided here.
 
 mod backups;
+mod bounded_body;
+mod bounds;
+mod save_stream;
+mod skipped;
+
+pub(crate) use bounds::RequestBounds;
 
 use std::{sync::Arc, time::Duration};
 
-use futures::{Stream, StreamExt, stream::BoxStream};
+use futures::{StreamExt, stream::BoxStream};
 use tidemark_proto::{
-    ApiError,
+    ApiError, INCARNATION_KEY,
     v1::{
         self, boundaries_server::Boundaries, cluster_server::Cluster, event_store_server::EventStore,
-        groups_server::Groups, indexes_server::Indexes, leases_server::Leases,
-        save_events_stream_response::Result as SaveResult, schedules_server::Schedules,
+        groups_server::Groups, indexes_server::Indexes, leases_server::Leases, schedules_server::Schedules,
         subscriptions_server::Subscriptions,
     },
 };
@@ -18,9 +23,6 @@ use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming, metadata::MetadataMap};
 
 use super::Api;
-
-/// Saves of one stream that are in progress at once; more wait in the stream's flow control.
-const STREAM_SAVES_IN_FLIGHT: usize = 4_096;
 
 /// A caller with a deadline is answered this much earlier, or a fifth of its patience: at the deadline itself its own
 /// library gives up, and the typed error that says what became of the request would never be read.
@@ -74,36 +76,6 @@ fn reply<T>(answer: Result<T, ApiError>) -> Result<Response<T>, Status> {
     answer.map(Response::new).map_err(Status::from)
 }
 
-async fn save_of_stream(api: &Api, request: v1::SaveEventsStreamRequest) -> v1::SaveEventsStreamResponse {
-    let request_id = request.request_id;
-    let timeout = (request.timeout_ms > 0).then(|| Duration::from_millis(request.timeout_ms.into()));
-    let missing = ApiError::InvalidRequest { field: "save".to_owned(), why: "it is missing".to_owned() };
-    let saved = match request.save {
-        Some(save) => api.save_events(save, api.deadline(timeout)).await,
-        None => Err(missing),
-    };
-    let result = match saved {
-        Ok(written) => SaveResult::Written(written),
-        Err(error) => SaveResult::Error(v1::Error::from(error)),
-    };
-    v1::SaveEventsStreamResponse { request_id, result: Some(result) }
-}
-
-/// Answers saves as they complete. A broken request stream, and a node that stops, end the answers after those in
-/// progress.
-fn save_stream(
-    api: Arc<Api>,
-    requests: impl Stream<Item = Result<v1::SaveEventsStreamRequest, Status>> + Send + 'static,
-) -> BoxStream<'static, Result<v1::SaveEventsStreamResponse, Status>> {
-    let stopping = Arc::clone(&api);
-    let requests = requests.take_until(async move { stopping.stopping().await });
-    let answers = requests.map(move |request| {
-        let api = Arc::clone(&api);
-        async move { Ok(save_of_stream(&api, request?).await) }
-    });
-    answers.buffer_unordered(STREAM_SAVES_IN_FLIGHT).boxed()
-}
-
 #[tonic::async_trait]
 impl EventStore for Services {
     type ReadEventsStream = BoxStream<'static, Result<v1::ReadEventsResponse, Status>>;
@@ -121,7 +93,8 @@ impl EventStore for Services {
         &self,
         request: Request<Streaming<v1::SaveEventsStreamRequest>>,
     ) -> Result<Response<Self::SaveEventsStreamStream>, Status> {
-        Ok(Response::new(save_stream(Arc::clone(&self.api), request.into_inner())))
+        let refusals = request.extensions().get().cloned().unwrap_or_default();
+        Ok(Response::new(save_stream::answers(Arc::clone(&self.api), request.into_inner(), refusals)))
     }
 
     async fn get_events(
@@ -176,8 +149,12 @@ impl EventStore for Services {
     async fn ping(&self, request: Request<v1::PingRequest>) -> Result<Response<v1::PingResponse>, Status> {
         let payload = request.into_inner().payload;
         if payload.len() > PING_BYTES_MAX {
-            let why = format!("{} bytes; at most {PING_BYTES_MAX} are returned", payload.len());
-            return reply(Err(ApiError::InvalidRequest { field: "payload".to_owned(), why }));
+            return reply(Err(ApiError::field_too_large(
+                "payload",
+                "the limit in bytes",
+                PING_BYTES_MAX as u64,
+                payload.len() as u64,
+            )));
         }
         Ok(Response::new(v1::PingResponse { payload }))
     }
@@ -229,7 +206,7 @@ impl Boundaries for Services {
         request: Request<v1::ListBoundariesRequest>,
     ) -> Result<Response<v1::ListBoundariesResponse>, Status> {
         let deadline = self.deadline(request.metadata());
-        reply(self.api.list_boundaries(deadline).await)
+        reply(self.api.boundaries_page(request.get_ref(), deadline).await)
     }
 }
 
@@ -275,7 +252,7 @@ impl Leases for Services {
         request: Request<v1::ListLeasesRequest>,
     ) -> Result<Response<v1::ListLeasesResponse>, Status> {
         let deadline = self.deadline(request.metadata());
-        reply(self.api.list_leases(deadline).await)
+        reply(self.api.leases_page(request.get_ref(), deadline).await)
     }
 }
 
@@ -289,8 +266,11 @@ impl Subscriptions for Services {
         request: Request<v1::CatchUpSubscribeToEventsRequest>,
     ) -> Result<Response<Self::CatchUpSubscribeToEventsStream>, Status> {
         let deadline = self.deadline(request.metadata());
-        let messages = self.api.subscribe(request.get_ref(), deadline).await.map_err(Status::from)?;
-        Ok(Response::new(messages.map(|message| message.map_err(Status::from)).boxed()))
+        let meant = meant_incarnation(&request)?;
+        let (messages, incarnation) = self.api.subscribe_within(meant, request.get_ref(), deadline).await?;
+        let mut response = Response::new(messages.map(|message| message.map_err(Status::from)).boxed());
+        response.metadata_mut().insert(INCARNATION_KEY, incarnation.get().into());
+        Ok(response)
     }
 
     async fn commit_position(
@@ -298,7 +278,9 @@ impl Subscriptions for Services {
         request: Request<v1::CommitPositionRequest>,
     ) -> Result<Response<v1::CommitPositionResponse>, Status> {
         let deadline = self.deadline(request.metadata());
-        reply(self.api.commit_position(request.get_ref(), deadline).await)
+        reply(
+            self.api.commit_position_within(meant_incarnation(&request)?, request.get_ref(), deadline).await,
+        )
     }
 
     async fn list_subscriptions(
@@ -439,6 +421,13 @@ impl Cluster for Services {
         let deadline = self.deadline(request.metadata());
         reply(self.api.change_members(request.into_inner(), deadline).await)
     }
+}
+
+/// The incarnation that a subscriber has read so far, if it says so.
+fn meant_incarnation<T>(request: &Request<T>) -> Result<Option<u64>, ApiError> {
+    let Some(value) = request.metadata().get(INCARNATION_KEY) else { return Ok(None) };
+    let number = value.to_str().ok().and_then(|text| text.parse().ok());
+    number.map(Some).ok_or_else(|| ApiError::invalid(INCARNATION_KEY, "must be a decimal number"))
 }
 
 #[cfg(test)]

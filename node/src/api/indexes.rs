@@ -57,9 +57,6 @@ impl Api {
                     index: Some(shown.unwrap_or_else(|| created_message(&created, unbuilt))),
                 })
             }
-            Answer::CreateIndex(CreateIndexOutcome::Rejected(rejection)) => {
-                Err(outcome::index_rejection(rejection, &request.boundary, &index))
-            }
             _ => Err(ApiError::Internal { what: "match an answer to the creation of an index".to_owned() }),
         }
     }
@@ -85,9 +82,6 @@ impl Api {
         };
         match self.change_index(&request.boundary, &request.name, deadline, make).await? {
             Answer::DropIndex(DropIndexOutcome::Dropped) => Ok(v1::DropIndexResponse {}),
-            Answer::DropIndex(DropIndexOutcome::Rejected(rejection)) => {
-                Err(outcome::index_rejection(rejection, &request.boundary, &request.name))
-            }
             _ => Err(ApiError::Internal { what: "match an answer to the dropping of an index".to_owned() }),
         }
     }
@@ -109,7 +103,7 @@ impl Api {
         Ok(v1::GetIndexResponse { index: Some(found.ok_or_else(missing)?) })
     }
 
-    /// All indexes of a boundary, as this node has built them.
+    /// A page of the indexes of a boundary, as this node has built them.
     ///
     /// # Errors
     ///
@@ -122,7 +116,10 @@ impl Api {
         validate::boundary_of(&request.boundary, &self.limits)?;
         let mut indexes = self.indexes(&request.boundary, ReadLevel::Linearizable, deadline).await?;
         indexes.retain(|index| !index.built_in || request.include_built_in);
-        Ok(v1::ListIndexesResponse { indexes })
+        indexes.retain(|index| order(name_of(index)) >= order(&request.from_name));
+        indexes.sort_by(|a, b| order(name_of(a)).cmp(&order(name_of(b))));
+        let (indexes, next) = self.page_size(request.count).take(indexes);
+        Ok(v1::ListIndexesResponse { indexes, next_name: next.as_ref().map_or("", name_of).to_owned() })
     }
 
     async fn change_index(
@@ -134,21 +131,20 @@ impl Api {
     ) -> Result<Answer, ApiError> {
         self.serving(deadline).await?;
         let named = |error| outcome::with_boundary(outcome::with_index(error, index), boundary);
-        loop {
-            // One that is being imported gets them before anybody asks it something.
-            let states = [BoundaryState::Active, BoundaryState::Importing];
-            let (incarnation, known) = self.incarnation_in(&states, boundary, deadline).await?;
-            let answer = self.router.submit(make(incarnation), deadline).await;
-            match answer.map_err(named)? {
-                Answer::Refused(ApiError::BoundaryNotInstalled { .. } | ApiError::BoundaryUnknown { .. })
-                    if known.may_be_outdated() =>
-                {
-                    self.look_again(deadline).await?;
+        let make = &make;
+        let submit = |incarnation| async move {
+            match self.router.submit(make(incarnation), deadline).await? {
+                Answer::CreateIndex(CreateIndexOutcome::Rejected(rejection))
+                | Answer::DropIndex(DropIndexOutcome::Rejected(rejection)) => {
+                    Err(outcome::index_rejection(rejection, boundary, index))
                 }
-                Answer::Refused(error) => return Err(named(error)),
-                answer => return Ok(answer),
+                Answer::Refused(error) => Err(error),
+                answer => Ok(answer),
             }
-        }
+        };
+        // One that is being imported gets them before anybody asks it something.
+        let states = [BoundaryState::Active, BoundaryState::Importing];
+        self.in_boundary_with(&states, boundary, deadline, submit).await.map_err(named)
     }
 
     /// Created ones ascending by name, then those that the store makes by itself.
@@ -177,6 +173,11 @@ fn messages(indexes: &BoundaryIndexes, built: &[Built], boundary_created_ms: u64
         built_in(attribute_index_name(key), key, *built, created_at_ms)
     }));
     all
+}
+
+/// Built-in indexes come last. No other index can have a name like theirs.
+fn order(name: &str) -> (bool, &str) {
+    (name == type_index_name() || name.starts_with(&attribute_index_name("")), name)
 }
 
 fn name_of(index: &v1::Index) -> &str {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     Fault, Lease, LeaseName,
@@ -20,11 +21,26 @@ impl Api {
     ///
     /// [`ApiError`] when the list cannot be shown to be current.
     pub async fn list_leases(&self, deadline: Instant) -> Result<v1::ListLeasesResponse, ApiError> {
+        self.leases_page(&v1::ListLeasesRequest::default(), deadline).await
+    }
+
+    /// A page of the leases that have not expired.
+    ///
+    /// # Errors
+    ///
+    /// [`ApiError`] when the list cannot be shown to be current.
+    pub async fn leases_page(
+        &self,
+        request: &v1::ListLeasesRequest,
+        deadline: Instant,
+    ) -> Result<v1::ListLeasesResponse, ApiError> {
         self.serving(deadline).await?;
         self.raft.read_barrier(deadline).await.map_err(outcome::barrier)?;
         let db = self.raft.database();
         let listed = self.environment.blocking(move || list(&*db)).await;
         let mut leases = listed.map_err(|fault| outcome::fault(&fault))?;
+        leases.retain(|lease| token(lease) >= request.from_token);
+        leases.sort_by_cached_key(token);
         if leases.iter().any(|lease| lease.kind() == v1::LeaseKind::Relay) {
             let mut statuses: BTreeMap<_, _> = self
                 .relay_statuses()
@@ -36,8 +52,15 @@ impl Api {
                 lease.relay = statuses.remove(&(lease.boundary.clone(), lease.epoch));
             }
         }
-        Ok(v1::ListLeasesResponse { leases })
+        let (leases, next) = self.page_size(request.count).take(leases);
+        Ok(v1::ListLeasesResponse { leases, next_token: next.as_ref().map(token).unwrap_or_default() })
     }
+}
+
+/// The place of a lease in the list. No name has a NUL in it.
+fn token(lease: &v1::Lease) -> Bytes {
+    let v1::Lease { kind, boundary, name, incarnation, .. } = lease;
+    format!("{kind:02x}{boundary}\0{name}\0{incarnation:016x}").into()
 }
 
 fn list(db: &dyn Db) -> Result<Vec<v1::Lease>, Fault> {

@@ -8,6 +8,12 @@ use crate::config::Config;
 /// What a message between nodes may hold beside the entries, in bytes: stamps, log ids and framing.
 const PEER_MESSAGE_OVERHEAD_BYTES: u64 = 64 << 10;
 
+/// What gRPC libraries receive unless they are told otherwise, in bytes of one message.
+pub(crate) const GRPC_MESSAGE_BYTES: u64 = 4 << 20;
+
+/// What an answer may hold beside what a request brought, in bytes: positions, times, operators written out.
+const ANSWER_OVERHEAD_BYTES: u64 = 1 << 20;
+
 /// The bounds that a node works under. [`Limits::DEFAULT`] holds the defaults of the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -31,7 +37,7 @@ pub struct Limits {
     pub entry_bytes: u64,
     /// Entries of one message to another node, in bytes; at least one entry goes.
     pub peer_append_bytes: u64,
-    /// One page of events, in bytes; at least one event goes. Clients in other languages stop at 4 MiB.
+    /// One page of a read or list, in bytes; at least one item goes. Clients in other languages stop at 4 MiB.
     pub max_page_bytes: u64,
     /// Events that one read may ask for.
     pub max_count: u32,
@@ -84,6 +90,19 @@ impl Limits {
         check_scan_keys: 4_000_000,
         check_scan_ms: 10_000,
     };
+
+    /// The largest request to a service that takes events, in bytes. A save may be longer on the wire than in the log.
+    pub(crate) fn request_bytes(&self) -> u64 {
+        self.max_save_bytes.saturating_add(self.max_event_bytes)
+    }
+
+    /// The largest page, in bytes. An item that cannot be split came in one request.
+    pub(crate) fn answer_bytes(&self) -> u64 {
+        self.request_bytes()
+            .max(GRPC_MESSAGE_BYTES)
+            .max(self.max_page_bytes)
+            .saturating_add(ANSWER_OVERHEAD_BYTES)
+    }
 
     /// The largest message between nodes, in bytes: one entry of the largest size and what surrounds it.
     pub const fn peer_message_bytes(&self) -> u64 {

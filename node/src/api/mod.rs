@@ -9,12 +9,14 @@ pub(crate) mod event;
 mod groups;
 pub mod grpc;
 mod imports;
+mod incarnation;
 mod indexes;
 pub mod json;
 mod leases;
 pub mod limits;
 mod members;
 pub mod outcome;
+mod page;
 mod read;
 mod save;
 mod schedules;
@@ -186,6 +188,7 @@ impl Api {
                 max_observations: self.limits.max_observations as u64,
                 max_criteria: self.limits.max_criteria as u64,
                 max_tags: self.limits.max_tags as u64,
+                max_answer_bytes: self.limits.answer_bytes(),
             }),
         }
     }

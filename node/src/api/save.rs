@@ -3,17 +3,28 @@
 use std::sync::Arc;
 
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::{
-    AppendOutcome, AppendRejection, catalog::ADMIN_BOUNDARY, command::AppendRequest, first_format,
-};
+use tidemark_state_machine::{AppendOutcome, catalog::ADMIN_BOUNDARY, command::AppendRequest, first_format};
 use tidemark_storage::BoundaryHash;
 use tokio::time::Instant;
 
 use super::{
     Api, outcome,
-    validate::{self, FirstIdempotency},
+    validate::{self, FirstIdempotency, ValidSave},
 };
 use crate::leader::{Answer, Work};
+
+/// A save after the checks that need no state.
+pub(super) struct CheckedSave {
+    valid: Result<ValidSave, ApiError>,
+    first: Option<FirstIdempotency>,
+    began: Instant,
+}
+
+impl CheckedSave {
+    pub(super) fn refused(error: ApiError) -> Self {
+        Self { valid: Err(error), first: None, began: Instant::now() }
+    }
+}
 
 impl Api {
     /// Saves events, all or none.
@@ -26,19 +37,34 @@ impl Api {
         request: v1::SaveEventsRequest,
         deadline: Instant,
     ) -> Result<v1::WriteResult, ApiError> {
-        let (events, began) = (request.events.len(), Instant::now());
-        let answer = self.save(request, deadline).await;
-        self.stats.saved(events, &answer, began.elapsed());
+        self.save_checked(self.check_save(request), deadline).await
+    }
+
+    pub(super) fn check_save(&self, request: v1::SaveEventsRequest) -> CheckedSave {
+        let began = Instant::now();
+        let first = if self.catalog.may_have_first_keys() { FirstIdempotency::of(&request) } else { None };
+        CheckedSave { valid: validate::save(request, &self.limits, || self.new_event_id()), first, began }
+    }
+
+    pub(super) async fn save_checked(
+        &self,
+        save: CheckedSave,
+        deadline: Instant,
+    ) -> Result<v1::WriteResult, ApiError> {
+        let (events, answer) = match save.valid {
+            Ok(valid) => (valid.events, self.save(valid, save.first, deadline).await),
+            Err(error) => (0, Err(error)),
+        };
+        self.stats.saved(events, &answer, save.began.elapsed());
         answer
     }
 
     async fn save(
         &self,
-        request: v1::SaveEventsRequest,
+        valid: ValidSave,
+        first: Option<FirstIdempotency>,
         deadline: Instant,
     ) -> Result<v1::WriteResult, ApiError> {
-        let first = if self.catalog.may_have_first_keys() { FirstIdempotency::of(&request) } else { None };
-        let valid = validate::save(request, &self.limits, || self.new_event_id())?;
         if valid.boundary == ADMIN_BOUNDARY {
             return Err(ApiError::PermissionDenied { what: format!("writing to {ADMIN_BOUNDARY}") });
         }
@@ -50,35 +76,24 @@ impl Api {
             ApiError::InvalidRequest { field: "events".to_owned(), why: error.to_string() }
         })?;
         let mut request = Arc::new(request);
-        loop {
-            let (incarnation, known) = self.incarnation(&name, deadline).await?;
-            if let Some(first) = first
-                && let Some(outcome) = self.saved_at_first(&name, first).await?
-            {
-                return outcome::write_result(outcome, &name, &conditional).map_err(named);
-            }
+        let (name, conditional) = (&name, &conditional);
+        let submit = |incarnation| {
             Arc::make_mut(&mut request).incarnation = incarnation;
-            let answer = self.router.submit(Work::Append(Arc::clone(&request)), deadline).await;
-            let outcome = match answer.map_err(named)? {
-                Answer::Append(outcome) => outcome,
-                Answer::Refused(error) => return Err(named(error)),
-                _ => {
-                    return Err(ApiError::Internal { what: "match an answer to a save".to_owned() });
+            let request = Arc::clone(&request);
+            async move {
+                if let Some(first) = first
+                    && let Some(outcome) = self.saved_at_first(name, first).await?
+                {
+                    return outcome::write_result(outcome, name, conditional);
                 }
-            };
-            let rejected = matches!(
-                outcome,
-                AppendOutcome::Rejected(
-                    AppendRejection::BoundaryRecreated { .. } | AppendRejection::BoundaryUnknown
-                )
-            );
-            if rejected && known.may_be_outdated() {
-                // What this node knows is outdated: the next look sees everything behind a barrier.
-                self.look_again(deadline).await?;
-                continue;
+                match self.router.submit(Work::Append(request), deadline).await? {
+                    Answer::Append(outcome) => outcome::write_result(outcome, name, conditional),
+                    Answer::Refused(error) => Err(error),
+                    _ => Err(ApiError::Internal { what: "match an answer to a save".to_owned() }),
+                }
             }
-            return outcome::write_result(outcome, &name, &conditional).map_err(named);
-        }
+        };
+        self.in_boundary(name, deadline, submit).await.map_err(named)
     }
 
     /// What became of a request that was accepted before there was a catalog, and is repeated now. Everything of that time is

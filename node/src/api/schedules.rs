@@ -1,5 +1,6 @@
 //! Events that have not happened: list, cancel, move, and ask what became of those that depend on facts.
 
+use prost::Message;
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     Boundary, ChangeScheduledOutcome, ConditionalEvent, Event, Fault, ScheduleRejection,
@@ -12,8 +13,11 @@ use tidemark_state_machine::{
 use tidemark_storage::{BoundaryHash, Position, tables::ConditionalKey};
 use tokio::time::Instant;
 
-use super::{Api, event, outcome, validate};
+use super::{Api, event, limits::GRPC_MESSAGE_BYTES, outcome, page::PageSize, validate};
 use crate::leader::{Answer, Single, Work};
+
+/// What a page holds beside its events, in bytes at most.
+const ENVELOPE_BYTES: usize = 256;
 
 impl Api {
     /// A page of the events that are still to happen, the next one first.
@@ -28,11 +32,12 @@ impl Api {
     ) -> Result<v1::ListScheduledResponse, ApiError> {
         let page = validate::list_scheduled(request, &self.limits)?;
         let budget = self.read_budgets();
-        let most = (page.count, usize::try_from(self.limits.max_page_bytes).unwrap_or(usize::MAX));
+        let size = self.page_size(request.count);
+        let most = (page.count, size.bytes);
         let found = self.read(&request.boundary, page.level, deadline, move |snapshot, boundary| {
             let plain = read::read_scheduled(snapshot, boundary, page.from, most, &mut budget())?;
             let pending = read_pending(snapshot, boundary, page.from, most)?;
-            let (events, next) = in_order_of_time(boundary, plain, pending, most)?;
+            let (events, next) = in_order_of_time(boundary, plain, pending, size)?;
             Ok((events, next, counters(snapshot, boundary.hash())?.scheduled))
         });
         let ((events, next, scheduled), read_state) = found.await?;
@@ -124,8 +129,7 @@ impl Api {
         deadline: Instant,
     ) -> Result<ChangeScheduledOutcome, ApiError> {
         self.serving(deadline).await?;
-        loop {
-            let (incarnation, known) = self.incarnation(boundary, deadline).await?;
+        let submit = |incarnation| async move {
             let change = ChangeScheduled {
                 time_ms: 0,
                 boundary: BoundaryHash::of(boundary),
@@ -136,23 +140,15 @@ impl Api {
             match self.router.submit(Work::Single(Single::ChangeScheduled(change)), deadline).await? {
                 Answer::ChangeScheduled(ChangeScheduledOutcome::Rejected(
                     ScheduleRejection::BoundaryGone,
-                )) if known.may_be_outdated() => {
-                    self.look_again(deadline).await?;
-                }
-                Answer::ChangeScheduled(ChangeScheduledOutcome::Rejected(
-                    ScheduleRejection::BoundaryGone,
-                )) => {
-                    return Err(ApiError::BoundaryNotInstalled { boundary: boundary.to_owned() });
-                }
-                Answer::ChangeScheduled(outcome) => return Ok(outcome),
-                Answer::Refused(error) => return Err(error),
+                )) => Err(ApiError::BoundaryNotInstalled { boundary: boundary.to_owned() }),
+                Answer::ChangeScheduled(outcome) => Ok(outcome),
+                Answer::Refused(error) => Err(error),
                 _ => {
-                    return Err(ApiError::Internal {
-                        what: "match an answer to a change of the schedule".to_owned(),
-                    });
+                    Err(ApiError::Internal { what: "match an answer to a change of the schedule".to_owned() })
                 }
             }
-        }
+        };
+        self.in_boundary(boundary, deadline, submit).await
     }
 }
 
@@ -162,28 +158,36 @@ fn in_order_of_time(
     boundary: &Boundary,
     plain: Page,
     pending: PendingPage,
-    (count_max, bytes_max): (usize, usize),
+    size: PageSize,
 ) -> Result<(Vec<v1::Event>, Option<Position>), Fault> {
     let end = [plain.next, pending.next].into_iter().flatten().min();
     let mut events = Vec::with_capacity(plain.events.len() + pending.events.len());
     for (key, value) in plain.events {
-        let row_bytes = value.len();
-        events.push((key.position(), row_bytes, event::to_message(Event::decode(key, value)?)?));
+        events.push((key.position(), event::to_message(Event::decode(key, value)?)?));
     }
-    for (event, row_bytes) in pending.events {
-        events.push((event.place(boundary), row_bytes, event::pending_to_message(&event, boundary)?));
+    for (event, _) in pending.events {
+        events.push((event.place(boundary), receivable(event::pending_to_message(&event, boundary)?, size)));
     }
-    events.sort_by_key(|(place, ..)| *place);
-    let (mut page, mut bytes) = (Vec::new(), 0);
-    for (place, row_bytes, event) in events {
-        bytes += row_bytes;
-        let is_full = page.len() == count_max || (bytes > bytes_max && !page.is_empty());
-        if is_full || end.is_some_and(|end| place >= end) {
-            return Ok((page, Some(end.map_or(place, |end| end.min(place)))));
+    events.retain(|(place, _)| end.is_none_or(|end| *place < end));
+    events.sort_by_key(|(place, _)| *place);
+    let (page, next) = size.take_by(events, |(_, event)| event.encoded_len());
+    Ok((page.into_iter().map(|(_, event)| event).collect(), next.map(|(place, _)| place).or(end)))
+}
+
+/// Shortens the condition of an event that ordinary clients could not receive: it would hide all events after it from them.
+fn receivable(mut event: v1::Event, size: PageSize) -> v1::Event {
+    let bytes_max = size.bytes.max(GRPC_MESSAGE_BYTES as usize - ENVELOPE_BYTES);
+    let mut excess = event.encoded_len().saturating_sub(bytes_max);
+    if let Some(condition) = &mut event.condition {
+        while excess > 0
+            && condition.fire_if.len() > 1
+            && let Some(last) = condition.fire_if.pop()
+        {
+            excess = excess.saturating_sub(last.encoded_len());
+            condition.next_index = u32::try_from(condition.fire_if.len()).unwrap_or(u32::MAX);
         }
-        page.push(event);
     }
-    Ok((page, end))
+    event
 }
 
 fn named(event: ScheduledEvent) -> String {

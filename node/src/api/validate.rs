@@ -31,5 +31,6 @@ pub use read::{
 };
 pub(crate) use read::{level, to_position};
 pub use save::{ValidSave, save};
+pub(crate) use schedule::pending_context;
 pub use schedule::{ValidSchedulePage, list_scheduled, scheduled_event, scheduled_outcome};
 pub use subscription::{ValidSubscription, commit_position, subscription};

@@ -8,6 +8,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     ops::ControlFlow,
     sync::Arc,
+    time::Duration,
 };
 
 use parking_lot::RwLock;
@@ -24,6 +25,9 @@ use tokio::sync::{Mutex, watch};
 
 /// Events of the catalog that are read at a time.
 const PAGE: usize = 1_024;
+
+/// A read that failed is tried again after this long.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// What this node knows of all boundaries.
 pub struct Catalog {
@@ -76,6 +80,8 @@ impl Catalog {
                 changes.mark_unchanged();
                 if let Err(fault) = following.refresh().await {
                     tracing::error!(%fault, "cannot read the catalog");
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                    changes.mark_changed();
                 }
                 if changes.changed().await.is_err() {
                     return;

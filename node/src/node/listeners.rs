@@ -1,12 +1,13 @@
 //! The listeners of a node: one for clients, one for the other members, one for metrics.
 
 use std::{
-    net::SocketAddr,
     sync::{Arc, Weak},
     time::Duration,
 };
 
 use axum::http::{StatusCode, header::CONTENT_TYPE};
+use prost::Message;
+use prost_types::FileDescriptorSet;
 use tidemark_proto::{
     FILE_DESCRIPTOR_SET,
     peer::admission_server::AdmissionServer,
@@ -21,17 +22,19 @@ use tidemark_raft::{
     Handle,
     network::{
         grpc::{GrpcOptions, PeerIdentity, server as peer_server},
-        socket,
+        listener::Listener,
     },
 };
-use tokio::{net::TcpListener, sync::watch};
-use tokio_stream::wrappers::TcpListenerStream;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::StartError;
+use super::addresses::Http;
 use crate::{
-    api::{Api, Readiness, admission::Admissions, grpc::Services},
-    config::{Address, Config},
+    api::{
+        Api, Readiness,
+        admission::Admissions,
+        grpc::{RequestBounds, Services},
+    },
     telemetry::metrics::{self, Metrics},
 };
 
@@ -44,34 +47,15 @@ const PEER_STREAM_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
 const PEER_CONNECTION_WINDOW_BYTES: u32 = 1024 * 1024 * 1024;
 
 /// Calls of one connection that its client may give up before the node has looked at them; further ones end the connection
-/// (CVE-2023-44487). The default, 20, would do so to a client that gives up all that it has open, up to 200 calls, when the node was
-/// slow for a moment, and to its saves with it.
-const GIVEN_UP_CALLS_MAX: usize = 1024;
-
-pub(super) fn listen_error(address: &Address) -> impl FnOnce(std::io::Error) -> StartError {
-    let address = address.clone();
-    move |source| StartError::Listen { address, source }
-}
-
-pub(super) async fn bind(address: &Address) -> Result<TcpListener, StartError> {
-    let resolved = address.resolve().map_err(listen_error(address))?;
-    TcpListener::bind(resolved).await.map_err(listen_error(address))
-}
-
-/// The listener for metrics and its address, if the configuration names one.
-pub(super) async fn bind_metrics(config: &Config) -> Result<Option<(TcpListener, SocketAddr)>, StartError> {
-    let Some(address) = &config.metrics.listen else { return Ok(None) };
-    let listener = bind(address).await?;
-    let bound = listener.local_addr().map_err(listen_error(address))?;
-    tracing::info!(address = %bound, "serving metrics");
-    Ok(Some((listener, bound)))
-}
+/// (CVE-2023-44487). Nothing bounds the calls that a client has open, and it gives all of them up together when the node stood still
+/// beyond their deadlines. So this is eight times what the queue of saves holds.
+const GIVEN_UP_CALLS_MAX: usize = 32 * 1024;
 
 pub(super) async fn serve_peers(
     api: Weak<Api>,
     raft: Handle,
     grpc: GrpcOptions,
-    listener: TcpListener,
+    listener: Listener,
     stop: CancellationToken,
     ended: watch::Sender<Option<String>>,
 ) {
@@ -91,26 +75,27 @@ pub(super) async fn serve_peers(
         .add_service(AdmissionServer::new(Admissions::new(api)));
     let served = match grpc.certificates {
         Some(certificates) => {
-            server.serve_with_incoming_shutdown(certificates.incoming(listener), stop.cancelled()).await
+            server
+                .serve_with_incoming_shutdown(certificates.secure(listener.members()), stop.cancelled())
+                .await
         }
-        None => server.serve_with_incoming_shutdown(socket::incoming(listener), stop.cancelled()).await,
+        None => server.serve_with_incoming_shutdown(listener.members(), stop.cancelled()).await,
     };
     report(served, "peers", &stop, &ended);
 }
 
 pub(super) async fn serve_clients(
     api: Arc<Api>,
-    listener: TcpListener,
+    listener: Listener,
     stop: CancellationToken,
     ended: watch::Sender<Option<String>>,
     readiness: watch::Receiver<Readiness>,
     admissions: Option<AdmissionServer<Admissions>>,
 ) {
     let services = Services::new(Arc::clone(&api));
-    let request_bytes = usize::try_from(api.limits().max_save_bytes + api.limits().max_event_bytes);
-    let request_bytes = request_bytes.unwrap_or(usize::MAX);
+    let request_bytes = usize::try_from(api.limits().request_bytes()).unwrap_or(usize::MAX);
+    let bounds = Arc::new(RequestBounds::new(*api.limits()));
     let (reporter, health) = tonic_health::server::health_reporter();
-    tokio::spawn(report_health(reporter, readiness));
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
@@ -122,6 +107,7 @@ pub(super) async fn serve_clients(
         .initial_connection_window_size(CLIENT_CONNECTION_WINDOW_BYTES)
         .http2_keepalive_interval(Some(Duration::from_secs(10)))
         .http2_max_pending_accept_reset_streams(Some(GIVEN_UP_CALLS_MAX))
+        .layer(tower::util::MapRequestLayer::new(move |request| bounds.apply(request)))
         .add_service(EventStoreServer::new(services.clone()).max_decoding_message_size(request_bytes))
         .add_service(BackupsServer::new(services.clone()).max_decoding_message_size(request_bytes))
         .add_service(BoundariesServer::new(services.clone()))
@@ -134,14 +120,18 @@ pub(super) async fn serve_clients(
         .add_optional_service(admissions)
         .add_service(health)
         .add_service(reflection)
-        .serve_with_incoming_shutdown(incoming(listener), stop.cancelled())
-        .await;
+        .serve_with_incoming_shutdown(listener.incoming(), stop.cancelled());
+    let served = tokio::select! {
+    biased;
+    never = report_health(reporter, readiness) => match never {},
+    served = served => served,
+    };
     report(served, "clients", &stop, &ended);
 }
 
 /// Answers `GET /metrics` until the node stops. A connection that outlives the node must not keep its database open, so
 /// this holds the metrics weakly.
-pub(super) async fn serve_metrics(metrics: Weak<Metrics>, listener: TcpListener, stop: CancellationToken) {
+pub(super) async fn serve_metrics(metrics: Weak<Metrics>, listener: Listener, stop: CancellationToken) {
     let page = async move || {
         let metrics = metrics.upgrade().ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
         let text = metrics.text().await.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)?;
@@ -149,14 +139,7 @@ pub(super) async fn serve_metrics(metrics: Weak<Metrics>, listener: TcpListener,
     };
     let router = axum::Router::new().route("/metrics", axum::routing::get(page));
     // It ends only when it is told to, and tries again by itself when a connection cannot be accepted.
-    let _ = axum::serve(listener, router).with_graceful_shutdown(stop.cancelled_owned()).await;
-}
-
-fn incoming(listener: TcpListener) -> impl futures::Stream<Item = std::io::Result<tokio::net::TcpStream>> {
-    use futures::StreamExt;
-    // Small answers must not wait for the peer's delayed acknowledgement.
-    TcpListenerStream::new(listener)
-        .map(|accepted| accepted.and_then(|stream| stream.set_nodelay(true).map(|()| stream)))
+    let _ = axum::serve(Http(listener), router).with_graceful_shutdown(stop.cancelled_owned()).await;
 }
 
 fn report(
@@ -172,33 +155,30 @@ fn report(
     ended.send_replace(Some(format!("the listener for {whom}: {why}")));
 }
 
-/// What the health protocol tells apart; the empty name is the whole node.
-const SERVICES: [&str; 9] = [
-    "",
-    "tidemark.v1.EventStore",
-    "tidemark.v1.Backups",
-    "tidemark.v1.Boundaries",
-    "tidemark.v1.Indexes",
-    "tidemark.v1.Groups",
-    "tidemark.v1.Leases",
-    "tidemark.v1.Subscriptions",
-    "tidemark.v1.Cluster",
-];
+/// What the health protocol tells apart: every service of the API, and the whole node under the empty name.
+fn health_names() -> Vec<String> {
+    let files =
+        FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).expect("it was compiled with this binary").file;
+    let names = files
+        .iter()
+        .flat_map(|file| file.service.iter().map(|service| format!("{}.{}", file.package(), service.name())));
+    names.chain([String::new()]).collect()
+}
 
 async fn report_health(
     reporter: tonic_health::server::HealthReporter,
     mut readiness: watch::Receiver<Readiness>,
-) {
+) -> std::convert::Infallible {
     loop {
         let status = match *readiness.borrow_and_update() {
             Readiness::Serving => tonic_health::ServingStatus::Serving,
             Readiness::Recovering | Readiness::Stopping => tonic_health::ServingStatus::NotServing,
         };
-        for service in SERVICES {
+        for service in health_names() {
             reporter.set_service_status(service, status).await;
         }
         if readiness.changed().await.is_err() {
-            return;
+            return std::future::pending().await;
         }
     }
 }

@@ -2,7 +2,8 @@
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
-    Observation,
+    ConditionalEvent, Observation,
+    conditional::conditional_event,
     query::{Criterion, Query},
     read,
 };
@@ -12,7 +13,7 @@ use tokio::time::Instant;
 use crate::api::{Api, outcome, validate};
 
 impl Api {
-    /// The observations that a save checked before it was written.
+    /// A page of the observations that a save checked before it was written, or that a pending event depends on.
     ///
     /// # Errors
     ///
@@ -22,7 +23,37 @@ impl Api {
         request: v1::GetWriteContextRequest,
         deadline: Instant,
     ) -> Result<v1::GetWriteContextResponse, ApiError> {
-        let (write_id, level) = validate::get_write_context(&request, &self.limits)?;
+        let (observations, state) = match request.handle {
+            0 => self.context_of_save(&request, deadline).await?,
+            _ => self.context_of_pending(&request, deadline).await?,
+        };
+        let messages = observations.iter().map(observation_to_message);
+        let (observations, next_index) =
+            self.page_size(request.count).take_from(request.from_index, messages);
+        Ok(v1::GetWriteContextResponse { observations, next_index, read_state: Some(state) })
+    }
+
+    async fn context_of_pending(
+        &self,
+        request: &v1::GetWriteContextRequest,
+        deadline: Instant,
+    ) -> Result<(Vec<Observation>, v1::ReadState), ApiError> {
+        let (handle, level) = validate::pending_context(request, &self.limits)?;
+        let found = self.read(&request.boundary, level, deadline, move |snapshot, boundary| {
+            conditional_event(snapshot, &tables::ConditionalKey { boundary: boundary.hash(), handle })
+        });
+        let (Some(ConditionalEvent::Pending(event)), state) = found.await? else {
+            return Err(ApiError::NotFound { what: format!("a pending event with handle {handle}") });
+        };
+        Ok((event.fire_if.observations().to_vec(), state))
+    }
+
+    async fn context_of_save(
+        &self,
+        request: &v1::GetWriteContextRequest,
+        deadline: Instant,
+    ) -> Result<(Vec<Observation>, v1::ReadState), ApiError> {
+        let (write_id, level) = validate::get_write_context(request, &self.limits)?;
         let found = self.read(&request.boundary, level, deadline, move |snapshot, _| {
             let context = read::write_context(snapshot, &write_id)?;
             let is_known = context.is_some() || {
@@ -33,11 +64,7 @@ impl Api {
         });
         let (observations, state) = found.await?;
         let missing = || ApiError::NotFound { what: format!("save {}", request.write_id) };
-        let observations = observations.ok_or_else(missing)?;
-        Ok(v1::GetWriteContextResponse {
-            observations: observations.iter().map(observation_to_message).collect(),
-            read_state: Some(state),
-        })
+        Ok((observations.ok_or_else(missing)?, state))
     }
 
     /// How far a source has been taken over into a boundary.

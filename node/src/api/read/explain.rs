@@ -10,6 +10,9 @@ use tokio::time::Instant;
 use super::context::criterion_to_message;
 use crate::api::{Api, outcome, validate};
 
+/// A query may name so many fields that the advice alone would fill an answer.
+const ADVISED_FIELDS_MAX: usize = 1_000;
+
 impl Api {
     /// Which indexes a query uses, and how many keys the search for its latest match looks at.
     ///
@@ -33,12 +36,17 @@ impl Api {
         });
         let ((plans, latest, keys_examined), state) = explained.await?;
         let needs_scan = plans.iter().any(|plan| plan.way == Way::Scan);
+        let mut advised_fields = if needs_scan { fields_to_index(&query) } else { Vec::new() };
+        advised_fields.truncate(ADVISED_FIELDS_MAX);
+        let (plans, next_index) =
+            self.page_size(request.count).take_from(request.from_index, plans.into_iter().map(plan_message));
         Ok(v1::ExplainQueryResponse {
-            plans: plans.into_iter().map(plan_message).collect(),
+            plans,
+            next_index,
             keys_examined,
             budget_exceeded: latest == Latest::OverBudget,
             latest_position: Some(outcome::position(latest.position().unwrap_or(Position::NONE))),
-            advised_fields: if needs_scan { fields_to_index(&query) } else { Vec::new() },
+            advised_fields,
             read_state: Some(state),
         })
     }

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use prost::Message;
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
-    Event, Fault,
     query::Query,
     read::{self, Asked, Latest, latest_matches},
 };
@@ -14,10 +14,20 @@ use tokio::time::Instant;
 use super::budget::Bound;
 use crate::api::{Api, event, outcome, validate};
 
+/// Criteria that are searched together. Their matches are in memory at once, also those of other pages.
+const CRITERIA_AT_ONCE: usize = 32;
+
 /// What the search for all criteria came to.
 enum Found {
-    All(Vec<Option<Box<Event>>>),
-    OverBudget { index: usize, bound: Bound },
+    /// The results from the first one that was asked for until a page is full, and the latest match of all criteria.
+    All {
+        results: Vec<v1::LatestEvent>,
+        context: Position,
+    },
+    OverBudget {
+        index: usize,
+        bound: Bound,
+    },
 }
 
 impl Api {
@@ -34,27 +44,45 @@ impl Api {
         let valid = validate::get_latest(&request, &self.limits)?;
         let queries = Arc::new(valid.queries);
         let asked: Vec<Asked> = queries.iter().cloned().map(Asked::new).collect();
+        let (size, from_index) = (self.page_size(request.count), request.from_index as usize);
         let budgets = self.read_budgets();
         let found = self.read(&valid.boundary, valid.level, deadline, move |snapshot, boundary| {
             let clock_ms = read::clock_ms(snapshot)?;
             let mut budget = budgets();
-            let mut events = Vec::with_capacity(asked.len());
-            let found = latest_matches(snapshot, boundary, &asked, clock_ms, &mut budget)?;
-            for (index, latest) in found.into_iter().enumerate() {
-                match latest {
-                    Latest::Found(event) => events.push(Some(event)),
-                    Latest::Nothing => events.push(None),
-                    Latest::OverBudget => {
-                        let bound = budget.ended_by().unwrap_or(Bound::Keys);
-                        return Ok(Found::OverBudget { index, bound });
+            let (mut results, mut bytes, mut context) = (Vec::new(), 0, Position::NONE);
+            for (nth, asked) in asked.chunks(CRITERIA_AT_ONCE).enumerate() {
+                let found = latest_matches(snapshot, boundary, asked, clock_ms, &mut budget)?;
+                for (index, latest) in (nth * CRITERIA_AT_ONCE..).zip(found) {
+                    context = context.max(latest.position().unwrap_or(Position::NONE));
+                    let event = match latest {
+                        Latest::Found(event) => Some(*event),
+                        Latest::Nothing => None,
+                        Latest::OverBudget => {
+                            let bound = budget.ended_by().unwrap_or(Bound::Keys);
+                            return Ok(Found::OverBudget { index, bound });
+                        }
+                    };
+                    if index >= from_index && bytes <= size.bytes {
+                        let result = v1::LatestEvent { event: event.map(event::to_message).transpose()? };
+                        bytes += result.encoded_len();
+                        results.push(result);
                     }
                 }
             }
-            Ok(Found::All(events))
+            Ok(Found::All { results, context })
         });
         let (found, state) = found.await?;
         match found {
-            Found::All(events) => answer(events, state).map_err(|fault| outcome::fault(&fault)),
+            Found::All { results, context } => {
+                let (results, _) = size.take(results);
+                let next = from_index + results.len();
+                Ok(v1::GetLatestByCriteriaResponse {
+                    results,
+                    next_index: u32::try_from(next).ok().filter(|_| next < queries.len()).unwrap_or(0),
+                    context_position: Some(outcome::position(context)),
+                    read_state: Some(state),
+                })
+            }
             Found::OverBudget { index, bound } => {
                 let (limit, maximum) = match bound {
                     Bound::Keys => ("read_scan_keys", self.limits.read_scan_keys),
@@ -74,24 +102,4 @@ fn over_budget(limit: &str, maximum: u64, index: usize, query: &Query) -> ApiErr
         index: u32::try_from(index).unwrap_or(u32::MAX),
         fields: read::fields_to_index(query),
     }
-}
-
-fn answer(
-    events: Vec<Option<Box<Event>>>,
-    state: v1::ReadState,
-) -> Result<v1::GetLatestByCriteriaResponse, Fault> {
-    let positions = events.iter().flatten().map(|event| event.position());
-    let context = positions.max().unwrap_or(Position::NONE);
-    let results = events
-        .into_iter()
-        .map(|event| {
-            let event = event.map(|event| event::to_message(*event)).transpose()?;
-            Ok(v1::LatestEvent { event })
-        })
-        .collect::<Result<_, Fault>>()?;
-    Ok(v1::GetLatestByCriteriaResponse {
-        results,
-        context_position: Some(outcome::position(context)),
-        read_state: Some(state),
-    })
 }

@@ -10,7 +10,7 @@ use tidemark_state_machine::{
 use tidemark_storage::Position;
 use tokio::time::Instant;
 
-use crate::api::{Api, event, outcome, validate};
+use crate::api::{Api, event, outcome, page::PageSize, validate};
 
 impl Api {
     /// One page of events.
@@ -24,12 +24,13 @@ impl Api {
         deadline: Instant,
     ) -> Result<v1::GetEventsResponse, ApiError> {
         let read = validate::get_events(&request, &self.limits)?;
+        let size = self.page_size(read.count);
         let request = PageRequest {
             from: read.from,
             until: None,
             direction: read.direction,
             count_max: read.count as usize,
-            bytes_max: usize::try_from(self.limits.max_page_bytes).unwrap_or(usize::MAX),
+            bytes_max: size.bytes,
         };
         let asked = read.query.map(Asked::new);
         let (beginnings, budget) = (Arc::clone(&self.beginnings), self.read_budgets());
@@ -37,15 +38,19 @@ impl Api {
             beginnings.read_events(snapshot, boundary, &request, asked.as_ref(), &mut budget())
         });
         let (page, state) = page.await?;
-        answer(page, state).map_err(|fault| outcome::fault(&fault))
+        answer(page, size, state).map_err(|fault| outcome::fault(&fault))
     }
 }
 
-fn answer(page: Page, state: v1::ReadState) -> Result<v1::GetEventsResponse, Fault> {
-    let context = largest(&page);
-    let next_position = page.next.map(outcome::position);
+fn answer(page: Page, size: PageSize, state: v1::ReadState) -> Result<v1::GetEventsResponse, Fault> {
+    let unread = page.next.map(outcome::position);
+    // An event is larger on the wire than in its row.
+    let (events, next) = size.take(messages(page)?);
+    let next_position = next.map_or(unread, |next| next.position);
+    let positions = events.iter().filter_map(|event| event.position.as_ref());
+    let context = positions.map(validate::to_position).max().unwrap_or(Position::NONE);
     Ok(v1::GetEventsResponse {
-        events: messages(page)?,
+        events,
         has_more: next_position.is_some(),
         next_position,
         context_position: Some(outcome::position(context)),

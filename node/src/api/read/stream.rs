@@ -9,7 +9,7 @@ use std::sync::Arc;
 use futures::{StreamExt, stream::BoxStream};
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::read::{Asked, Page, PageRequest};
-use tidemark_storage::{Direction, Position};
+use tidemark_storage::{Direction, EventId, Position};
 use tokio::time::Instant;
 
 use super::page::{largest, messages};
@@ -36,6 +36,8 @@ struct Reading {
     asked: Option<Arc<Asked>>,
     /// Of the first view; the read ends there.
     end: Option<Position>,
+    /// Of the first view; the read does not go on in another one.
+    incarnation: Option<EventId>,
     next: Option<Position>,
     left: u64,
     context: Position,
@@ -58,6 +60,7 @@ impl Api {
             api: Arc::clone(self),
             asked: request.query.clone().map(|query| Arc::new(Asked::new(query))),
             end: None,
+            incarnation: None,
             next: request.from,
             left: request.count.unwrap_or(u64::MAX),
             context: Position::NONE,
@@ -98,7 +101,7 @@ impl Reading {
         Ok((message, goes_on))
     }
 
-    async fn page(&self) -> Result<(Page, v1::ReadState), ApiError> {
+    async fn page(&mut self) -> Result<(Page, v1::ReadState), ApiError> {
         let from = match (self.request.direction, self.end) {
             // The newest event of this view may have come after the first one.
             (Direction::Descending, Some(end)) => Some(self.next.map_or(end, |next| next.min(end))),
@@ -119,8 +122,14 @@ impl Reading {
         let (asked, budget) = (self.asked.clone(), self.api.read_budgets());
         let beginnings = Arc::clone(&self.api.beginnings);
         let read = self.api.read(&self.request.boundary, level, deadline, move |snapshot, boundary| {
-            beginnings.read_events(snapshot, boundary, &request, asked.as_deref(), &mut budget())
+            let page =
+                beginnings.read_events(snapshot, boundary, &request, asked.as_deref(), &mut budget())?;
+            Ok((page, boundary.incarnation))
         });
-        read.await
+        let ((page, incarnation), state) = read.await?;
+        if *self.incarnation.get_or_insert(incarnation) != incarnation {
+            return Err(ApiError::BoundaryDeleted { boundary: self.request.boundary.clone() });
+        }
+        Ok((page, state))
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use prost::Message;
 use tidemark_proto::{ApiError, peer, v1};
@@ -14,7 +15,7 @@ use tokio::time::Instant;
 
 use super::registry::Active;
 use crate::{
-    api::{Api, event, outcome, validate},
+    api::{Api, event, outcome, page::PageSize, validate},
     relay::{RelayMode, status as relay},
 };
 
@@ -38,35 +39,48 @@ impl Api {
         }
         self.serving(deadline).await?;
         self.raft.read_barrier(deadline).await.map_err(outcome::barrier)?;
-        let of_peers =
-            peer::ListSubscriptionsRequest { boundary: request.boundary.clone(), only_relays: false };
+        let of_peers = peer::ListSubscriptionsRequest {
+            boundary: request.boundary.clone(),
+            only_relays: false,
+            from_token: request.from_token.clone(),
+            count: request.count,
+        };
+        // Where the pages of members end. From the first of these places on, the list is incomplete.
+        let mut ends = Vec::new();
         let (mut subscriptions, mut unanswered) = (Vec::new(), Vec::new());
         for (node_id, answer) in self.ask_members(of_peers).await {
-            match answer.and_then(|answer| decoded(answer.subscriptions)) {
-                Ok(found) => subscriptions.extend(found),
+            match answer.and_then(|answer| Ok((decoded(answer.subscriptions)?, answer.next_token))) {
+                Ok((found, end)) => {
+                    subscriptions.extend(with_ids(found));
+                    ends.push(end);
+                }
                 Err(error) => unanswered.push(v1::UnansweredNode { node_id, problem: error.to_string() }),
             }
         }
         let (db, only) = (self.raft.database(), request.boundary.clone());
         let stored = self.environment.blocking(move || stored(&*db, &only)).await;
-        add_stored(&mut subscriptions, stored.map_err(|fault| outcome::fault(&fault))?);
-        let key = |subscription: &v1::Subscription| {
-            let started = subscription.started_at.map(|at| (at.seconds, at.nanos));
-            (
-                subscription.boundary.clone(),
-                subscription.subscriber_name.clone(),
-                subscription.node_id,
-                started,
-            )
-        };
-        subscriptions.sort_by_cached_key(key);
+        let mut stored = stored.map_err(|fault| outcome::fault(&fault))?;
+        let end = ends.into_iter().filter(|end| !end.is_empty()).min();
+        if let Some(end) = &end {
+            // The subscription that it belongs to is on the next page.
+            stored.retain(|stored| {
+                !end.starts_with(name_token(&stored.boundary, &stored.subscriber).as_bytes())
+            });
+        }
+        add_stored(&mut subscriptions, stored);
+        subscriptions.retain(|one| end.as_ref().is_none_or(|end| token(one) < *end));
+        let (subscriptions, next) = page(subscriptions, &request.from_token, self.page_size(request.count));
         unanswered.sort_by_key(|node| node.node_id);
-        Ok(v1::ListSubscriptionsResponse { subscriptions, unanswered })
+        Ok(v1::ListSubscriptionsResponse {
+            subscriptions,
+            unanswered,
+            next_token: next.or(end).unwrap_or_default(),
+        })
     }
 
     /// The relays of all nodes that answer.
     pub(in crate::api) async fn relay_statuses(&self) -> Vec<v1::RelayStatus> {
-        let request = peer::ListSubscriptionsRequest { boundary: String::new(), only_relays: true };
+        let request = peer::ListSubscriptionsRequest { only_relays: true, ..Default::default() };
         let answers = self.ask_members(request).await.into_iter();
         answers.filter_map(|(_, answer)| decoded(answer.ok()?.relays).ok()).flatten().collect()
     }
@@ -110,18 +124,53 @@ impl Api {
             let of = &active.description.subject.boundary;
             !request.only_relays && (request.boundary.is_empty() || *of == request.boundary)
         });
-        let relays = self.relays.all();
+        let relays = if request.only_relays { self.relays.all() } else { Vec::new() };
         let (db, node_id) = (self.raft.database(), self.raft.identity().node_id);
         let described = self.environment.blocking(move || {
             Ok::<_, Fault>((describe(&*db, node_id, &all)?, describe_relays(&*db, relays)?))
         });
         let (subscriptions, relays) =
             described.await.map_err(|fault| PeerError::Unavailable(outcome::fault(&fault).to_string()))?;
+        let mut size = self.page_size(request.count);
+        if request.count > 0 {
+            // Members take no larger messages from each other.
+            size.bytes = size.bytes.min(usize::try_from(self.limits.max_entry_bytes).unwrap_or(usize::MAX));
+        }
+        let (subscriptions, next) = page(subscriptions, &request.from_token, size);
         Ok(peer::ListSubscriptionsResponse {
+            next_token: next.unwrap_or_default(),
             subscriptions: subscriptions.iter().map(|one| one.encode_to_vec().into()).collect(),
             relays: relays.iter().map(|relay| relay.encode_to_vec().into()).collect(),
         })
     }
+}
+
+/// The subscriptions that fit from the token `from` on, and the token of the next one.
+fn page(
+    mut all: Vec<v1::Subscription>,
+    from: &Bytes,
+    size: PageSize,
+) -> (Vec<v1::Subscription>, Option<Bytes>) {
+    all.retain(|one| token(one) >= *from);
+    all.sort_by_cached_key(token);
+    let (page, next) = size.take(all);
+    (page, next.as_ref().map(token))
+}
+
+/// The place of a subscription in the list.
+fn token(subscription: &v1::Subscription) -> Bytes {
+    let v1::Subscription { boundary, subscriber_name, node_id, id, .. } = subscription;
+    format!("{}{node_id:016x}{id:016x}", name_token(boundary, subscriber_name)).into()
+}
+
+/// No name has a NUL in it.
+fn name_token(boundary: &str, subscriber: &str) -> String {
+    format!("{boundary}\0{subscriber}\0")
+}
+
+/// A member of an older release gives no ids. It sends all of its subscriptions, in the order in which they began.
+fn with_ids(found: Vec<v1::Subscription>) -> impl Iterator<Item = v1::Subscription> {
+    (1..).zip(found).map(|(id, one)| if one.id == 0 { v1::Subscription { id, ..one } } else { one })
 }
 
 /// What this node sends to others.
@@ -144,7 +193,7 @@ impl Api {
     }
 }
 
-fn decoded<M: Message + Default>(encoded: Vec<bytes::Bytes>) -> Result<Vec<M>, PeerError> {
+fn decoded<M: Message + Default>(encoded: Vec<Bytes>) -> Result<Vec<M>, PeerError> {
     let decoded = encoded.into_iter().map(M::decode).collect::<Result<_, _>>();
     decoded.map_err(|error| PeerError::Unavailable(format!("its answer cannot be read: {error}")))
 }
@@ -222,6 +271,7 @@ fn describe(
             lag_ms,
             events_sent: state.events_sent,
             query: description.query.clone(),
+            id: active.id + 1,
         });
     }
     Ok(described)
@@ -288,13 +338,14 @@ const BOUNDARIES_AT_ONCE: usize = 1_000;
 
 /// Adds what is stored to the subscription of that name, or by itself if nobody is subscribed under it.
 fn add_stored(subscriptions: &mut Vec<v1::Subscription>, stored: Vec<Stored>) {
+    let subscribed = subscriptions.len();
     for Stored { boundary, subscriber, committed, lag } in stored {
         let position = Some(outcome::position(committed.position));
         let at = Some(event::timestamp(committed.committed_at_ms));
         let of_name = |subscription: &&mut v1::Subscription| {
             subscription.boundary == boundary && subscription.subscriber_name == subscriber
         };
-        if let Some(active) = subscriptions.iter_mut().find(of_name) {
+        if let Some(active) = subscriptions[..subscribed].iter_mut().find(of_name) {
             active.committed_position = position;
             active.committed_at = at;
             continue;

@@ -18,10 +18,10 @@ use std::sync::Arc;
 use tidemark_proto::{ApiError, v1};
 use tidemark_raft::{Handle, environment::Executor};
 use tidemark_state_machine::{
-    Boundary, LeaseName, PositionRejection, command::PositionCommit, positions, positions::PositionReader,
-    read::Asked, seeded,
+    Boundary, Fault, LeaseName, PositionRejection, command::PositionCommit, positions,
+    positions::PositionReader, read::Asked, seeded,
 };
-use tidemark_storage::{BoundaryHash, EventId, Position};
+use tidemark_storage::{BoundaryHash, EventId, Position, Snapshot};
 use tokio::time::Instant;
 
 use self::{
@@ -83,6 +83,14 @@ impl Subject {
     }
 }
 
+/// A position of one incarnation says nothing about the events of another.
+fn check_meant(meant: Option<u64>, incarnation: EventId, boundary: &str) -> Result<(), ApiError> {
+    if meant.is_some_and(|meant| meant != incarnation.get()) {
+        return Err(ApiError::BoundaryDeleted { boundary: boundary.to_owned() });
+    }
+    Ok(())
+}
+
 impl Api {
     /// Subscribes: all matching events behind a position, then those that are still to come. The first look is as fresh as
     /// the request says; what comes later is what this node applies.
@@ -96,20 +104,53 @@ impl Api {
         request: &v1::CatchUpSubscribeToEventsRequest,
         deadline: Instant,
     ) -> Result<SubscriptionStream, ApiError> {
-        let wanted = validate::subscription(request, &self.limits)?;
+        Ok(self.subscribe_within(None, request, deadline).await?.0)
+    }
+
+    /// As [`subscribe`](Self::subscribe), only in the incarnation `meant` if there is one; also returns the incarnation.
+    pub(super) async fn subscribe_within(
+        self: &Arc<Self>,
+        meant: Option<u64>,
+        request: &v1::CatchUpSubscribeToEventsRequest,
+        deadline: Instant,
+    ) -> Result<(SubscriptionStream, EventId), ApiError> {
+        let wanted = &validate::subscription(request, &self.limits)?;
         if wanted.level != ReadLevel::Local {
             self.serving(deadline).await?;
         }
-        let (incarnation, _) = self.incarnation(&wanted.boundary, deadline).await?;
+        let open = |incarnation| async move {
+            check_meant(meant, incarnation, &request.boundary)?;
+            Ok((self.subscribe_to(incarnation, request, wanted, deadline).await?, incarnation))
+        };
+        self.in_boundary(&wanted.boundary, deadline, open).await
+    }
+
+    async fn subscribe_to(
+        self: &Arc<Self>,
+        incarnation: EventId,
+        request: &v1::CatchUpSubscribeToEventsRequest,
+        wanted: &ValidSubscription,
+        deadline: Instant,
+    ) -> Result<SubscriptionStream, ApiError> {
         let subject = Subject { boundary: wanted.boundary.clone(), incarnation };
         let shared = &self.subscriptions;
         let name = match &wanted.subscriber {
-            Some(name) => Some(self.take_name(&subject, name, deadline).await?),
+            Some(name) => match self.take_name(&subject, name, deadline).await {
+                Ok(name) => Some(name),
+                Err(error) => {
+                    // The name may be refused in an earlier incarnation only.
+                    if self.raft.read_barrier(deadline).await.is_ok() {
+                        self.check_current(&subject, deadline).await?;
+                    }
+                    return Err(error);
+                }
+            },
             None => None,
         };
         // Before the first look, so that no change falls between the two.
         let listener = self.raft.listen(subject.hash());
-        let after = self.begin(&wanted, &subject, deadline).await?;
+        let after = self.begin(wanted, &subject, deadline).await?;
+        self.check_current(&subject, deadline).await?;
         let registration = Registration::new(
             Arc::clone(&shared.registry),
             registry::Description {
@@ -124,7 +165,7 @@ impl Api {
         let reader = Reader {
             api: Arc::clone(self),
             subject,
-            asked: wanted.query.map(|query| Arc::new(Asked::new(query))),
+            asked: wanted.query.clone().map(|query| Arc::new(Asked::new(query))),
             cursor: after.map_or(Cursor::Latest, Cursor::behind),
             listener,
             name,
@@ -137,6 +178,13 @@ impl Api {
             registration: Some(registration),
         };
         Ok(reader.into_stream(after))
+    }
+
+    /// Checks that no other incarnation has followed, as far as this node has applied.
+    async fn check_current(&self, subject: &Subject, deadline: Instant) -> Result<(), ApiError> {
+        let current =
+            self.read(&subject.boundary, ReadLevel::Local, deadline, |_, boundary| Ok(boundary.incarnation));
+        if current.await?.0 == subject.incarnation { Ok(()) } else { Err(subject.deleted()) }
     }
 
     /// The events of a boundary behind `after` as this node applies them, for a duty of the node itself.
@@ -158,9 +206,18 @@ impl Api {
         reader.into_stream(Some(after))
     }
 
-    /// How far the relay of a boundary has come, as of everything that was stored before the call.
-    pub(crate) async fn checkpoint(&self, boundary: &Boundary) -> Result<Option<Position>, ApiError> {
-        self.committed(&boundary.definition.name, PositionReader::Relay, self.deadline(None)).await
+    /// Runs `job` on everything that was stored before the call, for a duty of this incarnation of the boundary.
+    pub(crate) async fn read_for_duty<T: Send + 'static>(
+        &self,
+        boundary: &Boundary,
+        job: impl Fn(&dyn Snapshot, &Boundary) -> Result<T, Fault> + Send + Sync + 'static,
+    ) -> Result<T, ApiError> {
+        let (name, incarnation) = (&boundary.definition.name, boundary.incarnation);
+        let found =
+            self.read(name, ReadLevel::Linearizable, self.deadline(None), move |snapshot, current| {
+                (current.incarnation == incarnation).then(|| job(snapshot, current)).transpose()
+            });
+        found.await?.0.ok_or_else(|| ApiError::BoundaryDeleted { boundary: name.clone() })
     }
 
     /// The position that is kept for a reader, as of everything that was stored before the call.
@@ -229,10 +286,21 @@ impl Api {
         request: &v1::CommitPositionRequest,
         deadline: Instant,
     ) -> Result<v1::CommitPositionResponse, ApiError> {
+        self.commit_position_within(None, request, deadline).await
+    }
+
+    /// As [`commit_position`](Self::commit_position), only in the incarnation `meant` if there is one.
+    pub(super) async fn commit_position_within(
+        &self,
+        meant: Option<u64>,
+        request: &v1::CommitPositionRequest,
+        deadline: Instant,
+    ) -> Result<v1::CommitPositionResponse, ApiError> {
         let (subscriber, position) = validate::commit_position(request, &self.limits)?;
         self.serving(deadline).await?;
-        loop {
-            let (incarnation, known) = self.incarnation(&request.boundary, deadline).await?;
+        let subscriber = &subscriber;
+        let submit = |incarnation| async move {
+            check_meant(meant, incarnation, &request.boundary)?;
             let commit = PositionCommit {
                 boundary: BoundaryHash::of(&request.boundary),
                 incarnation,
@@ -246,11 +314,7 @@ impl Api {
                 }
                 Err(rejection) => rejection,
             };
-            if rejection == PositionRejection::BoundaryGone && known.may_be_outdated() {
-                self.look_again(deadline).await?;
-                continue;
-            }
-            return Err(match rejection {
+            Err(match rejection {
                 PositionRejection::BoundaryGone => {
                     ApiError::BoundaryDeleted { boundary: request.boundary.clone() }
                 }
@@ -262,7 +326,8 @@ impl Api {
                         frontier.commit_position, frontier.prepare_position
                     ),
                 ),
-            });
-        }
+            })
+        };
+        self.in_boundary(&request.boundary, deadline, submit).await
     }
 }

@@ -16,7 +16,7 @@ use super::field::Field;
 /// The bounds are those that every replica holds the catalog to, so none can refuse what passes here.
 ///
 /// # Errors
-/// [`ApiError::InvalidRequest`] with the field, [`ApiError::NotSupported`].
+/// [`ApiError::InvalidRequest`] with the field, [`ApiError::LimitExceeded`], [`ApiError::NotSupported`].
 pub fn boundary_definition(definition: &v1::BoundaryDefinition) -> Result<BoundaryDefinition, ApiError> {
     let name = Field::Request("definition.name");
     name.required(&definition.name)?;
@@ -26,10 +26,12 @@ pub fn boundary_definition(definition: &v1::BoundaryDefinition) -> Result<Bounda
         );
         return Err(name.invalid(why));
     }
-    if definition.description.len() > DESCRIPTION_BYTES_MAX {
-        let why = format!("has {} bytes, the most are {DESCRIPTION_BYTES_MAX}", definition.description.len());
-        return Err(Field::Request("definition.description").invalid(why));
-    }
+    let bytes = definition.description.len() as u64;
+    Field::Request("definition.description").at_most(
+        bytes,
+        "the limit in bytes",
+        DESCRIPTION_BYTES_MAX as u64,
+    )?;
     at_most("definition.time_bucket_ms", definition.time_bucket_ms, TIME_BUCKET_MS_MAX)?;
     at_most(
         "definition.idempotency_retention_ms",

@@ -12,7 +12,7 @@ use super::{
     query::{self, Queries},
 };
 use crate::api::{
-    json::{Checker, RESERVED_PREFIX, RootKeys},
+    json::{Checker, JsonError, RESERVED_PREFIX, RootKeys},
     limits::Limits,
 };
 
@@ -33,11 +33,11 @@ pub(super) fn check(
     if is_json(&event.content_type) {
         let root_keys = RootKeys::Queried { attributes: &names };
         json.object(&event.data, root_keys)
-            .map_err(|error| Field::Event(index, "data").invalid(error.to_string()))?;
+            .map_err(|error| refused_json(Field::Event(index, "data"), &error))?;
     }
     if !event.metadata.is_empty() {
         json.object(&event.metadata, RootKeys::Any)
-            .map_err(|error| Field::Event(index, "metadata").invalid(error.to_string()))?;
+            .map_err(|error| refused_json(Field::Event(index, "metadata"), &error))?;
     }
     Ok(())
 }
@@ -69,6 +69,13 @@ pub(super) fn fire_if(
 pub(super) fn is_json(content_type: &str) -> bool {
     let media_type = content_type.split(';').next().unwrap_or_default().trim();
     content_type.is_empty() || media_type.eq_ignore_ascii_case(JSON)
+}
+
+fn refused_json(field: Field, error: &JsonError) -> ApiError {
+    if let JsonError::TooDeep { depth_max, .. } = *error {
+        return ApiError::field_too_large(field, "max_json_depth", depth_max as u64, depth_max as u64 + 1);
+    }
+    field.invalid(error.to_string())
 }
 
 fn check_labels(index: usize, event: &v1::EventToSave, limits: &Limits) -> Result<(), ApiError> {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use tidemark_proto::{ApiError, LimitKind};
+use tidemark_proto::ApiError;
 
 use crate::api::limits::Limits;
 
@@ -56,7 +56,7 @@ impl Field {
         if bytes <= maximum {
             return Ok(());
         }
-        Err(self.invalid(format!("has {bytes} bytes, and {name} is {maximum}")))
+        Err(ApiError::field_too_large(self, name, maximum, bytes))
     }
 }
 
@@ -68,10 +68,20 @@ pub(super) fn boundary_name(name: &str, limits: &Limits) -> Result<(), ApiError>
     field.label(name, limits)
 }
 
+/// `error` with another path for its field.
+pub(super) fn renamed(mut error: ApiError, rename: impl Fn(&str) -> String) -> ApiError {
+    if let ApiError::InvalidRequest { field: path, .. } | ApiError::LimitExceeded { limit: path, .. } =
+        &mut error
+    {
+        *path = rename(path);
+    }
+    error
+}
+
 /// Checks a size of a whole request or event against the limit `name`.
 pub(super) fn size(name: &str, actual: u64, maximum: u64) -> Result<(), ApiError> {
     if actual <= maximum {
         return Ok(());
     }
-    Err(ApiError::LimitExceeded { limit: name.to_owned(), maximum, actual, kind: LimitKind::Size })
+    Err(ApiError::too_large(name, maximum, actual))
 }

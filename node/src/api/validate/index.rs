@@ -1,10 +1,14 @@
 //! Checks requests about indexes.
 
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::{IndexDefinition, IndexField, ValueType, query::Query};
+use tidemark_state_machine::{
+    IndexDefinition, IndexField, ValueType,
+    index::definition::{CONDITIONS_MAX, FIELDS_MAX},
+    query::Query,
+};
 
 use super::{
-    field::{Field, boundary_name},
+    field::{Field, boundary_name, renamed, size},
     query::Queries,
 };
 use crate::api::limits::Limits;
@@ -17,6 +21,7 @@ pub fn create_index(request: &v1::CreateIndexRequest, limits: &Limits) -> Result
     boundary_name(&request.boundary, limits)?;
     let field = Field::Request("definition");
     let definition = request.definition.as_ref().ok_or_else(|| field.invalid("is missing"))?;
+    size("fields of one index", definition.fields.len() as u64, FIELDS_MAX as u64)?;
     let fields = definition
         .fields
         .iter()
@@ -24,12 +29,13 @@ pub fn create_index(request: &v1::CreateIndexRequest, limits: &Limits) -> Result
         .map(|(index, field)| {
             let path = format!("definition.fields[{index}]");
             if field.json_key.len() > limits.max_key_bytes {
-                let why = format!(
-                    "has {} bytes, and max_key_bytes is {}",
-                    field.json_key.len(),
-                    limits.max_key_bytes
-                );
-                return Err(ApiError::invalid(format!("{path}.json_key"), why));
+                let (maximum, actual) = (limits.max_key_bytes as u64, field.json_key.len() as u64);
+                return Err(ApiError::field_too_large(
+                    format!("{path}.json_key"),
+                    "max_key_bytes",
+                    maximum,
+                    actual,
+                ));
             }
             let value_type = value_type(field.value_type).ok_or_else(|| {
                 ApiError::invalid(format!("{path}.value_type"), format!("{} is none", field.value_type))
@@ -38,6 +44,8 @@ pub fn create_index(request: &v1::CreateIndexRequest, limits: &Limits) -> Result
         })
         .collect::<Result<_, ApiError>>()?;
     let condition = condition(definition, limits)?;
+    let conditions = condition.iter().flat_map(|query| &query.criteria).flat_map(|criterion| &criterion.tags);
+    size("conditions of one index", conditions.count() as u64, CONDITIONS_MAX as u64)?;
     let definition = IndexDefinition { name: definition.name.clone(), fields, condition };
     definition.check().map_err(|error| field.invalid(error.to_string()))?;
     Ok(definition)
@@ -87,17 +95,14 @@ fn condition(definition: &v1::IndexDefinition, limits: &Limits) -> Result<Option
         }
     };
     // Criteria and tags of a query, where the request has conditions.
-    let renamed = |error| match error {
-        ApiError::InvalidRequest { field, why } => ApiError::InvalidRequest {
-            field: match combinator {
-                v1::ConditionCombinator::Or => {
-                    field.replace("definition.criteria", "definition.conditions").replace(".tags[0]", "")
-                }
-                _ => field.replace("definition.criteria[0].tags", "definition.conditions"),
-            },
-            why,
-        },
-        error => error,
+    let rename = |path: &str| match combinator {
+        v1::ConditionCombinator::Or => {
+            path.replace("definition.criteria", "definition.conditions").replace(".tags[0]", "")
+        }
+        _ => path.replace("definition.criteria[0].tags", "definition.conditions"),
     };
-    Queries::new(limits).check("definition", &v1::Query { criteria }).map(Some).map_err(renamed)
+    Queries::new(limits)
+        .check("definition", &v1::Query { criteria })
+        .map(Some)
+        .map_err(|error| renamed(error, rename))
 }

@@ -10,7 +10,7 @@ use tidemark_state_machine::{
 use tidemark_storage::Position;
 
 use super::{
-    field::size,
+    field::{renamed, size},
     read::{is_place, to_position},
 };
 use crate::api::limits::Limits;
@@ -57,10 +57,7 @@ impl<'a> Queries<'a> {
 
     fn tag(&self, path: impl Fn() -> String, tag: &v1::Tag) -> Result<Tag, ApiError> {
         let too_long = |what: &str, bytes: usize, limit: &str, maximum: u64| {
-            ApiError::invalid(
-                format!("{}.{what}", path()),
-                format!("has {bytes} bytes, and {limit} is {maximum}"),
-            )
+            ApiError::field_too_large(format!("{}.{what}", path()), limit, maximum, bytes as u64)
         };
         let (key_max, value_max) = (self.limits.max_key_bytes, self.limits.max_tag_value_bytes);
         if tag.key.len() > key_max {
@@ -109,13 +106,8 @@ pub(super) fn each_criterion(criteria: &[v1::Criterion], limits: &Limits) -> Res
     let queries = criteria.iter().enumerate().map(|(index, criterion)| {
         let one = v1::Query { criteria: vec![criterion.clone()] };
         // The path of the only criterion of a query of its own, made the path of this one.
-        queries.check("", &one).map_err(|error| match error {
-            ApiError::InvalidRequest { field, why } => {
-                let field = field.replacen(".criteria[0]", &format!("criteria[{index}]"), 1);
-                ApiError::InvalidRequest { field, why }
-            }
-            error => error,
-        })
+        let rename = |path: &str| path.replacen(".criteria[0]", &format!("criteria[{index}]"), 1);
+        queries.check("", &one).map_err(|error| renamed(error, rename))
     });
     queries.collect()
 }

@@ -70,6 +70,18 @@ pub fn scheduled_outcome(
     Ok((to_handle(request.handle)?, level(request.consistency.as_ref())?))
 }
 
+/// Checks a request for the `fire_if` of the event with a handle.
+pub(crate) fn pending_context(
+    request: &v1::GetWriteContextRequest,
+    limits: &Limits,
+) -> Result<(EventId, ReadLevel), ApiError> {
+    boundary_name(&request.boundary, limits)?;
+    if !request.write_id.is_empty() {
+        return Err(ApiError::invalid("handle", "stands beside a write_id: give only one of them"));
+    }
+    Ok((to_handle(request.handle)?, level(request.consistency.as_ref())?))
+}
+
 fn to_handle(handle: u64) -> Result<EventId, ApiError> {
     let handle = EventId::new(handle).ok().filter(|handle| *handle > EventId::ZERO);
     handle.ok_or_else(|| ApiError::invalid("handle", "is none that a save returned"))

@@ -102,7 +102,7 @@ mod tests {
 
     fn refused(request: &v1::CatchUpSubscribeToEventsRequest) -> String {
         match subscription(request, &Limits::DEFAULT) {
-            Err(ApiError::InvalidRequest { field, .. }) => field,
+            Err(error) => error.field().expect("it names the field").to_owned(),
             other => panic!("{other:?}"),
         }
     }

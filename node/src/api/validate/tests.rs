@@ -51,6 +51,14 @@ fn assert_invalid<T: std::fmt::Debug>(result: Result<T, ApiError>, field: &str, 
     }
 }
 
+/// Checks that `result` says that `field` exceeds a limit, in a text with `why` in it.
+#[track_caller]
+fn assert_too_large<T: std::fmt::Debug>(result: Result<T, ApiError>, field: &str, why: &str) {
+    let error = result.expect_err("it is too large");
+    assert_eq!((error.reason(), error.field()), (v1::Reason::LimitExceeded, Some(field)));
+    assert!(error.to_string().contains(why), "{error} has no {why:?} in it");
+}
+
 #[track_caller]
 fn assert_over_limit<T: std::fmt::Debug>(
     result: Result<T, ApiError>,

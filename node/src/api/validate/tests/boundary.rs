@@ -6,7 +6,7 @@ use tidemark_state_machine::{
     command::{BoundaryDefinition, Retention},
 };
 
-use super::{assert_invalid, assert_not_supported};
+use super::{assert_invalid, assert_not_supported, assert_too_large};
 use crate::api::validate::boundary_definition;
 
 fn definition(name: &str) -> v1::BoundaryDefinition {
@@ -58,7 +58,7 @@ fn sizes_and_times_are_allowed_to_their_bounds_and_no_further() {
         })
     };
     assert!(with(DESCRIPTION_BYTES_MAX, TIME_BUCKET_MS_MAX, IDEMPOTENCY_RETENTION_MS_MAX).is_ok());
-    assert_invalid(with(DESCRIPTION_BYTES_MAX + 1, 0, 0), "definition.description", "4097 bytes");
+    assert_too_large(with(DESCRIPTION_BYTES_MAX + 1, 0, 0), "definition.description", "has 4097");
     assert_invalid(with(0, TIME_BUCKET_MS_MAX + 1, 0), "definition.time_bucket_ms", "a year");
     assert_invalid(with(0, u64::MAX, 0), "definition.time_bucket_ms", "a year");
     let too_long = with(0, 0, IDEMPOTENCY_RETENTION_MS_MAX + 1);

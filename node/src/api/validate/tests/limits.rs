@@ -145,6 +145,7 @@ fn requests_pass_at_every_limit_and_are_refused_above_it_by_its_name() {
         for maximum in [100, 127] {
             assert_eq!(attempt(maximum, maximum), Ok(()), "{limit}");
             let error = attempt(maximum, maximum + 1).expect_err(limit);
+            assert_eq!(error.reason(), v1::Reason::LimitExceeded, "{error}");
             assert!(error.to_string().contains(limit), "{error} does not name {limit}");
             assert!(error.to_string().contains(&maximum.to_string()), "{error} does not tell {limit}");
         }

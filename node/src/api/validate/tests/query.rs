@@ -4,7 +4,7 @@ use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{WriteContext, query::Operator};
 use tidemark_storage::Position;
 
-use super::{assert_invalid, event, request, try_save};
+use super::{assert_invalid, assert_too_large, event, request, try_save};
 use crate::api::{
     limits::Limits,
     validate::{get_events, get_latest, get_tracking, get_write_context},
@@ -32,23 +32,28 @@ fn observation(query: v1::Query, position: Option<v1::Position>) -> v1::Observat
 
 /// Refused in the second observation, in the second query of a read, and in criteria of their own alike.
 #[track_caller]
-fn assert_query_invalid(bad: v1::Query, field: &str, why: &str) {
+fn assert_query_refused(check: fn(Result<(), ApiError>, &str, &str), bad: v1::Query, field: &str, why: &str) {
     let good = observation(query([vec![tag("good", "", "1")]]), at(-1, -1));
     let saved = try_save(observing(vec![good, observation(bad.clone(), at(-1, -1))]));
-    assert_invalid(saved, &format!("consistency[1].query.{field}"), why);
+    check(saved.map(drop), &format!("consistency[1].query.{field}"), why);
     let read = v1::GetEventsRequest {
         boundary: "flights".to_owned(),
         count: 1,
         query: Some(bad.clone()),
         ..v1::GetEventsRequest::default()
     };
-    assert_invalid(get_events(&read, &Limits::DEFAULT), &format!("query.{field}"), why);
+    check(get_events(&read, &Limits::DEFAULT).map(drop), &format!("query.{field}"), why);
     let latest = v1::GetLatestByCriteriaRequest {
         boundary: "flights".to_owned(),
         criteria: bad.criteria,
         ..v1::GetLatestByCriteriaRequest::default()
     };
-    assert_invalid(get_latest(&latest, &Limits::DEFAULT), field, why);
+    check(get_latest(&latest, &Limits::DEFAULT).map(drop), field, why);
+}
+
+#[track_caller]
+fn assert_query_invalid(bad: v1::Query, field: &str, why: &str) {
+    assert_query_refused(assert_invalid, bad, field, why);
 }
 
 #[test]
@@ -63,9 +68,19 @@ fn malformed_queries_are_refused_by_the_field() {
     assert_query_invalid(bad(tag("b", "like", "1")), "criteria[1].tags[1].operator", "none of eq, ne");
     assert_query_invalid(bad(tag("a", "", "2")), "criteria[1].tags[1].value", "another value of \"a\"");
     let long = "k".repeat(129);
-    assert_query_invalid(bad(tag(&long, "", "1")), "criteria[1].tags[1].key", "max_key_bytes is 128");
+    assert_query_refused(
+        assert_too_large,
+        bad(tag(&long, "", "1")),
+        "criteria[1].tags[1].key",
+        "max_key_bytes is 128",
+    );
     let long = "v".repeat((64 << 10) + 1);
-    assert_query_invalid(bad(tag("b", "", &long)), "criteria[1].tags[1].value", "max_tag_value_bytes");
+    assert_query_refused(
+        assert_too_large,
+        bad(tag("b", "", &long)),
+        "criteria[1].tags[1].value",
+        "max_tag_value_bytes",
+    );
 }
 
 #[test]
@@ -119,7 +134,7 @@ fn tracking_names_its_source() {
     };
     assert_invalid(tracked(""), "tracking.source", "must not be empty");
     assert_invalid(tracked("a\0"), "tracking.source", "NUL");
-    assert_invalid(tracked(&"s".repeat(129)), "tracking.source", "max_key_bytes");
+    assert_too_large(tracked(&"s".repeat(129)), "tracking.source", "max_key_bytes");
     let tracking = tracked("crm").expect("well formed").request.tracking.expect("it was given");
     assert_eq!((tracking.source.as_str(), tracking.position), ("crm", u64::MAX));
     let asked = |source: &str| v1::GetTrackingRequest {

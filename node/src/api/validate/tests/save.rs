@@ -7,7 +7,7 @@ use tidemark_proto::{ApiError, record, v1};
 use tidemark_state_machine::outcome::DELAY_MS_MAX;
 use tidemark_storage::BoundaryHash;
 
-use super::{assert_invalid, assert_over_limit, event, integer, request, text, try_save};
+use super::{assert_invalid, assert_over_limit, assert_too_large, event, integer, request, text, try_save};
 use crate::api::{limits::Limits, validate::save};
 
 fn with_data(data: &'static [u8]) -> v1::EventToSave {
@@ -110,7 +110,7 @@ fn boundaries_that_cannot_exist_are_left_to_be_unknown_unless_they_are_too_long(
     let named = |boundary: String| try_save(v1::SaveEventsRequest { boundary, ..request(vec![event()]) });
     assert!(named("no-such-name".to_owned()).is_ok());
     assert!(named("b".repeat(128)).is_ok());
-    assert_invalid(named("b".repeat(129)), "boundary", "max_key_bytes");
+    assert_too_large(named("b".repeat(129)), "boundary", "max_key_bytes");
     assert_invalid(named("b\0".to_owned()), "boundary", "NUL");
 }
 
@@ -130,9 +130,9 @@ fn short_texts_are_allowed_to_their_limit_without_nul() {
         };
         let field = format!("events[2].{name}");
         assert_eq!(attempt(&"x".repeat(128)), Ok(()), "{name}");
-        assert_invalid(attempt(&"x".repeat(129)), &field, "has 129 bytes, and max_key_bytes is 128");
+        assert_too_large(attempt(&"x".repeat(129)), &field, "has 129, and max_key_bytes is 128");
         // 43 characters, 129 bytes.
-        assert_invalid(attempt(&"日".repeat(43)), &field, "129 bytes");
+        assert_too_large(attempt(&"日".repeat(43)), &field, "has 129");
         assert_invalid(attempt("a\0b"), &field, "NUL");
     }
 }
@@ -153,7 +153,7 @@ fn idempotency_keys_are_allowed_to_their_limit_without_nul() {
     };
     assert!(keyed("k").is_ok());
     assert!(keyed(&"k".repeat(128)).is_ok());
-    assert_invalid(keyed(&"k".repeat(129)), "idempotency_key", "max_key_bytes");
+    assert_too_large(keyed(&"k".repeat(129)), "idempotency_key", "max_key_bytes");
     assert_invalid(keyed("k\0"), "idempotency_key", "NUL");
 }
 
@@ -224,7 +224,7 @@ fn attributes_have_keys_that_are_unique_and_not_reserved() {
     }
     let field = "events[2].attributes[1].key";
     assert_invalid(attempt(""), field, "empty");
-    assert_invalid(attempt(&"k".repeat(129)), field, "max_key_bytes");
+    assert_too_large(attempt(&"k".repeat(129)), field, "max_key_bytes");
     assert_invalid(attempt("a\0"), field, "NUL");
     assert_invalid(attempt("__"), field, "reserved");
     assert_invalid(attempt("__eventType"), field, "reserved");
@@ -264,7 +264,7 @@ fn attributes_have_values() {
     let field = "events[2].attributes[1].text";
     assert_eq!(attempt(""), Ok(()));
     assert_eq!(attempt(&"v".repeat(64 << 10)), Ok(()));
-    assert_invalid(attempt(&"v".repeat((64 << 10) + 1)), field, "max_tag_value_bytes is 65536");
+    assert_too_large(attempt(&"v".repeat((64 << 10) + 1)), field, "max_tag_value_bytes is 65536");
     assert_invalid(attempt("a\0"), field, "NUL");
 }
 
