@@ -6,6 +6,9 @@ mod support;
 #[path = "support/nats.rs"]
 mod nats;
 
+#[path = "relays/edges.rs"]
+mod edges;
+
 use std::{path::Path, time::Duration};
 
 use async_nats::jetstream;

@@ -2,31 +2,31 @@
 //!
 //! The stream itself says how far it is: its last message carries the position of its event. Whoever takes over reads that
 //! and goes on behind it, and each message names the sequence number that it is to follow, so two who publish at once
-//! cannot both succeed. The checkpoint in the state is a witness only: a stream that ends before it has lost something.
+//! cannot both succeed. The checkpoint in the state counts only for a stream that has removed its last message.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use async_nats::jetstream::{
     self,
-    context::{GetStreamErrorKind, PublishError, PublishErrorKind},
-    message::StreamMessage,
+    context::{PublishError, PublishErrorKind},
     publish::PublishAck,
-    stream::{Config, RawMessageErrorKind, StorageType},
+    stream::Stream,
 };
 use futures::{StreamExt, future::BoxFuture};
 use parking_lot::Mutex;
-use tidemark_proto::{ApiError, v1, v1::catch_up_subscribe_to_events_response::Item};
-use tidemark_state_machine::{Boundary, PositionReader, PositionRejection, command::PositionCommit, seeded};
+use tidemark_proto::{v1, v1::catch_up_subscribe_to_events_response::Item};
+use tidemark_state_machine::{Boundary, PositionReader, PositionRejection, command::PositionCommit};
 use tidemark_storage::Position;
 use tokio::sync::watch;
 
 use super::{
-    BACKOFF_MAX, BACKOFF_MIN, MissingStream, RelayMode, Shared, Stop,
-    message::{self, Origin},
+    BACKOFF_MAX, BACKOFF_MIN, RelayMode, Shared, Stop,
+    message::{self, End, Messages},
     status::Shown,
+    stream::{message_bytes_max, removal},
 };
 use crate::{
-    api::{Api, SubscriptionStream, validate::to_position},
+    api::{Api, validate::to_position},
     lease_holder::HeldLease,
 };
 
@@ -39,53 +39,56 @@ const ACK_TIMEOUT: Duration = Duration::from_secs(30);
 /// A checkpoint is stored this often while there is something to store.
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(1);
 
-/// An event that has happened is there at once, so this only bounds a stream that has more than there is.
-const EVENT_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// What only people can put right is looked at again after this long.
 const STUCK_PAUSE: Duration = Duration::from_secs(15);
-
-/// The stream does not exist.
-const STREAM_NOT_FOUND: jetstream::ErrorCode = jetstream::ErrorCode::STREAM_NOT_FOUND;
 
 /// Publishes the events of a boundary while the lease is held.
 pub(super) async fn run(shared: Arc<Shared>, boundary: Arc<Boundary>, held: HeldLease) {
     let name = boundary.definition.name.clone();
     let shown = shared.states.show(&name, held.epoch().get(), RelayMode::Event);
     let reached = watch::Sender::new(Position::START);
-    let relay = EventRelay { shared, boundary, held, shown, reached, acknowledged: Mutex::default() };
+    let relay = EventRelay {
+        shared,
+        boundary,
+        stream: message::stream_name(&name),
+        held,
+        shown,
+        reached,
+        end: Mutex::default(),
+    };
     tokio::join!(relay.publish_all(), relay.keep_checkpoint());
 }
 
-struct EventRelay {
-    shared: Arc<Shared>,
-    boundary: Arc<Boundary>,
+pub(super) struct EventRelay {
+    pub(super) shared: Arc<Shared>,
+    pub(super) boundary: Arc<Boundary>,
+    /// The name of the stream.
+    pub(super) stream: String,
     held: HeldLease,
     shown: Shown,
     /// The stream has everything up to here.
     reached: watch::Sender<Position>,
-    /// The last message that was acknowledged: its number in the stream, and the place of its event.
-    acknowledged: Mutex<Option<(u64, Position)>>,
+    /// The end of the stream at the last acknowledgement.
+    end: Mutex<Option<End>>,
 }
 
 /// A message that waits for its acknowledgement.
 struct InFlight {
     acknowledged: BoxFuture<'static, Result<PublishAck, PublishError>>,
-    position: Position,
-    /// What it must be in the stream.
-    sequence: u64,
+    /// The end of the stream once it has this message.
+    end: End,
 }
 
 impl EventRelay {
-    fn name(&self) -> &str {
+    pub(super) fn name(&self) -> &str {
         &self.boundary.definition.name
     }
 
-    fn api(&self) -> Result<Arc<Api>, Stop> {
+    pub(super) fn api(&self) -> Result<Arc<Api>, Stop> {
         self.shared.api.upgrade().ok_or(Stop::LeaseLost)
     }
 
-    fn check(&self) -> Result<(), Stop> {
+    pub(super) fn check(&self) -> Result<(), Stop> {
         if self.held.is_valid() { Ok(()) } else { Err(Stop::LeaseLost) }
     }
 
@@ -131,179 +134,126 @@ impl EventRelay {
             .timeout(ACK_TIMEOUT)
             .max_ack_inflight(2 * IN_FLIGHT)
             .build(connection.client().clone());
-        let (after, mut sequence) = tokio::select! {
-            end = self.end_of_stream(&context) => end?,
-            // An answer that was under way on the old connection never comes.
-            _ = connections.changed() => return Err(made_anew()),
+        let publishing = async {
+            let known = *self.end.lock();
+            let (stream, end) = self.open_stream(&context, known).await?;
+            // What was known may be beyond an end that the stream has lost.
+            *self.end.lock() = known.map(|_| end);
+            self.reached.send_if_modified(|reached| std::mem::replace(reached, end.position) != end.position);
+            self.shown.reached(end.position);
+            self.shown.is(v1::RelayState::Running);
+            self.publish_after(&context, &stream, end).await
         };
-        self.reached.send_if_modified(|reached| {
-            let further = after > *reached;
-            *reached = after.max(*reached);
-            further
-        });
-        self.shown.reached(after);
-        self.shown.is(v1::RelayState::Running);
+        tokio::select! {
+            stopped = publishing => stopped,
+            // What was sent over the old connection may have arrived or not, and its answer never comes.
+            _ = connections.changed() => Err(Stop::Moved("the connection was made anew".to_owned())),
+        }
+    }
 
-        let api = self.api()?;
-        let mut events = api.follow(&self.boundary, after);
-        drop(api);
+    async fn publish_after(
+        &self,
+        context: &jetstream::Context,
+        stream: &Stream,
+        mut end: End,
+    ) -> Result<std::convert::Infallible, Stop> {
+        let mut messages = Messages {
+            publisher: self.shared.publisher(&self.held),
+            incarnation: self.boundary.incarnation,
+            bytes_max: self.bytes_max(&stream.cached_info().config),
+        };
+        let mut events = self.api()?.follow(&self.boundary, end.position);
         let mut waiting = VecDeque::<v1::Event>::new();
         let mut in_flight = VecDeque::<InFlight>::new();
+        // Messages go alone until one is stored: after one that is refused, the next might have the number that fits.
+        let mut window = 1;
+        // A replay into a purged stream waits until the duplicate window has passed.
+        let replays = removal(&stream.cached_info().config).is_replayed(self.shared.options.missing_stream);
         loop {
-            while in_flight.len() < IN_FLIGHT
+            while in_flight.len() < window
                 && let Some(event) = waiting.pop_front()
             {
-                in_flight.push_back(self.publish(&context, event, sequence).await?);
-                sequence += 1;
+                let message = self.publish(context, stream, &mut messages, &event, end).await?;
+                end = message.end;
+                in_flight.push_back(message);
             }
             tokio::select! {
-                acknowledged = first(&mut in_flight) => self.acknowledged(acknowledged)?,
-                message = events.next(), if waiting.is_empty() => match message {
-                    Some(Ok(v1::CatchUpSubscribeToEventsResponse { item: Some(Item::Events(batch)) })) => {
-                        waiting.extend(batch.into_events().map_err(|error| Stop::Failed(error.to_string()))?);
+                (message, answer) = first(&mut in_flight) => match answer {
+                    Ok(ack) if window == 1 && !replays && was_removed(&ack, end) => {
+                        end.sequence -= 1;
+                        self.advance(end);
                     }
-                    Some(Ok(_)) => {}
-                    Some(Err(ApiError::BoundaryDeleted { .. })) => return Err(Stop::Deleted),
-                    Some(Err(error)) => return Err(Stop::Failed(error.to_string())),
-                    None => return Err(Stop::Failed("the events ended".to_owned())),
+                    answer => {
+                        self.acknowledged(message.end, answer)?;
+                        window = IN_FLIGHT;
+                    }
                 },
-                // What was sent over the old connection may have arrived or not.
-                _ = connections.changed() => return Err(made_anew()),
-            }
-        }
-    }
-
-    /// The position of the last event in the stream and its sequence number; the stream is created if it has never been
-    /// there.
-    async fn end_of_stream(&self, context: &jetstream::Context) -> Result<(Position, u64), Stop> {
-        let checkpoint = self.api()?.checkpoint(&self.boundary).await;
-        let checkpoint = checkpoint.map_err(|error| Stop::Failed(format!("read the checkpoint: {error}")))?;
-        // First the lease: who does not have it any more must not take over what another one does now.
-        self.check()?;
-        let name = message::stream_name(self.name());
-        let failed =
-            |what: &str, error: &dyn std::fmt::Display| Stop::Failed(format!("{what} {name}: {error}"));
-        let found = match context.get_stream(&name).await {
-            Ok(stream) => Some(stream),
-            Err(error) => match error.kind() {
-                GetStreamErrorKind::JetStream(answer) if answer.error_code() == STREAM_NOT_FOUND => None,
-                _ => return Err(failed("look at the stream", &error)),
-            },
-        };
-        let policy = self.shared.options.missing_stream;
-        let Some(stream) = found else {
-            let after = resume(&name, None, 0, checkpoint, policy)?;
-            self.check()?;
-            let created = context.create_stream(self.config(&name)).await;
-            created.map_err(|error| failed("create the stream", &error))?;
-            tracing::info!(stream = name, "created a stream");
-            return Ok((after, 0));
-        };
-        let info = stream.cached_info();
-        let subjects = message::event_subjects(&self.shared.options.prefix, self.name());
-        if !info.config.subjects.contains(&subjects) {
-            return Err(Stop::Stuck(format!(
-                "the stream {name} takes {:?}, and not {subjects}: is it another cluster's?",
-                info.config.subjects
-            )));
-        }
-        let sequence = info.state.last_sequence;
-        let last = if info.state.messages == 0 {
-            None
-        } else {
-            // The very last number may be that of a message that was removed.
-            let message = stream.get_last_raw_message_by_subject(&subjects).await;
-            let message = message.map_err(|error| failed("read the last message of the stream", &error))?;
-            Some(origin(&name, &message)?.position)
-        };
-        let acknowledged = *self.acknowledged.lock();
-        if let Some((number, position)) = acknowledged
-            && number < sequence
-        {
-            self.check_messages(&name, &stream, position, number + 1..=sequence).await?;
-        }
-        let published = checkpoint.max(acknowledged.map(|(_, position)| position));
-        Ok((resume(&name, last, sequence, published, policy)?, sequence))
-    }
-
-    /// Whether these messages, which came behind the last one that this relay knows of, are those of the events behind
-    /// `after`: others may have published them, but nobody who is no relay.
-    async fn check_messages(
-        &self,
-        name: &str,
-        stream: &jetstream::stream::Stream,
-        after: Position,
-        numbers: std::ops::RangeInclusive<u64>,
-    ) -> Result<(), Stop> {
-        let events = self.api()?.follow(&self.boundary, after);
-        let mut events = std::pin::pin!(positions(events));
-        for number in numbers {
-            let message = match stream.get_raw_message(number).await {
-                Ok(message) => message,
-                Err(error) if error.kind() == RawMessageErrorKind::NoMessageFound => continue,
-                Err(error) => {
-                    return Err(Stop::Failed(format!("read message {number} of the stream {name}: {error}")));
+                message = events.next(), if waiting.is_empty() => {
+                    match message.ok_or_else(|| Stop::Failed("the events ended".to_owned()))??.item {
+                        Some(Item::Events(batch)) => waiting.extend(batch.into_events()?),
+                        Some(Item::Heartbeat(_)) if in_flight.is_empty() => self.check_end(stream, end).await?,
+                        Some(_) | None => {}
+                    }
                 }
-            };
-            let found = origin(name, &message)?.position;
-            let expected = tokio::time::timeout(EVENT_TIMEOUT, events.next()).await.ok().flatten();
-            if expected != Some(found) {
-                let expected = expected.map_or("nothing".to_owned(), |expected| expected.to_string());
-                return Err(Stop::Stuck(format!(
-                    "message {number} of the stream {name} is of the event at {found}, where {expected} should follow: \
-                     somebody else writes there; remove the stream and set nats.missing_stream = \"replay\""
-                )));
             }
         }
-        Ok(())
     }
 
-    fn config(&self, name: &str) -> Config {
-        Config {
-            name: name.to_owned(),
-            description: Some(format!("events of the Tidemark boundary {}", self.name())),
-            subjects: vec![message::event_subjects(&self.shared.options.prefix, self.name())],
-            storage: StorageType::File,
-            num_replicas: self.shared.options.replicas,
-            ..Config::default()
+    fn bytes_max(&self, config: &jetstream::stream::Config) -> usize {
+        message_bytes_max(config).min(self.shared.connection.client().max_payload())
+    }
+
+    /// In a cluster of NATS, the server that has the stream may lose messages while this connection stays.
+    async fn check_end(&self, stream: &Stream, end: End) -> Result<(), Stop> {
+        let info = stream.get_info().await.map_err(|error| self.failed("look at", error))?;
+        match info.state.last_sequence {
+            last if last == end.sequence => Ok(()),
+            last => Err(Stop::Moved(format!("its last number is {last} and not {}", end.sequence))),
         }
     }
 
     async fn publish(
         &self,
         context: &jetstream::Context,
-        event: v1::Event,
-        sequence: u64,
+        stream: &Stream,
+        messages: &mut Messages,
+        event: &v1::Event,
+        end: End,
     ) -> Result<InFlight, Stop> {
         let position = to_position(&event.position.unwrap_or_default());
-        let origin = Origin { incarnation: self.boundary.incarnation, position };
         let subject = message::event_subject(&self.shared.options.prefix, self.name(), &event.event_type);
-        let headers = message::headers(&event, origin, self.shared.publisher(&self.held), sequence);
-        let bytes = event.data.len();
+        let mut message = messages.of(event, position, end);
+        if message.as_ref().is_none_or(|(headers, _)| headers.get(message::OMITTED).is_some()) {
+            // Somebody may have raised the limits of the stream.
+            let info = stream.get_info().await.map_err(|error| self.failed("look at", error))?;
+            messages.bytes_max = self.bytes_max(&info.config);
+            message = messages.of(event, position, end);
+        }
+        let Some((headers, payload)) = message else {
+            return Err(Stop::Stuck(format!(
+                "the stream {} takes messages of {} bytes, too few for the position of an event: raise its max_msg_size \
+                 and max_bytes",
+                self.stream, messages.bytes_max
+            )));
+        };
+        if let Some(omitted) = headers.get(message::OMITTED) {
+            tracing::warn!(boundary = self.name(), %position, %omitted, "an event is too large for NATS and is relayed in part");
+        }
         self.check()?;
-        match context.publish_with_headers(subject, headers, event.data).await {
+        match context.publish_with_headers(subject, headers, payload).await {
             Ok(acknowledged) => Ok(InFlight {
                 acknowledged: Box::pin(acknowledged.into_future()),
-                position,
-                sequence: sequence + 1,
+                end: End { sequence: end.sequence + 1, position },
             }),
-            Err(error) if error.kind() == PublishErrorKind::MaxPayloadExceeded => Err(Stop::Stuck(format!(
-                "the event at {position} has {bytes} bytes of data, more than the max_payload of NATS with its headers: \
-                 {error}"
-            ))),
             Err(error) => Err(Stop::Failed(format!("publish the event at {position}: {error}"))),
         }
     }
 
-    fn acknowledged(
-        &self,
-        (message, answer): (InFlight, Result<PublishAck, PublishError>),
-    ) -> Result<(), Stop> {
-        let InFlight { position, sequence, .. } = message;
+    fn acknowledged(&self, end: End, answer: Result<PublishAck, PublishError>) -> Result<(), Stop> {
+        let End { position, sequence } = end;
         match answer {
             Ok(ack) if ack.sequence == sequence && !ack.duplicate => {
-                *self.acknowledged.lock() = Some((sequence, position));
-                self.reached.send_replace(position);
+                self.advance(end);
                 self.shown.published(Some(position));
                 Ok(())
             }
@@ -317,6 +267,12 @@ impl EventRelay {
             }
             Err(error) => Err(Stop::Failed(format!("publish the event at {position}: {error}"))),
         }
+    }
+
+    fn advance(&self, end: End) {
+        *self.end.lock() = Some(end);
+        self.reached.send_replace(end.position);
+        self.shown.reached(end.position);
     }
 
     /// Stores now and then how far the stream is.
@@ -351,31 +307,9 @@ impl EventRelay {
     }
 }
 
-fn made_anew() -> Stop {
-    Stop::Moved("the connection was made anew".to_owned())
-}
-
-/// The event that a message of a stream is of.
-fn origin(name: &str, message: &StreamMessage) -> Result<Origin, Stop> {
-    let origin = message.headers.get(message::POSITION).and_then(|text| text.as_str().parse().ok());
-    origin.ok_or_else(|| {
-        let number = message.sequence;
-        Stop::Stuck(format!("message {number} of the stream {name} was not published by a relay: remove it"))
-    })
-}
-
-/// The positions of the events of a subscription.
-fn positions(messages: SubscriptionStream) -> impl futures::Stream<Item = Position> {
-    let events = |message: Result<v1::CatchUpSubscribeToEventsResponse, ApiError>| {
-        let events = match message {
-            Ok(v1::CatchUpSubscribeToEventsResponse { item: Some(Item::Events(batch)) }) => {
-                batch.into_events().unwrap_or_default()
-            }
-            Ok(_) | Err(_) => Vec::new(),
-        };
-        futures::stream::iter(events.into_iter().filter_map(|event| event.position.as_ref().map(to_position)))
-    };
-    messages.flat_map(events)
+/// Whether the stream has had the event and has removed it: its duplicate window outlasts a purge.
+fn was_removed(ack: &PublishAck, end: End) -> bool {
+    ack.duplicate && (1..end.sequence).contains(&ack.sequence)
 }
 
 /// The answer for the message that was sent first; none as long as there is none.
@@ -384,78 +318,4 @@ async fn first(in_flight: &mut VecDeque<InFlight>) -> (InFlight, Result<PublishA
     let answer = (&mut oldest.acknowledged).await;
     let oldest = in_flight.pop_front().expect("it is still there");
     (oldest, answer)
-}
-
-/// Behind which position a stream goes on whose last message is of the event at `last`.
-fn resume(
-    name: &str,
-    last: Option<Position>,
-    sequence: u64,
-    checkpoint: Option<Position>,
-    policy: MissingStream,
-) -> Result<Position, Stop> {
-    if seeded!(RelayFromCheckpoint) {
-        return Ok(checkpoint.unwrap_or(Position::START));
-    }
-    let published = checkpoint.filter(|checkpoint| *checkpoint > Position::START);
-    let lost = match (last, published) {
-        (Some(last), Some(published)) if last < published => {
-            format!("the stream {name} ends with the event at {last}, but was published up to {published}")
-        }
-        (Some(last), _) => return Ok(last),
-        (None, Some(published)) => {
-            format!("the stream {name} has nothing, but was published up to {published}")
-        }
-        (None, None) if sequence > 0 => {
-            format!(
-                "the {sequence} messages of the stream {name} were removed, so nobody knows which they were"
-            )
-        }
-        (None, None) => return Ok(Position::START),
-    };
-    match policy {
-        MissingStream::Stop => Err(Stop::Stuck(format!(
-            "{lost}: restore it, or set nats.missing_stream = \"replay\" to publish again what it lacks"
-        ))),
-        MissingStream::Replay => {
-            tracing::warn!(lost, "a relay publishes again what its stream lacks");
-            Ok(last.unwrap_or(Position::START))
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn at(prepare_position: i64) -> Position {
-        Position { commit_position: 1, prepare_position }
-    }
-
-    #[test]
-    fn a_stream_goes_on_behind_its_own_end_whatever_the_checkpoint_says() {
-        for policy in [MissingStream::Stop, MissingStream::Replay] {
-            let resumed = |last, sequence, checkpoint| resume("S", last, sequence, checkpoint, policy).ok();
-            assert_eq!(resumed(None, 0, None), Some(Position::START));
-            assert_eq!(resumed(None, 0, Some(Position::START)), Some(Position::START));
-            assert_eq!(resumed(Some(at(9)), 4, None), Some(at(9)));
-            assert_eq!(resumed(Some(at(9)), 4, Some(at(9))), Some(at(9)));
-            assert_eq!(resumed(Some(at(9)), 4, Some(at(5))), Some(at(9)));
-        }
-    }
-
-    #[test]
-    fn a_stream_that_has_lost_something_stops_its_relay_unless_it_may_replay() {
-        for (last, sequence, checkpoint, replayed) in [
-            (Some(at(5)), 4, Some(at(9)), at(5)),
-            (None, 0, Some(at(9)), Position::START),
-            (None, 4, Some(at(9)), Position::START),
-            (None, 4, None, Position::START),
-        ] {
-            let stopped = resume("S", last, sequence, checkpoint, MissingStream::Stop);
-            assert!(matches!(stopped, Err(Stop::Stuck(_))), "{stopped:?}");
-            let resumed = resume("S", last, sequence, checkpoint, MissingStream::Replay);
-            assert_eq!(resumed.ok(), Some(replayed));
-        }
-    }
 }

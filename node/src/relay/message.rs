@@ -3,6 +3,7 @@
 use std::{fmt, str::FromStr};
 
 use async_nats::HeaderMap;
+use bytes::Bytes;
 use tidemark_proto::v1;
 use tidemark_state_machine::seeded;
 use tidemark_storage::{EventId, Position};
@@ -12,6 +13,12 @@ pub(super) const POSITION: &str = "Tidemark-Position";
 
 /// The label of an event.
 pub(super) const EVENT_ID: &str = "Tidemark-Event-Id";
+
+/// The parts of an event that its message has no room for.
+pub(super) const OMITTED: &str = "Tidemark-Omitted";
+
+/// JetStream keeps the length of the headers in 16 bits and refuses longer ones (error 10097).
+const HEADER_BYTES_MAX: usize = u16::MAX as usize;
 
 /// The subject of the hints of a boundary.
 pub(super) fn hint_subject(prefix: &str, boundary: &str) -> String {
@@ -116,31 +123,113 @@ impl Publisher {
     }
 }
 
-/// The headers of an event that is to be the one behind `sequence` in its stream.
-pub(super) fn headers(event: &v1::Event, origin: Origin, publisher: Publisher, sequence: u64) -> HeaderMap {
-    let mut headers = publisher.headers();
-    let origin = origin.to_string();
-    headers.insert(async_nats::header::NATS_EXPECTED_LAST_SEQUENCE, sequence.to_string().as_str());
-    if !seeded!(RelayFromCheckpoint) {
-        // Within the stream's window a second net against repeats.
-        headers.insert(async_nats::header::NATS_MESSAGE_ID, origin.as_str());
+/// The end of a stream, which the next message is to follow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct End {
+    /// The last number that the stream has given.
+    pub(super) sequence: u64,
+    /// The last event that it has had.
+    pub(super) position: Position,
+}
+
+/// Makes the messages of one stream.
+pub(super) struct Messages {
+    pub(super) publisher: Publisher,
+    pub(super) incarnation: EventId,
+    /// Of headers and payload together.
+    pub(super) bytes_max: usize,
+}
+
+/// What a message can do without. Its position leads a consumer to the whole event.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Part {
+    Labels,
+    Data,
+    Attributes,
+    Metadata,
+}
+
+impl Part {
+    /// The most wanted first.
+    const ALL: [Self; 4] = [Self::Labels, Self::Data, Self::Attributes, Self::Metadata];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Labels => "labels",
+            Self::Data => "data",
+            Self::Attributes => "attributes",
+            Self::Metadata => "metadata",
+        }
     }
-    headers.insert(POSITION, origin.as_str());
-    headers.insert(EVENT_ID, header_text(&event.event_id).as_str());
-    headers.insert("Tidemark-Event-Type", header_text(&event.event_type).as_str());
-    headers.insert("Tidemark-Write-Id", event.write_id.as_str());
-    headers.insert("Content-Type", header_text(&event.content_type).as_str());
-    if let Some(at) = &event.date_created {
-        let ms = at.seconds.saturating_mul(1_000).saturating_add(i64::from(at.nanos / 1_000_000));
-        headers.insert("Tidemark-Date-Ms", ms.to_string().as_str());
+}
+
+impl Messages {
+    /// Headers and payload for the event at `position`, with as much of it as NATS takes; nothing if not even the position fits.
+    pub(super) fn of(&self, event: &v1::Event, position: Position, end: End) -> Option<(HeaderMap, Bytes)> {
+        let without = |omitted: &[Part]| {
+            let mut headers = self.headers(position, end);
+            let payload = add_parts(&mut headers, event, omitted);
+            let bytes = header_bytes(&headers);
+            (bytes <= HEADER_BYTES_MAX && bytes + payload.len() <= self.bytes_max)
+                .then_some((headers, payload))
+        };
+        without(&[]).or_else(|| {
+            let mut omitted = Part::ALL.to_vec();
+            for part in Part::ALL {
+                let fewer: Vec<_> = omitted.iter().copied().filter(|other| *other != part).collect();
+                if without(&fewer).is_some() {
+                    omitted = fewer;
+                }
+            }
+            without(&omitted)
+        })
     }
-    if !event.metadata.is_empty() {
-        headers.insert("Tidemark-Metadata", one_line(&event.metadata).as_str());
+
+    fn headers(&self, position: Position, end: End) -> HeaderMap {
+        let origin = |position| Origin { incarnation: self.incarnation, position }.to_string();
+        let mut headers = self.publisher.headers();
+        headers.insert(async_nats::header::NATS_EXPECTED_LAST_SEQUENCE, end.sequence.to_string());
+        if !seeded!(RelayFromCheckpoint) {
+            // Within the stream's window a second net against repeats.
+            headers.insert(async_nats::header::NATS_MESSAGE_ID, origin(position));
+        }
+        headers.insert(POSITION, origin(position));
+        headers.insert("Tidemark-Previous", origin(end.position));
+        headers
     }
-    if !event.attributes.is_empty() {
-        headers.insert("Tidemark-Attributes", attributes(&event.attributes).as_str());
+}
+
+/// Adds the headers of all other parts, and gives the payload.
+fn add_parts(headers: &mut HeaderMap, event: &v1::Event, omitted: &[Part]) -> Bytes {
+    if !omitted.contains(&Part::Labels) {
+        headers.insert(EVENT_ID, header_text(&event.event_id));
+        headers.insert("Tidemark-Event-Type", header_text(&event.event_type));
+        headers.insert("Tidemark-Write-Id", event.write_id.as_str());
+        headers.insert("Content-Type", header_text(&event.content_type));
+        if let Some(at) = &event.date_created {
+            let ms = at.seconds.saturating_mul(1_000).saturating_add(i64::from(at.nanos / 1_000_000));
+            headers.insert("Tidemark-Date-Ms", ms.to_string());
+        }
     }
-    headers
+    if !event.metadata.is_empty() && !omitted.contains(&Part::Metadata) {
+        headers.insert("Tidemark-Metadata", one_line(&event.metadata));
+    }
+    if !event.attributes.is_empty() && !omitted.contains(&Part::Attributes) {
+        headers.insert("Tidemark-Attributes", attributes(&event.attributes));
+    }
+    if !omitted.is_empty() {
+        headers.insert(OMITTED, omitted.iter().map(|part| part.name()).collect::<Vec<_>>().join(","));
+    }
+    if omitted.contains(&Part::Data) { Bytes::new() } else { event.data.clone() }
+}
+
+/// As the headers stand on the wire.
+fn header_bytes(headers: &HeaderMap) -> usize {
+    let lines = headers.iter().flat_map(|(name, values)| {
+        let name: &str = name.as_ref();
+        values.iter().map(|value| name.len() + ": \r\n".len() + value.as_str().len())
+    });
+    "NATS/1.0\r\n\r\n".len() + lines.sum::<usize>()
 }
 
 /// JSON on one line: line breaks can stand between tokens only, where a blank means the same.
@@ -207,7 +296,9 @@ mod tests {
         };
         let origin = "1/2/3".parse::<Origin>().expect("it is one");
         let publisher = Publisher { node_id: 2, epoch: EventId::new(5).expect("in range") };
-        let headers = headers(&event, origin, publisher, 41);
+        let messages = Messages { publisher, incarnation: origin.incarnation, bytes_max: 1_000 };
+        let end = End { sequence: 41, position: Position::START };
+        let (headers, _) = messages.of(&event, origin.position, end).expect("it fits");
         let value = |name: &str| headers.get(name).map(|value| value.as_str().to_owned());
         assert_eq!(value(EVENT_ID).as_deref(), Some("a%0Ab"));
         assert_eq!(value("Tidemark-Metadata").as_deref(), Some("{\"k\": 1}"));

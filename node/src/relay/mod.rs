@@ -10,7 +10,9 @@ mod connection;
 mod events;
 mod hints;
 mod message;
+mod resume;
 pub(crate) mod status;
+mod stream;
 mod supervisor;
 
 pub use connection::ConnectError;
@@ -22,7 +24,7 @@ use std::{
     time::Duration,
 };
 
-use tidemark_proto::v1::RelayState;
+use tidemark_proto::{ApiError, v1::RelayState};
 use tidemark_raft::{Handle, environment::Environment};
 
 use self::{connection::Connection, message::Publisher, status::Shown};
@@ -47,12 +49,12 @@ pub enum RelayMode {
     Event,
 }
 
-/// What a relay does when the stream that it has published to is gone, or ends before what was published.
+/// What a relay does when the stream that it has published to is gone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MissingStream {
     /// It stops: whoever reads the stream must know.
     Stop,
-    /// It publishes everything again that the stream lacks.
+    /// It publishes all events again, also into a stream that was purged.
     Replay,
 }
 
@@ -146,7 +148,7 @@ pub async fn start(parts: Parts, source: Source) -> Result<(), ConnectError> {
     let connection = Connection::open(source, node_id, &*environment.executor, Arc::clone(&states)).await?;
     let shared = Arc::new(Shared { raft, leases, catalog, api, states, options, connection });
     environment.executor.spawn(Box::pin(hints::listen(Arc::clone(&shared))));
-    environment.executor.spawn(Box::pin(supervisor::run(shared)));
+    environment.executor.spawn(Box::pin(supervisor::run(shared, Arc::clone(&environment.executor))));
     Ok(())
 }
 
@@ -168,4 +170,14 @@ enum Stop {
     /// Something that only people can put right.
     #[error("{0}")]
     Stuck(String),
+}
+
+impl From<ApiError> for Stop {
+    fn from(error: ApiError) -> Self {
+        if matches!(error, ApiError::BoundaryDeleted { .. }) {
+            Self::Deleted
+        } else {
+            Self::Failed(format!("read the boundary: {error}"))
+        }
+    }
 }

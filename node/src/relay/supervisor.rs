@@ -2,10 +2,11 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use futures::future::BoxFuture;
+use futures::{FutureExt, future::BoxFuture};
+use tidemark_raft::environment::Executor;
 use tidemark_state_machine::{Boundary, LeaseName, catalog::ADMIN_BOUNDARY};
 use tidemark_storage::EventId;
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 
 use super::{RelayMode, Shared, events, hints};
 
@@ -16,9 +17,8 @@ const GIVE_UP: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Runs as long as the node does.
-pub(super) async fn run(shared: Arc<Shared>) {
+pub(super) async fn run(shared: Arc<Shared>, executor: Arc<dyn Executor>) {
     // What is dropped ends with this task, and this task with the node.
-    let tracker = TaskTracker::new();
     let mut running = HashMap::<(String, EventId), Ends>::new();
     let mut changes = shared.catalog.changes();
     loop {
@@ -35,7 +35,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
             running.entry(life).or_insert_with(|| {
                 let token = CancellationToken::new();
                 let contending = contend(Arc::clone(&shared), Arc::clone(boundary));
-                tracker.spawn(token.clone().run_until_cancelled_owned(contending));
+                executor.spawn(token.clone().run_until_cancelled_owned(contending).map(drop).boxed());
                 Ends(token)
             });
         }

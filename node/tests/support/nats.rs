@@ -82,6 +82,11 @@ impl NatsServer {
         }
     }
 
+    /// The file with the first messages of a stream.
+    pub fn first_block(&self, stream: &str) -> PathBuf {
+        self.directory.path().join(format!("store/jetstream/$G/streams/{stream}/msgs/1.blk"))
+    }
+
     /// A client of it.
     pub async fn client(&self) -> async_nats::Client {
         async_nats::connect(self.url()).await.expect("it answers")
