@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::pages::all_pages;
 use crate::retry::Attempts;
 
 impl Client {
@@ -76,12 +77,12 @@ impl Client {
     /// As [`get_events`](Self::get_events).
     pub async fn list_boundaries(&self) -> Result<Vec<v1::Boundary>, Error> {
         let limit = self.options().max_message_bytes;
-        let answer = self
-            .call(self.patience(), &v1::ListBoundariesRequest {}, move |channel, request| async move {
-                let mut client = BoundariesClient::new(channel).max_decoding_message_size(limit);
-                client.list_boundaries(request).await
+        let ask = |request| async move {
+            self.call(self.patience(), &request, move |channel, request| async move {
+                BoundariesClient::new(channel).max_decoding_message_size(limit).list_boundaries(request).await
             })
-            .await?;
-        Ok(answer.boundaries)
+            .await
+        };
+        Ok(all_pages(v1::ListBoundariesRequest::default(), ask).await?.boundaries)
     }
 }

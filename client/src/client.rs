@@ -108,13 +108,12 @@ impl Client {
             message.idempotency_key = new_key();
         }
         let save = Bytes::from(message.encode_to_vec());
-        let idempotency_key = message.idempotency_key;
 
         let mut attempts = Attempts::until(deadline);
         let Some(_permit) = inner.admit(deadline).await else { return Err(attempts.out_of_time()) };
         while let Some(until) = attempts.next_deadline(inner.options.attempt_timeout) {
             let node = inner.topology.preferred();
-            match node.save(&save, until).await {
+            match node.save(&message, &save, until).await {
                 Ok(written) => {
                     node.succeeded();
                     return Ok(written);
@@ -128,7 +127,7 @@ impl Client {
                 }
             }
         }
-        Err(attempts.save_out_of_time(idempotency_key))
+        Err(attempts.save_out_of_time(message.idempotency_key))
     }
 
     /// What one node knows of every member.

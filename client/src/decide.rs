@@ -292,6 +292,7 @@ impl Decide {
             boundary: self.boundary.clone(),
             criteria: query.criteria.clone(),
             consistency: linearizable(),
+            ..Default::default()
         };
         let answer = self.client.get_latest_by_criteria(request).await?;
         let latest = answer.results.into_iter().map(|result| result.event).collect();

@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::pages::all_pages;
 use crate::retry::Attempts;
 
 impl Client {
@@ -22,7 +23,10 @@ impl Client {
         let request = v1::CreateIndexRequest { boundary: boundary.into(), definition: Some(definition) };
         let answer = self
             .call(self.patience(), &request, |channel, request| async move {
-                IndexesClient::new(channel).create_index(request).await
+                IndexesClient::new(channel)
+                    .max_decoding_message_size(self.options().max_message_bytes)
+                    .create_index(request)
+                    .await
             })
             .await?;
         Ok(answer.index.unwrap_or_default())
@@ -64,25 +68,28 @@ impl Client {
         let request = v1::GetIndexRequest { boundary: boundary.into(), name: name.into() };
         let answer = self
             .call(self.patience(), &request, |channel, request| async move {
-                IndexesClient::new(channel).get_index(request).await
+                IndexesClient::new(channel)
+                    .max_decoding_message_size(self.options().max_message_bytes)
+                    .get_index(request)
+                    .await
             })
             .await?;
         Ok(answer.index.unwrap_or_default())
     }
 
     /// The indexes of a boundary, ascending by name. With `include_built_in` also those that the store made by itself,
-    /// last.
+    /// last. With a `count`, one page of them.
     ///
     /// # Errors
     /// As [`get_events`](Self::get_events).
     pub async fn list_indexes(&self, request: v1::ListIndexesRequest) -> Result<Vec<v1::Index>, Error> {
         let limit = self.options().max_message_bytes;
-        let answer = self
-            .call(self.patience(), &request, move |channel, request| async move {
-                let mut client = IndexesClient::new(channel).max_decoding_message_size(limit);
-                client.list_indexes(request).await
+        let ask = |request| async move {
+            self.call(self.patience(), &request, move |channel, request| async move {
+                IndexesClient::new(channel).max_decoding_message_size(limit).list_indexes(request).await
             })
-            .await?;
-        Ok(answer.indexes)
+            .await
+        };
+        Ok(all_pages(request, ask).await?.indexes)
     }
 }

@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use prost::Message;
 use tidemark_proto::ApiError;
 use tidemark_proto::v1::event_store_client::EventStoreClient;
-use tidemark_proto::v1::{SaveEventsRequest, WriteResult};
+use tidemark_proto::v1::{GetServerInfoRequest, Limits, SaveEventsRequest, WriteResult};
 use tokio::time::{Instant, timeout_at};
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 
 use crate::error::Error;
+use crate::limits;
 use crate::options::Options;
 use crate::retry::Failure;
 use crate::save_stream::{SaveStream, no_answer};
@@ -32,6 +32,8 @@ pub(crate) struct Node {
     channel: Channel,
     max_message_bytes: usize,
     stream: Mutex<Option<Arc<SaveStream>>>,
+    /// As the node told them last.
+    limits: Mutex<Option<Limits>>,
     /// The node does not offer the stream.
     unary_only: AtomicBool,
     /// Failures since the last success; read on every success, hence outside the lock.
@@ -48,6 +50,7 @@ impl Node {
             channel,
             max_message_bytes: options.max_message_bytes,
             stream: Mutex::new(None),
+            limits: Mutex::new(None),
             unary_only: AtomicBool::new(false),
             failures: AtomicU32::new(0),
             avoid_until: Mutex::new(None),
@@ -64,10 +67,18 @@ impl Node {
     }
 
     /// One attempt to save, until the deadline of the attempt.
-    pub(crate) async fn save(&self, save: &Bytes, deadline: Instant) -> Result<WriteResult, Failure> {
+    pub(crate) async fn save(
+        &self,
+        save: &SaveEventsRequest,
+        encoded: &Bytes,
+        deadline: Instant,
+    ) -> Result<WriteResult, Failure> {
+        if encoded.len() > limits::UNCHECKED_BYTES_MAX {
+            Box::pin(self.check_limits(save, deadline)).await?;
+        }
         if !self.unary_only.load(Ordering::Relaxed) {
             let stream = self.stream();
-            let answer = stream.save(save.clone(), deadline).await;
+            let answer = stream.save(encoded.clone(), deadline).await;
             if answer.is_ok() || !stream.is_unsupported() {
                 return answer;
             }
@@ -77,11 +88,26 @@ impl Node {
         self.save_alone(save, deadline).await
     }
 
-    async fn save_alone(&self, save: &Bytes, deadline: Instant) -> Result<WriteResult, Failure> {
-        let save = SaveEventsRequest::decode(save.clone()).expect("the client encoded this save itself");
+    /// Asks again before it refuses: the node may have been started with other limits.
+    async fn check_limits(&self, save: &SaveEventsRequest, deadline: Instant) -> Result<(), Failure> {
+        let known = *self.limits.lock();
+        if known.is_some_and(|known| limits::check(save, &known).is_ok()) {
+            return Ok(());
+        }
+        let mut client = EventStoreClient::new(self.channel());
+        let told = match attempt(deadline, |_timeout| client.get_server_info(GetServerInfoRequest {})).await {
+            Ok(info) => info.limits.unwrap_or_default(),
+            Err(Failure::Refused(_)) => return Ok(()),
+            Err(Failure::Lost(error) | Failure::NotSent(error)) => return Err(Failure::NotSent(error)),
+        };
+        *self.limits.lock() = Some(told);
+        limits::check(save, &told).map_err(Failure::Refused)
+    }
+
+    async fn save_alone(&self, save: &SaveEventsRequest, deadline: Instant) -> Result<WriteResult, Failure> {
         let mut client = EventStoreClient::new(self.channel());
         attempt(deadline, |timeout| {
-            let mut request = Request::new(save);
+            let mut request = Request::new(save.clone());
             request.set_timeout(timeout);
             async move { client.save_events(request).await }
         })
@@ -139,7 +165,12 @@ where
 
 /// What a status says about the request that it answers.
 pub(crate) fn failure_of(status: &Status) -> Failure {
-    let error = ApiError::from(status);
+    let mut error = ApiError::from(status);
+    // tonic's status for a message above the limit of its receiver.
+    if let ApiError::Transport { code: Code::OutOfRange, message } = &mut error {
+        message
+            .push_str("; to receive larger answers, raise `max_message_bytes` in the options of the client");
+    }
     if error.is_lost() { Failure::Lost(error) } else { Failure::Refused(error) }
 }
 
@@ -158,6 +189,8 @@ fn endpoint(address: &str, options: &Options) -> Result<Endpoint, Error> {
         .http2_keep_alive_interval(options.keep_alive_interval)
         .keep_alive_timeout(options.keep_alive_timeout)
         .keep_alive_while_idle(true)
+        // Late answers to calls that were given up count as errors, and by default 1,024 of them end the connection.
+        .http2_max_local_error_reset_streams(None)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES))
 }

@@ -6,6 +6,7 @@ use tidemark_proto::v1;
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::pages::{FULL_PAGE, Paged, all_pages};
 use crate::reader::Reader;
 
 /// Of a page in [`Client::read_all`], unless the caller says otherwise.
@@ -55,7 +56,7 @@ impl Client {
     }
 
     /// The latest match of each criterion, all from one view. The answer's `context_position` is what to observe of
-    /// all criteria together, as one query.
+    /// all criteria together, as one query. With a `count`, one page of the results.
     ///
     /// # Errors
     /// As [`get_events`](Self::get_events); among them
@@ -64,13 +65,33 @@ impl Client {
         &self,
         request: v1::GetLatestByCriteriaRequest,
     ) -> Result<v1::GetLatestByCriteriaResponse, Error> {
-        self.event_store(request, |mut client, request| async move {
-            client.get_latest_by_criteria(request).await
-        })
-        .await
+        let ask = |request| {
+            self.event_store(request, |mut client, request| async move {
+                client.get_latest_by_criteria(request).await
+            })
+        };
+        if request.count > 0 {
+            return ask(request).await;
+        }
+        let mut paged = v1::GetLatestByCriteriaRequest { count: FULL_PAGE, ..request };
+        let mut all = ask(paged.clone()).await?;
+        while paged.turn(&mut all) {
+            let page = ask(paged.clone()).await?;
+            if page.context_position != all.context_position {
+                // A fact has changed between two pages, and may do so each time. One answer is of one view.
+                return ask(v1::GetLatestByCriteriaRequest {
+                    from_index: request.from_index,
+                    count: 0,
+                    ..paged
+                })
+                .await;
+            }
+            v1::GetLatestByCriteriaRequest::join(&mut all, page);
+        }
+        Ok(all)
     }
 
-    /// What a save observed, by the write id of its events: why they were allowed.
+    /// What a save observed, by the write id of its events: why they were allowed. With a `count`, one page of it.
     ///
     /// # Errors
     /// As [`get_events`](Self::get_events); [`ApiError::NotFound`](crate::ApiError::NotFound) if nothing in the
@@ -79,11 +100,13 @@ impl Client {
         &self,
         request: v1::GetWriteContextRequest,
     ) -> Result<v1::GetWriteContextResponse, Error> {
-        self.event_store(
-            request,
-            |mut client, request| async move { client.get_write_context(request).await },
-        )
-        .await
+        let ask = |request| {
+            self.event_store(
+                request,
+                |mut client, request| async move { client.get_write_context(request).await },
+            )
+        };
+        all_pages(request, ask).await
     }
 
     /// How far a source has been taken over into a boundary by saves with
@@ -99,7 +122,7 @@ impl Client {
             .await
     }
 
-    /// How one node would answer a query now: which indexes it uses and what it costs.
+    /// How one node would answer a query now: which indexes it uses and what it costs. With a `count`, one page of the plans.
     ///
     /// # Errors
     /// As [`get_events`](Self::get_events).
@@ -107,7 +130,12 @@ impl Client {
         &self,
         request: v1::ExplainQueryRequest,
     ) -> Result<v1::ExplainQueryResponse, Error> {
-        self.event_store(request, |mut client, request| async move { client.explain_query(request).await })
-            .await
+        let ask = |request| {
+            self.event_store(
+                request,
+                |mut client, request| async move { client.explain_query(request).await },
+            )
+        };
+        all_pages(request, ask).await
     }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tidemark_proto::{ApiError, Retry};
 use tokio::time::{Instant, sleep_until};
+use tonic::Code;
 
 use crate::error::Error;
 
@@ -78,8 +79,15 @@ impl Attempts {
         match failure {
             Failure::NotSent(error) => self.last = Some(error),
             Failure::Lost(error) => {
+                if error.code() == Code::ResourceExhausted {
+                    self.failed = self.failed.max(1);
+                }
                 self.may_be_written = MayBeWritten::Yes;
                 self.last = Some(error);
+            }
+            // Waiting frees no space. But only a repeat can tell what became of an earlier attempt.
+            Failure::Refused(error) if error.is_out_of_space() && !self.may_have_been_done() => {
+                return Err(error);
             }
             Failure::Refused(error) => {
                 match error.retryable() {
@@ -152,6 +160,25 @@ mod tests {
         };
         let pause = attempts().next_pause(Failure::Refused(full));
         assert!(pause.is_ok_and(|pause| pause >= PAUSE_FIRST / 2));
+    }
+
+    #[test]
+    fn a_save_that_ended_in_an_exhausted_transport_is_unknown_and_repeated_after_a_pause() {
+        let mut attempts = attempts();
+        let failure = crate::node::failure_of(&tonic::Status::resource_exhausted("too_many_resets"));
+        assert!(attempts.next_pause(failure).is_ok_and(|pause| pause >= PAUSE_FIRST / 2));
+        assert!(matches!(attempts.save_out_of_time("k".to_owned()), Error::OutcomeUnknown { .. }));
+    }
+
+    #[test]
+    fn full_disks_end_the_attempts_unless_one_may_have_been_written() {
+        let limit = tidemark_proto::MIN_FREE_BYTES_LIMIT.to_owned();
+        let full =
+            ApiError::LimitExceeded { limit, maximum: 2, actual: 1, kind: tidemark_proto::LimitKind::Queue };
+        assert_eq!(attempts().next_pause(Failure::Refused(full.clone())), Err(full.clone()));
+        let mut attempts = attempts();
+        attempts.next_pause(Failure::Lost(ApiError::Stopping)).expect("it is repeated");
+        assert!(attempts.next_pause(Failure::Refused(full)).is_ok());
     }
 
     #[test]

@@ -18,11 +18,30 @@ impl Client {
         request: v1::ListScheduledRequest,
     ) -> Result<v1::ListScheduledResponse, Error> {
         let limit = self.options().max_message_bytes;
-        self.call(self.patience(), &request, move |channel, request| async move {
+        let page = self.call(self.patience(), &request, move |channel, request| async move {
             let mut client = SchedulesClient::new(channel).max_decoding_message_size(limit);
             client.list_scheduled(request).await
-        })
-        .await
+        });
+        let mut page = page.await?;
+        for mut event in std::mem::take(&mut page.events) {
+            if let Some(condition) = event.condition.as_mut().filter(|condition| condition.next_index > 0) {
+                let rest = v1::GetWriteContextRequest {
+                    boundary: request.boundary.clone(),
+                    consistency: request.consistency,
+                    handle: condition.handle,
+                    from_index: std::mem::take(&mut condition.next_index),
+                    ..Default::default()
+                };
+                match self.get_write_context(rest).await {
+                    Ok(rest) => condition.fire_if.extend(rest.observations),
+                    // It is not pending any more.
+                    Err(Error::Api(ApiError::NotFound { .. })) => continue,
+                    Err(error) => return Err(error),
+                }
+            }
+            page.events.push(event);
+        }
+        Ok(page)
     }
 
     /// Takes an event back that has not happened. It is named by its position, which the save gave.

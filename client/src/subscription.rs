@@ -11,13 +11,15 @@ use futures::Stream;
 use futures::stream::try_unfold;
 use tidemark_proto::v1::catch_up_subscribe_to_events_response::Item;
 use tidemark_proto::v1::subscriptions_client::SubscriptionsClient;
-use tidemark_proto::{ApiError, v1};
+use tidemark_proto::{ApiError, INCARNATION_KEY, v1};
 use tokio::time::{Instant, timeout_at};
-use tonic::{Code, Streaming};
+use tonic::metadata::AsciiMetadataValue;
+use tonic::{Code, Request, Streaming};
 
 use crate::client::Client;
 use crate::error::Error;
 use crate::node::{Node, attempt, failure_of};
+use crate::pages::all_pages;
 use crate::retry::{Attempts, Failure};
 use crate::save_stream::no_answer;
 
@@ -59,6 +61,8 @@ pub enum Received {
 /// the position that it kept itself, best in one transaction with what it made of the events; or behind one that it let the
 /// store keep with [`commit`](Self::commit) and asks for with `resume`.
 ///
+/// If the boundary was deleted and created again meanwhile, the subscription ends with [`ApiError::BoundaryDeleted`].
+///
 /// # A name
 /// With a `subscriber_name` nobody else in the cluster is subscribed to the boundary under that name at the same time. A
 /// name that is taken is [`ApiError::SubscriberBusy`]; one that this subscription has had is waited for.
@@ -92,6 +96,8 @@ pub struct Subscription {
     received: Option<v1::Position>,
     /// A node has said that the subscription is there.
     was_started: bool,
+    /// Of the boundary, as the first node named it. Nodes of earlier releases name none.
+    incarnation: Option<AsciiMetadataValue>,
     /// Since something went wrong, unless it has gone well since.
     attempts: Option<Attempts>,
 }
@@ -126,6 +132,7 @@ impl Client {
             arrived: Vec::new().into_iter(),
             received: None,
             was_started: false,
+            incarnation: None,
             attempts: None,
         }
     }
@@ -141,14 +148,20 @@ impl Client {
         subscriber_name: impl Into<String>,
         position: v1::Position,
     ) -> Result<v1::Position, Error> {
-        let request = v1::CommitPositionRequest {
-            boundary: boundary.into(),
-            subscriber_name: subscriber_name.into(),
-            position: Some(position),
-        };
+        self.commit_within(None, boundary.into(), subscriber_name.into(), position).await
+    }
+
+    async fn commit_within(
+        &self,
+        incarnation: Option<&AsciiMetadataValue>,
+        boundary: String,
+        subscriber_name: String,
+        position: v1::Position,
+    ) -> Result<v1::Position, Error> {
+        let request = v1::CommitPositionRequest { boundary, subscriber_name, position: Some(position) };
         let answer = self
             .call(self.patience(), &request, |channel, request| async move {
-                SubscriptionsClient::new(channel).commit_position(request).await
+                SubscriptionsClient::new(channel).commit_position(within(incarnation, request)).await
             })
             .await?;
         Ok(answer.position.unwrap_or(position))
@@ -163,12 +176,20 @@ impl Client {
         boundary: impl Into<String>,
     ) -> Result<v1::ListSubscriptionsResponse, Error> {
         let limit = self.options().max_message_bytes;
-        let request = v1::ListSubscriptionsRequest { boundary: boundary.into() };
-        self.call(self.patience(), &request, move |channel, request| async move {
-            let mut client = SubscriptionsClient::new(channel).max_decoding_message_size(limit);
-            client.list_subscriptions(request).await
-        })
-        .await
+        let request = v1::ListSubscriptionsRequest { boundary: boundary.into(), ..Default::default() };
+        let ask = |request| async move {
+            self.call(self.patience(), &request, move |channel, request| async move {
+                SubscriptionsClient::new(channel)
+                    .max_decoding_message_size(limit)
+                    .list_subscriptions(request)
+                    .await
+            })
+            .await
+        };
+        let mut all = all_pages(request, ask).await?;
+        all.unanswered.sort_by_key(|node| node.node_id);
+        all.unanswered.dedup_by_key(|node| node.node_id);
+        Ok(all)
     }
 }
 
@@ -218,7 +239,9 @@ impl Subscription {
     pub async fn commit(&self) -> Result<(), Error> {
         let Some(position) = self.received else { return Ok(()) };
         let (boundary, name) = (&self.request.boundary, &self.request.subscriber_name);
-        self.client.commit_position(boundary, name, position).await?;
+        self.client
+            .commit_within(self.incarnation.as_ref(), boundary.clone(), name.clone(), position)
+            .await?;
         Ok(())
     }
 
@@ -290,7 +313,10 @@ impl Subscription {
                     request.after_position = Some(received);
                     request.resume = false;
                 }
-                let messages = open(&self.client, node, request, Instant::now() + attempt_timeout).await?;
+                let request = within(self.incarnation.as_ref(), Request::new(request));
+                let (messages, incarnation) =
+                    open(&self.client, node, request, Instant::now() + attempt_timeout).await?;
+                self.incarnation = self.incarnation.take().or(incarnation);
                 let heard_at = Instant::now();
                 none.insert(Open { node: node.clone(), node_id: 0, messages, heard_at })
             }
@@ -315,16 +341,28 @@ impl Subscription {
     }
 }
 
+fn within<T>(incarnation: Option<&AsciiMetadataValue>, mut request: Request<T>) -> Request<T> {
+    if let Some(incarnation) = incarnation {
+        request.metadata_mut().insert(INCARNATION_KEY, incarnation.clone());
+    }
+    request
+}
+
 async fn open(
     client: &Client,
     node: &Node,
-    request: v1::CatchUpSubscribeToEventsRequest,
+    request: Request<v1::CatchUpSubscribeToEventsRequest>,
     until: Instant,
-) -> Result<Streaming<v1::CatchUpSubscribeToEventsResponse>, Failure> {
+) -> Result<(Streaming<v1::CatchUpSubscribeToEventsResponse>, Option<AsciiMetadataValue>), Failure> {
     let limit = client.options().max_message_bytes;
     let mut service = SubscriptionsClient::new(node.channel()).max_decoding_message_size(limit);
     // The node is given no deadline: it would end the whole stream.
-    attempt(until, |_timeout| async move { service.catch_up_subscribe_to_events(request).await }).await
+    attempt(until, |_timeout| async move {
+        let response = service.catch_up_subscribe_to_events(request).await?;
+        let incarnation = response.metadata().get(INCARNATION_KEY).cloned();
+        Ok(response.map(|messages| (messages, incarnation)))
+    })
+    .await
 }
 
 fn ended() -> ApiError {

@@ -78,7 +78,10 @@ impl Topology {
     /// Draws the conclusions from a failed attempt.
     pub(crate) fn learn_from(&self, node: &Arc<Node>, failure: &Failure) {
         match failure {
+            // The node is busy, not gone.
+            Failure::Lost(error) if error.code() == Code::ResourceExhausted => {}
             Failure::NotSent(_) | Failure::Lost(_) => self.node_failed(node),
+            Failure::Refused(error) if error.is_out_of_connections() => self.node_failed(node),
             Failure::Refused(error) => match error {
                 ApiError::NotLeader { leader } => match leader {
                     Some(hint) if !hint.address.is_empty() => self.follow(node, hint),

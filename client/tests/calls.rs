@@ -34,22 +34,32 @@ async fn reads_other_than_of_events_arrive_and_come_back_as_they_are() {
         results: vec![LatestEvent { event: Some(event(3)) }, LatestEvent { event: None }],
         context_position: Some(at(3)),
         read_state: None,
+        ..Default::default()
     };
     let answer = latest.clone();
     state.latest.on(move |_, _| Ok(answer.clone()));
     let criteria = vec![tag("colour").eq("red").into(), tag("colour").eq("blue").into()];
-    let request = GetLatestByCriteriaRequest { boundary: boundary(), criteria, consistency: None };
+    let request = GetLatestByCriteriaRequest {
+        boundary: boundary(),
+        criteria,
+        consistency: None,
+        ..Default::default()
+    };
     assert_eq!(client.get_latest_by_criteria(request.clone()).await, Ok(latest));
-    assert_eq!(state.latest.asked(), [request]);
+    assert_eq!(state.latest.asked(), [GetLatestByCriteriaRequest { count: u32::MAX, ..request }]);
 
     let observations = vec![Observation { query: None, position: Some(at(2)) }];
-    let context = GetWriteContextResponse { observations, read_state: None };
+    let context = GetWriteContextResponse { observations, read_state: None, ..Default::default() };
     let answer = context.clone();
     state.write_contexts.on(move |_, _| Ok(answer.clone()));
-    let request =
-        GetWriteContextRequest { boundary: boundary(), write_id: "w".to_owned(), consistency: None };
+    let request = GetWriteContextRequest {
+        boundary: boundary(),
+        write_id: "w".to_owned(),
+        consistency: None,
+        ..Default::default()
+    };
     assert_eq!(client.get_write_context(request.clone()).await, Ok(context));
-    assert_eq!(state.write_contexts.asked(), [request]);
+    assert_eq!(state.write_contexts.asked(), [GetWriteContextRequest { count: u32::MAX, ..request }]);
 
     let tracking = Tracking { source: "billing".to_owned(), position: 17 };
     let tracking = GetTrackingResponse { tracking: Some(tracking), read_state: None };
@@ -64,9 +74,10 @@ async fn reads_other_than_of_events_arrive_and_come_back_as_they_are() {
     let answer = explained.clone();
     state.explained.on(move |_, _| Ok(answer.clone()));
     let query = Some(tag("colour").eq("red").into());
-    let request = ExplainQueryRequest { boundary: boundary(), query, consistency: None };
+    let request =
+        ExplainQueryRequest { boundary: boundary(), query, consistency: None, ..Default::default() };
     assert_eq!(client.explain_query(request.clone()).await, Ok(explained));
-    assert_eq!(state.explained.asked(), [request]);
+    assert_eq!(state.explained.asked(), [ExplainQueryRequest { count: u32::MAX, ..request }]);
 }
 
 #[tokio::test]
@@ -75,13 +86,17 @@ async fn index_calls_arrive_and_come_back_as_they_are() {
     let (state, client) = (&node.state, client(&node));
     state.created_indexes.on(|_, _| Ok(CreateIndexResponse { index: Some(index("colours")) }));
     state.indexes.on(|_, _| Ok(GetIndexResponse { index: Some(index("colours")) }));
-    state
-        .index_lists
-        .on(|_, _| Ok(ListIndexesResponse { indexes: vec![index("colours"), index("__eventType")] }));
+    state.index_lists.on(|_, _| {
+        Ok(ListIndexesResponse {
+            indexes: vec![index("colours"), index("__eventType")],
+            ..Default::default()
+        })
+    });
 
     assert_eq!(client.create_index("orders", definition("colours")).await, Ok(index("colours")));
     assert_eq!(client.get_index("orders", "colours").await, Ok(index("colours")));
-    let list = ListIndexesRequest { boundary: "orders".to_owned(), include_built_in: true };
+    let list =
+        ListIndexesRequest { boundary: "orders".to_owned(), include_built_in: true, ..Default::default() };
     let listed = client.list_indexes(list.clone()).await;
     assert_eq!(listed, Ok(vec![index("colours"), index("__eventType")]));
     assert_eq!(client.drop_index("orders", "colours").await, Ok(()));
@@ -90,7 +105,7 @@ async fn index_calls_arrive_and_come_back_as_they_are() {
     let created = CreateIndexRequest { boundary: boundary.clone(), definition: Some(definition("colours")) };
     assert_eq!(state.created_indexes.asked(), [created]);
     assert_eq!(state.indexes.asked(), [GetIndexRequest { boundary: boundary.clone(), name: name.clone() }]);
-    assert_eq!(state.index_lists.asked(), [list]);
+    assert_eq!(state.index_lists.asked(), [ListIndexesRequest { count: u32::MAX, ..list }]);
     assert_eq!(state.dropped_indexes.asked(), [DropIndexRequest { boundary, name }]);
 }
 
@@ -187,4 +202,21 @@ async fn final_answers_are_not_repeated_and_do_not_make_the_client_turn_to_anoth
         state.created_indexes.asked().len() + state.latest.asked().len() + state.indexes.asked().len()
     });
     assert_eq!(asked, [3, 0]);
+}
+
+#[tokio::test]
+async fn latest_matches_are_of_one_view_although_a_fact_changes_between_their_pages() {
+    let node = node();
+    let answer = |numbers: &[i64], context, next_index| GetLatestByCriteriaResponse {
+        results: numbers.iter().map(|number| LatestEvent { event: Some(event(*number)) }).collect(),
+        context_position: Some(at(context)),
+        next_index,
+        ..Default::default()
+    };
+    node.state.latest.on(move |_, request| match (request.count, request.from_index) {
+        (0, _) => Ok(answer(&[3, 4], 4, 0)),
+        (_, 0) => Ok(answer(&[1], 2, 1)),
+        _ => Ok(answer(&[4], 4, 0)),
+    });
+    assert_eq!(client(&node).get_latest_by_criteria(Default::default()).await, Ok(answer(&[3, 4], 4, 0)));
 }

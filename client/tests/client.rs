@@ -498,3 +498,48 @@ async fn a_built_save_arrives_as_it_was_built() {
     assert_eq!(event.attributes.len(), 2);
     assert_eq!(event.attributes[1].value, Some(v1::attribute::Value::Integer(-4)));
 }
+
+#[tokio::test]
+async fn a_save_above_the_limits_of_its_node_is_not_sent() {
+    let node = node();
+    let client = client(&node);
+    let sized = |bytes| SaveRequest::new("orders").event(EventToSave::new("Scanned", vec![0; bytes]));
+    client.save(sized(1 << 20)).await.unwrap();
+    let refusal = ApiError::too_large("max_event_bytes", 1 << 20, (1 << 20) + 1);
+    assert_eq!(client.save(sized((1 << 20) + 1)).await, Err(refusal.into()));
+    assert_eq!(node.state.attempts.lock().len(), 1);
+}
+
+/// The answers that were on their way to calls that had been given up counted as errors of the connection.
+#[tokio::test]
+async fn thousands_of_calls_that_are_given_up_leave_the_connection_open() {
+    let node = node();
+    let patient = Duration::from_secs(60);
+    let options = Options {
+        keep_alive_timeout: patient,
+        attempt_timeout: patient,
+        request_timeout: patient,
+        ..Options::new([&node.address])
+    };
+    let client = Client::connect(options).await.unwrap();
+    client.save(save()).await.unwrap();
+    let page = v1::ReadEventsResponse {
+        events: vec![Event {
+            position: Some(Position::default()),
+            data: vec![0; 40_000].into(),
+            ..Default::default()
+        }],
+        next_position: Some(Position::default()),
+        read_state: Some(v1::ReadState::default()),
+        ..Default::default()
+    };
+    node.state.streamed_reads.on(move |_, _| vec![mock::Step::Send(page.clone()); 20]);
+    let give_up = async |_| {
+        for _ in 0..60 {
+            client.read_events(Default::default()).next().await.unwrap();
+        }
+    };
+    join_all((0..50).map(give_up)).await;
+    client.save(save()).await.unwrap();
+    assert_eq!(node.state.streams.load(Ordering::SeqCst), 1, "the stream of saves was opened again");
+}

@@ -249,7 +249,12 @@ async fn several_facts_are_each_observed_where_they_were_read() {
     });
     node.state.latest.on(|_, _| {
         let results = [None, Some(event(40)), Some(event(30))].map(|event| LatestEvent { event }).into();
-        Ok(GetLatestByCriteriaResponse { results, context_position: Some(at(40)), read_state: None })
+        Ok(GetLatestByCriteriaResponse {
+            results,
+            context_position: Some(at(40)),
+            read_state: None,
+            ..Default::default()
+        })
     });
     let saves = record(&node, |_| Reply::Write);
     let balances = || tag("account").eq("a").or(tag("account").eq("b")).or(tag("account").eq("c"));
@@ -274,7 +279,9 @@ async fn several_facts_are_each_observed_where_they_were_read() {
     let asked = v1::GetLatestByCriteriaRequest {
         boundary: "flights".to_owned(),
         criteria: v1::Query::from(balances()).criteria,
+        count: u32::MAX,
         consistency: linearizable(),
+        ..Default::default()
     };
     assert_eq!(latest, asked);
     let save = saves.lock()[0].clone();

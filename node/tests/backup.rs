@@ -1,5 +1,7 @@
 //! Backups of real nodes: one moment, every bit of it checked, and a new cluster that goes on from there.
 
+#[cfg(feature = "sqlite")]
+mod database;
 #[allow(dead_code)] // Each test binary uses a part of it.
 mod support;
 
@@ -77,7 +79,12 @@ impl Known {
         let write_id = events.last().expect("there are events").write_id.clone();
         let boundary = || "orders".to_owned();
         let scheduled = v1::ListScheduledRequest { boundary: boundary(), count: 100, ..Default::default() };
-        let context = v1::GetWriteContextRequest { boundary: boundary(), write_id, consistency: None };
+        let context = v1::GetWriteContextRequest {
+            boundary: boundary(),
+            write_id,
+            consistency: None,
+            ..Default::default()
+        };
         let parked = v1::ListParkedRequest {
             boundary: boundary(),
             group: "billing".to_owned(),

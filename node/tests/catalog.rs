@@ -148,7 +148,11 @@ async fn nothing_of_a_deleted_boundary_is_seen_in_the_next_one_of_its_name() {
         let statistics = client.get_boundary("orders").await.expect("described").statistics;
         assert_eq!(statistics, Some(v1::BoundaryStatistics::default()));
         let indexes = client
-            .list_indexes(v1::ListIndexesRequest { boundary: "orders".to_owned(), include_built_in: true })
+            .list_indexes(v1::ListIndexesRequest {
+                boundary: "orders".to_owned(),
+                include_built_in: true,
+                ..Default::default()
+            })
             .await
             .expect("listed");
         assert_eq!(indexes.len(), 1, "only the one on the event type: {indexes:?}");

@@ -120,6 +120,7 @@ async fn happens_only_if_facts_hold(engine: Engine) {
             boundary: "orders".to_owned(),
             write_id: overdue.write_id.clone(),
             consistency: None,
+            ..Default::default()
         };
         let context = client.get_write_context(request).await.expect("it is there");
         assert_eq!(context.observations.len(), 1);

@@ -207,6 +207,7 @@ impl Run {
             boundary: self.boundary.clone(),
             criteria: criteria.iter().map(|tags| criterion(tags)).collect(),
             consistency: None,
+            ..Default::default()
         };
         let latest = self.node().get_latest_by_criteria(request).await.expect("it is answered").into_inner();
         let found: Vec<_> = latest
@@ -223,7 +224,8 @@ impl Run {
     async fn audit(&mut self) {
         for (write_id, observed) in std::mem::take(&mut self.write_ids) {
             let boundary = self.boundary.clone();
-            let request = v1::GetWriteContextRequest { boundary, write_id, consistency: None };
+            let request =
+                v1::GetWriteContextRequest { boundary, write_id, consistency: None, ..Default::default() };
             let context = self.node().get_write_context(request).await.expect("the save exists").into_inner();
             assert_eq!(context.observations.len(), observed);
         }

@@ -340,3 +340,24 @@ async fn a_subscriber_that_is_slow_misses_nothing_and_disturbs_nobody() {
     assert_eq!(events(&mut quick, COUNT).await, (0..COUNT).collect::<Vec<_>>());
     assert_eq!(events(&mut slow, COUNT).await, (0..COUNT).collect::<Vec<_>>());
 }
+
+/// A subscriber that came back went on in the new boundary, and stored its old position there.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_subscription_neither_goes_on_nor_commits_in_a_boundary_that_was_created_again() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let client = cluster.client(0).await;
+    create(&client, boundary("orders")).await;
+    save(&client, 0..1).await;
+    let mut subscription = client.subscribe(v1::CatchUpSubscribeToEventsRequest {
+        subscriber_name: "search".to_owned(),
+        ..from_start()
+    });
+    assert_eq!(until_caught_up(&mut subscription).await, [0]);
+    client.delete_boundary("orders").await.expect("deleted");
+    while received(&mut subscription).await.is_ok() {}
+    wait_until("the name is free", async || client.create_boundary(boundary("orders")).await.is_ok()).await;
+    save(&client, 1..2).await;
+    let deleted = || Error::Api(ApiError::BoundaryDeleted { boundary: "orders".to_owned() });
+    assert_eq!(subscription.commit().await, Err(deleted()));
+    assert_eq!(received(&mut subscription).await, Err(deleted()));
+}

@@ -432,7 +432,8 @@ impl EventStore for Services {
         &self,
         _request: Request<GetServerInfoRequest>,
     ) -> Result<Response<GetServerInfoResponse>, Status> {
-        Ok(Response::new(GetServerInfoResponse { engine: "mock".to_owned(), ..Default::default() }))
+        let limits = Some(Limits { max_event_bytes: 1 << 20, ..Default::default() });
+        Ok(Response::new(GetServerInfoResponse { engine: "mock".to_owned(), limits, ..Default::default() }))
     }
 }
 
@@ -476,7 +477,7 @@ impl Boundaries for Services {
         _request: Request<ListBoundariesRequest>,
     ) -> Result<Response<ListBoundariesResponse>, Status> {
         let boundaries = vec![Boundary { incarnation: 7, ..Default::default() }];
-        Ok(Response::new(ListBoundariesResponse { boundaries }))
+        Ok(Response::new(ListBoundariesResponse { boundaries, ..Default::default() }))
     }
 }
 

@@ -23,8 +23,12 @@ pub struct ContextArgs {
 
 /// Runs it.
 pub async fn run(client: &Client, args: ContextArgs, output: Output) -> Result<(), CliError> {
-    let request =
-        GetWriteContextRequest { boundary: args.boundary, write_id: args.write_id, consistency: None };
+    let request = GetWriteContextRequest {
+        boundary: args.boundary,
+        write_id: args.write_id,
+        consistency: None,
+        ..Default::default()
+    };
     let context = client.get_write_context(request).await?;
     if output.form() == Form::Json {
         let observation = |observation: &Observation| {

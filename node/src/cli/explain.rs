@@ -26,8 +26,12 @@ pub struct ExplainArgs {
 /// Runs it.
 pub async fn run(client: &Client, args: ExplainArgs, output: Output) -> Result<(), CliError> {
     let QueryText(query) = args.query;
-    let request =
-        ExplainQueryRequest { boundary: args.boundary.clone(), query: Some(query), consistency: None };
+    let request = ExplainQueryRequest {
+        boundary: args.boundary.clone(),
+        query: Some(query),
+        consistency: None,
+        ..Default::default()
+    };
     let plan = client.explain_query(request).await?;
     let latest = observed_text(plan.latest_position.as_ref());
     if output.form() == Form::Json {

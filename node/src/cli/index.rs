@@ -178,7 +178,7 @@ fn conditions(query: Query) -> Result<(Vec<Tag>, ConditionCombinator), CliError>
 }
 
 async fn list(client: &Client, boundary: String, all: bool, output: Output) -> Result<(), CliError> {
-    let request = ListIndexesRequest { boundary, include_built_in: all };
+    let request = ListIndexesRequest { boundary, include_built_in: all, ..Default::default() };
     let indexes = client.list_indexes(request).await?;
     if output.form() == Form::Json {
         return output.json(&indexes.iter().map(as_json).collect::<Vec<_>>());

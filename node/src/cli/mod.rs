@@ -208,6 +208,8 @@ impl Connection {
     fn options(&self) -> Options {
         Options {
             request_timeout: Duration::from_secs(self.timeout.max(1)),
+            // The command shows whatever a node was configured to take.
+            max_message_bytes: usize::MAX,
             ..Options::new(self.url.iter().cloned())
         }
     }
@@ -249,7 +251,10 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
         Command::Boundary { connection, command } => {
             boundary::run(&connection.client().await?, command, output).await
         }
-        Command::Append { connection, args } => append::run(&connection.client().await?, args, output).await,
+        Command::Append { connection, args } => match connection.client().await {
+            Ok(client) => append::run(&client, args, output).await,
+            Err(error) => append::not_begun(error, output),
+        },
         Command::Read { connection, args } => read::run(&connection.client().await?, args, output).await,
         Command::Subscribe { connection, args } => {
             subscribe::run(&connection.client().await?, args, output).await

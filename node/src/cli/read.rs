@@ -2,6 +2,7 @@
 
 use std::str::FromStr;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::{Args, ValueEnum};
 use serde_json::{json, value::RawValue};
 use tidemark_client::Client;
@@ -136,6 +137,7 @@ async fn latest(
         boundary: args.boundary.clone(),
         criteria: query.criteria,
         consistency: Some(args.consistency.into()),
+        ..Default::default()
     };
     Ok(client.get_latest_by_criteria(request).await?)
 }
@@ -234,11 +236,11 @@ pub(super) fn ndjson(event: &Event) -> Result<String, CliError> {
         .collect();
     let text = |value: &str| serde_json::to_string(value).map_err(failed);
     let mut line = format!(
-        "{{\"position\":{},\"event_id\":{},\"event_type\":{},\"data\":{}",
+        "{{\"position\":{},\"event_id\":{},\"event_type\":{}{}",
         text(&shown(event.position.as_ref()))?,
         text(&event.event_id)?,
         text(&event.event_type)?,
-        payload(&event.data)?,
+        data_fields(event)?,
     );
     if !event.metadata.is_empty() {
         line.push_str(&format!(",\"metadata\":{}", payload(&event.metadata)?));
@@ -246,12 +248,33 @@ pub(super) fn ndjson(event: &Event) -> Result<String, CliError> {
     if !attributes.is_empty() {
         line.push_str(&format!(",\"attributes\":{}", serde_json::Value::Object(attributes)));
     }
+    if let (Some(created), Some(expires)) = (&event.date_created, &event.expires_at) {
+        let ms =
+            |at: &prost_types::Timestamp| i128::from(at.seconds) * 1_000 + i128::from(at.nanos / 1_000_000);
+        let ttl_ms = ms(expires) - ms(created);
+        line.push_str(&format!(",\"ttl_ms\":{ttl_ms},\"expires_at\":{}", text(&timestamp(expires))?));
+    }
     if let Some(condition) = &event.condition {
         let fire_if: Vec<_> = condition.fire_if.iter().map(expectation_text).collect();
         line.push_str(&format!(",\"handle\":{},\"fire_if\":{}", condition.handle, json!(fire_if)));
     }
     line.push_str(&format!(",\"write_id\":{},\"date\":{}}}", text(&event.write_id)?, text(&date(event))?));
     Ok(line)
+}
+
+/// The fields that hold the data, each after a comma. Other content types than JSON keep every byte in `data_base64`, and have
+/// `data` too if they are text.
+fn data_fields(event: &Event) -> Result<String, CliError> {
+    let is_json = matches!(event.content_type.as_str(), "" | "application/json");
+    let mut fields = String::new();
+    if is_json || str::from_utf8(&event.data).is_ok() {
+        fields = format!(",\"data\":{}", payload(&event.data)?);
+    }
+    if !is_json {
+        let (content_type, encoded) = (json!(event.content_type), BASE64_STANDARD.encode(&event.data));
+        fields.push_str(&format!(",\"content_type\":{content_type},\"data_base64\":\"{encoded}\""));
+    }
+    Ok(fields)
 }
 
 /// JSON on one line with its numbers as they are stored; payloads of other content types as a text.

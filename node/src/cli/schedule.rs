@@ -84,8 +84,7 @@ struct When {
 pub async fn run(client: &Client, command: ScheduleCommand, output: Output) -> Result<(), CliError> {
     match command {
         ScheduleCommand::List { boundary, limit } => {
-            let request = ListScheduledRequest { boundary, count: limit, ..Default::default() };
-            list(&client.list_scheduled(request).await?, output)
+            list(&next_events(client, &boundary, limit).await?, output)
         }
         ScheduleCommand::Cancel { boundary, event } => {
             match event {
@@ -162,6 +161,22 @@ fn outcome(found: &GetScheduledOutcomeResponse, output: Output) -> Result<(), Cl
     match output.form() {
         Form::Json => output.json(&json),
         Form::Human => output.line(text),
+    }
+}
+
+/// The next `limit` events. A page holds fewer if they are large.
+async fn next_events(client: &Client, boundary: &str, limit: u32) -> Result<ListScheduledResponse, CliError> {
+    let mut request =
+        ListScheduledRequest { boundary: boundary.to_owned(), count: limit, ..Default::default() };
+    let mut events = Vec::new();
+    loop {
+        let page = client.list_scheduled(request.clone()).await?;
+        events.extend(page.events);
+        request.count = limit.saturating_sub(u32::try_from(events.len()).unwrap_or(limit));
+        request.from_position = page.next_position;
+        if request.count == 0 || page.next_position.is_none() {
+            return Ok(ListScheduledResponse { events, ..page });
+        }
     }
 }
 

@@ -130,7 +130,7 @@ async fn equal_events(old: &Client, new: &Client, boundary: &str) -> Result<Resu
 
 async fn context(client: &Client, write_id: &str) -> Result<Vec<v1::Observation>, Error> {
     let (boundary, write_id) = (STORED.to_owned(), write_id.to_owned());
-    let request = v1::GetWriteContextRequest { boundary, write_id, consistency: None };
+    let request = v1::GetWriteContextRequest { boundary, write_id, consistency: None, ..Default::default() };
     Ok(client.get_write_context(request).await?.observations)
 }
 

@@ -15,10 +15,7 @@ use futures::{StreamExt, stream};
 use prost::Message;
 use serde::Serialize;
 use tidemark_client::Error;
-use tidemark_proto::{
-    ApiError,
-    v1::{Observation, WriteResult},
-};
+use tidemark_proto::v1::{Observation, WriteResult};
 use tokio::{
     sync::mpsc,
     time::{Instant, sleep, sleep_until},
@@ -182,9 +179,7 @@ async fn save(api: &dyn Api, batch: Batch, options: &ImportOptions) -> Result<Sa
 /// Adds the place in the input to an error that is about the batch.
 fn refused(error: Error, batch: &Batch, label: &str) -> CliError {
     let line = match &error {
-        Error::Api(ApiError::InvalidRequest { field, .. }) => {
-            event_index(field).and_then(|index| batch.lines.get(index))
-        }
+        Error::Api(error) => error.field().and_then(event_index).and_then(|index| batch.lines.get(index)),
         _ => None,
     };
     match (line, batch.lines.as_slice()) {

@@ -7,6 +7,7 @@ use std::{
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
+use tidemark_proto::ApiError;
 use tidemark_proto::v1::{
     Boundary, BoundaryDefinition, ChangeMembersResponse, CompareReplicasResponse, EventToSave,
     GetBoundaryResponse, GetClusterInfoResponse, GetEventsRequest, GetEventsResponse, Observation, Position,
