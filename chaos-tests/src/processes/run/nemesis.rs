@@ -32,6 +32,8 @@ pub(super) enum Nemesis {
     Clock,
     /// The disk of one node is full, so that it stops.
     DiskFull,
+    /// The disks of all nodes are nearly full: saves are refused, and no node stops.
+    AllDisksFull,
     /// The power of all nodes goes at one moment, and what was not synced with it.
     Power,
     /// A node joins and another one, perhaps the leader, is removed; or leadership is handed over.
@@ -46,12 +48,12 @@ impl Nemesis {
 
     /// Whether nodes need disks of their own for it.
     pub(super) fn needs_disks(self) -> bool {
-        matches!(self, Self::DiskFull | Self::Power)
+        matches!(self, Self::DiskFull | Self::AllDisksFull | Self::Power)
     }
 
-    /// Whether a majority is up and connected all the time, so that writes go on.
+    /// Whether a majority is up, connected and has room all the time, so that writes go on.
     pub(super) fn leaves_majority(self) -> bool {
-        !matches!(self, Self::KillAll | Self::Storm | Self::Power)
+        !matches!(self, Self::KillAll | Self::Storm | Self::Power | Self::AllDisksFull)
     }
 }
 

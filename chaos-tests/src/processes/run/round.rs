@@ -11,7 +11,11 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{Workload, nemesis::Fault, tormentor::Tormentor};
+use super::{
+    Workload,
+    nemesis::{Fault, Nemesis},
+    tormentor::Tormentor,
+};
 use crate::{
     history::{Append, History},
     processes::{
@@ -90,7 +94,13 @@ impl Round {
         let mut problems = clients.end().await;
         let closed = load.pause().await;
         let length = processes.now();
-        let refused = load.refused_for_good();
+        let mut refused = load.refused_for_good();
+        let lacked_room = |fault: &Fault| {
+            fault.nemesis == Nemesis::AllDisksFull || fault.nemesis == Nemesis::DiskFull && !fault.is_alone
+        };
+        if faults.iter().any(lacked_room) {
+            refused.retain(|error| !error.is_out_of_space());
+        }
         problems.extend(refused.iter().map(|error| format!("a save was refused for good: {error}")));
         let mut steadily = History { appends: load.appends(), ..History::default() };
         drop((load, closed));

@@ -1,5 +1,6 @@
 //! Breaks things while clients work, one or two at a time.
 
+mod full_disks;
 mod repair;
 
 use std::time::Duration;
@@ -212,6 +213,10 @@ impl Tormentor {
                 holds.full = Some(victim);
                 self.disks().of(victim).disk().fill();
                 format!("the disk of node {victim} full")
+            }
+            Nemesis::AllDisksFull => {
+                holds.nearly_full = self.fill_all_disks(cluster, is_alone).await?;
+                "all disks nearly full".to_owned()
             }
             Nemesis::Power => {
                 holds.down = cluster.ids();

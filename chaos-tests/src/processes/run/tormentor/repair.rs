@@ -45,6 +45,8 @@ pub(super) struct Holds {
     pub(super) clock: Option<(u64, i64)>,
     /// A node whose disk takes nothing more.
     pub(super) full: Option<u64>,
+    /// Nodes whose disks have no room for saves.
+    pub(super) nearly_full: Vec<u64>,
     /// There are more or fewer members than before.
     pub(super) replacement: Option<Replacement>,
 }
@@ -70,8 +72,10 @@ impl Tormentor {
             let ahead_ms = others.find(|(node, _)| *node == id).map(|(_, ahead_ms)| ahead_ms);
             self.set_clock(cluster, id, ahead_ms).await?;
         }
-        if let Some(id) = holds.full.filter(|id| !self.open.iter().any(|open| open.holds.full == Some(*id))) {
-            self.disks().of(id).disk().make_space();
+        for id in holds.full.into_iter().chain(holds.nearly_full) {
+            if !self.is_full(id) {
+                self.disks().of(id).disk().make_space();
+            }
         }
         for id in holds.down.into_iter().chain(holds.full) {
             self.start(cluster, id).await?;
@@ -135,6 +139,10 @@ impl Tormentor {
             signal(pid, Signal::Stop).await?;
         }
         Ok(())
+    }
+
+    pub(super) fn is_full(&self, id: u64) -> bool {
+        self.open.iter().any(|open| open.holds.full == Some(id))
     }
 
     fn is_paused(&self, id: u64) -> bool {
