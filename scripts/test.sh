@@ -16,6 +16,8 @@ NATS_SERVERS=$(scripts/nats-servers.sh)
 export NATS_SERVERS
 # Nodes get disks that lose power.
 scripts/system-packages.sh disks
+# And a network of their own.
+scripts/system-packages.sh network
 # Copies of what was built: another cargo in this clone may meanwhile replace it by a build with other features.
 built=$(mktemp -d)
 trap 'jobs -p | xargs -r kill; rm -rf "$built"' EXIT
@@ -68,19 +70,20 @@ tests() {
         cargo test --locked --workspace --features "$both" --lib --bins --tests -- --test-threads $((2 * $(nproc)))
     fi
 }
-# Their builds lie beside the ordinary ones, whose binaries were copied before.
+# One build serves all seeded faults. It replaces the ordinary binaries, which were copied before.
+seeded=(--locked --workspace --features "$both,tidemark-chaos-tests/seeded-faults")
 seeded_faults() {
-    cargo test --locked -p tidemark-chaos-tests --features seeded-faults --test seeded_faults --test relay_faults &&
-        cargo test --locked -p tidemark-state-machine --features seeded-faults --test suite seeded_faults
+    cargo test "${seeded[@]}" --test seeded_faults --test relay_faults &&
+        cargo test "${seeded[@]}" --test suite --test faults seeded_fault
 }
 # A run that finds problems ends with 1, one that could not work with something else.
-power_fault() {
-    cargo build --locked -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-chaos-tests/seeded-faults ||
-        return
+finds_problems() {
     local found=0
-    "$target/debug/chaos" power --rounds 20 --seed 1 --engine sqlite --fault counts-unsynced || found=$?
+    "$target/debug/chaos" "$@" || found=$?
     [ "$found" = 1 ]
 }
+power_fault() { finds_problems power --rounds 20 --seed 1 --engine sqlite --fault counts-unsynced; }
+sync_fault() { finds_problems syscalls --short --engine sqlite --only "Load Sync" --fault failed-sync-ignored; }
 doc_tests() { cargo test --locked --workspace --features "$both" --doc; }
 docs() { RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps --features "$both"; }
 one_engine() {
@@ -93,6 +96,7 @@ dependencies() {
 # Times are enforced by `make kill-loop`, on a machine that does nothing else.
 kills() { "$built/chaos" kill-loop --rounds 3 --engine "$1" --time-limits report; }
 power_cuts() { "$built/chaos" power --rounds 3 --engine "$1"; }
+failed_calls() { "$built/chaos" syscalls --short --engine "$1"; }
 workloads() { "$built/chaos" run --nemesis "$2" --time 1 --engine "$1" --time-limits report; }
 races() { "$built/chaos" racers --rounds 10 --kills 2 --engine "$1"; }
 relays() { "$built/chaos" relay --part interruptions --rounds 1 --engine "$1" --nats "$2"; }
@@ -111,6 +115,7 @@ step "tests: units, contracts, layers, simulation seeds" tests
 step "seeded faults are caught" seeded_faults
 if [ -w /dev/fuse ]; then
     step "a log that is not synced is caught by power cuts" power_fault
+    step "a failed sync that is ignored is caught" sync_fault
 else
     echo "no /dev/fuse: power cuts are not tested" >&2
 fi
@@ -124,6 +129,7 @@ step "three kills on RocksDB" kills rocksdb
 if [ -w /dev/fuse ]; then
     step "three power cuts on SQLite" power_cuts sqlite
     step "three power cuts on RocksDB" power_cuts rocksdb
+    step "system calls that fail, on both engines" side_by_side failed_calls sqlite -- failed_calls rocksdb
 fi
 step "workloads on SQLite, nodes paused and killed, and on RocksDB, all nodes killed" \
     side_by_side workloads sqlite pause,kill -- workloads rocksdb kill-all
