@@ -30,7 +30,7 @@ fn another_seed_gives_another_trace() {
 
 /// Runs seeds of the fixed set; a set in which little happens would prove little.
 #[track_caller]
-fn hold_for(seeds: std::ops::Range<u64>) {
+fn hold_for(seeds: impl IntoIterator<Item = u64>) {
     let (mut acknowledged, mut unknown, mut elections, mut reads) = (0, 0, 0, 0);
     let (mut conditional, mut conflicts, mut racers) = (0, 0, 0);
     let (mut transfers, mut registrations) = (0, 0);
@@ -85,8 +85,8 @@ fn the_invariants_hold_for_seeds_0_to_5() {
 }
 
 #[test]
-fn the_invariants_hold_for_seeds_6_to_11() {
-    hold_for(6..12);
+fn the_invariants_hold_for_seeds_6_to_11_and_26() {
+    hold_for((6..12).chain([26]));
 }
 
 #[test]
