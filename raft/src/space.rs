@@ -53,9 +53,9 @@ struct Budget {
 /// Why a save was not admitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// A majority needs this disk, and it has less free than it must keep.
+    /// The cluster cannot spare this disk, and it has less free than it must keep.
     Full(DiskSpace),
-    /// The deadline passed while earlier saves were being measured.
+    /// The deadline passed while earlier saves were being measured, or a log was being cut.
     Expired,
 }
 
@@ -81,6 +81,11 @@ impl Space {
     /// Whether this member's disk has less free than it must keep.
     pub(crate) fn is_low(&self) -> bool {
         self.own().is_some_and(is_low)
+    }
+
+    /// What this member's disk has free beyond its minimum.
+    pub(crate) fn room_bytes(&self) -> u64 {
+        self.own().map_or(u64::MAX, |disk| disk.free_bytes.saturating_sub(disk.min_free_bytes))
     }
 
     pub(crate) fn learn(&self, node_id: NodeId, disk: Option<DiskSpace>) {
@@ -112,6 +117,7 @@ impl Space {
     fn take(&self, bytes: u64) -> Result<bool, Refusal> {
         let mut budget = self.budget.lock();
         match budget.disk {
+            Some(disk) if disk.reclaimable_bytes > 0 => Ok(false),
             Some(disk) if is_low(disk) => Err(Refusal::Full(disk)),
             Some(disk) if budget.admitted_bytes - budget.measured_bytes > room_for_saves(disk) => Ok(false),
             Some(_) | None => {
@@ -132,16 +138,27 @@ fn room_for_saves(disk: DiskSpace) -> u64 {
     (disk.free_bytes.saturating_sub(disk.min_free_bytes) + disk.min_free_bytes / 8) / AMPLIFICATION
 }
 
-/// The disk that decides, of the voters that answer: the fullest one that has room if a majority has, and otherwise the emptiest
-/// one that has none. A voter that does not say counts as one with room.
+/// Whether a leader takes saves, given the disks of those of the `voters` that answer.
+pub fn has_room(answering: &[Option<DiskSpace>], voters: usize) -> bool {
+    !deciding_disk(answering, voters).is_some_and(is_low)
+}
+
+/// The emptiest disk without room that the cluster cannot spare, or else the fullest one with room.
+///
+/// Equal disks reach their limits one after the other, because logs and journals differ. To give the first one up would gain
+/// nothing: so a member is spared only if a majority has clearly more. A voter that does not say counts as such a one.
 fn deciding_disk(answering: &[Option<DiskSpace>], voters: usize) -> Option<DiskSpace> {
     let (low, roomy): (Vec<DiskSpace>, Vec<DiskSpace>) =
         answering.iter().flatten().partition(|disk| is_low(**disk));
-    if low.is_empty() || answering.len() - low.len() > voters / 2 {
-        roomy.into_iter().min_by_key(|disk| room_for_saves(*disk))
-    } else {
-        low.into_iter().max_by_key(|disk| disk.free_bytes)
-    }
+    let is_needed = |low: &DiskSpace| {
+        let has_more = |other: DiskSpace| {
+            let margin = low.free_bytes.min(other.min_free_bytes) + low.reclaimable_bytes;
+            other.free_bytes >= other.min_free_bytes.saturating_add(margin)
+        };
+        answering.iter().filter(|other| other.is_none_or(has_more)).count() <= voters / 2
+    };
+    let needed = low.into_iter().filter(is_needed).max_by_key(|disk| disk.free_bytes);
+    needed.or_else(|| roomy.into_iter().min_by_key(|disk| room_for_saves(*disk)))
 }
 
 #[cfg(test)]
@@ -149,7 +166,7 @@ mod tests {
     use super::*;
 
     fn free(free_bytes: u64) -> Option<DiskSpace> {
-        Some(DiskSpace { free_bytes, min_free_bytes: 800 })
+        Some(DiskSpace { free_bytes, min_free_bytes: 800, reclaimable_bytes: 0 })
     }
 
     #[test]
@@ -159,6 +176,15 @@ mod tests {
         assert_eq!(deciding_disk(&[free(1), free(5_000)], 3), free(1), "the third one is down");
         assert_eq!(deciding_disk(&[free(1), None, None], 3), None, "older releases");
         assert_eq!(deciding_disk(&[free(1)], 1), free(1));
+    }
+
+    /// Two members once cut their logs a moment before the third one, and saves went on until that one ended.
+    #[test]
+    fn the_first_of_equal_disks_to_reach_its_limit_is_not_given_up() {
+        assert!(!has_room(&[free(799), free(900), free(900)], 3));
+        assert!(has_room(&[free(799), free(3_000), free(3_000)], 3));
+        let uncut = free(799).map(|disk| DiskSpace { reclaimable_bytes: 2_200, ..disk });
+        assert!(!has_room(&[uncut, free(3_000), free(3_000)], 3));
     }
 
     #[tokio::test(start_paused = true)]

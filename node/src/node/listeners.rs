@@ -122,9 +122,9 @@ pub(super) async fn serve_clients(
         .add_service(reflection)
         .serve_with_incoming_shutdown(listener.incoming(), stop.cancelled());
     let served = tokio::select! {
-    biased;
-    never = report_health(reporter, readiness) => match never {},
-    served = served => served,
+        biased;
+        never = report_health(reporter, readiness) => match never {},
+        served = served => served,
     };
     report(served, "clients", &stop, &ended);
 }

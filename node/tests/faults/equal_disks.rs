@@ -40,9 +40,9 @@ async fn start(directory: &Path, engine: &str, more: &[(&str, &str)]) -> (Cluste
     (cluster, all)
 }
 
-/// Saves until that is refused and the logs have no segment left to give up. Gives how many saves were written, or nothing if a
-/// node has ended.
-async fn save_until_full(cluster: &mut Cluster, all: &Client) -> Option<usize> {
+/// Saves until that is refused and the logs have no segment left to give up. Gives how many saves were written, or the log of a
+/// node that has ended.
+async fn save_until_full(cluster: &mut Cluster, all: &Client) -> Result<usize, String> {
     let (mut next, mut written) = (0, 0);
     let saving = until("the disks are full", async || {
         next += 16;
@@ -51,14 +51,16 @@ async fn save_until_full(cluster: &mut Cluster, all: &Client) -> Option<usize> {
         let members = all.cluster_info().await.expect("the cluster answers").members;
         !saved.contains(&true) && members.iter().all(|member| member.log_bytes <= 4 << 20)
     });
+    let mut ended = None;
     let ending = until("the disks are full", async || {
-        (1..=3).any(|id| cluster.ended(id).expect("it can be asked for").is_some())
+        ended = (1..=3).find(|id| cluster.ended(*id).expect("it can be asked for").is_some());
+        ended.is_some()
     });
     tokio::select! {
         () = saving => {}
-        () = ending => return None,
+        () = ending => {}
     }
-    Some(written)
+    ended.map_or(Ok(written), |id| Err(std::fs::read_to_string(cluster.log_path(id)).expect("it has a log")))
 }
 
 #[tokio::test]
@@ -77,7 +79,8 @@ async fn saves_are_refused_in_time_and_everything_else_goes_on() {
         all.create_group(billing).await.expect("the group is created");
         all.save(order(0).idempotency_key("first")).await.expect("saved");
 
-        let written = save_until_full(&mut cluster, &all).await.expect("no node ends");
+        let written =
+            save_until_full(&mut cluster, &all).await.unwrap_or_else(|log| panic!("{engine}: {log}"));
         assert!(written > 50, "{engine}: {written} saves");
         let repeat = all.save(order(0).idempotency_key("first")).await;
         assert!(repeat.expect("a repeat needs no room").already_applied);
@@ -134,6 +137,7 @@ async fn seeded_fault_no_disk_reserve_is_caught() {
         let directory = TempDir::new().expect("a temporary directory");
         let (mut cluster, all) =
             start(directory.path(), crate::any_engine(), &[("fault", "no-disk-reserve")]).await;
-        assert_eq!(save_until_full(&mut cluster, &all).await, None);
+        let log = save_until_full(&mut cluster, &all).await.expect_err("a node ends");
+        assert!(log.contains("no space left"), "{log}");
     }
 }

@@ -16,6 +16,9 @@ use crate::{
 /// The log may be cut at most this often.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The same on a disk that the log could fill.
+const URGENT_INTERVAL: Duration = Duration::from_millis(200);
+
 /// After a step of building indexes has failed.
 const BUILD_AGAIN: Duration = Duration::from_secs(5);
 
@@ -101,7 +104,8 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
     async fn run(mut self) {
         let mut recent = 0;
         loop {
-            tokio::time::sleep(MAINTENANCE_INTERVAL).await;
+            let is_urgent = self.space.room_bytes() < self.retention.snapshot_log_bytes;
+            tokio::time::sleep(if is_urgent { URGENT_INTERVAL } else { MAINTENANCE_INTERVAL }).await;
             let matched = self.raft.metrics().borrow_watched().replication.clone().unwrap_or_default();
             self.replica.catch_ups.follow(recent, &matched);
             let applied = self.replica.progress.borrow().log_id;
@@ -129,7 +133,11 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
         let stats = log.stats();
         let is_long = stats.bytes_on_disk > self.retention.snapshot_log_bytes;
         let usual = is_long.then(|| log.purge_candidate(self.retention.keep_log_bytes)).flatten();
-        if stats.segments == 1 || !self.space.is_low() {
+        // The log keeps no more than the disk has room, and at least its newest segment.
+        let keep_bytes = self.space.room_bytes().max(1);
+        let is_too_long =
+            log.purge_candidate(keep_bytes).is_some() || stats.segments > 1 && self.space.is_low();
+        if !is_too_long {
             return usual;
         }
         flush(&self.replica).await;
@@ -137,10 +145,8 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
         let answering = self.space.heard_within(self.patience);
         let reached =
             answering.keys().filter_map(|node_id| *matched.get(node_id)?).map(|log_id| log_id.index);
-        let all_but_newest_segment = log.purge_candidate(1)?;
-        usual
-            .max(reached.chain([all_but_newest_segment]).min())
-            .filter(|upto| Some(*upto) > stats.purged_index)
+        let wanted = log.purge_candidate(keep_bytes)?;
+        usual.max(reached.chain([wanted]).min()).filter(|upto| Some(*upto) > stats.purged_index)
     }
 
     /// Whether the log has to stay as it is, for a member that would need another snapshot otherwise.

@@ -11,7 +11,10 @@ use tidemark_proto::peer::DiskSpace;
 use tokio::time::Instant;
 
 use super::{MEASURE_EVERY, Reserve, deciding_disk, is_low, room_for_saves};
-use crate::{Handle, environment::Environment};
+use crate::{Handle, environment::Environment, log::Stats};
+
+/// Saves wait this long for a member to cut its log. Then they are refused.
+const CUT_WITHIN: Duration = Duration::from_secs(3);
 
 /// What a member keeps free, and where.
 #[derive(Clone, Debug)]
@@ -38,6 +41,7 @@ pub async fn monitor(raft: Handle, options: Options) {
         options,
         finished: VecDeque::new(),
         holds_reserve: None,
+        cutting_since: None,
     };
     monitor.step().await;
     environment.executor.spawn(Box::pin(async move {
@@ -56,16 +60,20 @@ struct Monitor {
     finished: VecDeque<(Instant, u64)>,
     /// Not known at the start.
     holds_reserve: Option<bool>,
+    /// Since when the disk has no room and the log has segments to give up.
+    cutting_since: Option<Instant>,
 }
 
 impl Monitor {
     async fn step(&mut self) {
         let (vfs, data_dir) = (Arc::clone(&self.environment.vfs), self.options.data_dir.clone());
         let free = self.environment.blocking(move || vfs.free_bytes(&data_dir)).await;
+        let log = self.raft.log().stats();
         let min_free_bytes = self.options.min_free_bytes;
         // After a failure the last figure is better than none.
         if let Ok(free_bytes) = free {
-            let disk = DiskSpace { free_bytes, min_free_bytes };
+            let reclaimable_bytes = self.reclaimable_bytes(&log, free_bytes < min_free_bytes);
+            let disk = DiskSpace { free_bytes, min_free_bytes, reclaimable_bytes };
             let before = self.raft.space().own.lock().replace(disk);
             self.announce(before, disk);
             self.tend_reserve(before, disk).await;
@@ -73,8 +81,19 @@ impl Monitor {
         self.renew_budget();
     }
 
+    fn reclaimable_bytes(&mut self, log: &Stats, is_low: bool) -> u64 {
+        let is_cutting = is_low && log.segments > 1;
+        self.cutting_since = is_cutting.then(|| self.cutting_since.unwrap_or_else(Instant::now));
+        match self.cutting_since {
+            Some(since) if since.elapsed() < CUT_WITHIN => {
+                log.bytes_on_disk / log.segments * (log.segments - 1)
+            }
+            Some(_) | None => 0,
+        }
+    }
+
     fn announce(&self, before: Option<DiskSpace>, disk: DiskSpace) {
-        let DiskSpace { free_bytes, min_free_bytes } = disk;
+        let DiskSpace { free_bytes, min_free_bytes, .. } = disk;
         match (before.is_some_and(is_low), is_low(disk)) {
             (false, true) => tracing::warn!(
                 free_bytes,

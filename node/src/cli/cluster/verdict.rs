@@ -1,6 +1,9 @@
 //! The state of a cluster in one sentence: who is behind, and why.
 
-use tidemark_proto::v1::{GetClusterInfoResponse, MemberInfo, Role};
+use tidemark_proto::{
+    peer::DiskSpace,
+    v1::{GetClusterInfoResponse, MemberInfo, Role},
+};
 
 use crate::cli::output::{bytes, duration_ms, grouped};
 
@@ -75,7 +78,7 @@ pub fn verdict(info: &GetClusterInfoResponse) -> Verdict {
         return Verdict { health: Health::Down, text };
     }
     let full = info.members.iter().filter(|member| member.voter).filter_map(disk_problem).count();
-    if reachable < quorum + full {
+    if !has_room(info, voters) {
         text.push_str("; saves are refused until you free space or delete a boundary");
     } else if reachable == quorum + full && voters > 1 {
         text.push_str("; writes go on, but no further node may fail");
@@ -125,6 +128,19 @@ fn problem(member: &MemberInfo, leader: &MemberInfo) -> Option<String> {
         Role::Candidate => Some(format!("node {id} stands for election: it does not hear the leader")),
         Role::Leader | Role::Follower | Role::Learner | Role::Unspecified => None,
     }
+}
+
+fn has_room(info: &GetClusterInfoResponse, voters: usize) -> bool {
+    let disk = |member: &MemberInfo| {
+        Some(DiskSpace {
+            free_bytes: member.free_bytes?,
+            min_free_bytes: member.min_free_bytes,
+            reclaimable_bytes: 0,
+        })
+    };
+    let answering: Vec<_> =
+        info.members.iter().filter(|member| member.voter && member.reachable).map(disk).collect();
+    tidemark_raft::space::has_room(&answering, voters)
 }
 
 fn disk_problem(member: &MemberInfo) -> Option<String> {
