@@ -4,13 +4,16 @@
     scripts/compare-bench.py [--runs 5] before=PATH now=PATH -- --engine rocksdb --nodes 3 --clients 256 --seconds 10
 
 Prints the medians of each build, and its saves per second and processor time in proportion to the first one's. The
-processor time is that of the nodes and of the client together.
+processor time is that of the nodes and of the client together. A second line has that of the nodes alone, compared turn
+by turn, with its spread.
 """
 import argparse
 import json
+import os
 import resource
 import subprocess
 import sys
+from pathlib import Path
 from statistics import median
 
 
@@ -19,12 +22,22 @@ def cpu_seconds():
     return used.ru_utime + used.ru_stime
 
 
+def children_cpu_seconds(pid: int) -> float:
+    """Waits for the end of a process, and reads what its children have used before the system forgets it."""
+    os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
+    cutime, cstime = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[13:15]
+    return (int(cutime) + int(cstime)) / os.sysconf("SC_CLK_TCK")
+
+
 def run(binary, arguments):
     before = cpu_seconds()
-    done = subprocess.run([binary, "bench", *arguments, "--json"], capture_output=True, text=True)
-    if done.returncode != 0:
-        sys.exit(f"{binary} bench {' '.join(arguments)} ended with {done.returncode}:\n{done.stderr}")
-    figures = json.loads(done.stdout.splitlines()[-1])
+    with subprocess.Popen([binary, "bench", *arguments, "--json"], stdout=subprocess.PIPE, text=True) as bench:
+        printed = bench.stdout.read()
+        nodes_seconds = children_cpu_seconds(bench.pid)
+    if bench.returncode != 0:
+        sys.exit(f"{binary} bench {' '.join(arguments)} ended with {bench.returncode}")
+    figures = json.loads(printed.splitlines()[-1])
+    figures["nodes_cpu_us"] = nodes_seconds * 1e6 / figures["operations"]
     figures["cpu_us"] = (cpu_seconds() - before) * 1e6 / figures["operations"]
     return figures
 
@@ -55,6 +68,11 @@ def main():
             f"  {medians['cpu_us']:>6.1f} µs of processor time per save ({medians['cpu_us'] / first['cpu_us']:.2f})"
             f"  p50 {medians['p50_ms']:.2f} ms  p99 {medians['p99_ms']:.2f} ms  fsync {medians['fsync_p50_ms']:.2f} ms"
         )
+        nodes = [figures["nodes_cpu_us"] for figures in of_build]
+        # With --url the nodes are no children.
+        if all(nodes):
+            ratios = [own / other["nodes_cpu_us"] for own, other in zip(nodes, next(iter(runs.values())))]
+            print(f"{'':>10}  nodes alone: {median(nodes):.1f} µs ({median(ratios):.3f}, from {min(ratios):.2f} to {max(ratios):.2f})")
 
 
 if __name__ == "__main__":
