@@ -228,7 +228,12 @@ impl Node {
         let removed = CancellationToken::new();
         let silence = Duration::from_millis(config.raft.election_min_ms);
         executor.spawn(Box::pin({
-            let removal = removal::removed(raft.clone(), grpc.certificates.clone(), silence);
+            let removal = removal::removed(
+                raft.clone(),
+                config.cluster.join.clone(),
+                grpc.certificates.clone(),
+                silence,
+            );
             let (supervisor, removed) = (supervisor.clone(), removed.clone());
             async move {
                 let why = removal.await;

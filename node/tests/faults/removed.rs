@@ -3,7 +3,7 @@
 use futures::{StreamExt, channel::mpsc};
 use tempfile::TempDir;
 use tidemark_client::{Client, Discovery};
-use tidemark_node::cli::processes::Host;
+use tidemark_node::cli::processes::{Cluster, Host};
 use tidemark_proto::{
     peer,
     v1::{RemoveMember, change_members_request::Change},
@@ -14,6 +14,12 @@ use tidemark_raft::network::{
 };
 
 use crate::{PATIENCE, any_engine, client, create, end_of, order, processes, processes_with};
+
+async fn ends_as_removed(cluster: &mut Cluster, id: u64) {
+    let (code, log) = end_of(cluster, id).await;
+    assert_eq!(code, Some(2), "{log}");
+    assert!(log.lines().last().unwrap_or_default().contains(&format!("node {id} was removed")), "{log}");
+}
 
 async fn remove(client: &Client, node_id: u64) {
     client.change_members(Change::Remove(RemoveMember { node_id })).await.expect("it is removed");
@@ -29,18 +35,15 @@ async fn a_removed_node_says_so_and_ends_with_code_2_at_every_start() {
     let joined = cluster.add(Host::default()).expect("ports are free");
     cluster.start(joined).expect("it starts");
     cluster.wait_ready(joined, PATIENCE).await.expect("it joins");
-    let down = leader % 3 + 1;
     remove(&all, joined).await;
+    ends_as_removed(&mut cluster, joined).await;
+
+    let down = leader % 3 + 1;
     cluster.kill(down).await.expect("it can be killed");
     remove(&all, down).await;
-
-    for (id, is_started) in [(joined, false), (joined, true), (down, true)] {
-        if is_started {
-            cluster.start(id).expect("it starts");
-        }
-        let (code, log) = end_of(&mut cluster, id).await;
-        assert_eq!(code, Some(2), "{log}");
-        assert!(log.lines().last().unwrap_or_default().contains(&format!("node {id} was removed")), "{log}");
+    for id in [joined, down] {
+        cluster.start(id).expect("it starts");
+        ends_as_removed(&mut cluster, id).await;
     }
     all.save(order(0)).await.expect("the others go on");
 }
