@@ -88,7 +88,8 @@ doc_tests() { cargo test --locked --workspace --features "$both" --doc; }
 docs() { RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps --features "$both"; }
 one_engine() {
     local features=tidemark-storage/$1,tidemark-node/$1
-    cargo check --locked -p tidemark-storage -p tidemark-node --all-targets --no-default-features --features "$features"
+    cargo check --locked -p tidemark-storage -p tidemark-server -p tidemark-cli -p tidemark-node \
+        --all-targets --no-default-features --features "$features"
 }
 dependencies() {
     scripts/cargo-deny.sh && cargo fetch --locked && cargo deny --offline check bans licenses sources

@@ -1,19 +1,14 @@
-//! The Tidemark server and the `tidemark` command.
+//! The `tidemark` program, and the paths under which programs embed its parts.
 //!
-//! [`node::Node`] is one node: a Raft group, the API over it, and the listeners. It can be embedded; the command
-//! is a thin layer over it and over the client that users have too.
+//! The code is in `tidemark-server` (a running node), `tidemark-cli` (the commands) and `tidemark-local-cluster`
+//! (server processes on one machine). [`node::Node`] is one node.
 
-pub mod api;
-pub mod catalog;
-pub mod certificates;
-pub mod cli;
-pub mod config;
-mod groups;
-pub mod leader;
-pub mod lease_holder;
-pub mod node;
-pub mod relay;
-pub mod telemetry;
+pub use tidemark_server::{
+    VERSION, api, catalog, certificates, config, leader, lease_holder, node, relay, telemetry,
+};
 
-/// The version of this release.
-pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The `tidemark` command.
+pub mod cli {
+    pub use tidemark_cli::*;
+    pub use tidemark_local_cluster as processes;
+}

@@ -35,6 +35,9 @@ const STORAGE: &str = "tidemark-storage";
 const STATE_MACHINE: &str = "tidemark-state-machine";
 const PROTO: &str = "tidemark-proto";
 const RAFT: &str = "tidemark-raft";
+const SERVER: &str = "tidemark-server";
+const LOCAL_CLUSTER: &str = "tidemark-local-cluster";
+const CLI: &str = "tidemark-cli";
 const NODE: &str = "tidemark-node";
 const CLIENT: &str = "tidemark-client";
 const CHAOS_TESTS: &str = "tidemark-chaos-tests";
@@ -87,9 +90,30 @@ const LAYERS: &[Layer] = &[
         not_named: &[],
     },
     Layer {
+        member: SERVER,
+        feature_sets: &["sqlite", "rocksdb", ENGINES],
+        members: &[STORAGE, STATE_MACHINE, PROTO, RAFT],
+        out_of_reach: &["clap"],
+        not_named: &["openraft", "rocksdb", "rusqlite"],
+    },
+    Layer {
+        member: LOCAL_CLUSTER,
+        feature_sets: &[""],
+        members: &[PROTO],
+        out_of_reach: &["openraft", "rocksdb", "librocksdb-sys", "rusqlite", "libsqlite3-sys", "async-nats"],
+        not_named: &[],
+    },
+    Layer {
+        member: CLI,
+        feature_sets: &["sqlite", "rocksdb", ENGINES],
+        members: &[STORAGE, STATE_MACHINE, PROTO, RAFT, SERVER, CLIENT, LOCAL_CLUSTER],
+        out_of_reach: &[],
+        not_named: &["openraft", "rocksdb", "rusqlite"],
+    },
+    Layer {
         member: NODE,
         feature_sets: &["sqlite", "rocksdb", ENGINES],
-        members: &[STORAGE, STATE_MACHINE, PROTO, RAFT, CLIENT],
+        members: &[STORAGE, STATE_MACHINE, PROTO, RAFT, SERVER, CLIENT, LOCAL_CLUSTER, CLI],
         out_of_reach: &[],
         not_named: &["openraft", "rocksdb", "rusqlite"],
     },
@@ -103,7 +127,7 @@ const LAYERS: &[Layer] = &[
     Layer {
         member: CHAOS_TESTS,
         feature_sets: &["sqlite", "rocksdb", ENGINES],
-        members: &[STORAGE, STATE_MACHINE, PROTO, RAFT, NODE, CLIENT],
+        members: &[STORAGE, STATE_MACHINE, PROTO, RAFT, SERVER, CLIENT, LOCAL_CLUSTER, CLI, NODE],
         out_of_reach: &[],
         not_named: &["rocksdb", "rusqlite"],
     },

@@ -1,0 +1,309 @@
+//! One line of NDJSON as an event.
+
+use std::collections::BTreeMap;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
+use serde::{Deserialize, de::IgnoredAny};
+use serde_json::{error::Category, value::RawValue};
+use tidemark_proto::v1::{Attribute, EventToSave, attribute, event_to_save::Delivery};
+
+use crate::query::{Expectation, TextError};
+
+/// Why a line is no event.
+#[derive(Debug, thiserror::Error)]
+pub enum LineError {
+    /// It is not JSON.
+    #[error("column {column}: {expected}, found {found}")]
+    NotJson {
+        /// Where, in characters from 1.
+        column: usize,
+        /// What the parser says.
+        expected: String,
+        /// What stands there.
+        found: String,
+    },
+    /// A missing or unknown field, or a field of the wrong type.
+    #[error("column {column}: {reason}")]
+    Field {
+        /// Where that was noticed, in characters from 1.
+        column: usize,
+        /// What is wrong.
+        reason: String,
+    },
+    /// A byte order mark says that the text has another encoding.
+    #[error("the input is UTF-16: save it as UTF-8")]
+    Utf16,
+    /// Data or metadata is JSON, but no object.
+    #[error("{0} is not a JSON object")]
+    NotAnObject(&'static str),
+    /// The bytes cannot be read.
+    #[error("data_base64 is not base64 with padding: {0}")]
+    Base64(#[from] base64::DecodeError),
+    /// One of the two was changed.
+    #[error("data and data_base64 differ: give only one of them")]
+    TwoPayloads,
+    /// An event cannot happen at two times.
+    #[error("delay_ms and deliver_at_ms exclude each other")]
+    TwoTimes,
+    /// What it depends on cannot be read.
+    #[error("fire_if: {0}")]
+    FireIf(#[from] TextError),
+    /// The line is too long to be an event.
+    #[error("the line is longer than {0} bytes")]
+    TooLong(usize),
+}
+
+/// The fields in the order in which `tidemark read` prints them. Fields that the store sets are accepted, so that
+/// what was read can be appended elsewhere, and not used.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Line<'a> {
+    #[serde(default)]
+    event_id: String,
+    event_type: String,
+    #[serde(borrow)]
+    data: Option<&'a RawValue>,
+    #[serde(default)]
+    content_type: String,
+    /// The data byte for byte, of any content type.
+    data_base64: Option<String>,
+    #[serde(borrow)]
+    metadata: Option<&'a RawValue>,
+    #[serde(default)]
+    attributes: BTreeMap<String, Value>,
+    /// The event happens so much later than it is appended.
+    delay_ms: Option<u64>,
+    /// It happens then, in milliseconds since 1970.
+    deliver_at_ms: Option<i64>,
+    /// It is visible so long.
+    ttl_ms: Option<u64>,
+    /// It happens only if all of these hold when its time has come; as `--expect` takes them.
+    #[serde(default)]
+    fire_if: Vec<String>,
+    #[serde(rename = "expires_at")]
+    _expires_at: Option<IgnoredAny>,
+    #[serde(rename = "handle")]
+    _handle: Option<IgnoredAny>,
+    #[serde(rename = "position")]
+    _position: Option<IgnoredAny>,
+    #[serde(rename = "write_id")]
+    _write_id: Option<IgnoredAny>,
+    #[serde(rename = "date")]
+    _date: Option<IgnoredAny>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Value {
+    Integer(i64),
+    Text(String),
+}
+
+/// What editors on Windows put in front of UTF-8.
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
+/// The first line of an input without its byte order mark.
+///
+/// # Errors
+/// A mark of UTF-16.
+pub fn without_mark(line: &[u8]) -> Result<&[u8], LineError> {
+    match line {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Err(LineError::Utf16),
+        _ => Ok(line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line)),
+    }
+}
+
+/// The event that a line describes; `data` and `metadata` keep their bytes.
+pub fn parse(line: &[u8]) -> Result<EventToSave, LineError> {
+    let parsed: Line<'_> = serde_json::from_slice(line).map_err(|error| explain(&error, line))?;
+    let data = data(&parsed)?;
+    let attributes = parsed.attributes.into_iter().map(|(key, value)| {
+        let value = match value {
+            Value::Integer(number) => attribute::Value::Integer(number),
+            Value::Text(text) => attribute::Value::Text(text),
+        };
+        Attribute { key, value: Some(value) }
+    });
+    let delivery = match (parsed.delay_ms, parsed.deliver_at_ms) {
+        (None, None) => None,
+        (Some(delay_ms), None) => Some(Delivery::DelayMs(delay_ms)),
+        (None, Some(deliver_at_ms)) => Some(Delivery::DeliverAtMs(deliver_at_ms)),
+        (Some(_), Some(_)) => return Err(LineError::TwoTimes),
+    };
+    let fire_if = parsed.fire_if.iter().map(|text| text.parse().map(|Expectation(fact)| fact));
+    Ok(EventToSave {
+        event_id: parsed.event_id,
+        event_type: parsed.event_type,
+        data,
+        content_type: parsed.content_type,
+        metadata: object("metadata", parsed.metadata)?.unwrap_or_default(),
+        attributes: attributes.collect(),
+        delivery,
+        ttl_ms: parsed.ttl_ms,
+        fire_if: fire_if.collect::<Result<_, _>>()?,
+    })
+}
+
+fn data(line: &Line<'_>) -> Result<Bytes, LineError> {
+    let text = || line.data.and_then(|data| serde_json::from_str::<String>(data.get()).ok());
+    if let Some(encoded) = &line.data_base64 {
+        let bytes = BASE64_STANDARD.decode(encoded)?;
+        let json = |bytes: &[u8]| serde_json::from_slice::<serde_json::Value>(bytes).ok();
+        let agrees = line.data.is_none_or(|data| {
+            text().is_some_and(|text| text.as_bytes() == bytes) || json(data.get().as_bytes()) == json(&bytes)
+        });
+        return if agrees { Ok(bytes.into()) } else { Err(LineError::TwoPayloads) };
+    }
+    if !line.content_type.is_empty()
+        && let Some(text) = text()
+    {
+        return Ok(text.into());
+    }
+    Ok(object("data", line.data)?.unwrap_or_else(|| Bytes::from_static(b"{}")))
+}
+
+/// Puts the parser's words into the terms of one line of an input.
+fn explain(error: &serde_json::Error, line: &[u8]) -> LineError {
+    let text = error.to_string();
+    let reason = text.split(" at line ").next().unwrap_or(&text);
+    // The parser counts bytes, and those that it has consumed.
+    let at = error.column().saturating_sub(1).min(line.len());
+    let column = String::from_utf8_lossy(&line[..at]).chars().count() + 1;
+    match error.classify() {
+        Category::Data => LineError::Field { column, reason: reason.to_owned() },
+        Category::Syntax | Category::Eof | Category::Io => {
+            let expected = match reason {
+                // The parser has seen the first letter of one of them.
+                "expected ident" => "expected null, true or false".to_owned(),
+                reason => reason.replace("EOF while parsing", "the line ends inside"),
+            };
+            LineError::NotJson { column, expected, found: found_at(&line[at..]) }
+        }
+    }
+}
+
+fn found_at(rest: &[u8]) -> String {
+    let rest = rest.trim_ascii_end();
+    // A few bytes hold the character; the rest of the line need not be text.
+    match String::from_utf8_lossy(&rest[..rest.len().min(8)]).chars().next() {
+        Some(character) => format!("{character:?}"),
+        None => "the end of the line".to_owned(),
+    }
+}
+
+fn object(field: &'static str, raw: Option<&RawValue>) -> Result<Option<Bytes>, LineError> {
+    match raw.map(RawValue::get) {
+        None | Some("null") => Ok(None),
+        Some(text) if text.starts_with('{') => Ok(Some(Bytes::copy_from_slice(text.as_bytes()))),
+        Some(_) => Err(LineError::NotAnObject(field)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn data_and_metadata_keep_their_bytes() {
+        let line = br#" {"event_id":"e1","event_type":"Happened","data":{"b" : 1.50, "a":1e3},"metadata":{"x":null},"attributes":{"k":"v","n":-7}} "#;
+        let event = parse(line).unwrap();
+        assert_eq!((event.event_id.as_str(), event.event_type.as_str()), ("e1", "Happened"));
+        assert_eq!(event.data, &br#"{"b" : 1.50, "a":1e3}"#[..]);
+        assert_eq!(event.metadata, &br#"{"x":null}"#[..]);
+        let values: Vec<_> = event.attributes.into_iter().map(|a| (a.key, a.value.unwrap())).collect();
+        let expected = [
+            ("k".to_owned(), attribute::Value::Text("v".to_owned())),
+            ("n".to_owned(), attribute::Value::Integer(-7)),
+        ];
+        assert_eq!(values, expected);
+    }
+
+    #[test]
+    fn a_byte_order_mark_of_utf_8_is_no_part_of_the_line_and_utf_16_is_told() {
+        assert_eq!(without_mark(b"\xef\xbb\xbf{}").unwrap(), b"{}");
+        assert_eq!(without_mark(b"{}").unwrap(), b"{}");
+        let told = without_mark(b"\xff\xfe{\0}\0").unwrap_err().to_string();
+        assert_eq!(told, "the input is UTF-16: save it as UTF-8");
+    }
+
+    #[test]
+    fn only_the_type_is_required() {
+        let event = parse(br#"{"event_type":"Happened"}"#).unwrap();
+        assert_eq!(
+            (event.event_id.as_str(), &event.data[..], &event.metadata[..]),
+            ("", &b"{}"[..], &b""[..])
+        );
+    }
+
+    #[test]
+    fn an_event_may_happen_later_and_expire() {
+        let event = parse(br#"{"event_type":"T","delay_ms":5,"ttl_ms":7}"#).unwrap();
+        assert_eq!((event.delivery, event.ttl_ms), (Some(Delivery::DelayMs(5)), Some(7)));
+        let event = parse(br#"{"event_type":"T","deliver_at_ms":9}"#).unwrap();
+        assert_eq!((event.delivery, event.ttl_ms), (Some(Delivery::DeliverAtMs(9)), None));
+        let error = parse(br#"{"event_type":"T","deliver_at_ms":9,"delay_ms":1}"#).unwrap_err();
+        assert_eq!(error.to_string(), "delay_ms and deliver_at_ms exclude each other");
+    }
+
+    #[test]
+    fn an_event_may_depend_on_facts_of_later() {
+        let line = br#"{"event_type":"T","delay_ms":5,"fire_if":["none: a=1","3/7: @type=Paid"]}"#;
+        let fire_if = parse(line).unwrap().fire_if;
+        let told: Vec<_> = fire_if.iter().map(crate::query::expectation_text).collect();
+        assert_eq!(told, ["none: a=1", "3/7: @type=Paid"]);
+        let error = parse(br#"{"event_type":"T","delay_ms":5,"fire_if":["a=1"]}"#).unwrap_err();
+        assert!(error.to_string().starts_with("fire_if: \"a=1\" does not begin with a position"), "{error}");
+    }
+
+    #[test]
+    fn what_was_read_can_be_appended_again() {
+        let line = br#"{"position":"3/7","event_id":"e","event_type":"T","data":{},"write_id":"w","date":"2013-01-01T00:00:00Z"}"#;
+        assert_eq!(parse(line).unwrap().event_id, "e");
+    }
+
+    #[test]
+    fn a_printed_event_keeps_its_bytes_its_content_type_and_its_lifetime() {
+        let at = |seconds, nanos| Some(prost_types::Timestamp { seconds, nanos });
+        for data in [&b"\x89PNG\0"[..], b"two\nlines", b"\"quoted\"", b" {\"a\":\n1.50}", b"null", b""] {
+            let event = tidemark_proto::v1::Event {
+                data: data.into(),
+                content_type: "application/x-scan".to_owned(),
+                date_created: at(5, 900_000_000),
+                expires_at: at(7, 0),
+                ..Default::default()
+            };
+            let copy = parse(crate::read::ndjson(&event).unwrap().as_bytes()).unwrap();
+            assert_eq!(
+                (copy.data, copy.content_type, copy.ttl_ms),
+                (event.data, event.content_type, Some(1_100))
+            );
+        }
+        assert_eq!(
+            parse(br#"{"event_type":"T","content_type":"text/plain","data":"hi"}"#).unwrap().data,
+            "hi"
+        );
+    }
+
+    #[test]
+    fn wrong_lines_say_what_is_wrong() {
+        for (line, reason) in [
+            (&br#"{"event_type":"T""#[..], "column 17: the line ends inside an object, found '\"'"),
+            (b"not json\n", "column 2: expected null, true or false, found 'o'"),
+            ("\u{feff}{}".as_bytes(), "column 1: expected value, found '\\u{feff}'"),
+            ("{\"event_type\":\"ä\",}".as_bytes(), "column 19: trailing comma, found '}'"),
+            (b"{\"event_type\":\"T\"} x", "column 20: trailing characters, found 'x'"),
+            (br#"{"event_id":"e"}"#, "missing field `event_type`"),
+            (br#"{"event_type":"T","metdata":{}}"#, "unknown field `metdata`"),
+            (br#"{"event_type":"T","data":[1]}"#, "data is not a JSON object"),
+            (br#"{"event_type":"T","metadata":"x"}"#, "metadata is not a JSON object"),
+            (br#"{"event_type":"T","attributes":{"a":1.5}}"#, "did not match"),
+            (br#"{"event_type":"T","data_base64":"?"}"#, "not base64"),
+            (br#"{"event_type":"T","data":"ho","data_base64":"aGk="}"#, "differ"),
+            (br#"{"event_type":1}"#, "invalid type"),
+        ] {
+            let error = parse(line).expect_err(reason).to_string();
+            assert!(error.contains(reason), "{error}");
+        }
+    }
+}

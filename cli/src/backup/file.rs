@@ -1,0 +1,134 @@
+//! The file of a backup while it is written: under a temporary name beside its own, which it gets when it is complete.
+//!
+//! So an older backup of the same name stays until the new one can replace it, and a backup that was interrupted is
+//! repeated from its beginning without anything to clean up.
+
+use std::{
+    fs::{self, File, OpenOptions, TryLockError},
+    io::{self, Write},
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+};
+
+use crate::exit::CliError;
+
+/// An unfinished backup; removed unless it is finished.
+pub struct PartFile {
+    target: PathBuf,
+    part: PathBuf,
+    /// Locked, so that a second command does not write into it.
+    file: File,
+    finished: bool,
+}
+
+impl PartFile {
+    /// Begins a backup that will be `target`.
+    pub fn create(target: &Path) -> Result<Self, CliError> {
+        if target.is_dir() {
+            return Err(failed("write", target)(io::ErrorKind::IsADirectory.into()));
+        }
+        let mut part = target.as_os_str().to_owned();
+        part.push(".part");
+        let part = PathBuf::from(part);
+        loop {
+            // What a killed command left there is written over.
+            let opened = OpenOptions::new().create(true).truncate(false).write(true).open(&part);
+            let file = opened.map_err(failed("write", &part))?;
+            match file.try_lock() {
+                Ok(()) => {}
+                Err(TryLockError::WouldBlock) => return Err(CliError::BackupBusy(part)),
+                Err(TryLockError::Error(error)) => return Err(failed("lock", &part)(error)),
+            }
+            // Whoever had the lock may just have given this file its own name: then it is not ours to empty.
+            if is_at(&file, &part).map_err(failed("look at", &part))? {
+                file.set_len(0).map_err(failed("write", &part))?;
+                return Ok(Self { target: target.to_owned(), part, file, finished: false });
+            }
+        }
+    }
+
+    /// Where it stands until it is finished.
+    pub fn path(&self) -> &Path {
+        &self.part
+    }
+
+    /// Adds the next bytes.
+    pub fn write(&mut self, data: &[u8]) -> Result<(), CliError> {
+        self.file.write_all(data).map_err(failed("write", &self.part))
+    }
+
+    /// Puts everything written on stable storage.
+    pub fn sync(&self) -> Result<(), CliError> {
+        self.file.sync_all().map_err(failed("sync", &self.part))
+    }
+
+    /// Gives the file its name, for good.
+    pub fn finish(mut self) -> Result<(), CliError> {
+        fs::rename(&self.part, &self.target).map_err(failed("write", &self.target))?;
+        self.finished = true;
+        let directory = match self.target.parent() {
+            Some(parent) if !parent.as_os_str().is_empty() => parent,
+            _ => Path::new("."),
+        };
+        File::open(directory).and_then(|dir| dir.sync_all()).map_err(failed("sync", directory))
+    }
+}
+
+impl Drop for PartFile {
+    fn drop(&mut self) {
+        if !self.finished {
+            // The next backup writes over what cannot be removed.
+            let _ = fs::remove_file(&self.part);
+        }
+    }
+}
+
+/// Whether the file is still the one at `path`.
+fn is_at(file: &File, path: &Path) -> io::Result<bool> {
+    let own = file.metadata()?;
+    match fs::metadata(path) {
+        Ok(there) => Ok((own.dev(), own.ino()) == (there.dev(), there.ino())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> CliError {
+    let path = path.to_owned();
+    move |source| CliError::File { what, path, source }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_older_backup_stays_until_the_new_one_is_finished() {
+        let dir = tempfile::tempdir().unwrap();
+        let target = dir.path().join("backup");
+        fs::write(&target, "old").unwrap();
+        let mut part = PartFile::create(&target).unwrap();
+        part.write(b"interrupted").unwrap();
+        drop(part);
+        assert_eq!(fs::read(&target).unwrap(), b"old");
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing is left of it");
+
+        fs::write(dir.path().join("backup.part"), "left by a killed command").unwrap();
+        let mut part = PartFile::create(&target).unwrap();
+        part.write(b"new").unwrap();
+        part.sync().unwrap();
+        part.finish().unwrap();
+        assert_eq!(fs::read(&target).unwrap(), b"new");
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn two_commands_do_not_write_the_same_backup() {
+        let dir = tempfile::tempdir().unwrap();
+        let target = dir.path().join("backup");
+        let first = PartFile::create(&target).unwrap();
+        assert!(matches!(PartFile::create(&target), Err(CliError::BackupBusy(_))));
+        first.finish().unwrap();
+        assert!(PartFile::create(&target).is_ok());
+    }
+}

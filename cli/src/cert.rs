@@ -1,0 +1,191 @@
+//! `tidemark cert`: a small authority and certificates for the nodes of a cluster.
+
+use std::{
+    fs::OpenOptions,
+    io::{ErrorKind, Write},
+    net::IpAddr,
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use clap::Args;
+use serde_json::json;
+
+use super::{
+    exit::CliError,
+    output::{Form, Output},
+};
+use tidemark_server::certificates::Authority;
+
+/// Makes certificates that nodes show each other
+///
+/// The first run makes an authority, ca.pem and ca.key, and later ones use it again. Each node needs ca.pem and its own
+/// certificate and key; ca.key makes new members, so keep it elsewhere. Files are never overwritten.
+#[derive(Args, Debug)]
+pub struct CertArgs {
+    /// For each node the names and IP addresses that the others reach it by, separated by commas; its files are called like the
+    /// first one.
+    #[arg(required = true, value_name = "HOST,…")]
+    nodes: Vec<String>,
+    /// Where the files are put.
+    #[arg(long, default_value = "certificates", value_name = "DIR")]
+    dir: PathBuf,
+    /// How long the certificates are valid.
+    #[arg(long, default_value_t = 3650, value_parser = clap::value_parser!(u16).range(1..), value_name = "DAYS")]
+    days: u16,
+}
+
+/// The files of one node.
+struct Files {
+    hosts: Vec<String>,
+    certificate: PathBuf,
+    key: PathBuf,
+}
+
+impl Files {
+    fn of(dir: &Path, node: &str) -> Result<Self, CliError> {
+        let hosts: Vec<String> = node.split(',').map(|host| host.trim().to_owned()).collect();
+        let fits = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+        let is_name = |host: &str| !host.is_empty() && !host.starts_with('.') && host.bytes().all(fits);
+        if !hosts.iter().all(|host| is_name(host) || host.parse::<IpAddr>().is_ok()) {
+            return Err(CliError::Usage(
+                "a node is given by names and IP addresses, without ports: db1,10.0.0.1",
+            ));
+        }
+        let name = &hosts[0];
+        if name == "ca" {
+            return Err(CliError::Usage(
+                "ca is the name of the authority: put another name of the node first",
+            ));
+        }
+        let (certificate, key) = (dir.join(format!("{name}.pem")), dir.join(format!("{name}.key")));
+        Ok(Self { hosts, certificate, key })
+    }
+}
+
+/// Runs it.
+pub fn run(args: &CertArgs, output: Output) -> Result<(), CliError> {
+    let lifetime = Duration::from_secs(u64::from(args.days) * 86_400);
+    let nodes = args.nodes.iter().map(|node| Files::of(&args.dir, node));
+    let nodes: Vec<Files> = nodes.collect::<Result<_, _>>()?;
+    // All or nothing, as far as that can be known.
+    for path in nodes.iter().flat_map(|node| [&node.certificate, &node.key]) {
+        if path.exists() {
+            return Err(file_error("write", path)(ErrorKind::AlreadyExists.into()));
+        }
+    }
+    std::fs::create_dir_all(&args.dir).map_err(file_error("create", &args.dir))?;
+    let (ca, ca_key) = (args.dir.join("ca.pem"), args.dir.join("ca.key"));
+    let authority = authority(&ca, &ca_key, lifetime)?;
+    for node in &nodes {
+        let issued = authority.issue(&node.hosts, lifetime).map_err(CliError::Certificate)?;
+        write_new(&node.key, &issued.key, KEY_MODE)?;
+        write_new(&node.certificate, &issued.certificate, CERTIFICATE_MODE)?;
+    }
+    match output.form() {
+        Form::Json => output.json(&json!({
+            "ca": ca, "ca_key": ca_key,
+            "nodes": nodes.iter().map(|node| json!({
+                "hosts": node.hosts, "certificate": node.certificate, "key": node.key,
+            })).collect::<Vec<_>>(),
+        })),
+        Form::Human => {
+            for node in &nodes {
+                output.line(format!(
+                    "{}: tidemark server --peer-tls-ca {} --peer-tls-certificate {} --peer-tls-key {} …",
+                    node.hosts.join(", "),
+                    ca.display(),
+                    node.certificate.display(),
+                    node.key.display()
+                ))?;
+            }
+            output.line(format!("{} makes new members: keep it away from the servers", ca_key.display()))
+        }
+    }
+}
+
+/// Only the owner reads keys.
+const KEY_MODE: u32 = 0o600;
+
+const CERTIFICATE_MODE: u32 = 0o644;
+
+/// The authority of an earlier run, or a new one.
+fn authority(certificate: &Path, key: &Path, lifetime: Duration) -> Result<Authority, CliError> {
+    if key.exists() {
+        let pem = std::fs::read_to_string(key).map_err(file_error("read", key))?;
+        // Without its certificate nobody could trust what it signs.
+        std::fs::metadata(certificate).map_err(file_error("read", certificate))?;
+        return Authority::from_key(&pem).map_err(CliError::Certificate);
+    }
+    let authority = Authority::new().map_err(CliError::Certificate)?;
+    // First: if there is one already, its key is elsewhere, and the new one must not pass for it.
+    write_new(
+        certificate,
+        &authority.certificate(lifetime).map_err(CliError::Certificate)?,
+        CERTIFICATE_MODE,
+    )?;
+    write_new(key, &authority.key(), KEY_MODE)?;
+    Ok(authority)
+}
+
+fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), CliError> {
+    let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
+    let written = file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
+    written.map_err(file_error("write", path))
+}
+
+fn file_error(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> CliError {
+    let path = path.to_owned();
+    move |source| CliError::File { what, path, source }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    fn make(dir: &Path, nodes: &[&str]) -> Result<(), CliError> {
+        let nodes = nodes.iter().map(|node| (*node).to_owned()).collect();
+        run(&CertArgs { nodes, dir: dir.to_owned(), days: 2 }, Output::new(Form::Json))
+    }
+
+    #[test]
+    fn keys_are_readable_by_their_owner_only() {
+        let dir = tempfile::tempdir().unwrap();
+        make(dir.path(), &["db1,10.0.0.1", "::1"]).unwrap();
+        for (name, mode) in [("ca.pem", 0o644), ("ca.key", 0o600), ("db1.key", 0o600), ("::1.key", 0o600)] {
+            let found = std::fs::metadata(dir.path().join(name)).unwrap().permissions().mode() & 0o777;
+            assert_eq!(found & !mode, 0, "{name} has mode {found:o}");
+        }
+    }
+
+    #[test]
+    fn nothing_is_overwritten_and_the_authority_is_used_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let read = |name: &str| std::fs::read_to_string(dir.path().join(name)).unwrap();
+        make(dir.path(), &["db1"]).unwrap();
+        let (ca, key) = (read("ca.pem"), read("db1.key"));
+        assert!(make(dir.path(), &["db2", "db1"]).unwrap_err().to_string().contains("db1.pem"));
+        assert!(!dir.path().join("db2.pem").exists(), "a part of it was done");
+        make(dir.path(), &["db2"]).unwrap();
+        assert_eq!((read("ca.pem"), read("db1.key")), (ca, key));
+    }
+
+    #[test]
+    fn an_authority_whose_key_is_elsewhere_is_not_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        make(dir.path(), &["db1"]).unwrap();
+        std::fs::remove_file(dir.path().join("ca.key")).unwrap();
+        assert!(make(dir.path(), &["db2"]).unwrap_err().to_string().contains("ca.pem"));
+    }
+
+    #[test]
+    fn names_that_are_no_hosts_are_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        for node in ["", "../x", "db1:7401", "ca", "db 1", "db1,,db2"] {
+            assert!(matches!(make(dir.path(), &[node]), Err(CliError::Usage(_))), "{node:?}");
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! `tidemark cluster force-new`: goes on with one stopped node when the majority of its cluster is lost for good.
+
+use std::{path::PathBuf, str::FromStr};
+
+use clap::Args;
+use serde_json::json;
+use tidemark_raft::SKIPPED_EVENT_IDS;
+
+use super::hex;
+use crate::{
+    exit::CliError,
+    output::{Form, Output, Tone, grouped},
+};
+use tidemark_server::{
+    config::{Config, Engine},
+    node,
+};
+
+/// What is at stake, for whoever has not said --yes.
+const WARNING: &str = "\
+This makes a new cluster out of this one node. Do it only if most of the other nodes are lost for good.
+
+ * What only the others held is lost, also if it was acknowledged.
+ * The old cluster must never run again: both would take writes, and nobody could bring them together.
+ * The other nodes, if any are left, start anew: empty data directories, and --join.
+
+Nothing was changed. To do it, stop the node, copy its data directory, and add --yes.";
+
+/// Which node goes on.
+#[derive(Args, Debug)]
+pub struct ForceNewArgs {
+    /// The data directory of the stopped node.
+    #[arg(long, value_name = "PATH")]
+    data_dir: PathBuf,
+    /// The engine of the node.
+    #[arg(long, default_value_t, value_parser = Engine::from_str)]
+    engine: Engine,
+    /// Says that the rest of the cluster is lost.
+    #[arg(long)]
+    yes: bool,
+}
+
+/// Runs it.
+pub async fn run(args: ForceNewArgs, output: Output) -> Result<(), CliError> {
+    if !args.yes {
+        return Err(CliError::Usage(WARNING));
+    }
+    let config = Config { data_dir: args.data_dir.clone(), engine: args.engine, ..Config::default() };
+    let forced = node::force_new(&config).await.map_err(|error| CliError::ForceNew(Box::new(error)))?;
+    let identity = forced.identity;
+    if output.form() == Form::Json {
+        return output.json(&json!({
+            "cluster_id": hex(&identity.cluster_id), "node_id": identity.node_id,
+            "applied_index": forced.applied_index, "last_event_id": forced.last_event_id,
+        }));
+    }
+    output.line(format!(
+        "node {} is the only voter of the new cluster {}; it holds all entries up to {}, and event ids go on {} further",
+        identity.node_id,
+        hex(&identity.cluster_id),
+        grouped(forced.applied_index),
+        grouped(SKIPPED_EVENT_IDS),
+    ))?;
+    let next = format!(
+        "start it with `tidemark server --data-dir {} --peer-listen HOST:PORT`, without --node-id, --initial-members and \
+         --join; then let empty nodes join it",
+        args.data_dir.display()
+    );
+    output.line(output.paint(Tone::Strong, &next))
+}

@@ -1,0 +1,229 @@
+//! `tidemark cluster add`, `promote`, `remove`, `replace` and `transfer`: who belongs to the cluster, and who leads it.
+
+use std::time::Duration;
+
+use clap::Args;
+use indicatif::ProgressBar;
+use serde_json::json;
+use tidemark_client::Error;
+use tidemark_proto::{
+    ApiError,
+    v1::{
+        AddMember, GetClusterInfoResponse, MemberInfo, PromoteMember, RemoveMember, ReplaceMember,
+        TransferLeadership, change_members_request::Change,
+    },
+};
+use tokio::time::{Instant, sleep};
+
+use super::verdict::LAG_ENTRIES;
+use crate::{
+    api::Api,
+    exit::CliError,
+    output::{Form, Output, grouped, waiting},
+};
+
+/// How often the cluster is asked how far a member is.
+const POLL: Duration = Duration::from_millis(200);
+
+/// A node that has just joined hears of the members within this time, unless it gets a large snapshot first.
+const HEARD_WITHIN: Duration = Duration::from_secs(30);
+
+/// A node that is to come.
+#[derive(Args, Debug)]
+pub struct AddArgs {
+    /// Where the other nodes will reach it: its `peer_listen`.
+    #[arg(value_name = "HOST:PORT")]
+    peer_address: String,
+    /// It stays without a vote until it is promoted.
+    #[arg(long)]
+    learner: bool,
+}
+
+/// A member that is to vote.
+#[derive(Args, Debug)]
+pub struct PromoteArgs {
+    /// Its id.
+    node_id: u64,
+    /// How long it may take to catch up; 0 does not wait.
+    #[arg(long, default_value_t = 600, value_name = "SECONDS")]
+    wait: u64,
+}
+
+/// A member that leaves for good.
+#[derive(Args, Debug)]
+pub struct RemoveArgs {
+    /// Its id.
+    node_id: u64,
+}
+
+/// A member that takes the place of another one.
+#[derive(Args, Debug)]
+pub struct ReplaceArgs {
+    /// Who leaves for good.
+    node_id: u64,
+    /// Who votes instead: a node that has joined.
+    successor_id: u64,
+    /// How long the successor may take to catch up.
+    #[arg(long, default_value_t = 600, value_name = "SECONDS")]
+    wait: u64,
+}
+
+/// Who is to lead.
+#[derive(Args, Debug)]
+pub struct TransferArgs {
+    /// Its id; without one the voter whose log reaches furthest.
+    node_id: Option<u64>,
+}
+
+pub(super) async fn add(api: &dyn Api, args: AddArgs, output: Output) -> Result<(), CliError> {
+    let AddArgs { peer_address, learner } = args;
+    let add =
+        AddMember { peer_address: peer_address.clone(), stays_learner: learner, ..AddMember::default() };
+    let node_id = api.change_members(Change::Add(add)).await?.node_id;
+    match output.form() {
+        Form::Json => output.json(&json!({ "node_id": node_id, "peer_address": peer_address })),
+        Form::Human => output.line(format!(
+            "node {node_id} is expected at {peer_address}; start it there with an empty data directory:\n\
+             tidemark server --peer-listen {peer_address} --join ADDRESS-OF-ANY-MEMBER"
+        )),
+    }
+}
+
+pub(super) async fn promote(api: &dyn Api, args: PromoteArgs, output: Output) -> Result<(), CliError> {
+    let node_id = args.node_id;
+    api.change_members(Change::Promote(PromoteMember { node_id })).await?;
+    let mut votes = false;
+    if args.wait > 0 {
+        until(api, node_id, args.wait, |member| member.voter).await?;
+        votes = true;
+    }
+    match output.form() {
+        Form::Json => output.json(&json!({ "node_id": node_id, "voter": votes })),
+        Form::Human if votes => output.line(format!("node {node_id} votes")),
+        Form::Human => output.line(format!("node {node_id} votes as soon as it has caught up")),
+    }
+}
+
+pub(super) async fn remove(api: &dyn Api, args: &RemoveArgs, output: Output) -> Result<(), CliError> {
+    let node_id = args.node_id;
+    member(api, node_id).await?;
+    api.change_members(Change::Remove(RemoveMember { node_id })).await?;
+    gone(node_id, None, output)
+}
+
+pub(super) async fn replace(api: &dyn Api, args: &ReplaceArgs, output: Output) -> Result<(), CliError> {
+    let ReplaceArgs { node_id, successor_id, wait } = *args;
+    member(api, node_id).await?;
+    let has_caught_up = |member: &MemberInfo| member.reachable && member.lag_entries <= LAG_ENTRIES;
+    until(api, successor_id, wait, has_caught_up).await?;
+    api.change_members(Change::Replace(ReplaceMember { node_id, successor_id })).await?;
+    gone(node_id, Some(successor_id), output)
+}
+
+pub(super) async fn transfer(api: &dyn Api, args: &TransferArgs, output: Output) -> Result<(), CliError> {
+    let transfer = TransferLeadership { node_id: args.node_id.unwrap_or(0) };
+    let leader_id = api.change_members(Change::Transfer(transfer)).await?.node_id;
+    match output.form() {
+        Form::Json => output.json(&json!({ "leader_id": leader_id })),
+        Form::Human => output.line(format!("node {leader_id} leads")),
+    }
+}
+
+fn gone(node_id: u64, successor_id: Option<u64>, output: Output) -> Result<(), CliError> {
+    if output.form() == Form::Json {
+        return output.json(&json!({ "removed": node_id, "successor_id": successor_id }));
+    }
+    let instead = successor_id.map(|successor| format!(", and node {successor} has its place"));
+    output.line(format!(
+        "node {node_id} is no member any more{}; stop it and delete its data directory",
+        instead.unwrap_or_default()
+    ))
+}
+
+async fn member(api: &dyn Api, node_id: u64) -> Result<MemberInfo, CliError> {
+    let members = members_known_to(async || api.cluster_info().await).await?;
+    let found = members.into_iter().find(|member| member.node_id == node_id);
+    found.ok_or_else(|| CliError::Client(ApiError::NotFound { what: format!("node {node_id}") }.into()))
+}
+
+/// Every member, as soon as the node that is asked knows itself as one: until then it has yet to hear of the others, too.
+async fn members_known_to(
+    node: impl AsyncFn() -> Result<GetClusterInfoResponse, Error>,
+) -> Result<Vec<MemberInfo>, Error> {
+    let give_up = Instant::now() + HEARD_WITHIN;
+    loop {
+        let info = node().await?;
+        if info.members.iter().any(|member| member.node_id == info.node_id) || Instant::now() >= give_up {
+            return Ok(info.members);
+        }
+        sleep(POLL).await;
+    }
+}
+
+/// Waits for a member, and shows how far it is.
+async fn until(
+    api: &dyn Api,
+    node_id: u64,
+    seconds: u64,
+    is_there: impl Fn(&MemberInfo) -> bool,
+) -> Result<(), CliError> {
+    let give_up = Instant::now() + Duration::from_secs(seconds);
+    let progress = waiting("asking the cluster");
+    let waited = async {
+        loop {
+            let member = member(api, node_id).await?;
+            if is_there(&member) {
+                return Ok(());
+            }
+            if Instant::now() >= give_up {
+                return Err(CliError::TimedOut { what: "the catching up of the node", seconds });
+            }
+            tell(&progress, &member);
+            sleep(POLL).await;
+        }
+    };
+    let waited = waited.await;
+    progress.finish_and_clear();
+    waited
+}
+
+fn tell(progress: &ProgressBar, member: &MemberInfo) {
+    let node_id = member.node_id;
+    progress.set_message(if member.reachable {
+        format!("node {node_id} is {} entries behind", grouped(member.lag_entries))
+    } else {
+        format!("node {node_id} does not answer yet: {}", member.problem)
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    fn heard_of(node_ids: &[u64]) -> GetClusterInfoResponse {
+        let members = node_ids.iter().map(|&node_id| MemberInfo { node_id, ..MemberInfo::default() });
+        GetClusterInfoResponse { node_id: 4, members: members.collect(), ..GetClusterInfoResponse::default() }
+    }
+
+    async fn known(answers: &[&[u64]]) -> Vec<u64> {
+        let answers = RefCell::new(answers.iter());
+        let last = answers.borrow().clone().next_back().map(|answer| heard_of(answer));
+        let node =
+            async || Ok(answers.borrow_mut().next().map(|answer| heard_of(answer)).or(last.clone()).unwrap());
+        members_known_to(node).await.unwrap().into_iter().map(|member| member.node_id).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_has_just_joined_is_asked_until_it_has_heard_of_the_members() {
+        assert_eq!(known(&[&[], &[1], &[1, 2, 3, 4]]).await, [1, 2, 3, 4]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_never_becomes_a_member_is_not_asked_for_ever() {
+        let start = Instant::now();
+        assert_eq!(known(&[&[1, 2, 3]]).await, [1, 2, 3]);
+        assert!(start.elapsed() < 2 * HEARD_WITHIN);
+    }
+}

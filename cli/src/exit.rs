@@ -1,0 +1,242 @@
+//! How the command ends: its errors and its exit codes.
+
+use std::{path::PathBuf, process::ExitCode};
+
+use tidemark_client::Error;
+
+use super::{api::may_succeed_later, processes::ProcessError};
+use tidemark_server::{certificates::CertificateError, config::ConfigError, node::RestoreError};
+
+/// What `tidemark --help` says about exit codes.
+pub const EXIT_CODES: &str = "\
+Exit codes:
+    0  done
+    1  failed: the request was refused, a check did not hold, input is wrong, or the server cannot start
+    2  usage: the command line or the configuration is wrong
+       (also: the server was removed from its cluster)
+    3  unavailable: no node answered in time, or the outcome is unknown
+    4  fault: the server stopped because of its disk or its data; its log says more
+       (also: a task of the server has failed, or it could start no thread)
+  130  interrupted";
+
+/// Why a command did not do what it was asked for.
+#[derive(Debug, thiserror::Error)]
+pub enum CliError {
+    /// The server refused, or could not be reached.
+    #[error(transparent)]
+    Client(#[from] Error),
+    /// The configuration is not accepted.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// A flag or argument makes no sense.
+    #[error("{0}")]
+    Usage(&'static str),
+    /// Reading or writing a file failed.
+    #[error("cannot {what} {}: {source}", path.display())]
+    File {
+        /// What was being done to it.
+        what: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        #[source]
+        source: std::io::Error,
+    },
+    /// Standard output failed.
+    #[error("cannot write to standard output: {0}")]
+    Output(#[source] std::io::Error),
+    /// A line of the input is no event.
+    #[error("{place}: {reason}")]
+    Line {
+        /// `file:line`.
+        place: String,
+        /// What is wrong with it.
+        reason: super::append::LineError,
+    },
+    /// The server refused an event of the input.
+    #[error("{place}: {source}")]
+    EventRefused {
+        /// `file:line`.
+        place: String,
+        /// Why.
+        #[source]
+        source: Error,
+    },
+    /// An import ended after a part of its input was stored.
+    #[error("{source}; {stored} {were} stored before: {repeat}")]
+    ImportStopped {
+        /// How many events, in words.
+        stored: String,
+        /// The verb that fits.
+        were: &'static str,
+        /// What to do next.
+        repeat: &'static str,
+        /// Why it ended.
+        #[source]
+        source: Box<CliError>,
+    },
+    /// The progress file belongs to something else.
+    #[error("the progress file {} {mismatch}", path.display())]
+    Progress {
+        /// The file.
+        path: PathBuf,
+        /// What does not fit.
+        mismatch: super::append::Mismatch,
+    },
+    /// A child process could not be run.
+    #[error(transparent)]
+    Process(#[from] ProcessError),
+    /// A backup is damaged, or none.
+    #[error("{}: {source}", path.display())]
+    Backup {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        #[source]
+        source: tidemark_raft::backup::ReadError,
+    },
+    /// A boundary cannot be taken out of what a node or a backup has.
+    #[error("cannot read the boundary {boundary}: {source}")]
+    Export {
+        /// The boundary.
+        boundary: String,
+        /// Why.
+        #[source]
+        source: super::transfer::PartsError,
+    },
+    /// A line of an exported boundary cannot be used.
+    #[error("{place}: {reason}")]
+    ExportLine {
+        /// `file:line`.
+        place: String,
+        /// What is wrong with it.
+        reason: super::transfer::LineError,
+    },
+    /// Another process writes the same backup.
+    #[error("{} is being written by another process", .0.display())]
+    BackupBusy(PathBuf),
+    /// No certificate could be made.
+    #[error("cannot make a certificate: {0}")]
+    Certificate(#[source] CertificateError),
+    /// A backup was not restored.
+    #[error(transparent)]
+    Restore(Box<RestoreError>),
+    /// The boundary has no such consumer group.
+    #[error("there is no group {group:?} in {boundary}: tidemark group create --boundary {boundary} {group}")]
+    NoGroup {
+        /// The boundary.
+        boundary: String,
+        /// The group.
+        group: String,
+    },
+    /// Events were printed, and their acknowledgement was not confirmed.
+    #[error("{events} of the printed events may be delivered again: their acknowledgement was not confirmed")]
+    Unconfirmed {
+        /// How many.
+        events: u64,
+    },
+    /// Something that was waited for did not happen.
+    #[error("{what} did not happen within {seconds} s")]
+    TimedOut {
+        /// What was waited for.
+        what: &'static str,
+        /// For how long.
+        seconds: u64,
+    },
+    /// A check found something wrong; the report was printed.
+    #[error("{0}")]
+    CheckFailed(&'static str),
+    /// The server could not start.
+    #[error("the server cannot start: {0}")]
+    Start(#[source] Box<dyn std::error::Error + Send + Sync>),
+    /// A node could not be made a cluster of its own.
+    #[error("cannot make a new cluster of the node: {0}")]
+    ForceNew(#[source] Box<dyn std::error::Error + Send + Sync>),
+    /// The server stopped because of a fault.
+    #[error("the server stopped because of a fault: {0}")]
+    Fault(String),
+    /// The cluster has removed the server.
+    #[error("{0}")]
+    Removed(String),
+    /// Logging could not be set up.
+    #[error(transparent)]
+    Logging(#[from] tidemark_server::telemetry::logging::LoggingError),
+    /// A runtime or a signal handler could not be made.
+    #[error("cannot {what}: {source}")]
+    System {
+        /// What was being done.
+        what: &'static str,
+        /// Why.
+        #[source]
+        source: std::io::Error,
+    },
+    /// Ctrl-C or SIGTERM.
+    #[error("interrupted")]
+    Interrupted,
+}
+
+impl CliError {
+    /// The exit code, as [`EXIT_CODES`] documents it.
+    pub fn code(&self) -> u8 {
+        match self {
+            Self::Client(Error::InvalidAddress { .. } | Error::NoAddress) => 2,
+            Self::Client(error) | Self::EventRefused { source: error, .. } if may_succeed_later(error) => 3,
+            Self::Config(_) | Self::Usage(_) | Self::Removed(_) => 2,
+            Self::TimedOut { .. } | Self::Unconfirmed { .. } => 3,
+            Self::Fault(_) => 4,
+            Self::Interrupted => 130,
+            Self::ImportStopped { source, .. } => source.code(),
+            Self::Client(_)
+            | Self::EventRefused { .. }
+            | Self::File { .. }
+            | Self::Output(_)
+            | Self::Line { .. }
+            | Self::Progress { .. }
+            | Self::Process(_)
+            | Self::Backup { .. }
+            | Self::BackupBusy(_)
+            | Self::Certificate(_)
+            | Self::Export { .. }
+            | Self::ExportLine { .. }
+            | Self::Restore(_)
+            | Self::NoGroup { .. }
+            | Self::CheckFailed(_)
+            | Self::Start(_)
+            | Self::ForceNew(_)
+            | Self::Logging(_)
+            | Self::System { .. } => 1,
+        }
+    }
+
+    /// Reports the error on standard error and gives the exit code. A reader that closed our output, as `head`
+    /// does, has what it wanted: that is no error.
+    #[expect(clippy::print_stderr, reason = "the command's own error message")]
+    pub fn report(&self) -> ExitCode {
+        match self {
+            Self::Output(source) if source.kind() == std::io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
+            _ => {
+                eprintln!("tidemark: {self}");
+                ExitCode::from(self.code())
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemark_proto::ApiError;
+
+    use super::*;
+
+    #[test]
+    fn refusals_fail_and_silence_is_unavailable() {
+        let unknown = ApiError::BoundaryUnknown { boundary: "b".to_owned() };
+        assert_eq!(CliError::Client(unknown.into()).code(), 1);
+        assert_eq!(CliError::Client(Error::Unavailable { last: None }).code(), 3);
+        let key = "k".to_owned();
+        assert_eq!(CliError::Client(Error::OutcomeUnknown { idempotency_key: key }).code(), 3);
+        assert_eq!(CliError::Client(Error::NoAddress).code(), 2);
+        assert_eq!(CliError::Usage("x").code(), 2);
+        assert_eq!(CliError::Fault("disk".to_owned()).code(), 4);
+    }
+}

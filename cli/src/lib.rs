@@ -1,0 +1,406 @@
+//! The `tidemark` command: one file per subcommand.
+//!
+//! Commands talk to a cluster through the client that users have too, so what they can do, users can do. `server` is a node,
+//! and `restore`, `verify` and `doctor` work on files.
+
+mod api;
+mod append;
+mod backup;
+pub mod bench;
+mod boundary;
+mod cert;
+mod cluster;
+mod completions;
+mod consume;
+mod context;
+mod demo;
+mod doctor;
+mod exit;
+mod explain;
+mod group;
+mod index;
+mod lease;
+mod output;
+mod position;
+mod query;
+mod read;
+mod restore;
+mod schedule;
+mod server;
+mod signals;
+mod subscribe;
+mod subscription;
+mod time;
+mod tracking;
+mod transfer;
+mod verify;
+
+use std::{process::ExitCode, time::Duration};
+
+use clap::{Args, Parser, Subcommand};
+use tidemark_client::{Client, Discovery, Options};
+use tidemark_local_cluster as processes;
+
+use self::{
+    exit::{CliError, EXIT_CODES},
+    output::{Form, Output},
+};
+
+/// A replicated event store: append events and say which facts each decision was based on.
+#[derive(Parser, Debug)]
+#[command(name = "tidemark", version, after_help = EXIT_CODES)]
+struct Cli {
+    /// Prints JSON.
+    #[arg(long, global = true)]
+    json: bool,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand, Debug)]
+enum Command {
+    Server(Box<server::ServerArgs>),
+    Boundary {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(subcommand)]
+        command: boundary::BoundaryCommand,
+    },
+    Append {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: append::AppendArgs,
+    },
+    Read {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: read::ReadArgs,
+    },
+    Subscribe {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: subscribe::SubscribeArgs,
+    },
+    Explain {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: explain::ExplainArgs,
+    },
+    Index {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(subcommand)]
+        command: index::IndexCommand,
+    },
+    Schedule {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(subcommand)]
+        command: schedule::ScheduleCommand,
+    },
+    Lease {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(subcommand)]
+        command: lease::LeaseCommand,
+    },
+    Subscription {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(subcommand)]
+        command: subscription::SubscriptionCommand,
+    },
+    Group {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(subcommand)]
+        command: group::GroupCommand,
+    },
+    Consume {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: consume::ConsumeArgs,
+    },
+    Context {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: context::ContextArgs,
+    },
+    Tracking {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: tracking::TrackingArgs,
+    },
+    Cluster {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(subcommand)]
+        command: cluster::ClusterCommand,
+    },
+    Backup {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: backup::BackupArgs,
+    },
+    Cert(cert::CertArgs),
+    Export {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: transfer::export::ExportArgs,
+    },
+    Import {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: transfer::import::ImportArgs,
+    },
+    Verify(verify::VerifyArgs),
+    Restore(Box<restore::RestoreArgs>),
+    Doctor(doctor::DoctorArgs),
+    Bench {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: bench::BenchArgs,
+    },
+    Demo(demo::DemoArgs),
+    Completions(completions::CompletionsArgs),
+}
+
+/// How a running cluster is reached.
+#[derive(Args, Debug, Clone)]
+struct Connection {
+    /// Addresses of nodes for clients; one is enough, the others are found.
+    #[arg(
+        long,
+        global = true,
+        env = "TIDEMARK_URL",
+        default_value = "127.0.0.1:7400",
+        value_delimiter = ',',
+        value_name = "HOST:PORT,…"
+    )]
+    url: Vec<String>,
+    /// How long one request may take, all its attempts together.
+    #[arg(long, global = true, default_value_t = 15, value_name = "SECONDS")]
+    timeout: u64,
+}
+
+impl Connection {
+    async fn client(&self) -> Result<Client, CliError> {
+        Ok(Client::connect(self.options()).await?)
+    }
+
+    /// A client of the given nodes and no others.
+    async fn client_of_these(&self) -> Result<Client, CliError> {
+        let options = Options { discovery: Discovery::GivenOnly, ..self.options() };
+        Ok(Client::connect(options).await?)
+    }
+
+    fn options(&self) -> Options {
+        Options {
+            request_timeout: Duration::from_secs(self.timeout.max(1)),
+            // The command shows whatever a node was configured to take.
+            max_message_bytes: usize::MAX,
+            ..Options::new(self.url.iter().cloned())
+        }
+    }
+}
+
+/// Parses the command line, runs the command, and gives the exit code.
+pub fn main() -> ExitCode {
+    // Usage errors end here with exit code 2.
+    let cli = Cli::parse();
+    let output = Output::new(if cli.json { Form::Json } else { Form::Human });
+    match run(cli.command, output) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => error.report(),
+    }
+}
+
+fn run(command: Command, output: Output) -> Result<(), CliError> {
+    match command {
+        // The server sizes its own runtimes.
+        Command::Server(args) => server::run(*args, output),
+        Command::Completions(args) => completions::run(&args),
+        Command::Cert(args) => cert::run(&args, output),
+        Command::Verify(args) => verify::run(&args, output),
+        Command::Restore(args) if args.boundary().is_none() => restore::run(*args, output),
+        Command::Doctor(args) => doctor::run(&args, output),
+        other => {
+            let runtime = tokio::runtime::Runtime::new()
+                .map_err(|source| CliError::System { what: "start threads", source })?;
+            let result = runtime.block_on(ask(other, output));
+            // A read of standard input cannot be interrupted and must not hold up the end.
+            runtime.shutdown_background();
+            result
+        }
+    }
+}
+
+async fn ask(command: Command, output: Output) -> Result<(), CliError> {
+    match command {
+        Command::Boundary { connection, command } => {
+            boundary::run(&connection.client().await?, command, output).await
+        }
+        Command::Append { connection, args } => match connection.client().await {
+            Ok(client) => append::run(&client, args, output).await,
+            Err(error) => append::not_begun(error, output),
+        },
+        Command::Read { connection, args } => read::run(&connection.client().await?, args, output).await,
+        Command::Subscribe { connection, args } => {
+            subscribe::run(&connection.client().await?, args, output).await
+        }
+        Command::Explain { connection, args } => {
+            explain::run(&connection.client().await?, args, output).await
+        }
+        Command::Index { connection, command } => {
+            index::run(&connection.client().await?, command, output).await
+        }
+        Command::Schedule { connection, command } => {
+            schedule::run(&connection.client().await?, command, output).await
+        }
+        Command::Lease { connection, command } => {
+            lease::run(&connection.client().await?, &command, output).await
+        }
+        Command::Subscription { connection, command } => {
+            subscription::run(&connection.client().await?, command, output).await
+        }
+        Command::Group { connection, command } => {
+            group::run(&connection.client().await?, command, output).await
+        }
+        Command::Consume { connection, args } => {
+            consume::run(&connection.client().await?, args, output).await
+        }
+        Command::Context { connection, args } => {
+            context::run(&connection.client().await?, args, output).await
+        }
+        Command::Tracking { connection, args } => {
+            tracking::run(&connection.client().await?, args, output).await
+        }
+        // No cluster answers: it is about what is left of one.
+        Command::Cluster { command: cluster::ClusterCommand::ForceNew(args), .. } => {
+            cluster::force_new::run(args, output).await
+        }
+        Command::Cluster { connection, command } => {
+            cluster::run(&connection.client().await?, command, output).await
+        }
+        Command::Backup { connection, args } => {
+            backup::run(&connection.client_of_these().await?, args, output).await
+        }
+        Command::Export { connection, args } => {
+            transfer::export::run(&connection.client_of_these().await?, args, output).await
+        }
+        Command::Import { connection, args } => {
+            transfer::import::run(&connection.client().await?, args, output).await
+        }
+        Command::Restore(args) => restore::one_boundary(*args, output).await,
+        Command::Bench { connection, args } => bench::run(&connection.url, args, output).await,
+        Command::Demo(args) => demo::run(args, output).await,
+        Command::Server(_)
+        | Command::Completions(_)
+        | Command::Cert(_)
+        | Command::Verify(_)
+        | Command::Doctor(_) => unreachable!("handled by the caller"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+
+    #[test]
+    fn the_command_line_is_consistent() {
+        Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn every_command_is_parsed_with_its_arguments() {
+        // Reading the values out, not only checking the definition, finds arguments of two types with one name.
+        for line in [
+            "server --listen 127.0.0.1:0 --print-config",
+            "boundary create flights --idempotency-retention 12h --timeout 3",
+            "boundary list",
+            "boundary show flights",
+            "boundary delete flights --confirm flights --wait 0",
+            "boundary retry flights",
+            "append --boundary flights - --batch 10 --rate 5 --source feed",
+            "read --boundary flights --from 1/2 --limit 3 --descending --format table",
+            "read --boundary flights --query a=1 --latest",
+            "read --boundary flights --query a=1 --context",
+            "read --boundary flights --query a=1 --from 1/2 --follow --limit 5",
+            "subscribe --boundary flights --query a=1 --after 1/2 --name n --resume --limit 5",
+            "subscribe --boundary flights --all --until-caught-up",
+            "subscription list --boundary flights",
+            "group create --boundary flights g --query a=1 --all --ack-timeout 1m --max-attempts 3 --ordered-by b",
+            "group create --boundary flights g --after 1/2 --shortest-backoff 2s --longest-backoff 1h --max-in-flight 5",
+            "group list --boundary flights",
+            "group show --boundary flights g",
+            "group delete --boundary flights g",
+            "group parked --boundary flights g --from 1/2 --limit 5",
+            "group replay --boundary flights g",
+            "group replay --boundary flights g 1/2",
+            "group purge --boundary flights g --from 1/2 --to 3/4",
+            "group purge --boundary flights g --all",
+            "consume --boundary flights --group g --limit 5 --name n --json",
+            "consume --boundary flights --group g --exec cat --concurrency 4",
+            "append --boundary flights - --expect none:a=1",
+            "explain --boundary flights a=1",
+            "index create --boundary flights by_a --field a:numeric --field b --where c=1 --wait",
+            "index list --boundary flights --all",
+            "index get --boundary flights by_a",
+            "index drop --boundary flights by_a",
+            "schedule list --boundary flights --limit 5",
+            "schedule cancel --boundary flights 1/2",
+            "schedule move --boundary flights 1/2 --in 5m",
+            "schedule move --boundary flights 1/2 --at 2026-12-24T18:00:00Z",
+            "lease list --json",
+            "context --boundary flights 00",
+            "tracking --boundary flights feed",
+            "cluster status --timeout 3",
+            "cluster verify --patience 3",
+            "cluster add 127.0.0.1:7501 --learner",
+            "cluster promote 4 --wait 3",
+            "cluster remove 4 --json",
+            "cluster replace 2 4 --wait 3",
+            "cluster transfer",
+            "cluster transfer 3",
+            "cluster force-new --data-dir node3 --engine sqlite --yes",
+            "backup --to b --local --url a:1 --json",
+            "cert --dir d --days 30 db1,10.0.0.1 db2 --json",
+            "export --boundary flights --to f.gz --local --json",
+            "export --boundary flights",
+            "import f.gz --as g",
+            "import - --url a:1 --timeout 3",
+            "restore b --boundary flights --as g --url a:1",
+            "verify b --json",
+            "doctor d --json",
+            "restore b --node-id 1 --initial-members 1=127.0.0.1:1 --data-dir d",
+            "bench --engine sqlite --nodes 3 --clients 4 --batch 1 --seconds 2 --json",
+            "demo --engine sqlite --flights f --rate 100 --keep",
+            "completions bash",
+        ] {
+            let words = std::iter::once("tidemark").chain(line.split(' '));
+            assert!(Cli::try_parse_from(words).is_ok(), "{line}");
+        }
+    }
+
+    #[test]
+    fn json_and_addresses_are_taken_after_subcommands() {
+        let line = ["tidemark", "cluster", "status", "--url", "a:1,b:2", "--json"];
+        let cli = Cli::try_parse_from(line).unwrap();
+        assert!(cli.json);
+        let Command::Cluster { connection, .. } = cli.command else { panic!("cluster status") };
+        assert_eq!(connection.url, ["a:1", "b:2"]);
+    }
+}

@@ -1,0 +1,87 @@
+//! `tidemark restore`: a backup becomes the data directory of a node that begins a new cluster.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use serde_json::json;
+
+use super::{
+    Connection, backup,
+    cluster::hex,
+    exit::CliError,
+    output::{Form, Output, counted, progress},
+    server::KeyFlags,
+    transfer,
+};
+use tidemark_server::node;
+
+/// Makes the data directory of a new cluster's node out of a backup
+///
+/// Takes the configuration that the node will be started with: file, environment and flags, as `tidemark server` does.
+/// Restore the same file for every initial member, then start them all. Positions, ids, write contexts, indexes, groups
+/// and schedules are as they were; leases and members of the old cluster are not kept.
+///
+/// With --boundary one boundary is put into the running cluster at --url instead.
+#[derive(Args, Debug)]
+pub struct RestoreArgs {
+    /// The backup.
+    file: PathBuf,
+    /// Restores only this boundary, into a cluster that runs and has none of this name.
+    #[arg(long, value_name = "NAME")]
+    boundary: Option<String>,
+    /// The name of that boundary in the cluster [default: the one that it had].
+    #[arg(long = "as", value_name = "NAME", requires = "boundary")]
+    name: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
+    /// The configuration file (TOML) of the node.
+    #[arg(long, env = "TIDEMARK_CONFIG", value_name = "FILE")]
+    config: Option<PathBuf>,
+    #[command(flatten)]
+    keys: KeyFlags,
+}
+
+impl RestoreArgs {
+    /// The only boundary that is wanted.
+    pub fn boundary(&self) -> Option<&str> {
+        self.boundary.as_deref()
+    }
+}
+
+/// Puts one boundary of the backup into a running cluster.
+pub async fn one_boundary(args: RestoreArgs, output: Output) -> Result<(), CliError> {
+    let boundary = args.boundary.expect("the caller has looked");
+    let client = args.connection.client().await?;
+    transfer::import::restore(&client, &args.file, &boundary, args.name, output).await
+}
+
+/// Runs it.
+pub fn run(args: RestoreArgs, output: Output) -> Result<(), CliError> {
+    let config = args.keys.load(args.config)?.config;
+    let unusable = |source| CliError::Backup { path: args.file.clone(), source };
+    let file = backup::open(&args.file).map_err(unusable)?;
+    let header = file.header().clone();
+    let bar = progress(std::fs::metadata(&args.file).ok().map(|file| file.len()), "bytes");
+    let restored = node::restore(file, &config, |bytes| bar.set_position(bytes));
+    bar.finish_and_clear();
+    let restored = restored.map_err(|error| CliError::Restore(Box::new(error)))?;
+    let (dir, identity) = (config.data_dir.display(), restored.identity);
+    match output.form() {
+        Form::Json => output.json(&json!({
+            "data_dir": dir.to_string(), "node_id": identity.node_id, "cluster_id": hex(&identity.cluster_id),
+            "events": header.events, "last_event_id": restored.last_event_id,
+        })),
+        Form::Human => {
+            output.line(format!(
+                "restored {} to {dir}, for node {} of the new cluster {}",
+                counted(header.events, "event"),
+                identity.node_id,
+                hex(&identity.cluster_id)
+            ))?;
+            if config.cluster.initial_members.len() > 1 {
+                output.line("restore the same file for all initial members before any of them starts")?;
+            }
+            Ok(())
+        }
+    }
+}

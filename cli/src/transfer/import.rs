@@ -1,0 +1,289 @@
+//! `tidemark import`, and `tidemark restore --boundary`: a boundary of another cluster, as it was there.
+
+use std::{
+    io::{BufRead, Read},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use clap::Args;
+use prost::Message;
+use serde_json::json;
+use tidemark_client::{Client, Error};
+use tidemark_proto::{
+    ApiError,
+    record::StoredEvent,
+    v1::{self, BoundaryState},
+};
+use tidemark_storage::{BoundaryHash, tables};
+use tokio::{
+    sync::mpsc,
+    task::JoinSet,
+    time::{Instant, sleep},
+};
+
+use super::{Head, Part, line::Decoder, parts};
+use crate::{
+    append::Source,
+    backup,
+    exit::CliError,
+    output::{Form, Output, counted, grouped, progress, waiting},
+    signals,
+};
+
+/// Batches on their way at once; the log has room for as many.
+const IN_FLIGHT: usize = 4;
+
+/// Parts that are read ahead.
+const READ_AHEAD: usize = 8;
+
+/// Longer lines are of no export.
+const LINE_BYTES_MAX: u64 = 256 << 20;
+
+/// Between two looks at the clock, or at the boundary, at most.
+const LOOK_AGAIN: Duration = Duration::from_millis(200);
+
+/// How long an imported boundary may take until it takes requests.
+const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// New event ids begin so far behind those of a backup, because its cluster may have given out some after it that somebody
+/// remembers.
+const EVENT_IDS_LEFT_OUT: u64 = 1 << 20;
+
+/// Makes the same boundary of what `tidemark export` wrote, with positions and ids
+///
+/// The boundary must not exist. It takes requests when everything is in it and the clock of this cluster has reached that of
+/// the other one. Interrupted? Run it again: it goes on with the same boundary. `tidemark boundary delete` gives it up.
+/// For events of other origin there is `tidemark append`.
+#[derive(Args, Debug)]
+pub struct ImportArgs {
+    /// The file, compressed with gzip or not; - for standard input.
+    file: PathBuf,
+    /// The name of the boundary in this cluster [default: the one that it had].
+    #[arg(long = "as", value_name = "NAME")]
+    name: Option<String>,
+}
+
+/// Runs it.
+pub async fn run(client: &Client, args: ImportArgs, output: Output) -> Result<(), CliError> {
+    let (sender, parts) = mpsc::channel(READ_AHEAD);
+    let source = Source::new(&args.file);
+    tokio::task::spawn_blocking(move || {
+        if let Err(error) = read_lines(&source, &sender) {
+            // Nobody is left to tell when the receiver is gone.
+            let _ = sender.blocking_send(Err(error));
+        }
+    });
+    take_over(client, parts, args.name, 0, output).await
+}
+
+/// Puts one boundary of a backup into a cluster that runs.
+pub async fn restore(
+    client: &Client,
+    file: &Path,
+    boundary: &str,
+    name: Option<String>,
+    output: Output,
+) -> Result<(), CliError> {
+    let (sender, parts) = mpsc::channel(READ_AHEAD);
+    let (file, boundary) = (file.to_owned(), boundary.to_owned());
+    tokio::task::spawn_blocking(move || {
+        if let Err(error) = read_backup(&file, &boundary, &sender) {
+            let _ = sender.blocking_send(Err(error));
+        }
+    });
+    take_over(client, parts, name, EVENT_IDS_LEFT_OUT, output).await
+}
+
+type Parts = mpsc::Sender<Result<Part, CliError>>;
+
+fn read_lines(source: &Source, parts: &Parts) -> Result<(), CliError> {
+    let mut reader = source.open()?;
+    let (mut decoder, mut line, mut number) = (Decoder::default(), Vec::new(), 0_u64);
+    loop {
+        line.clear();
+        number += 1;
+        let place = || format!("{}:{number}", source.label());
+        let read = reader.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line);
+        let failed = |source| CliError::File { what: "read", path: place().into(), source };
+        if read.map_err(failed)? == 0 {
+            return decoder.finish().map_err(|reason| CliError::ExportLine { place: place(), reason });
+        }
+        let complete = decoder.next(&line);
+        for part in complete.map_err(|reason| CliError::ExportLine { place: place(), reason })? {
+            if parts.blocking_send(Ok(part)).is_err() {
+                return Ok(());
+            }
+        }
+    }
+}
+
+fn read_backup(path: &Path, boundary: &str, parts: &Parts) -> Result<(), CliError> {
+    let unusable = |source| CliError::Backup { path: path.to_owned(), source };
+    let bar = progress(std::fs::metadata(path).ok().map(|file| file.len()), "bytes");
+    let visited = parts::visit(backup::open(path).map_err(unusable)?, boundary, |part, offset| {
+        bar.set_position(offset);
+        parts.blocking_send(Ok(part)).is_ok()
+    });
+    bar.finish_and_clear();
+    visited.map_err(|error| match error {
+        parts::Error::Read(source) => unusable(source),
+        error @ parts::Error::NoBoundary(_) => {
+            CliError::Export { boundary: boundary.to_owned(), source: error }
+        }
+    })
+}
+
+/// What became of it.
+struct Imported {
+    name: String,
+    rows: u64,
+    indexes: usize,
+    left_out: u64,
+}
+
+async fn take_over(
+    client: &Client,
+    parts: mpsc::Receiver<Result<Part, CliError>>,
+    name: Option<String>,
+    ids_left_out: u64,
+    output: Output,
+) -> Result<(), CliError> {
+    let imported = tokio::select! {
+        imported = fill(client, parts, name, ids_left_out) => imported?,
+        () = signals::interrupted() => return Err(CliError::Interrupted),
+    };
+    let Imported { name, rows, indexes, left_out } = imported;
+    match output.form() {
+        Form::Json => output.json(&json!({
+            "boundary": name, "rows": rows, "indexes": indexes, "conditional_events_left_out": left_out,
+        })),
+        Form::Human => {
+            output.line(format!("boundary {name} is active, with {} events and rows", grouped(rows)))?;
+            if indexes > 0 {
+                output.line("its indexes are being built")?;
+            }
+            match left_out {
+                0 => Ok(()),
+                _ => output.line(format!(
+                    "{} whose condition was not decided did not come along",
+                    counted(left_out, "event")
+                )),
+            }
+        }
+    }
+}
+
+async fn fill(
+    client: &Client,
+    mut parts: mpsc::Receiver<Result<Part, CliError>>,
+    name: Option<String>,
+    ids_left_out: u64,
+) -> Result<Imported, CliError> {
+    let Some(Part::Head(mut head)) = parts.recv().await.transpose()? else {
+        return Err(CliError::Usage("the input has no boundary"));
+    };
+    let renamed = name.filter(|name| *name != head.definition.name);
+    if let Some(name) = &renamed {
+        head.definition.name.clone_from(name);
+    }
+    let boundary = client.begin_import(head.definition.clone()).await.map_err(not_begun)?;
+    let request = v1::ImportRowsRequest {
+        boundary: head.definition.name.clone(),
+        incarnation: boundary.incarnation,
+        last_event_id: head.last_event_id + ids_left_out,
+        rows: Vec::new(),
+    };
+    let bar = progress(None, "events and rows");
+    let (mut in_flight, mut indexes, mut end) = (JoinSet::new(), Vec::new(), None);
+    while let Some(part) = parts.recv().await.transpose()? {
+        match part {
+            Part::Head(_) => return Err(CliError::Usage("the input has two boundaries")),
+            Part::Index(index) => indexes.push(index),
+            Part::End { digest, left_out } => end = Some((digest.rows, left_out)),
+            Part::Rows(rows) => {
+                let count = rows.len() as u64;
+                let rows = rows.into_iter().map(|row| imported_row(row, renamed.as_deref()));
+                let request = v1::ImportRowsRequest { rows: rows.collect(), ..request.clone() };
+                if in_flight.len() >= IN_FLIGHT
+                    && let Some(done) = in_flight.join_next().await
+                {
+                    bar.inc(done.expect("a request does not panic")?);
+                }
+                let client = client.clone();
+                in_flight.spawn(async move { client.import_rows(request).await.map(|()| count) });
+            }
+        }
+    }
+    while let Some(done) = in_flight.join_next().await {
+        bar.inc(done.expect("a request does not panic")?);
+    }
+    bar.finish_and_clear();
+    // Its reader has seen that nothing is missing.
+    let (rows, left_out) = end.ok_or(CliError::Usage("the input has no end"))?;
+    // Before anybody can ask for what they make cheap.
+    for index in &indexes {
+        client.create_index(head.definition.name.clone(), index.clone()).await?;
+    }
+    finish(client, &head, boundary.incarnation).await?;
+    Ok(Imported { name: head.definition.name, rows, indexes: indexes.len(), left_out })
+}
+
+/// An import needs a free name, whatever definition the boundary of that name has.
+fn not_begun(error: Error) -> CliError {
+    let Error::Api(ApiError::BoundaryExists { boundary }) = error else { return error.into() };
+    let why =
+        format!("{boundary} exists already; choose another name with --as, or delete that boundary first");
+    CliError::System { what: "import the boundary", source: std::io::Error::other(why) }
+}
+
+/// The row for a boundary of another name.
+fn imported_row((key, value): (Bytes, Bytes), renamed: Option<&str>) -> v1::ImportedRow {
+    let Some(name) = renamed else { return v1::ImportedRow { key, value } };
+    let own_key = [&BoundaryHash::of(name).0.to_be_bytes()[..], &key[9..]].concat();
+    let value = match StoredEvent::decode(value.clone()) {
+        Ok(event) if key[0] == tables::EVENTS => {
+            StoredEvent { boundary: name.to_owned(), ..event }.encode_to_vec().into()
+        }
+        _ => value,
+    };
+    v1::ImportedRow { key: tables::prefixed(key[0], &own_key), value }
+}
+
+/// Waits until the boundary takes requests.
+async fn finish(client: &Client, head: &Head, incarnation: u64) -> Result<(), CliError> {
+    let name = head.definition.name.clone();
+    let request = v1::FinishImportRequest {
+        boundary: name.clone(),
+        incarnation,
+        clock_ms: head.clock_ms,
+        removed_to: head.removed_to,
+    };
+    let bar = waiting("waiting for the clock to be where it was in the other cluster");
+    loop {
+        let answer = client.finish_import(request.clone()).await?;
+        if answer.wait_ms == 0 {
+            break;
+        }
+        sleep(Duration::from_millis(answer.wait_ms).min(LOOK_AGAIN)).await;
+    }
+    bar.finish_and_clear();
+    let give_up = Instant::now() + ACTIVATION_TIMEOUT;
+    loop {
+        let boundary = client.get_boundary(name.as_str()).await?.boundary.unwrap_or_default();
+        match boundary.state() {
+            BoundaryState::Active => return Ok(()),
+            BoundaryState::Failed | BoundaryState::Inactive => {
+                let failed = ApiError::BoundaryFailed { boundary: name, failure: boundary.failure };
+                return Err(Error::Api(failed).into());
+            }
+            BoundaryState::Provisioning | BoundaryState::Importing | BoundaryState::Unspecified => {}
+        }
+        if Instant::now() >= give_up {
+            let seconds = ACTIVATION_TIMEOUT.as_secs();
+            return Err(CliError::TimedOut { what: "the activation of the boundary", seconds });
+        }
+        sleep(LOOK_AGAIN).await;
+    }
+}

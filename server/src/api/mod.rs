@@ -1,0 +1,228 @@
+//! What the node offers, callable without a socket. The gRPC services are thin over this.
+
+pub mod admission;
+mod backup;
+mod boundaries;
+mod cluster;
+mod encoded;
+pub(crate) mod event;
+mod groups;
+pub mod grpc;
+mod imports;
+mod incarnation;
+mod indexes;
+pub mod json;
+mod leases;
+pub mod limits;
+mod members;
+pub mod outcome;
+mod page;
+mod read;
+mod save;
+mod schedules;
+mod stats;
+mod subscribe;
+pub mod validate;
+
+use std::{sync::Arc, time::Duration};
+
+use tidemark_proto::{ApiError, v1};
+use tidemark_raft::{
+    Handle,
+    environment::{Environment, Executor},
+};
+use tidemark_state_machine::read::Beginnings;
+use tokio::{sync::watch, time::Instant};
+
+use crate::{
+    catalog::Catalog,
+    groups::{GroupStats, Groups},
+    leader::{Checker, Router},
+    lease_holder::LeaseHolder,
+    relay::RelayStates,
+};
+pub use backup::BackupStream;
+use backup::Backups;
+pub use indexes::definition_message as index_to_message;
+use limits::Limits;
+pub use read::{EventStream, ScanBudget};
+pub(crate) use stats::ApiStats;
+pub(crate) use subscribe::Deliveries;
+pub use subscribe::SubscriptionStream;
+use subscribe::Subscriptions;
+
+/// Whether the node can answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Readiness {
+    /// It has not yet applied everything that it had committed before it restarted.
+    Recovering,
+    /// It takes requests.
+    Serving,
+    /// It is stopping.
+    Stopping,
+}
+
+/// The node's offer, over one Raft group.
+pub struct Api {
+    raft: Handle,
+    router: Arc<Router>,
+    environment: Environment,
+    limits: Limits,
+    catalog: Arc<Catalog>,
+    subscriptions: Subscriptions,
+    groups: Groups,
+    relays: Arc<RelayStates>,
+    backups: Backups,
+    beginnings: Arc<Beginnings>,
+    readiness: watch::Receiver<Readiness>,
+    request_timeout: Duration,
+    started: Duration,
+    client_address: String,
+    /// One node joins after the other, so that a repeated request finds what the first one did.
+    joining: tokio::sync::Mutex<()>,
+    stats: ApiStats,
+}
+
+/// What an [`Api`] is made of.
+pub struct Parts {
+    /// The group.
+    pub raft: Handle,
+    /// The way to the leader.
+    pub router: Arc<Router>,
+    /// What this node knows of boundaries.
+    pub catalog: Arc<Catalog>,
+    /// What this node does that only one may do.
+    pub leases: LeaseHolder,
+    /// The relays that this node has.
+    pub relays: Arc<RelayStates>,
+    /// Clocks and blocking work.
+    pub environment: Environment,
+    /// Runs what goes on beside requests; it ends with the node.
+    pub background: Arc<dyn Executor>,
+    /// Bounds of requests.
+    pub limits: Limits,
+    /// Whether the node can answer.
+    pub readiness: watch::Receiver<Readiness>,
+    /// The deadline of a request that names none.
+    pub request_timeout: Duration,
+    /// Where clients reach this node.
+    pub client_address: String,
+}
+
+impl Api {
+    /// The offer of one node.
+    pub fn new(parts: Parts) -> Self {
+        let started = parts.environment.clock.monotonic();
+        let Parts {
+            raft,
+            router,
+            catalog,
+            leases,
+            relays,
+            environment,
+            background,
+            limits,
+            readiness,
+            request_timeout,
+            client_address,
+        } = parts;
+        let subscriptions = Subscriptions::new(&raft, Arc::clone(&router), Arc::clone(&background), leases);
+        let checker = router.checker().clone();
+        let groups = Groups::start(raft.clone(), environment.clone(), &*background, checker);
+        Self {
+            raft,
+            router,
+            environment,
+            limits,
+            catalog,
+            subscriptions,
+            groups,
+            relays,
+            backups: Backups::default(),
+            beginnings: Arc::default(),
+            readiness,
+            request_timeout,
+            started,
+            client_address,
+            joining: tokio::sync::Mutex::default(),
+            stats: ApiStats::default(),
+        }
+    }
+
+    /// When a request that came now and allows `timeout` must be answered.
+    pub fn deadline(&self, timeout: Option<Duration>) -> Instant {
+        Instant::now() + timeout.unwrap_or(self.request_timeout)
+    }
+
+    /// The bounds of requests.
+    pub fn limits(&self) -> &Limits {
+        &self.limits
+    }
+
+    /// The local way into the log, for what other nodes forward.
+    pub fn checker(&self) -> &Checker {
+        self.router.checker()
+    }
+
+    /// What tests of single parts stand on.
+    #[cfg(test)]
+    pub(crate) fn raft_and_environment(&self) -> (Handle, Environment) {
+        (self.raft.clone(), self.environment.clone())
+    }
+
+    /// What the server is.
+    pub fn server_info(&self) -> v1::GetServerInfoResponse {
+        let identity = self.raft.identity();
+        v1::GetServerInfoResponse {
+            version: crate::VERSION.to_owned(),
+            node_id: identity.node_id,
+            cluster_id: identity.cluster_id.to_vec().into(),
+            engine: self.raft.database().engine().to_owned(),
+            uptime_ms: self.uptime_ms(),
+            limits: Some(v1::Limits {
+                max_event_bytes: self.limits.max_event_bytes,
+                max_save_bytes: self.limits.max_save_bytes,
+                max_events_per_save: self.limits.max_events_per_save as u64,
+                max_page_bytes: self.limits.max_page_bytes,
+                max_count: self.limits.max_count.into(),
+                max_observations: self.limits.max_observations as u64,
+                max_criteria: self.limits.max_criteria as u64,
+                max_tags: self.limits.max_tags as u64,
+                max_answer_bytes: self.limits.answer_bytes(),
+            }),
+        }
+    }
+
+    /// What was done for consumer groups.
+    pub(crate) fn group_stats(&self) -> &GroupStats {
+        self.groups.stats()
+    }
+
+    /// What clients have asked for.
+    pub(crate) fn stats(&self) -> &ApiStats {
+        &self.stats
+    }
+
+    fn uptime_ms(&self) -> u64 {
+        let uptime = self.environment.clock.monotonic().saturating_sub(self.started);
+        u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// Waits until the node stops.
+    async fn stopping(&self) {
+        let mut readiness = self.readiness.clone();
+        // An error means that the node is gone.
+        let _ = readiness.wait_for(|readiness| *readiness == Readiness::Stopping).await;
+    }
+
+    /// Waits until the node serves, as long as the caller has patience.
+    async fn serving(&self, deadline: Instant) -> Result<(), ApiError> {
+        let mut readiness = self.readiness.clone();
+        let serving = readiness.wait_for(|readiness| *readiness != Readiness::Recovering);
+        match tokio::time::timeout_at(deadline, serving).await {
+            Ok(Ok(readiness)) if *readiness == Readiness::Serving => Ok(()),
+            Ok(_) => Err(ApiError::Stopping),
+            Err(_) => Err(ApiError::Recovering),
+        }
+    }
+}

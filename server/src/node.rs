@@ -1,0 +1,529 @@
+//! The composition root: the only place where concrete types meet.
+
+mod addresses;
+mod certificates;
+mod consensus;
+mod descriptors;
+mod disk;
+mod examine;
+mod force_new;
+mod founders;
+mod group;
+mod join;
+mod listeners;
+mod options;
+mod removal;
+mod restore;
+#[cfg(feature = "seeded-faults")]
+mod shifted_clock;
+mod upcalls;
+
+use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tidemark_proto::{ApiError, peer::admission_server::AdmissionServer};
+use tidemark_raft::{
+    Handle, Leadership,
+    environment::{Clock, Environment, Executor, Supervisor, SystemClock, TokioExecutor},
+    error::StartError as GroupError,
+    network::tls::CertificateError,
+};
+use tidemark_storage::space::Shortage;
+use tokio::{sync::watch, task::JoinHandle};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    api::{Api, Parts, Readiness, admission::Admissions, limits::Limits},
+    catalog::{self, Catalog},
+    config::{Address, Config, Engine as EngineName},
+    leader::{Checker, Router, Sequencer, conditional, features, janitor},
+    lease_holder::{self, LeaseHolder},
+    relay::{self, RelayStates, Source},
+    telemetry::metrics::{self, Metrics},
+};
+use addresses::bind;
+use consensus::Consensus;
+use descriptors::Descriptors;
+use group::{GroupParts, start_group};
+use listeners::{serve_clients, serve_metrics, serve_peers};
+use options::{
+    checker_options, engine, grpc_options, half_of_the_cores, nats_source, relay_options, sequencer_options,
+};
+use upcalls::NodeUpcalls;
+
+pub use consensus::start_runtime;
+pub use descriptors::raise_descriptor_limit;
+pub use examine::examine;
+pub use force_new::force_new;
+pub use restore::{RestoreError, restore};
+
+/// Why a node could not be started.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// An address could not be listened on.
+    #[error("listen on {address}: {source}")]
+    Listen {
+        /// The address.
+        address: Address,
+        /// What happened.
+        source: std::io::Error,
+    },
+    /// The engine could not be set up.
+    #[error("set up the storage engine: {0}")]
+    Engine(#[source] tidemark_storage::error::Error),
+    /// The threads of consensus could not be started.
+    #[error("start the threads of consensus: {0}")]
+    Threads(#[source] std::io::Error),
+    /// The disk of the data directory is full.
+    #[error("the disk of {} is full: {shortage}; free space there, then start the node again", path.display())]
+    DiskFull {
+        /// The data directory.
+        path: PathBuf,
+        /// What a node needs to go on, and what there is.
+        shortage: Shortage,
+    },
+    /// A file with a certificate or a key cannot be read.
+    #[error("read {}, which peer_tls names: {source}", path.display())]
+    CertificateFile {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        source: std::io::Error,
+    },
+    /// Other members could not be shown or checked with what `peer_tls` names.
+    #[error("use what peer_tls names: {0}")]
+    Certificates(#[from] CertificateError),
+    /// The Raft group could not be started.
+    #[error(transparent)]
+    Group(#[from] GroupError),
+    /// The way to NATS could not be set up.
+    #[error(transparent)]
+    Nats(#[from] relay::ConnectError),
+    /// The cluster does not take the node in.
+    #[error("join the cluster at {address}: {source}")]
+    Join {
+        /// The member that was asked.
+        address: Address,
+        /// Why.
+        source: ApiError,
+    },
+    /// A private directory in memory could not be made.
+    #[error("make a directory in memory at {}: {source}", path.display())]
+    MemoryDirectory {
+        /// The directory.
+        path: PathBuf,
+        /// What happened.
+        source: std::io::Error,
+    },
+    /// The process ran out of something while it started.
+    #[error("the start was interrupted")]
+    Interrupted,
+}
+
+impl StartError {
+    /// Whether the cluster has removed this node.
+    pub fn is_removed(&self) -> bool {
+        matches!(self, Self::Join { source, .. } if removal::says_removed(source))
+    }
+}
+
+/// Why a running node ended by itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StopReason {
+    /// A disk failed, data is damaged, an entry cannot be applied, a task has ended, or the node
+    /// [was removed](Node::is_removed): it must not go on.
+    Fault(String),
+    /// A listener ended.
+    Listener(String),
+}
+
+/// A running node.
+pub struct Node {
+    raft: Handle,
+    api: Arc<Api>,
+    leases: LeaseHolder,
+    metrics: Arc<Metrics>,
+    client_address: SocketAddr,
+    metrics_address: Option<SocketAddr>,
+    readiness: watch::Sender<Readiness>,
+    listeners: CancellationToken,
+    served: watch::Receiver<Option<String>>,
+    clients: Mutex<Option<JoinHandle<()>>>,
+    supervisor: Supervisor,
+    /// Cancelled when the node has learned that it is no member any more.
+    removed: CancellationToken,
+    executor: TokioExecutor,
+    client_tasks: TokioExecutor,
+    /// Consensus has threads of its own, so that client load cannot starve heartbeats.
+    consensus: Mutex<Option<Consensus>>,
+    shutdown_timeout: Duration,
+    memory_dir: Option<PathBuf>,
+}
+
+impl Node {
+    /// Starts a node. It takes part in its cluster when this returns, and serves clients as soon as it has
+    /// recovered: until then requests wait, within their deadlines.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError`].
+    pub async fn start(config: Config) -> Result<Self, StartError> {
+        Self::start_in(config, None, Arc::new(SystemClock::default())).await
+    }
+
+    /// As [`start`](Self::start), with a wall clock that is ahead by `offset_ms`, or behind.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError`].
+    #[cfg(feature = "seeded-faults")]
+    pub async fn start_with_wrong_clock(config: Config, offset_ms: i64) -> Result<Self, StartError> {
+        Self::start_in(config, None, Arc::new(shifted_clock::ShiftedClock::new(offset_ms))).await
+    }
+
+    /// As [`start`](Self::start), with a connection to NATS that the embedding program has made; its relays are as `nats`
+    /// in the configuration says.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError`].
+    pub async fn start_with(config: Config, nats: Option<async_nats::Client>) -> Result<Self, StartError> {
+        Self::start_in(config, nats, Arc::new(SystemClock::default())).await
+    }
+
+    async fn start_in(
+        config: Config,
+        nats: Option<async_nats::Client>,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self, StartError> {
+        let memory_dir = memory_dir(&config)?;
+        let data_dir = memory_dir.clone().unwrap_or_else(|| config.data_dir.clone());
+        disk::check_space(&config, &data_dir)?;
+        let engine = engine(&config)?;
+        let descriptors = Descriptors::of(&config);
+        let connections = descriptors.clients.connections;
+        if config.limits.connections.is_some_and(|wanted| wanted > connections) {
+            tracing::warn!(
+                connections,
+                "the limit of open files leaves less than limits.connections: raise it"
+            );
+        }
+        let clients = bind(&config, &config.listen, descriptors.clients).await?;
+        let client_address = clients.address();
+        let metrics_listener = match &config.metrics.listen {
+            Some(address) => Some(bind(&config, address, descriptors.metrics).await?),
+            None => None,
+        };
+        let advertised = addresses::advertised(&config, &clients).to_string();
+        let consensus = Consensus::start(half_of_the_cores(config.server.raft_threads))?;
+        let grpc = grpc_options(&config)?;
+        let group =
+            GroupParts { data_dir, engine, advertised: advertised.clone(), grpc: grpc.clone(), clock };
+        let supervisor = Supervisor::default();
+        let executor = consensus.executor(consensus.runtime().handle().clone(), &supervisor);
+        let starting = Box::pin(start_group(config.clone(), group, executor.clone()));
+        let (raft, environment) = tokio::select! {
+            started = consensus.run(supervisor.clone().watch(starting)) => started??,
+            why = supervisor.fault() => return Err(GroupError::Consensus(why).into()),
+        };
+        let removed = CancellationToken::new();
+        let silence = Duration::from_millis(config.raft.election_min_ms);
+        executor.spawn(Box::pin({
+            let removal = removal::removed(
+                raft.clone(),
+                config.cluster.join.clone(),
+                grpc.certificates.clone(),
+                silence,
+            );
+            let (supervisor, removed) = (supervisor.clone(), removed.clone());
+            async move {
+                let why = removal.await;
+                removed.cancel();
+                supervisor.fail(why);
+            }
+        }));
+        if let Some((files, certificates)) = certificates::Files::of(&config).zip(grpc.certificates.clone()) {
+            certificates::follow(files, certificates, &environment);
+        }
+
+        let (readiness, readiness_receiver) = watch::channel(Readiness::Recovering);
+        let sequencer = Sequencer::start(raft.clone(), &environment, sequencer_options(&config));
+        let checker = Checker::start(raft.clone(), &environment, sequencer, checker_options(&config));
+        janitor::start(raft.clone(), &environment, checker.clone());
+        conditional::start(raft.clone(), &environment, checker.clone());
+        features::start(raft.clone(), &environment, checker.clone());
+        let router = Arc::new(Router::new(raft.clone(), environment.clone(), checker));
+        let lease_options = lease_holder::Options {
+            duration: Duration::from_millis(config.leases.duration_ms),
+            renew_every: Duration::from_millis(config.leases.renew_ms),
+        };
+        let leases =
+            LeaseHolder::start(raft.clone(), Arc::clone(&router), environment.clone(), lease_options);
+        let catalog = catalog::start(&raft, &environment, router.checker(), &router, &leases);
+        let relays = Arc::<RelayStates>::default();
+        // What relays and requests do is done by the threads of clients, not by those of consensus.
+        let client_tasks = consensus.executor(tokio::runtime::Handle::current(), &supervisor);
+        let client_environment =
+            Environment { executor: Arc::new(client_tasks.clone()), ..environment.clone() };
+        let api = Arc::new(Api::new(Parts {
+            raft: raft.clone(),
+            router,
+            catalog: Arc::clone(&catalog),
+            leases: leases.clone(),
+            relays: Arc::clone(&relays),
+            background: Arc::clone(&environment.executor),
+            environment: client_environment.clone(),
+            limits: Limits::from(&config),
+            readiness: readiness_receiver.clone(),
+            request_timeout: Duration::from_millis(config.server.request_timeout_ms),
+            client_address: advertised,
+        }));
+        raft.serve_upcalls(Arc::new(NodeUpcalls { api: Arc::downgrade(&api) }));
+        let sources = metrics::Sources {
+            raft: raft.clone(),
+            api: Arc::clone(&api),
+            leases: leases.clone(),
+            relays: Arc::clone(&relays),
+            readiness: readiness_receiver.clone(),
+        };
+        let metrics = Arc::new(Metrics::new(sources, client_environment.clone()));
+
+        if let Some(source) = nats.map(Source::Client).or_else(|| nats_source(&config)) {
+            let parts = relay::Parts {
+                raft: raft.clone(),
+                environment: client_environment,
+                leases: leases.clone(),
+                catalog: Arc::clone(&catalog),
+                api: Arc::downgrade(&api),
+                states: relays,
+                options: relay_options(&config),
+            };
+            relay::start(parts, source).await?;
+        }
+
+        let listeners = CancellationToken::new();
+        let metrics_address = metrics_listener.map(|listener| {
+            let address = listener.address();
+            tracing::info!(%address, "serving metrics");
+            tokio::spawn(supervisor.clone().watch(serve_metrics(
+                Arc::downgrade(&metrics),
+                listener,
+                listeners.clone(),
+            )));
+            address
+        });
+        // Whoever asks there shows no certificate.
+        let admissions =
+            (!config.peer_tls.is_on()).then(|| AdmissionServer::new(Admissions::new(Arc::downgrade(&api))));
+        let (ended, served) = watch::channel(None);
+        if let Some(address) = config.peer_address() {
+            let listener = {
+                let (config, address) = (config.clone(), address.clone());
+                consensus.run(async move { bind(&config, &address, descriptors.peers).await }).await??
+            };
+            consensus.runtime().spawn(supervisor.clone().watch(serve_peers(
+                Arc::downgrade(&api),
+                raft.clone(),
+                grpc,
+                listener,
+                listeners.clone(),
+                ended.clone(),
+            )));
+        }
+        let clients = tokio::spawn(supervisor.clone().watch(serve_clients(
+            Arc::clone(&api),
+            clients,
+            listeners.clone(),
+            ended,
+            readiness_receiver,
+            admissions,
+        )));
+        client_tasks.spawn(Box::pin(recover(raft.clone(), catalog, readiness.clone())));
+        Ok(Self {
+            raft,
+            api,
+            leases,
+            metrics,
+            client_address,
+            metrics_address,
+            readiness,
+            listeners,
+            served,
+            clients: Mutex::new(Some(clients)),
+            supervisor,
+            removed,
+            executor,
+            client_tasks,
+            consensus: Mutex::new(Some(consensus)),
+            shutdown_timeout: Duration::from_millis(config.server.shutdown_timeout_ms),
+            memory_dir,
+        })
+    }
+
+    /// The address that clients are served on.
+    pub fn client_address(&self) -> SocketAddr {
+        self.client_address
+    }
+
+    /// The address that metrics are served on, if the configuration names one.
+    pub fn metrics_address(&self) -> Option<SocketAddr> {
+        self.metrics_address
+    }
+
+    /// What the node tells Prometheus, without a socket.
+    pub fn metrics(&self) -> &Metrics {
+        &self.metrics
+    }
+
+    /// What the node offers, without a socket.
+    pub fn api(&self) -> &Arc<Api> {
+        &self.api
+    }
+
+    /// The leases of this node.
+    pub fn leases(&self) -> &LeaseHolder {
+        &self.leases
+    }
+
+    /// Waits until the node serves everything, not only `LOCAL` reads.
+    pub async fn recovered(&self) {
+        let mut readiness = self.readiness.subscribe();
+        // The sender is in `self`.
+        let _ = readiness.wait_for(|readiness| *readiness != Readiness::Recovering).await;
+    }
+
+    /// Waits until the node ends by itself, and says why.
+    pub async fn stopped(&self) -> StopReason {
+        let (mut fault, mut served) = (self.raft.fault(), self.served.clone());
+        let why = |reason: &Option<String>| reason.clone().unwrap_or_else(|| "it ended".to_owned());
+        tokio::select! {
+            biased;
+            why = self.supervisor.fault() => StopReason::Fault(why),
+            fault = fault.wait_for(Option::is_some) => StopReason::Fault(match fault {
+                Ok(fault) => why(&fault),
+                Err(_) => "consensus ended".to_owned(),
+            }),
+            ended = served.wait_for(Option::is_some) => StopReason::Listener(match ended {
+                Ok(ended) => why(&ended),
+                Err(_) => "the listeners ended".to_owned(),
+            }),
+        }
+    }
+
+    /// Whether the node has learned that its cluster has removed it.
+    pub fn is_removed(&self) -> bool {
+        self.removed.is_cancelled()
+    }
+
+    /// Stops in order: hands leadership over, answers what is in progress, flushes log and database.
+    pub async fn shutdown(self) {
+        // The log has said what failed.
+        let _ = self.close().await;
+    }
+
+    /// As [`shutdown`](Self::shutdown).
+    ///
+    /// # Errors
+    ///
+    /// Why log or database have failed, up to their last sync.
+    pub async fn close(self) -> Result<(), String> {
+        let deadline = tokio::time::Instant::now() + self.shutdown_timeout;
+        self.readiness.send_replace(Readiness::Stopping);
+        if tokio::time::timeout_at(deadline, self.stop()).await.is_err() {
+            tracing::warn!("the shutdown took too long; the next start replays the log");
+        }
+        self.raft.storage_fault().map_or(Ok(()), Err)
+    }
+
+    async fn stop(&self) {
+        // Without a quorum nothing can be given back, and whatever it is ends by itself.
+        let _ = tokio::time::timeout(RELEASE_TIMEOUT, self.leases.release_all()).await;
+        self.hand_over().await;
+        self.client_tasks.stop();
+        self.listeners.cancel();
+        let clients = self.clients.lock().take();
+        if let Some(clients) = clients
+            && tokio::time::timeout(LAST_ANSWERS_TIMEOUT, clients).await.is_err()
+        {
+            tracing::warn!("some clients keep their connections; they are cut");
+        }
+        let raft = self.raft.clone();
+        let consensus = self.consensus.lock().take();
+        let Some(consensus) = consensus else { return };
+        // An error means that the task was cancelled with the runtime: nothing is left to stop.
+        let _ = consensus.run(async move { raft.shutdown().await }).await;
+        self.executor.stop();
+        consensus.end().await;
+    }
+
+    /// Gives leadership to the voter whose log reaches furthest, if there is another one.
+    async fn hand_over(&self) {
+        let mut leadership = self.raft.leadership();
+        let leads = matches!(*leadership.borrow_and_update(), Leadership::Ready { .. });
+        // Leadership ends with a fault, but that may not have been announced yet.
+        if !leads || self.raft.fault().borrow().is_some() {
+            return;
+        }
+        let own_id = self.raft.identity().node_id;
+        let info = self.api.cluster_info().await;
+        let others =
+            info.members.iter().filter(|member| member.voter && member.node_id != own_id && member.reachable);
+        let Some(successor) = others.max_by_key(|member| member.last_log_index) else { return };
+        tracing::info!(successor = successor.node_id, "handing leadership over");
+        self.raft.transfer_leader(successor.node_id).await;
+        let moved = leadership.wait_for(|leadership| !matches!(leadership, Leadership::Ready { .. }));
+        if tokio::time::timeout(HAND_OVER_TIMEOUT, moved).await.is_err() {
+            tracing::warn!("leadership was not taken over in time; the others elect a leader themselves");
+        }
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.listeners.cancel();
+        self.client_tasks.stop();
+        self.executor.stop();
+        drop(self.consensus.lock().take());
+        if let Some(dir) = &self.memory_dir
+            && let Err(error) = std::fs::remove_dir_all(dir)
+        {
+            tracing::warn!(dir = %dir.display(), %error, "could not remove the directory in memory");
+        }
+    }
+}
+
+/// How long a node that stops waits for clients to take their last answers.
+const LAST_ANSWERS_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long a node that stops tries to give its leases back.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a leader that stops waits for its successor.
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A node that keeps nothing has its log in shared memory: one code path, and nothing to find after a restart.
+fn memory_dir(config: &Config) -> Result<Option<PathBuf>, StartError> {
+    if config.engine != EngineName::Memory {
+        return Ok(None);
+    }
+    let path = PathBuf::from("/dev/shm").join(format!("tidemark-{}", uuid::Uuid::new_v4()));
+    std::fs::create_dir_all(&path)
+        .map(|()| Some(path.clone()))
+        .map_err(|source| StartError::MemoryDirectory { path, source })
+}
+
+async fn recover(raft: Handle, catalog: Arc<Catalog>, readiness: watch::Sender<Readiness>) {
+    raft.wait_for_recovery().await;
+    // Requests meet a catalog that is as old as the node's state.
+    if let Err(fault) = catalog.refresh().await {
+        tracing::error!(%fault, "cannot read the catalog");
+    }
+    readiness.send_if_modified(|readiness| {
+        let recovering = *readiness == Readiness::Recovering;
+        if recovering {
+            *readiness = Readiness::Serving;
+            tracing::info!("recovered; serving");
+        }
+        recovering
+    });
+}

@@ -1,0 +1,120 @@
+//! The threads of consensus: client load cannot starve heartbeats, and the copying of whole states starves neither.
+
+use std::{
+    io,
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::mpsc,
+    thread,
+    time::Duration,
+};
+
+use tidemark_raft::environment::{Supervisor, TokioExecutor};
+use tokio::runtime::{Handle, Runtime};
+
+use super::StartError;
+
+/// How long a node that stops waits for its own tasks.
+const LAST_TASKS_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// What is added to the nice value of threads for background work. They get a tenth of what a thread of another kind gets that
+/// wants the processor at the same time.
+const BACKGROUND_NICENESS: i32 = 10;
+
+/// Builds a runtime. tokio panics if the system refuses it a thread.
+pub fn start_runtime(builder: &mut tokio::runtime::Builder) -> io::Result<Runtime> {
+    catch_unwind(AssertUnwindSafe(|| builder.build())).unwrap_or_else(|_| {
+        Err(io::Error::other("the system starts none: raise the limit of processes (`ulimit -u`)"))
+    })
+}
+
+/// The threads of consensus.
+pub(super) struct Consensus {
+    /// Until this is dropped.
+    runtimes: Option<Runtimes>,
+}
+
+struct Runtimes {
+    consensus: Runtime,
+    /// Only its blocking threads are used.
+    background: Runtime,
+}
+
+impl Runtimes {
+    /// Waits until all tasks are gone, and with them what they hold, such as the database. Not allowed inside another runtime.
+    fn end(self) {
+        self.consensus.shutdown_timeout(LAST_TASKS_TIMEOUT);
+        self.background.shutdown_timeout(LAST_TASKS_TIMEOUT);
+    }
+}
+
+impl Consensus {
+    pub(super) fn start(threads: usize) -> Result<Self, StartError> {
+        let mut builder = tokio::runtime::Builder::new_multi_thread();
+        let consensus =
+            start_runtime(builder.worker_threads(threads).thread_name("tidemark-raft").enable_all())
+                .map_err(StartError::Threads)?;
+        let background = tokio::runtime::Builder::new_current_thread()
+            .thread_name("tidemark-copy")
+            .on_thread_start(|| {
+                // Elsewhere this would be the priority of the whole process.
+                if cfg!(target_os = "linux") {
+                    // The work is done also without it.
+                    let _ = rustix::process::nice(BACKGROUND_NICENESS);
+                }
+            })
+            .build()
+            .map_err(StartError::Threads)?;
+        Ok(Self { runtimes: Some(Runtimes { consensus, background }) })
+    }
+
+    fn runtimes(&self) -> &Runtimes {
+        self.runtimes.as_ref().expect("the runtimes are taken only when this is dropped")
+    }
+
+    pub(super) fn runtime(&self) -> &Runtime {
+        &self.runtimes().consensus
+    }
+
+    /// An executor on `runtime` whose background work runs on the threads with a low priority.
+    pub(super) fn executor(&self, runtime: Handle, supervisor: &Supervisor) -> TokioExecutor {
+        let background = self.runtimes().background.handle().clone();
+        TokioExecutor::new(runtime).with_background(background).supervised(supervisor.clone())
+    }
+
+    /// Waits as dropping does, but does not hold up the caller's runtime.
+    pub(super) async fn end(self) {
+        // An error means that this runtime is ending too. The closure is then dropped without being run, and `self` with it.
+        // The task takes tokio's panic if the system starts no thread.
+        let _ = tokio::spawn(async { tokio::task::spawn_blocking(move || drop(self)).await }).await;
+    }
+
+    /// Runs `task` on these threads.
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> Result<T, StartError> {
+        self.runtime().spawn(task).await.map_err(|_| StartError::Interrupted)
+    }
+}
+
+impl Drop for Consensus {
+    /// A start that failed, or a node that nobody stopped. The process may end next, and RocksDB aborts one that ends while a
+    /// database is being closed: so this waits, too, on a thread that belongs to no runtime.
+    fn drop(&mut self) {
+        let Some(runtimes) = self.runtimes.take() else { return };
+        let (sender, receiver) = mpsc::channel::<Runtimes>();
+        let end = move || receiver.into_iter().for_each(Runtimes::end);
+        match thread::Builder::new().name("tidemark-end".to_owned()).spawn(end) {
+            Ok(ending) => {
+                // Neither fails while the thread lives, and it has nothing that panics.
+                let _ = sender.send(runtimes);
+                drop(sender);
+                let _ = ending.join();
+            }
+            Err(_) => {
+                runtimes.consensus.shutdown_background();
+                runtimes.background.shutdown_background();
+            }
+        }
+    }
+}
