@@ -1,29 +1,22 @@
 #!/usr/bin/env python3
-"""Puts the reports of `make nemeses` together into one page of Markdown.
+"""Combines the reports of `make nemeses` into one Markdown page.
 
-    scripts/nemeses-summary.py target/nemeses > docs/nemeses.md
+    scripts/nemeses-summary.py target/nemeses > target/nemeses/summary.md
 
-The directory has one directory for each engine, with one for each run, as `chaos run --report` wrote it. Exits with 1 if a
-run did not pass, so that a page with a failure is not taken for a good one.
+Reads <engine>/<run>/report.json in the given directory, as `chaos run --report` writes it. Exits with 1 if a run failed.
 """
 import json
 import pathlib
 import sys
 
-HEAD = """# What was broken, and what came of it
+HEAD = """# Results of the fault tests
 
-`make nemeses` runs real processes with all workloads at once (decisions on what was read, money between accounts, unique names,
-boundaries that come and go, subscribers, schedules, consumer groups) while something breaks, again and again. Everything that
-clients saw is then judged by the same invariants as in the simulation. A run passes only if all of them held and, while a
-majority of the nodes was up and connected, saves went on within three seconds. They count anew when something is repaired, for then
-the nodes have to find together again, as they do each time that a connection comes and goes (`flapping`).
-
-One kind of fault at a time lasts half a minute, and pairs of them three minutes (`make worst-nemeses`).
+Each row is one run of all workloads against real processes. docs/nemeses.md describes the faults and says when a run passes.
 """
 
 
 def silence(report):
-    """The longest time without an acknowledged save in a fault that leaves a majority, and the median of all of them."""
+    """The longest and the median time without an acknowledged save, for each fault that leaves a majority."""
     times = report["silent_for"]
     if not times:
         return "-"
