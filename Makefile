@@ -11,11 +11,11 @@ help: ## Shows this list
 with_engine = $(if $(filter rocksdb,$(ENGINE)),scripts/with-rocksdb.sh,$(if $(filter sqlite,$(ENGINE)),,$(error ENGINE is $(ENGINE), but must be sqlite or rocksdb)))
 
 demo: ENGINE ?= sqlite
-demo: ## Three nodes, real flights, a killed leader, everything checked (ENGINE=sqlite or rocksdb)
+demo: ## Imports real flights into three nodes, kills the leader, checks the data (ENGINE=sqlite or rocksdb)
 	@scripts/system-packages.sh base
 	$(with_engine) cargo run --locked -p tidemark-node --features $(ENGINE) -- demo --engine $(ENGINE)
 
-test: ## Everything that CI runs; changes nothing in the working copy
+test: ## Runs everything that CI runs; changes nothing in the working copy
 	@scripts/with-rocksdb.sh scripts/test.sh
 
 fix: ## Formats the code and writes the generated files
@@ -31,14 +31,14 @@ chaos: ## Simulates a cluster, once per seed; takes about an hour on two cores (
 	cargo run --locked --release -p tidemark-chaos-tests --bin chaos -- sim --seeds $(SEEDS) --nodes $(NODES)
 
 leases: N ?= 100
-leases: ## Gets nodes that hold leases into trouble, in simulated time (N=100)
+leases: ## Cuts off and pauses lease holders and skews clocks, in simulated time (N=100)
 	@scripts/system-packages.sh base
 	cargo build --locked -p tidemark-chaos-tests --bin chaos
 	for trouble in cut-off clock leader-clock pause; do $${CARGO_TARGET_DIR:-target}/debug/chaos leases --rounds $(N) --trouble $$trouble || exit 1; done
 
 racers: N ?= 200
 racers: ENGINE ?= rocksdb
-racers: ## Lets clients decide on the same facts at once: one wins (N=200 ENGINE=rocksdb or sqlite)
+racers: ## Checks that exactly one of several conflicting saves commits (N=200 ENGINE=rocksdb or sqlite)
 	@scripts/system-packages.sh base
 	$(with_engine) cargo build --locked -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
 	$${CARGO_TARGET_DIR:-target}/debug/chaos racers --rounds $(N) --kills $(N) --engine $(ENGINE)
@@ -46,11 +46,11 @@ racers: ## Lets clients decide on the same facts at once: one wins (N=200 ENGINE
 nemeses: TIME ?= 30
 nemeses: NEMESES ?= none kill kill-all pause storm halves one-way bridge flapping leader-alone clock membership disk-full all-disks-full power kill,pause,halves,clock,membership
 nemeses: REPORTS ?= target/nemeses
-nemeses: ## Runs all workloads against one nemesis after the other; needs root (TIME=30 ENGINE=rocksdb or sqlite)
+nemeses: ## Runs all workloads against one kind of fault at a time; needs root (TIME=30 ENGINE=rocksdb or sqlite)
 worst-nemeses: TIME ?= 180
 worst-nemeses: NEMESES ?= kill,clock kill,pause kill,halves kill,membership pause,clock pause,one-way storm,clock halves,membership flapping,clock leader-alone,pause disk-full,kill power,clock
 worst-nemeses: REPORTS ?= target/worst-nemeses
-worst-nemeses: ## The same with the twelve worst pairs of them, longer; takes 45 minutes (TIME=180 ENGINE=rocksdb or sqlite)
+worst-nemeses: ## Runs them against the twelve worst pairs of faults; takes 45 minutes (TIME=180 ENGINE=rocksdb or sqlite)
 nemeses worst-nemeses: ENGINE ?= rocksdb
 nemeses worst-nemeses:
 	@scripts/system-packages.sh network
@@ -61,7 +61,7 @@ nemeses worst-nemeses:
 
 kill-loop: N ?= 50
 kill-loop: ENGINE ?= rocksdb
-kill-loop: ## Kills servers under load and checks what is left (N=50 ENGINE=rocksdb or sqlite)
+kill-loop: ## Kills servers under load and checks their data (N=50 ENGINE=rocksdb or sqlite)
 	@scripts/system-packages.sh base
 	$(with_engine) cargo build --locked -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
 	$${CARGO_TARGET_DIR:-target}/debug/chaos kill-loop --rounds $(N) --engine $(ENGINE)
@@ -74,14 +74,14 @@ chaos-power: ## Cuts the power of all servers at once, many times: unsynced writ
 	$${CARGO_TARGET_DIR:-target}/debug/chaos power --rounds $(N) --engine $(ENGINE)
 
 chaos-syscalls: ENGINES ?= $(or $(ENGINE),sqlite rocksdb)
-chaos-syscalls: ## Lets each system call on a server's files fail once, then cuts the power (ENGINES="sqlite rocksdb", ARGS="--only Sync")
+chaos-syscalls: ## Makes each system call on a server's files fail once, then cuts the power (ENGINES="sqlite rocksdb", ARGS="--only Sync")
 	@scripts/system-packages.sh disks
 	scripts/with-rocksdb.sh cargo build --locked -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/rocksdb,tidemark-chaos-tests/rocksdb
 	for engine in $(ENGINES); do $${CARGO_TARGET_DIR:-target}/debug/chaos syscalls --engine $$engine $(ARGS) || exit 1; done
 
 catalog: N ?= 100
 catalog: ENGINE ?= rocksdb
-catalog: ## Kills and pauses who provisions and removes boundaries (N=100 ENGINE=rocksdb or sqlite)
+catalog: ## Kills and pauses the node that provisions and removes boundaries (N=100 ENGINE=rocksdb or sqlite)
 	@scripts/system-packages.sh base
 	$(with_engine) cargo build --locked -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
 	$${CARGO_TARGET_DIR:-target}/debug/chaos catalog --rounds $(N) --interrupt kill --engine $(ENGINE)
@@ -107,20 +107,20 @@ schedules: ## Measures events that happen later or expire (ENGINE=rocksdb or sql
 	$${CARGO_TARGET_DIR:-target}/release/chaos schedules --engine $(ENGINE) $(ARGS)
 
 groups: ENGINE ?= rocksdb
-groups: ## Lets consumer groups settle events while everything fails (ENGINE=rocksdb or sqlite, ARGS="--part settle …")
+groups: ## Measures consumer groups and checks them under faults (ENGINE=rocksdb or sqlite, ARGS="--part settle …")
 	@scripts/system-packages.sh base
 	$(with_engine) cargo build --locked --release -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
 	$${CARGO_TARGET_DIR:-target}/release/chaos groups --engine $(ENGINE) $(ARGS)
 
 recovery: ENGINE ?= rocksdb
-recovery: ## Lets nodes join, replaces them, fills their disks, restores backups; needs root (ENGINE=rocksdb or sqlite, ARGS="--part snapshot …")
+recovery: ## Adds and replaces nodes, fills their disks, restores backups; needs root (ENGINE=rocksdb or sqlite, ARGS="--part snapshot …")
 	@scripts/system-packages.sh base
 	$(with_engine) cargo build --locked --release -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
 	$${CARGO_TARGET_DIR:-target}/release/chaos recovery --engine $(ENGINE) $(ARGS)
 
 upgrade: N ?= 1
 upgrade: ENGINES ?= sqlite rocksdb mixed
-upgrade: ## Replaces the program of an older commit or tag under load, node by node, forward and back (FROM=50a98eb N=1)
+upgrade: ## Upgrades from an older commit or tag and downgrades again, node by node, under load (FROM=50a98eb N=1)
 	$(if $(FROM),,$(error name the older program: make upgrade FROM=COMMIT))
 	program=$$(scripts/program-of.sh $(FROM)) && \
 	  scripts/with-rocksdb.sh cargo build --locked -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/rocksdb,tidemark-chaos-tests/rocksdb && \
@@ -134,10 +134,10 @@ boundaries: ## Measures what thousands of boundaries cost (N=10000 ENGINE=rocksd
 	$${CARGO_TARGET_DIR:-target}/release/chaos boundaries --count $(N) --engine $(ENGINE)
 
 bench: ENGINE ?= rocksdb
-bench: release ## Saves per second and their latency on this machine (ENGINE=rocksdb or sqlite, ARGS="--nodes 1 …")
+bench: release ## Measures saves per second and their latency on this machine (ENGINE=rocksdb or sqlite, ARGS="--nodes 1 …")
 	$${CARGO_TARGET_DIR:-target}/release/tidemark bench --engine $(ENGINE) $(ARGS)
 
-release: ## The optimised binary with both engines: target/release/tidemark
+release: ## Builds the optimised binary with both engines: target/release/tidemark
 	scripts/with-rocksdb.sh cargo build --locked --release -p tidemark-node --features rocksdb
 
 fresh-machine: ## Runs make demo and make rocksdb-lib on a minimal Debian in a folder; needs root

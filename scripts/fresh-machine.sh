@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
-# Runs commands on a fresh machine: a minimal Debian in a temporary folder that has this machine's Rust toolchain and a
-# clone of this repository's last commit. Needs root and takes as long as the commands do; says how long each one took.
-# `fresh-machine.sh [--keep] [COMMAND…]`; without commands: `make demo` and
-# `make rocksdb-lib`, after what make itself needs (about 20 CPU-minutes).
+# Runs commands on a fresh machine: a minimal Debian in a temporary folder, with this machine's Rust toolchain and a
+# clone of the last commit. Needs root, and prints how long each command took. Usage: `fresh-machine.sh [--keep]
+# [COMMAND…]`. Without commands it installs make, then runs `make demo` and `make rocksdb-lib` (about 20 CPU-minutes).
 set -euo pipefail
 here=$(cd "$(dirname "$0")/.." && pwd)
 keep=no

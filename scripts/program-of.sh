@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the program of another commit or tag once per machine, with both engines, and prints where it is:
-# `program-of.sh 50a98eb`. What is built lies beside the library of RocksDB, which it links.
+# Builds `tidemark` from another commit or tag, with both engines, and prints its path: `program-of.sh 50a98eb`. The
+# binary is built once per machine and kept beside the RocksDB library that it links.
 set -euo pipefail
 here=$(cd "$(dirname "$0")/.." && pwd)
 [ $# -eq 1 ] || { echo "usage: scripts/program-of.sh COMMIT" >&2; exit 2; }
@@ -26,7 +26,7 @@ if [ ! -x "$program" ]; then
     rm -rf "$source"
     mkdir -p "$source"
     git -C "$here" archive "$commit" | tar -x -C "$source"
-    # Optimising what it links would take as long again, and changes nothing of what it does.
+    # Optimising the dependencies would double the build time and change no behaviour.
     (cd "$source" && ROCKSDB_LIB_DIR="$library" ROCKSDB_STATIC=1 CARGO_TARGET_DIR="$programs/build" cargo build --locked \
         --config 'profile.dev.package."*".opt-level=0' --config 'profile.dev.package.libsqlite3-sys.opt-level=1' \
         -p tidemark-node --bin tidemark --features rocksdb) >&2

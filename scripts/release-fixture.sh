@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Writes what a program stores into node/tests/fixtures/releases/NAME, for the tests of every later one:
-# `release-fixture.sh PROGRAM NAME`. It uses that program and nothing else, and of its commands those that it has.
+# Saves the data that one build writes into node/tests/fixtures/releases/NAME, for the tests of all later builds:
+# `release-fixture.sh PROGRAM NAME`. It runs only PROGRAM, and skips the commands that PROGRAM lacks.
 #
 #   configuration.toml                   what the nodes were started with
 #   sqlite.tar.gz, rocksdb.tar.gz        data directories: stopped in order, started again, and ended by SIGKILL

@@ -4,12 +4,12 @@
 # the way in which it was compiled; a lock makes concurrent clones wait for one build instead of doing two. `--path`
 # only prints the directory.
 #
-# Two ways lead there (`storage/rocksdb-lib/build.rs`): `units16` takes 10 CPU-minutes and needs flags that are known for
-# one version of `librocksdb-sys`; `upstream` takes 33 and always works. It is taken for other versions and systems, and
-# if the first way fails. TIDEMARK_ROCKSDB_UPSTREAM=1 asks for it.
+# There are two build methods (`storage/rocksdb-lib/build.rs`). `units16` takes 10 CPU-minutes, but its flags are known
+# for only one version of `librocksdb-sys`. `upstream` takes 33 and always works. The script uses `upstream` for other
+# versions and systems, if `units16` fails, or if TIDEMARK_ROCKSDB_UPSTREAM=1 is set.
 set -euo pipefail
 here=$(cd "$(dirname "$0")/.." && pwd)
-# First of all: the library's name has the compiler's version in it.
+# Install the compiler first, because the library's name contains its version.
 [ "${1:-}" = "--path" ] || "$here/scripts/system-packages.sh" rocksdb >&2
 version=$(sed -n 's/^librocksdb-sys = .*"=\([^"]*\)".*/\1/p' "$here/storage/rocksdb-lib/Cargo.toml")
 known=$(sed -n 's/^const KNOWN: &str = "\(.*\)";/\1/p' "$here/storage/rocksdb-lib/build.rs")
@@ -21,7 +21,7 @@ way=units16
 if [ -n "${TIDEMARK_ROCKSDB_UPSTREAM:-}" ] || [ "$version" != "$known" ] || [ "$(uname -s)" != Linux ]; then
     way=upstream
 elif [ ! -f "$name-units16/librocksdb.a" ] && [ -f "$name-upstream/librocksdb.a" ]; then
-    # The first way has failed on this machine before.
+    # `units16` has failed on this machine before.
     way=upstream
 fi
 if [ "${1:-}" = "--path" ]; then echo "$name-$way"; exit 0; fi
@@ -40,7 +40,7 @@ compile() {
     (cd "$cache" && env "${variables[@]}" TIDEMARK_ROCKSDB_LIB_OUT="$stage" CARGO_TARGET_DIR="$cache/rocksdb-build" \
         cargo build --release --locked --manifest-path "$here/storage/rocksdb-lib/Cargo.toml") >&2 || return 1
     test -s "$stage/librocksdb.a" || return 1
-    # A linker looks here first, so programs have the C++ library inside and need none on the machine that runs them.
+    # The linker searches here first, so binaries link the C++ library statically and do not need it at run time.
     ln -s "$("${CXX:-c++}" -print-file-name=libstdc++.a)" "$stage/libstdc++.a"
     rm -rf "$stage/none" "$name-$1" "$cache/rocksdb-build"
     mv "$stage" "$name-$1"

@@ -1,9 +1,13 @@
 #!/usr/bin/env bash
-# Installs the Debian or Ubuntu packages that a build needs and that are missing:
-# `system-packages.sh base` for a C compiler (SQLite), `rocksdb` adds C++ and libclang (bindgen), `network` what makes
-# hosts for nodes and cuts them off, `disks` what a user who is not root needs to give nodes disks of their own. With
-# `--missing` in front it only prints them. Each is looked for by what its user will do with it. SYSTEM_ROOT is put in
-# front of the directories that are searched, for tests.
+# Installs missing Debian or Ubuntu packages: `system-packages.sh [--missing] SET`. With `--missing` it only prints them.
+#
+#   base      a C compiler (SQLite)
+#   rocksdb   also a C++ compiler and libclang (bindgen)
+#   network   tools that give each node its own host and cut it off
+#   disks     tools that give each node its own disk without root
+#
+# Each check looks for a package in the way that the build will use it. Tests set SYSTEM_ROOT, a prefix of the searched
+# directories.
 set -euo pipefail
 
 # A compiler without the headers of its library, as an image may have, compiles nothing.
@@ -16,8 +20,8 @@ compiles() { # compiler language header
     return "$status"
 }
 
-# As clang-sys 1.9 searches for what bindgen loads. Of the names that it takes, these come with clang's own headers,
-# which bindgen needs too; libclang-cpp is another library.
+# Searches for libclang as clang-sys 1.9 does for bindgen. Of the names that clang-sys accepts, these come with clang's
+# own headers, which bindgen needs too. libclang-cpp is a different library.
 has_libclang() {
     local root=${SYSTEM_ROOT:-} directories=() directory file
     if [ -n "${LIBCLANG_PATH:-}" ]; then

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The version of RocksDB stands in three places that must agree: what the workspace links against, what
-# `make rocksdb-lib` compiles, and the version whose flags its quick way knows.
+# Checks that three RocksDB versions agree: the one that the workspace links, the one that `make rocksdb-lib` compiles,
+# and the one whose flags the fast build method knows.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
