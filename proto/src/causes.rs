@@ -1,8 +1,9 @@
+//! Adds the chain of causes to an error message.
+
 use std::error::Error;
 
-/// `message`, which tells of `error`, and after it the causes of `error`: only there stands, for example, that a
-/// connection was refused. A cause that the message names already is left out, and so are those above it, which say
-/// less.
+/// Appends the causes of `error` to `message`. Often only a cause says, for example, that a connection was refused.
+/// Omits a cause that the message already names, and the less specific errors that wrap that cause.
 pub fn with_causes(message: &str, error: &dyn Error) -> String {
     let causes = std::iter::successors(error.source(), |cause| (*cause).source());
     let causes: Vec<String> = causes.map(ToString::to_string).collect();

@@ -11,10 +11,10 @@ use crate::v1::{Position, Reason};
 /// The `limit` of [`ApiError::LimitExceeded`] when the disks are nearly full; `actual` is the free bytes.
 pub const MIN_FREE_BYTES_LIMIT: &str = "min_free_bytes";
 
-/// The `limit` when a node takes no further connection.
+/// The `limit` when a node accepts no more connections.
 const CONNECTIONS_LIMIT: &str = "connections";
 
-/// Stands between a limit and the field that exceeds it.
+/// Separates the name of a limit from the field that exceeds it.
 pub(crate) const FOR_FIELD: &str = " for ";
 
 /// An error of the public API.
@@ -108,10 +108,10 @@ pub enum ApiError {
     /// The node has started and is not ready yet; nothing was written.
     #[error("the node is recovering")]
     Recovering,
-    /// The save may or may not have been written. Repeating it with the same idempotency key tells.
+    /// The save may or may not have been written. Repeat it with the same idempotency key to find out.
     #[error("the outcome is unknown ({cause}): repeat with the same idempotency key to find out")]
     OutcomeUnknown {
-        /// What kept the node from learning the outcome.
+        /// Why the node could not learn the outcome.
         cause: UnknownCause,
     },
     /// A limit was exceeded; nothing was written.
@@ -120,28 +120,28 @@ pub enum ApiError {
         /// Name of the limit as in the configuration, for example `max_event_bytes`. A limit of one field names that, too:
         /// `max_key_bytes for events[3].event_type`.
         limit: String,
-        /// Its value.
+        /// The value of the limit.
         maximum: u64,
         /// The value found.
         actual: u64,
-        /// Whether the same request can ever pass.
+        /// Whether the same request can ever succeed.
         kind: LimitKind,
     },
     /// The node did not apply the position asked for before the deadline.
-    #[error("the node has applied event id {applied_event_id}, the read wants {wanted_event_id}")]
+    #[error("the node has applied event id {applied_event_id}, but the read needs {wanted_event_id}")]
     NotCaughtUp {
-        /// What it has.
+        /// The last event id that the node has applied.
         applied_event_id: u64,
-        /// What was asked for.
+        /// The event id that the read needs.
         wanted_event_id: u64,
     },
     /// The deadline passed before anything was done; nothing was written.
     #[error("the deadline passed before anything was done")]
     DeadlineExceeded,
-    /// This release does not offer it.
+    /// This release does not support the request.
     #[error("{what} is not supported by this release")]
     NotSupported {
-        /// What was asked for.
+        /// The unsupported feature.
         what: String,
     },
     /// A fault of the node; its log says more.
@@ -150,14 +150,16 @@ pub enum ApiError {
         /// What the node was doing.
         what: String,
     },
-    /// What was asked for is not there.
+    /// The requested item does not exist.
     #[error("{what} not found")]
     NotFound {
-        /// What was asked for.
+        /// The missing item.
         what: String,
     },
     /// The position of a tracked source is not larger than the one that the boundary has; nothing was written.
-    #[error("source {tracked:?} is at {current} already, the save carries {given}: go on from there")]
+    #[error(
+        "source {tracked:?} is at {current} already, but the save carries {given}: continue after {current}"
+    )]
     TrackingNotAdvanced {
         /// Name of the source.
         tracked: String,
@@ -180,7 +182,7 @@ pub enum ApiError {
         /// Name of the group.
         group: String,
     },
-    /// The search for a latest match would have to look at more than it may; nothing was written.
+    /// The search for a latest match exceeded its scan budget; nothing was written.
     #[error(
         "the search for the latest match of query {index} exceeds {limit} ({maximum}): create an index on {}",
         .fields.join(", ")
@@ -189,11 +191,11 @@ pub enum ApiError {
         /// Name of the limit as in the configuration: `check_scan_keys` or `check_scan_ms` for a save,
         /// `read_scan_keys` or `read_scan_ms` for a read.
         limit: String,
-        /// Its value.
+        /// The value of the limit.
         maximum: u64,
         /// Index of the observation of a save, or of the criterion of a read.
         index: u32,
-        /// Fields of which an index would help.
+        /// Fields that an index should cover.
         fields: Vec<String>,
     },
     /// The event has happened: it can be neither cancelled nor moved any more; nothing was changed.
@@ -202,13 +204,13 @@ pub enum ApiError {
         /// Which event.
         what: String,
     },
-    /// Nobody may do that; nothing was written.
+    /// No client may make this request; nothing was written.
     #[error("{what} is not permitted")]
     PermissionDenied {
-        /// What was asked for.
+        /// The refused action.
         what: String,
     },
-    /// Whoever asked does not hold its lease any more; nothing was written.
+    /// The caller no longer holds its lease; nothing was written.
     #[error("the lease is not held any more")]
     LeaseLost,
     /// The boundary was deleted while it was read.
@@ -217,7 +219,7 @@ pub enum ApiError {
         /// The name.
         boundary: String,
     },
-    /// Somebody is subscribed under this name already.
+    /// Another subscriber uses this name.
     #[error(
         "subscriber {subscriber:?} is connected to node {node_id} already (its lease runs for another {remaining_ms} ms \
          unless it is renewed): end that one, or choose another name"
@@ -225,29 +227,29 @@ pub enum ApiError {
     SubscriberBusy {
         /// The name.
         subscriber: String,
-        /// The node that serves the other one.
+        /// The node that serves the other subscriber.
         node_id: u64,
-        /// Its lease runs so long unless it is renewed, in milliseconds.
+        /// Milliseconds until the other subscriber's lease expires, unless it is renewed.
         remaining_ms: u64,
     },
-    /// The members cannot be changed so; nothing was changed.
+    /// The membership change was refused; nothing was changed.
     #[error("the members were not changed: {why}")]
     MembersUnchanged {
-        /// What stands against it, and what to do.
+        /// The reason, and what to do.
         why: String,
     },
-    /// A member runs a release that does not know what is asked for; nothing was written.
+    /// A member's release does not support the request; nothing was written.
     #[error("{}: upgrade every member first", Outdated(*.node_id, *.feature_level, *.needed_level))]
     MemberOutdated {
         /// The member.
         node_id: u64,
         /// The newest feature level that it can apply; 0: it has not answered the leader yet.
         feature_level: u32,
-        /// The one that is needed.
+        /// The level that the request needs.
         needed_level: u32,
     },
-    /// A failure without a typed detail: of the connection, of something between client and node, or of a node of
-    /// another release. A save that got as far as being sent may have been written.
+    /// A failure without a typed detail. It comes from the connection, a proxy, or a node of another release. A save
+    /// that was already sent may have been written.
     #[error("{message} ({code:?})")]
     Transport {
         /// The gRPC code.
@@ -257,25 +259,25 @@ pub enum ApiError {
     },
 }
 
-/// Whether the same request can pass later or elsewhere ([`ApiError::LimitExceeded`]).
+/// Whether the same request can succeed later or elsewhere ([`ApiError::LimitExceeded`]).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum LimitKind {
-    /// The request itself is too large: it never passes.
+    /// The request itself is too large and can never succeed.
     Size,
     /// A queue or quota is full at the moment.
     Queue,
 }
 
-/// What kept a node from learning an outcome ([`ApiError::OutcomeUnknown`]).
+/// Why a node could not learn an outcome ([`ApiError::OutcomeUnknown`]).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum UnknownCause {
     /// The leader that took the request lost its leadership or could not be reached any more.
     #[error("leadership lost")]
     LeadershipLost,
-    /// The deadline passed while the entry was on its way.
+    /// The deadline passed while the entry was in flight.
     #[error("deadline passed")]
     Deadline,
-    /// The node stopped while the entry was on its way.
+    /// The node stopped while the entry was in flight.
     #[error("node stopping")]
     Stopping,
 }
@@ -289,7 +291,8 @@ pub enum Retry {
     AtOnce,
     /// After a pause: nothing was written.
     AfterBackoff,
-    /// A save only with the same idempotency key, because it may have been written; a read always.
+    /// Repeat a save only with the same idempotency key, because it may have been written. A read is always safe to
+    /// repeat.
     WithIdempotencyKey,
 }
 
@@ -318,7 +321,7 @@ impl ApiError {
             | Self::BoundaryDeleted { .. }
             | Self::SubscriberBusy { .. }
             | Self::MembersUnchanged { .. } => Retry::Never,
-            // A member that has not said anything may say in a moment that it does know.
+            // The member has not reported its level yet, and may report a sufficient one in a moment.
             Self::MemberOutdated { feature_level: 0, .. } => Retry::AfterBackoff,
             Self::MemberOutdated { .. } => Retry::Never,
             Self::NotLeader { .. } | Self::Stopping => Retry::AtOnce,
@@ -337,22 +340,22 @@ impl ApiError {
         }
     }
 
-    /// Whether the answer itself is lost: something between client and node said this, after the request may have arrived.
+    /// Whether the answer was lost: the error comes from the transport, and the request may have reached the node.
     pub fn is_lost(&self) -> bool {
         matches!(self, Self::Transport { .. }) && self.retryable() == Retry::WithIdempotencyKey
     }
 
-    /// Whether the disks are nearly full. That lasts until somebody frees space.
+    /// Whether the disks are nearly full. That lasts until an operator frees space.
     pub fn is_out_of_space(&self) -> bool {
         matches!(self, Self::LimitExceeded { limit, .. } if limit == MIN_FREE_BYTES_LIMIT)
     }
 
-    /// Whether the node takes no further connection. Another node may.
+    /// Whether the node accepts no more connections. Another node may.
     pub fn is_out_of_connections(&self) -> bool {
         matches!(self, Self::LimitExceeded { limit, .. } if limit == CONNECTIONS_LIMIT)
     }
 
-    /// The reason as it stands on the wire; [`Reason::Unspecified`] for [`ApiError::Transport`].
+    /// The reason that is sent on the wire; [`Reason::Unspecified`] for [`ApiError::Transport`].
     pub fn reason(&self) -> Reason {
         match self {
             Self::InvalidRequest { .. } => Reason::InvalidRequest,
@@ -400,7 +403,7 @@ impl ApiError {
         limit.split_once(FOR_FIELD).map(|(_, field)| field)
     }
 
-    /// An [`ApiError::LimitExceeded`] for a request that never passes.
+    /// An [`ApiError::LimitExceeded`] for a request that can never succeed.
     pub fn too_large(limit: impl Into<String>, maximum: u64, actual: u64) -> Self {
         Self::LimitExceeded { limit: limit.into(), maximum, actual, kind: LimitKind::Size }
     }
@@ -429,7 +432,7 @@ fn retry_of_code(code: Code) -> Retry {
         | Code::Unimplemented
         | Code::DataLoss
         | Code::Unauthenticated => Retry::Never,
-        // gRPC says this of an answer that was too large, and of a connection that ended with ENHANCE_YOUR_CALM.
+        // gRPC uses this code for an oversized answer, and for a connection that ended with ENHANCE_YOUR_CALM.
         Code::ResourceExhausted
         | Code::Cancelled
         | Code::Unknown
@@ -472,7 +475,7 @@ impl std::fmt::Display for Exceeded<'_> {
             (_, Some((limit, field))) => {
                 write!(f, "{field} is too large: it has {actual}, and {limit} is {maximum}")
             }
-            (_, None) => write!(f, "{limit} is {maximum}, exceeded by {actual}"),
+            (_, None) => write!(f, "{limit} is {maximum}, and {actual} exceeds it"),
         }
     }
 }

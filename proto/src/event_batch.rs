@@ -1,4 +1,5 @@
-//! The message `tidemark.v1.EventBatch`, written by hand for what a server does with it.
+//! The message `tidemark.v1.EventBatch`. It is not generated, so that a server can send events that are already
+//! encoded.
 
 use bytes::{Buf, BufMut, Bytes};
 use prost::{
@@ -11,12 +12,12 @@ use crate::{ApiError, v1::Event};
 /// The field `events`.
 const EVENTS: u32 = 1;
 
-/// Events in their order. A server passes them on as they are encoded, so that none is built only to be taken apart.
+/// Events in order. A server supplies them encoded, which saves building each event only to encode it again.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct EventBatch {
-    /// The events, unless they are still encoded.
+    /// The decoded events.
     events: Vec<Event>,
-    /// Events before those, as fields of this message.
+    /// Events that precede `events`, encoded as fields of this message.
     encoded: Bytes,
 }
 
@@ -30,7 +31,7 @@ impl EventBatch {
     ///
     /// # Errors
     ///
-    /// [`ApiError::Internal`] if what a server has encoded is no batch.
+    /// [`ApiError::Internal`] if the encoded bytes are not a valid batch.
     pub fn into_events(self) -> Result<Vec<Event>, ApiError> {
         if self.encoded.is_empty() {
             return Ok(self.events);
@@ -62,7 +63,7 @@ impl Message for EventBatch {
                 if length > buf.remaining() {
                     return Err(unended());
                 }
-                // Out of one piece of memory, an event is decoded faster than out of whatever `buf` is made of.
+                // Decoding from contiguous memory is faster than decoding from the chunks of `buf`.
                 self.events.push(Event::decode(buf.copy_to_bytes(length))?);
                 Ok(())
             }
@@ -79,9 +80,9 @@ impl Message for EventBatch {
     }
 }
 
-/// What a decoder says of a message that ends too early.
+/// The decoder's error for a truncated message.
 fn unended() -> DecodeError {
-    Event::decode(&[0x0a, 0x01][..]).expect_err("it has a length and nothing behind it")
+    Event::decode(&[0x0a, 0x01][..]).expect_err("it has a length and nothing after it")
 }
 
 #[cfg(test)]

@@ -12,11 +12,11 @@
 //! string     = in "…" or '…', with the escapes of JSON and \'
 //! ```
 //!
-//! A word has no blanks, double quotes, parentheses, `=`, `!`, `<` and `>` in it. Quotes never change a meaning, they only allow
-//! more characters. Keywords have any case, and are keywords only where one can stand.
+//! A word contains no spaces, double quotes, parentheses, `=`, `!`, `<` or `>`. Quotes never change a meaning; they
+//! only allow more characters. Keywords are case-insensitive, and are keywords only where the grammar allows one.
 //!
-//! A condition that matches nothing guards nothing, and nobody notices. So what parses and is almost surely a mistake is
-//! refused too, with its place and the right form (`mistakes`).
+//! A mistyped condition would silently match nothing, and so protect nothing. The parser therefore also refuses valid
+//! syntax that is almost certainly a mistake, and reports its place and a correction (`mistakes`).
 
 mod criteria;
 mod error;

@@ -22,7 +22,7 @@ pub const ERROR_DOMAIN: &str = "tidemark";
 /// refuse header lists of more than 8 KiB.
 const TEXT_BYTES_MAX: usize = 1024;
 
-/// Longest message of a status, whose header takes up to three bytes for each.
+/// Maximum length of a status message. Its header needs up to three bytes for each byte of the message.
 const MESSAGE_BYTES_MAX: usize = 512;
 
 const ERROR_INFO_URL: &str = "type.googleapis.com/google.rpc.ErrorInfo";
@@ -33,7 +33,7 @@ impl Name for v1::Error {
 }
 
 impl ApiError {
-    /// The gRPC code that the error travels under.
+    /// The gRPC code of the error.
     pub fn code(&self) -> Code {
         match self {
             Self::InvalidRequest { .. } | Self::IdempotencyKeyReused => Code::InvalidArgument,
@@ -77,7 +77,7 @@ impl ApiError {
 impl From<ApiError> for v1::Error {
     fn from(error: ApiError) -> Self {
         let message = match &error {
-            // Its text is the message itself; the code stands beside it.
+            // The code has its own field, so the text is only the message.
             ApiError::Transport { message, .. } => cut(message.clone()),
             typed => cut(typed.to_string()),
         };
@@ -280,7 +280,7 @@ fn subject(detail: Option<Detail>) -> Option<String> {
     Some(what)
 }
 
-/// Never fails: that the outcome is unknown must not get lost because a cause is new.
+/// Never fails: an unknown outcome must be reported even if this release does not know its cause.
 fn cause(detail: Option<Detail>) -> UnknownCause {
     let wire = if let Some(Detail::OutcomeUnknown(unknown)) = detail {
         unknown.cause()
@@ -357,7 +357,7 @@ fn error_url() -> String {
     format!("type.googleapis.com/{}", v1::Error::full_name())
 }
 
-/// The first of the names, as many as fit into the bytes that a text may take.
+/// The leading names that fit into the size limit of a text.
 fn some_of(names: Vec<String>) -> Vec<String> {
     let mut bytes = 0;
     let fits = |name: &String| {

@@ -1,4 +1,4 @@
-//! From a tree to criteria: an `or` of `and`s, in which nothing stands twice.
+//! Converts a tree to criteria: an `or` of `and`s without duplicates.
 
 use std::collections::BTreeSet;
 
@@ -9,16 +9,16 @@ use super::{
 };
 use crate::v1;
 
-/// Most criteria that a text makes, counted before any is left out.
+/// Maximum number of criteria in a query, counted before redundant ones are dropped.
 const CRITERIA_MAX: usize = 1_024;
 
-/// Most tags in them.
+/// Maximum number of tags in those criteria.
 const TAGS_MAX: usize = 16_384;
 
-/// A comparison, and whether it must not hold.
+/// A comparison, and whether it is negated.
 pub(super) type Tag<'t> = (&'t Comparison, bool);
 
-/// In the order in which they were written.
+/// Tags in the order in which they were written.
 pub(super) type Criterion<'t> = Vec<Tag<'t>>;
 
 /// The criteria of a tree: at least one, none of which contains another one.

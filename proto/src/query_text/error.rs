@@ -1,8 +1,8 @@
-//! What is wrong with a text, where, and what would be right.
+//! Errors in a query text: the mistake, its place, and a suggested correction.
 
 use std::fmt;
 
-/// The text is no query.
+/// The text is not a valid query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueryTextError {
     /// What kind of mistake it is.
@@ -32,15 +32,15 @@ pub enum QueryTextErrorKind {
     Quote,
     /// The store has no field of this name.
     Unknown,
-    /// A word that is almost surely meant otherwise.
+    /// A word that is almost certainly a mistake.
     Mistake,
-    /// No date and no time.
+    /// The value is neither a date nor a time.
     Time,
     /// Too many levels, criteria, tags or bytes.
     TooLarge,
     /// No event can match.
     Impossible,
-    /// This cannot be asked for yet.
+    /// The query uses a feature that is not supported yet.
     Unsupported,
 }
 
@@ -74,9 +74,9 @@ impl QueryTextError {
         self
     }
 
-    /// The error in `text`, of which the query is the part behind `before`, with a mark under its place.
+    /// Shows `text` with a mark under the mistake. The query starts after the first `before` characters of `text`.
     pub fn shown_in(&self, text: &str, before: usize) -> String {
-        // What cannot be seen would move the mark, and a line break the rest of the text.
+        // A control character would shift the mark, and a line break would split the text.
         let visible: String = text.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect();
         let indent = " ".repeat(before + self.at);
         let right = self.instead.as_ref().map(|query| format!(" write: {query}")).unwrap_or_default();

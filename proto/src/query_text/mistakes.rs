@@ -1,4 +1,4 @@
-//! Words that could be meant as they stand, and are almost surely a mistake. In quotes each of them is taken as it stands.
+//! Detects words that are valid syntax but almost certainly mistakes. In quotes, each of them is taken literally.
 
 use super::reader::in_word;
 
@@ -48,7 +48,7 @@ pub(super) fn in_name(word: &str) -> Option<Mistake> {
     }
     // Other characters may have been meant to change the condition.
     let instead = word.strip_suffix(':').unwrap_or(word).replace("[]", "");
-    Mistake::new("such a name needs quotes, if it is one", Some(&instead))
+    Mistake::new("such a name needs quotes", Some(&instead))
 }
 
 pub(super) fn in_value(word: &str, name: &str, operator: &str) -> Option<Mistake> {
@@ -63,13 +63,13 @@ pub(super) fn in_value(word: &str, name: &str, operator: &str) -> Option<Mistake
     }
     if word.starts_with(['[', '{', '|', '&', ',']) {
         return Mistake::new(
-            "no value begins so unless it is in quotes; several values are written in (A, B)",
+            "a value that begins with this character needs quotes; several values are written in (A, B)",
             None,
         );
     }
     let mut after_dollar = word.strip_prefix('$').unwrap_or_default().chars();
     if after_dollar.next().is_some_and(|c| c.is_ascii_alphabetic() || matches!(c, '_' | '{')) {
-        let why = "the shell has not replaced this variable: put the whole query into \"…\"; in quotes within it is a text";
+        let why = "the shell has not replaced this variable: put the whole query into \"…\"; to match it literally, quote the value";
         return Mistake::new(why, None);
     }
     if name == "__eventType" && word.contains([',', '|']) {
@@ -89,7 +89,7 @@ pub(super) fn begins_with_nothing() -> Mistake {
     Mistake { why: "everything begins with an empty text".to_owned(), instead: None }
 }
 
-/// What neither a name nor a value has.
+/// Mistakes that can occur in both names and values.
 fn in_any(word: &str) -> Option<Mistake> {
     if word.starts_with(|c| OTHER_QUOTES.contains(c)) {
         let inner = word.trim_matches(|c| OTHER_QUOTES.contains(c));
@@ -98,11 +98,11 @@ fn in_any(word: &str) -> Option<Mistake> {
     let is_unseen = |c: &char| matches!(c, '\0'..='\x1f' | '\x7f' | '\u{200b}' | '\u{feff}');
     let unseen = word.chars().find(is_unseen)?;
     let without: String = word.chars().filter(|c| !is_unseen(c)).collect();
-    let why = format!("this word has a character in it that cannot be seen (U+{:04X})", u32::from(unseen));
+    let why = format!("this word contains an invisible character (U+{:04X})", u32::from(unseen));
     Mistake::new(why, Some(&without))
 }
 
-/// Whether people would read a number, and JSON does not.
+/// Whether the word looks like a number but is not a JSON number.
 fn is_nearly_number(word: &str) -> bool {
     let digits = word.strip_prefix(['+', '-']).unwrap_or(word);
     digits.contains(|c: char| c.is_ascii_digit())
@@ -155,6 +155,6 @@ pub(super) fn no_join(rest: &str) -> &'static str {
         _ if rest.starts_with(|c| !in_word(c)) => {
             "and, or, or the end is missing here; a value with such a character needs quotes"
         }
-        _ => "and, or, or the end is missing here; a value with blanks needs quotes",
+        _ => "and, or, or the end is missing here; a value with spaces needs quotes",
     }
 }

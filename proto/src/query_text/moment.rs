@@ -1,4 +1,4 @@
-//! Times in a query, as the store writes those of events.
+//! Converts times in a query to the format in which the store writes event times.
 
 use prost_types::Timestamp;
 
@@ -28,7 +28,7 @@ pub(super) fn as_stored(text: &str) -> Option<String> {
     }
     let seconds: Timestamp = format!("{date}{clock}{zone}").parse().ok()?;
     let written = seconds.to_string();
-    // A zone may lead out of the years that the store can write.
+    // A zone offset may move the time outside the years that the store can write.
     let whole = written.strip_suffix('Z').filter(|whole| whole.len() == 19 && !whole.starts_with("0000"))?;
     Some(format!("{whole}.{fraction:0<3}Z"))
 }

@@ -1,18 +1,18 @@
-//! Takes a text apart: words, strings, operators. Places are bytes here, and characters in errors.
+//! Splits a text into words, strings and operators. Offsets count bytes here, and characters in errors.
 
 use super::error::{QueryTextError, QueryTextErrorKind as Kind};
 
-/// How a comparison is written, and sent. The longer ones first, so that they are found first.
+/// Each operator as written and as sent. Longer operators come first, so that they match first.
 pub(super) const OPERATORS: [(&str, &str); 7] =
     [("!=", "ne"), (">=", "gte"), ("<=", "lte"), ("^=", "prefix"), ("=", "eq"), (">", "gt"), ("<", "lt")];
 
-/// What is not yet read of a text.
+/// A cursor in a query text.
 pub(super) struct Reader<'a> {
     pub(super) text: &'a str,
     pub(super) at: usize,
 }
 
-/// A part of the text that stands for a text.
+/// A word or a quoted string.
 pub(super) struct Token {
     pub(super) text: String,
     /// Where it begins, and ends.
@@ -20,13 +20,13 @@ pub(super) struct Token {
     pub(super) is_quoted: bool,
 }
 
-/// Where a word stands: something else may end it there.
+/// The context of a word, which decides the characters that end it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stands {
     Alone,
-    /// `^=` is no part of it.
+    /// `^=` ends the word.
     BeforeOperator,
-    /// A comma is no part of it.
+    /// A comma ends the word.
     InList,
 }
 
@@ -35,7 +35,7 @@ impl<'a> Reader<'a> {
         Self { text, at: 0 }
     }
 
-    /// The next character behind blanks.
+    /// The next character after any whitespace.
     pub(super) fn next(&mut self) -> Option<char> {
         let rest = self.rest().trim_start();
         self.at = self.text.len() - rest.len();
@@ -55,7 +55,7 @@ impl<'a> Reader<'a> {
         is_next
     }
 
-    /// Takes what comes before the next character that no word has.
+    /// Takes characters up to the first one that cannot be part of a word.
     pub(super) fn word(&mut self, stands: Stands) -> Token {
         self.next();
         let (rest, begin) = (self.rest(), self.at);
@@ -83,7 +83,7 @@ impl<'a> Reader<'a> {
         found
     }
 
-    /// Takes an operator, if it is next; gives how it is sent.
+    /// Takes an operator, if one is next, and returns its name on the wire.
     pub(super) fn operator(&mut self) -> Option<&'static str> {
         self.next();
         let (written, sent) = OPERATORS.iter().find(|(written, _)| self.rest().starts_with(written))?;
@@ -112,7 +112,7 @@ impl<'a> Reader<'a> {
         QueryTextError::new(kind, self.text[..at].chars().count(), why)
     }
 
-    /// The whole text with something else in place of `span`.
+    /// The whole text with `span` replaced by `other`.
     pub(super) fn with(&self, span: (usize, usize), other: &str) -> String {
         [&self.text[..span.0], other, &self.text[span.1..]].concat()
     }

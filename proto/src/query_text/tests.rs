@@ -1,4 +1,4 @@
-//! Texts with the right answers, from a model of the language. Criteria that cannot be asked for yet are refused as such.
+//! Checks the parser against vectors from a model of the language. It must refuse unsupported criteria as unsupported.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +36,7 @@ fn cases() -> Vec<Case> {
     vectors.sets.into_iter().flat_map(|set| set.cases).collect()
 }
 
-/// Whether a criterion needs what there is not yet.
+/// Whether a criterion needs a feature that is not supported yet.
 fn is_ahead(tags: &[(String, String, String)]) -> bool {
     let is_new =
         |operator: &str| operator == "prefix" || !OPERATORS.iter().any(|(_, known)| *known == operator);

@@ -1,4 +1,4 @@
-//! From the text to a tree of comparisons.
+//! Parses a text into a tree of comparisons.
 
 use super::{
     STORE_FIELDS, STORE_POSITIONS,
@@ -10,10 +10,10 @@ use super::{
 };
 use crate::v1;
 
-/// How many `(` and `not` may stand in each other.
+/// Maximum nesting depth of `(` and `not`.
 const DEPTH_MAX: usize = 64;
 
-/// What an event has to be.
+/// A condition on an event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Tree {
     Comparison(Comparison),
@@ -22,11 +22,11 @@ pub(super) enum Tree {
     Any(Vec<Tree>),
 }
 
-/// One name and what its value has to be.
+/// A condition on one field.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Comparison {
     pub(super) name: String,
-    /// As it is sent, or `exists`.
+    /// The operator's name on the wire, or `exists`.
     pub(super) operator: &'static str,
     pub(super) value: String,
     /// The name has a dot, and no quotes: it stands for a field within an object, too.
@@ -42,12 +42,12 @@ impl Comparison {
 /// A text that has no mistake.
 pub(super) struct Parsed {
     pub(super) tree: Tree,
-    /// The first thing in it that cannot be asked for yet, unless its criteria do without.
+    /// The first unsupported feature in the text. It is no error if the final criteria do not need it.
     pub(super) unsupported: Option<QueryTextError>,
 }
 
 impl Parsed {
-    /// The query, if it can be asked for.
+    /// The query, if it is supported.
     pub(super) fn query(&self) -> Result<v1::Query, QueryTextError> {
         let criteria = criteria::of(&self.tree)?;
         let is_new = |(comparison, negated): &Tag<'_>| *negated || !comparison.can_be_asked_for();
@@ -82,11 +82,11 @@ pub(super) fn parse(text: &str, suggests: bool) -> Result<Parsed, QueryTextError
     }
 }
 
-/// Reads the name of a field, with what stands behind its last colon, or behind its quotes and a colon.
+/// Reads a field name and the suffix after its last colon. For a quoted name, the colon follows the closing quote.
 pub(super) fn parse_field(text: &str) -> Result<(String, Option<&str>), QueryTextError> {
     let is_quoted = text.trim_start().starts_with(['"', '\'']);
-    let (name, behind) = match text.rsplit_once(':') {
-        Some((name, behind)) if !is_quoted || !behind.contains(['"', '\'']) => (name, Some(behind)),
+    let (name, suffix) = match text.rsplit_once(':') {
+        Some((name, suffix)) if !is_quoted || !suffix.contains(['"', '\'']) => (name, Some(suffix)),
         _ => (text, None),
     };
     let mut parser = Parser { reader: Reader::new(name), suggests: false, open: 0, unsupported: None };
@@ -97,12 +97,12 @@ pub(super) fn parse_field(text: &str) -> Result<(String, Option<&str>), QueryTex
             Err(parser.reader.error(Kind::Name, at, "a name with such characters needs quotes"))
         }
         (None, Some(unsupported)) => Err(unsupported),
-        (None, None) => Ok((name, behind)),
+        (None, None) => Ok((name, suffix)),
     }
 }
 
 struct Name {
-    /// As it is sent.
+    /// The name on the wire.
     name: String,
     /// It is `@time`, whose values are written in more than one way.
     is_time: bool,
@@ -141,13 +141,13 @@ impl Parser<'_> {
             if self.reader.keyword(&["not"]).is_none() {
                 return self.comparison();
             }
-            let behind = self.reader.at;
+            let after_keyword = self.reader.at;
             if self.reader.operator().is_some() {
                 // A field of this name.
                 self.reader.at = begin;
                 return self.comparison();
             }
-            self.reader.at = behind;
+            self.reader.at = after_keyword;
         }
         if depth == DEPTH_MAX {
             let why = format!("more than {DEPTH_MAX} ( and not stand in each other");
@@ -301,7 +301,7 @@ impl Parser<'_> {
         self.wrong(Kind::Mistake, token.span.0, &why, text)
     }
 
-    /// An error at the byte `at`; `instead` is suggested if it is right.
+    /// An error at the byte `at`. It suggests `instead` if that is a valid query.
     fn wrong(&self, kind: Kind, at: usize, why: &str, instead: Option<String>) -> QueryTextError {
         let error = self.reader.error(kind, at, why);
         let is_right = |text: &String| parse(text, false).is_ok_and(|parsed| parsed.query().is_ok());
@@ -311,7 +311,7 @@ impl Parser<'_> {
         }
     }
 
-    /// The first one counts.
+    /// Records an unsupported feature, unless one is recorded already.
     fn note_unsupported(&mut self, at: usize, what: &str) {
         if self.unsupported.is_none() {
             let why = format!("{what} cannot be asked for yet");

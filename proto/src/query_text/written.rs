@@ -1,4 +1,4 @@
-//! Queries as texts that make them again.
+//! Formats a query as a text that parses to the same query.
 
 use super::{
     STORE_FIELDS, mistakes,
