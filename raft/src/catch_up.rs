@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::{
-    network::Stream,
+    peer::Stream,
     types::{LogId, NodeId},
 };
 

@@ -15,7 +15,7 @@ pub use self::{
     executor::TokioExecutor,
     supervisor::{SupervisedRuntime, Supervisor},
 };
-use crate::{network::Transport, vfs::Vfs};
+use crate::{peer::Transport, vfs::Vfs};
 
 mod executor;
 mod pool;

@@ -15,7 +15,7 @@ use prost::Message;
 use tidemark_state_machine::Fault;
 use tidemark_storage::{
     contract::{Batch, Durability, Engine},
-    event_repository::{self, decode_u64, encode_u64},
+    metadata::{self, decode_u64, encode_u64},
     tables,
 };
 
@@ -26,7 +26,8 @@ use crate::{
     error::StartError,
     identity::{Identity, Unfinished},
     log::{LogIdentity, SegmentLog},
-    machine::{self, Progress, Replica},
+    machine::{self, Replica},
+    progress::Progress,
     types::{LeaderId, LogId, Member, Membership, StoredMembership, Types, Vote},
 };
 
@@ -168,14 +169,14 @@ fn found(replica: &Replica, identity: Identity) -> Result<Progress, Fault> {
     let members = BTreeMap::from([(identity.node_id, member)]);
     let membership =
         Membership::new(vec![[identity.node_id].into()], members).expect("the only voter is a member");
-    let last_event_id = event_repository::read_last_id(&*db)?;
+    let last_event_id = metadata::read_last_id(&*db)?;
     let skipped = last_event_id.checked_add(SKIPPED_EVENT_IDS).unwrap_or(last_event_id);
     let given = db.get(&tables::last_node_id_key())?.map(|row| decode_u64("metadata", &row)).transpose()?;
     let known = old.nodes().map(|(node_id, _)| *node_id).max();
     let mut batch = Batch::new();
     let stored = convert::stored_membership_to_record(&StoredMembership::new(applied, membership));
     batch.put(tables::raft_membership_key(), stored.encode_to_vec());
-    batch.put(tables::last_id_key(), event_repository::encode_last_id(skipped));
+    batch.put(tables::last_id_key(), metadata::encode_last_id(skipped));
     batch.put(tables::last_node_id_key(), encode_u64(given.max(known).unwrap_or(identity.node_id)));
     db.commit(batch, Durability::Buffered)?;
     db.flush()?;

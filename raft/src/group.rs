@@ -17,7 +17,6 @@ use openraft::{AsyncRuntime, SnapshotPolicy, errors::RaftError};
 use tidemark_state_machine::Fault;
 use tidemark_storage::contract::Engine;
 
-pub(crate) use self::duties::flush;
 use self::{
     adapter::Openraft,
     duties::run_duties,
@@ -36,11 +35,12 @@ use crate::{
     log::{LogIdentity, SegmentLog},
     machine::{Machine, Replica},
     network::{
-        Network, Stores,
+        Network,
         client::Shared,
         service::{Contacts, Service, Upcalls},
     },
     snapshot,
+    stores::Stores,
     types::{Member, NodeId, Types},
 };
 

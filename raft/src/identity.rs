@@ -10,7 +10,7 @@ use crate::{
     environment::{Random, random_id},
     error::StartError,
     files,
-    network::StoreId,
+    stores::StoreId,
     types::NodeId,
     vfs::Vfs,
 };

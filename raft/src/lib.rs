@@ -24,8 +24,11 @@ pub mod log;
 mod machine;
 mod members;
 pub mod network;
+pub mod peer;
+mod progress;
 pub mod snapshot;
 pub mod space;
+pub mod stores;
 pub mod types;
 pub mod vfs;
 pub mod wake_ups;
@@ -36,9 +39,10 @@ pub use force_new::{Forced, SKIPPED_EVENT_IDS, force_new};
 pub use group::{Options, Retention, Timing, start};
 pub use handle::{Handle, Leadership, MemberStatus, Proposal, Role, Status};
 pub use identity::{Identity, cluster_id};
-pub use machine::{Digests, Progress};
+pub use machine::Digests;
 pub use members::MemberChange;
 pub use openraft_rt_tokio::TokioRuntime;
+pub use progress::Progress;
 
 /// The runtime of simulations: tokio with a seeded generator for everything that consensus draws at random.
 pub type SimulatedRuntime = openraft_rt::deterministic_rng::DeterministicRng<TokioRuntime>;

@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use prost::Message;
+use serde::{Deserialize, Serialize};
 use tidemark_proto::record;
 use tidemark_storage::{BoundaryHash, Bucket, EventId, Position, key};
 
 use crate::{
-    command::{AppendRequest, BoundaryDefinition, Retention},
+    command::AppendRequest,
     context::{position_from_record, position_to_record},
     fault::Fault,
     outcome::AppendRejection,
@@ -27,6 +28,35 @@ pub const IDEMPOTENCY_RETENTION_MS_DEFAULT: u64 = 24 * 60 * 60 * 1_000;
 
 /// How long idempotency keys can be remembered: 365 days, in milliseconds.
 pub const IDEMPOTENCY_RETENTION_MS_MAX: u64 = 365 * 24 * 60 * 60 * 1_000;
+
+/// What a client says about a boundary; immutable once it exists.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BoundaryDefinition {
+    /// The name.
+    pub name: String,
+    /// Free text for people.
+    pub description: String,
+    /// Width of a time bucket in milliseconds; at least 1.
+    pub time_bucket_ms: u64,
+    /// The group that orders the boundary.
+    pub placement_group: u32,
+    /// How long idempotency keys are remembered, in milliseconds of replicated time; at least 1.
+    pub idempotency_retention_ms: u64,
+    /// Which events it keeps.
+    pub retention: Retention,
+}
+
+/// Which events a boundary keeps. What has a lifetime goes when that is over in any case.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Retention {
+    /// All.
+    #[default]
+    Everything,
+    /// Those that a consumer group is not done with, and all behind the first of them. Everything, as long as there is no
+    /// group. A context is about the events that are left: one may hold because what spoke against it was removed.
+    UntilSettled,
+}
 
 /// A boundary as all replicas know it.
 #[derive(Clone, Debug, PartialEq, Eq)]

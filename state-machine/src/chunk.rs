@@ -116,7 +116,7 @@ pub struct Chunk {
     pub last_event_id: EventId,
     /// The newest feature level that every member supports.
     pub feature_level: u32,
-    /// Whether indexes were added or dropped: [`crate::index::fill::Filler`] has work.
+    /// Whether indexes were added or dropped: [`crate::index::backfill::Filler`] has work.
     pub indexes_changed: bool,
     /// Whether a lease was granted, renewed or ended.
     pub leases_changed: bool,

@@ -8,7 +8,7 @@ use std::{
 use bytes::Bytes;
 use tidemark_storage::{
     BoundaryHash, EventId, Overlay,
-    event_repository::{self, ClockMs},
+    metadata::{self, ClockMs},
     tables,
 };
 
@@ -17,7 +17,7 @@ use crate::{
     counters::{self, Counters},
     fault::Fault,
     first_format,
-    idempotency::{expiry, newest::Newest},
+    idempotency::{expiry, recent::Newest},
     index::{
         BoundaryIndexes,
         entry::NewEntries,
@@ -75,8 +75,8 @@ impl Memory {
     fn load(overlay: &Overlay<'_>, applied: Option<Bytes>) -> Result<Self, Fault> {
         Ok(Self {
             applied,
-            clock: event_repository::read_clock(overlay)?,
-            last_id: event_repository::read_last_id(overlay)?,
+            clock: metadata::read_clock(overlay)?,
+            last_id: metadata::read_last_id(overlay)?,
             feature_level: read::feature_level(overlay)?,
             is_first_format: first_format::is_first_format(overlay)?,
             boundaries: BTreeMap::new(),
@@ -368,10 +368,10 @@ impl<'a> State<'a> {
         assert!(self.memory.clock >= clock, "the replicated clock never goes back");
         assert!(self.memory.last_id >= last_id, "event ids never go back");
         if self.memory.clock != clock {
-            self.overlay.put(tables::clock_key(), event_repository::encode_clock(self.memory.clock));
+            self.overlay.put(tables::clock_key(), metadata::encode_clock(self.memory.clock));
         }
         if self.memory.last_id != last_id {
-            self.overlay.put(tables::last_id_key(), event_repository::encode_last_id(self.memory.last_id));
+            self.overlay.put(tables::last_id_key(), metadata::encode_last_id(self.memory.last_id));
         }
         self.stored = (self.memory.clock, self.memory.last_id);
     }

@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use tidemark_storage::{
     BoundaryHash, Read,
-    event_repository::{decode_u64, encode_u64},
+    metadata::{decode_u64, encode_u64},
     tables,
 };
 

@@ -11,19 +11,19 @@
 pub mod contract;
 pub mod engines;
 pub mod error;
-pub mod event_repository;
 pub mod key;
+pub mod metadata;
 pub mod model;
 pub mod overlay;
 pub mod tables;
 
+mod bulk_load;
 #[cfg(all(test, any(feature = "sqlite", feature = "rocksdb")))]
 mod damage;
 #[cfg(any(feature = "sqlite", feature = "rocksdb"))]
 mod directory;
 #[cfg(any(feature = "sqlite", feature = "rocksdb"))]
 mod failure;
-mod load;
 #[cfg(all(test, any(feature = "sqlite", feature = "rocksdb")))]
 mod removal;
 #[cfg(feature = "rocksdb")]
@@ -42,4 +42,6 @@ pub use contract::{Batch, Db, Direction, Durability, Engine, KeyRange, Rows, Sna
 pub use engines::{EngineOptions, Mode, available, by_name, default_engine};
 pub use error::{Error, ErrorKind, Result};
 pub use key::{BoundaryHash, Bucket, EventId, EventKey, Position};
+#[doc(hidden)]
+pub use metadata as event_repository;
 pub use overlay::{Overlay, Read};

@@ -17,9 +17,9 @@ use parking_lot::{Mutex, RwLock};
 use rpds::RedBlackTreeMapSync;
 
 use crate::{
+    bulk_load::Checks,
     contract::{Batch, BulkLoad, Db, Direction, Durability, Engine, KeyRange, Rows, Snapshot, Visit, Write},
     error::{Result, Usage},
-    load::Checks,
     tables,
 };
 

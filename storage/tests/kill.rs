@@ -16,7 +16,7 @@ use std::{
 use bytes::Bytes;
 use tidemark_storage::{
     Batch, Db, Direction, Durability, Engine, EngineOptions, available, by_name,
-    event_repository::{decode_u64, encode_u64},
+    metadata::{decode_u64, encode_u64},
     tables,
 };
 

@@ -17,7 +17,10 @@ use std::io::{self, Read};
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message;
 
-use super::{FORMAT_VERSION, reader::Damage, reader::ReadError};
+use super::{
+    FORMAT_VERSION,
+    error::{Damage, ReadError},
+};
 
 const MAGIC: &[u8; 8] = b"TIDEBAK\0";
 

@@ -8,6 +8,7 @@
 //! of the old cluster nor one that was not restored from the same state can take part in the new one.
 
 mod encoder;
+mod error;
 mod frame;
 pub(crate) mod point;
 mod reader;
@@ -16,7 +17,8 @@ mod restore;
 mod tests;
 
 pub use encoder::Encoder;
-pub use reader::{Damage, ReadError, Reader};
+pub use error::{Damage, ReadError};
+pub use reader::Reader;
 pub use restore::{Error as RestoreError, Restored, Target, restore};
 pub use tidemark_proto::record::BackupHeader as Header;
 

@@ -1,6 +1,6 @@
 //! Reads a backup and believes nothing in it before it was checked.
 
-use std::io::{self, Read};
+use std::io::Read;
 
 use bytes::Bytes;
 use prost::Message;
@@ -9,78 +9,12 @@ use tidemark_state_machine::{StateDigest, digest::DigestBuilder};
 use tidemark_storage::{Overlay, tables};
 
 use super::{
-    FORMAT_VERSION, Header,
+    Header,
+    error::{Damage, ReadError},
     frame::{self, Kind},
     point::Point,
 };
-use crate::snapshot::{BlockError, block};
-
-/// Why a backup cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub enum ReadError {
-    /// The file could not be read.
-    #[error("cannot read it: {0}")]
-    Io(#[source] io::Error),
-    /// The file begins with something else.
-    #[error("it is no backup")]
-    NoBackup,
-    /// Another release wrote it.
-    #[error(
-        "it has format {found}, this release reads format {FORMAT_VERSION}: use the release that wrote it"
-    )]
-    Unsupported {
-        /// The format of the file.
-        found: u32,
-    },
-    /// The file is not as it was written.
-    #[error("it is damaged at byte {offset}: {damage}")]
-    Damaged {
-        /// Where the part begins that is not intact.
-        offset: u64,
-        /// What is wrong with it.
-        damage: Damage,
-    },
-}
-
-/// What is wrong with a part of a backup.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Damage {
-    /// The file was not written to its end, or lost it.
-    #[error("the file ends before the backup does")]
-    CutOff,
-    /// Something in this part was changed.
-    #[error("wrong checksum")]
-    Checksum,
-    /// A part that does not belong here.
-    #[error("a part that does not belong here")]
-    Misplaced,
-    /// The checksum holds, and yet it means nothing.
-    #[error("it cannot be decoded")]
-    Undecodable,
-    /// Rows cannot be unpacked.
-    #[error(transparent)]
-    Block(#[from] BlockError),
-    /// Rows are missing, repeated or in another order.
-    #[error("rows that are not in order")]
-    Order,
-    /// Every replica derives such rows for itself.
-    #[error("a row that belongs into no backup")]
-    LocalRow,
-    /// The rows are not those that were written.
-    #[error("the digest of the rows is {found}, it should be {wanted}")]
-    Digest {
-        /// That of the rows in the file.
-        found: StateDigest,
-        /// That of the trailer.
-        wanted: StateDigest,
-    },
-    /// The header is that of another backup.
-    #[error("the header names another state than the rows")]
-    Header,
-    /// The file goes on.
-    #[error("something follows the end of the backup")]
-    Trailing,
-}
+use crate::snapshot::block;
 
 /// A backup that is being read.
 pub struct Reader<R> {

@@ -19,7 +19,7 @@ use tidemark_state_machine::StateDigest;
 use tidemark_storage::{
     EventId,
     contract::{Batch, Db, Durability, Engine},
-    event_repository, tables,
+    metadata, tables,
 };
 
 use super::{ReadError, Reader};
@@ -195,7 +195,7 @@ fn begin_anew(db: &dyn Db, target: &Target, last_event_id: u64) -> Result<u64, E
     let membership = StoredMembership::new(Some(beginning()), membership);
 
     let mut batch = Batch::new();
-    batch.put(tables::last_id_key(), event_repository::encode_last_id(last));
+    batch.put(tables::last_id_key(), metadata::encode_last_id(last));
     batch.put(tables::raft_applied_key(), convert::log_id_to_record(&beginning()).encode_to_vec());
     batch.put(
         tables::raft_membership_key(),

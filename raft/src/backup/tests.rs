@@ -8,7 +8,7 @@ use tidemark_proto::record;
 use tidemark_state_machine::digest::digest;
 use tidemark_storage::{
     Batch, Db, Durability, Engine, EventId,
-    event_repository::{ClockMs, encode_clock, encode_last_id},
+    metadata::{ClockMs, encode_clock, encode_last_id},
     model::{ModelDisk, ModelEngine},
     tables,
 };

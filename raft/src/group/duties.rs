@@ -3,12 +3,12 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use openraft::{AsyncRuntime, async_runtime::watch::WatchReceiver};
-use tidemark_state_machine::index::fill::Filler;
+use tidemark_state_machine::index::backfill::Filler;
 
 use super::{Options, Raft, Retention};
 use crate::{
     environment::Environment,
-    machine::Replica,
+    machine::{Replica, flush},
     space::Space,
     types::{LogId, NodeId},
 };
@@ -78,13 +78,6 @@ async fn flush_regularly(replica: Arc<Replica>, interval: Duration) {
             flushed = applied;
         }
     }
-}
-
-/// Whether it succeeded. Otherwise the log stays as long as it is needed, and the node stops if disk or data have failed.
-pub(crate) async fn flush(replica: &Arc<Replica>) -> bool {
-    let flushing = Arc::clone(replica);
-    let flushed = replica.environment.blocking(move || flushing.flush()).await;
-    flushed.inspect_err(|fault| tracing::error!(%fault, "could not flush the database")).is_ok()
 }
 
 /// Cuts the log when it has grown long enough, or the disk is nearly full.

@@ -7,13 +7,8 @@ use tokio::sync::watch;
 
 use super::Raft;
 use crate::{
-    activity::Activity,
-    environment::Environment,
-    error::StartError,
-    handle::Leadership,
-    machine::{Progress, Replica},
-    network::Stores,
-    types::NodeId,
+    activity::Activity, environment::Environment, error::StartError, handle::Leadership, machine::Replica,
+    progress::Progress, stores::Stores, types::NodeId,
 };
 
 pub(super) fn watch_leadership<RT: AsyncRuntime>(

@@ -20,7 +20,8 @@ use crate::{
     environment::Environment,
     error::BarrierError,
     handle::Leadership,
-    network::{Lane, Peer, PeerAddress, PeerError, Transport, messages, service::Contacts},
+    network::{messages, service::Contacts},
+    peer::{Lane, Peer, PeerAddress, PeerError, Transport},
     types::{LogId, Membership, NodeId, Vote},
 };
 

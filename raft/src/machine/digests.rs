@@ -8,7 +8,7 @@ use tidemark_state_machine::digest;
 use tidemark_storage::contract::Snapshot;
 use tokio::sync::watch;
 
-use crate::{convert, environment::Environment, network::PeerError, types::LogId};
+use crate::{convert, environment::Environment, peer::PeerError, types::LogId};
 
 /// Digests that are remembered; older ones are forgotten.
 const REMEMBERED: usize = 16;

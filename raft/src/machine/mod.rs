@@ -26,12 +26,12 @@ use parking_lot::Mutex;
 use prost::Message;
 use tidemark_proto::record;
 use tidemark_state_machine::{
-    Command, Fault, Outcome, StateMachine, index::fill::Filler, schedule::NextMoments,
+    Command, Fault, Outcome, StateMachine, index::backfill::Filler, schedule::NextMoments,
 };
 use tidemark_storage::{
     Read,
     contract::{Db, Durability, Snapshot},
-    event_repository, tables,
+    metadata, tables,
 };
 use tokio::sync::{Notify, watch};
 
@@ -43,6 +43,7 @@ use crate::{
     database::Databases,
     environment::Environment,
     log::LogHandle,
+    progress::Progress,
     snapshot::{Received, SnapshotData, Source},
     types::{Applied, CommittedLeaderId, Entry, LogId, Member, NodeId, Payload, StoredMembership, Types},
     wake_ups::WakeUps,
@@ -52,31 +53,6 @@ type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, NodeId, Member>;
 /// A view of the state and its name.
 type View = (SnapshotMeta, Arc<dyn Snapshot>);
 type RaftSnapshot = openraft::storage::Snapshot<CommittedLeaderId, NodeId, Member, SnapshotData>;
-
-/// How far this replica's state is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
-    /// The last applied entry.
-    pub log_id: Option<LogId>,
-    /// The replicated clock, milliseconds since 1970.
-    pub clock_ms: u64,
-    /// The last assigned event id.
-    pub last_event_id: u64,
-    /// The newest feature level that every member supports.
-    pub feature_level: u32,
-    /// What time alone will change next.
-    pub next: NextMoments,
-    /// The clock behind the last chunk in which more events came due than a tail check should look at; 0 if there was none
-    /// since the start.
-    pub flooded_at_ms: u64,
-}
-
-impl Progress {
-    /// Index of the last applied entry; 0 if there is none.
-    pub fn index(&self) -> u64 {
-        self.log_id.map_or(0, |log_id| log_id.index)
-    }
-}
 
 /// A chunk ends after this many entries or bytes, so that a batch stays bounded and readers see progress.
 const CHUNK_ENTRIES: usize = 256;
@@ -113,6 +89,14 @@ pub(crate) struct Replica {
     fault: OnceLock<String>,
     group_id: u32,
     machine: Mutex<StateMachine>,
+}
+
+/// Flushes the database on a blocking thread and returns whether that succeeded. After a failure the log keeps the
+/// entries that are still needed, and the node stops if the disk failed or data is damaged.
+pub(crate) async fn flush(replica: &Arc<Replica>) -> bool {
+    let flushing = Arc::clone(replica);
+    let flushed = replica.environment.blocking(move || flushing.flush()).await;
+    flushed.inspect_err(|fault| tracing::error!(%fault, "could not flush the database")).is_ok()
 }
 
 impl Replica {
@@ -335,8 +319,8 @@ pub(crate) fn read_applied(
 pub(crate) fn read_progress(source: &(impl Read + ?Sized)) -> Result<Progress, Fault> {
     Ok(Progress {
         log_id: decode_log_id(source.get(&tables::raft_applied_key())?)?,
-        clock_ms: event_repository::read_clock(source)?.0,
-        last_event_id: event_repository::read_last_id(source)?.get(),
+        clock_ms: metadata::read_clock(source)?.0,
+        last_event_id: metadata::read_last_id(source)?.get(),
         feature_level: tidemark_state_machine::read::feature_level(source)?,
         next: NextMoments::read(source)?,
         flooded_at_ms: 0,

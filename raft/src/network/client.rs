@@ -29,12 +29,13 @@ use parking_lot::Mutex;
 use prost::Message;
 use tokio::{sync::Notify, time::Instant};
 
-use super::{Lane, Peer, PeerAddress, PeerError, messages, stall::Sending};
+use super::{messages, stall::Sending};
 use crate::{
     activity::Activity,
     catch_up::CatchUps,
     environment::Environment,
     log::LogHandle,
+    peer::{Lane, Peer, PeerAddress, PeerError},
     snapshot::{self, SnapshotData},
     types::{Member, NodeId, Types, Vote},
 };

@@ -27,13 +27,16 @@ use tonic::{
 
 pub use super::handshake::PeerIdentity;
 use super::{
-    Lane, Peer, PeerAddress, PeerError, Stores, Stream, Transport,
     connector::connector,
     handshake::{self, Stamp},
     socket,
     tls::Certificates,
 };
-use crate::types::NodeId;
+use crate::{
+    peer::{Lane, Peer, PeerAddress, PeerError, Stream, Transport},
+    stores::Stores,
+    types::NodeId,
+};
 
 /// Limits and time-outs of peer connections.
 #[derive(Clone, Debug)]

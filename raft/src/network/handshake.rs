@@ -8,8 +8,10 @@ use tonic::{
     service::Interceptor,
 };
 
-use super::stores::{self, StoreId, Stores};
-use crate::types::NodeId;
+use crate::{
+    stores::{self, StoreId, Stores},
+    types::NodeId,
+};
 
 const CLUSTER: &str = "tidemark-cluster-id";
 const GROUP: &str = "tidemark-group-id";

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tidemark_proto::peer;
 use tidemark_state_machine::command::FEATURE_LEVEL_COMMON;
 
-use super::{Peer, PeerError, StoreId, Stores, Stream, messages};
+use super::messages;
 use crate::{
     activity::Activity,
     barrier::ReadIndex,
@@ -24,8 +24,10 @@ use crate::{
     convert,
     environment::{Clock, Environment},
     machine::{Digests, Machine},
+    peer::{Peer, PeerError, Stream},
     snapshot::{self, SnapshotData},
     space::Space,
+    stores::{StoreId, Stores},
     types::{NodeId, Types},
 };
 

@@ -6,7 +6,7 @@ use futures::StreamExt;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::Stream;
+use crate::peer::Stream;
 
 /// When something was sent last.
 pub(super) struct Sending(Arc<Mutex<Instant>>);

@@ -5,7 +5,7 @@
 //! switches to it only when every row is there and the digest agrees.
 
 pub(crate) mod block;
-mod pace;
+mod rate_limit;
 mod receive;
 pub(crate) mod rows;
 mod send;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use tidemark_storage::contract::Snapshot;
 
 pub use block::BlockError;
-pub use pace::Pace;
+pub use rate_limit::Pace;
 pub(crate) use receive::{Received, Receiver, Reception};
 pub(crate) use send::send;
 

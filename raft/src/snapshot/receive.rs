@@ -27,8 +27,8 @@ use crate::{
     convert,
     database::{Databases, Fresh},
     environment::Environment,
-    machine::Progress,
-    network::{PeerError, Stream},
+    peer::{PeerError, Stream},
+    progress::Progress,
     types::{CommittedLeaderId, LogId, Member, NodeId, Vote},
 };
 

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use futures::StreamExt;
 use tidemark_proto::peer;
 
-use super::{FORMAT_VERSION, Header, Options, Source, pace::Pace, rows::Rows};
-use crate::{convert, environment::Environment, network::Stream};
+use super::{FORMAT_VERSION, Header, Options, Source, rate_limit::Pace, rows::Rows};
+use crate::{convert, environment::Environment, peer::Stream};
 
 /// What is still to be sent.
 enum Stage {

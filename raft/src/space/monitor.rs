@@ -153,7 +153,7 @@ async fn flush_early(raft: Handle) {
         let written_bytes = replica.log.stats().written_bytes;
         if raft.space().own().is_some_and(|disk| written_bytes - flushed_bytes > room_for_saves(disk) / 2) {
             flushed_bytes = written_bytes;
-            crate::group::flush(replica).await;
+            crate::machine::flush(replica).await;
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Applies the beginning of a cluster: the catalog gets its boundary, and takes in boundaries from before there was one.
 
 use crate::{
-    boundary::{Boundary, BoundaryState, IDEMPOTENCY_RETENTION_MS_DEFAULT},
+    boundary::{Boundary, BoundaryDefinition, BoundaryState, IDEMPOTENCY_RETENTION_MS_DEFAULT, Retention},
     catalog::{self, ADMIN_BOUNDARY},
-    command::{Bootstrap, BoundaryDefinition, Retention},
+    command::Bootstrap,
     fault::Fault,
     first_format::adopt::adopt,
     outcome::Outcome,

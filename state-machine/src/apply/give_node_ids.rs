@@ -2,7 +2,7 @@
 //! is long gone.
 
 use tidemark_storage::{
-    event_repository::{decode_u64, encode_u64},
+    metadata::{decode_u64, encode_u64},
     tables,
 };
 

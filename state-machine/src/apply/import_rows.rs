@@ -10,8 +10,8 @@ use tidemark_storage::{BoundaryHash, EventId, EventKey, tables};
 use crate::{
     boundary::{Boundary, BoundaryState},
     command::{IMPORTED_ID_MAX, ImportRows},
+    consumer_group,
     fault::Fault,
-    group,
     outcome::{ImportOutcome, ImportRejection, Outcome},
     positions,
     state::State,
@@ -92,7 +92,7 @@ impl Row {
             tables::WRITE_CONTEXTS => rest.len() == size_of::<EventId>() && write_contexts::is_intact(value),
             tables::TRACKING => !rest.is_empty() && value.len() == size_of::<u64>(),
             tables::POSITIONS => positions::is_intact(key, value),
-            tables::CONSUMER_GROUPS => group::is_intact(key, value),
+            tables::CONSUMER_GROUPS => consumer_group::is_intact(key, value),
             _ => false,
         };
         is_intact.then_some(Self::Other)

@@ -1,7 +1,7 @@
 //! Applies the agreement of all members on a feature level. It never goes back: the log has commands of that level from here
 //! on.
 
-use tidemark_storage::{event_repository::encode_u64, tables};
+use tidemark_storage::{metadata::encode_u64, tables};
 
 use crate::{command::RaiseFeatureLevel, outcome::Outcome, state::State};
 

@@ -7,10 +7,10 @@ use tidemark_storage::{BoundaryHash, EventId, Position, tables};
 use super::{ADMIN_BOUNDARY, CatalogEvent, Life};
 use crate::{
     boundary::{
-        self, Boundary, BoundaryState, DESCRIPTION_BYTES_MAX, Erasure, IDEMPOTENCY_RETENTION_MS_MAX,
-        TIME_BUCKET_MS_MAX,
+        self, Boundary, BoundaryDefinition, BoundaryState, DESCRIPTION_BYTES_MAX, Erasure,
+        IDEMPOTENCY_RETENTION_MS_MAX, TIME_BUCKET_MS_MAX,
     },
-    command::{AppendRequest, BoundaryDefinition, Due},
+    command::{AppendRequest, Due},
     fault::Fault,
     index::{entry::type_prefix, progress::Progress},
     outcome::CatalogRejection,

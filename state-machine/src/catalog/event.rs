@@ -7,7 +7,10 @@ use tidemark_proto::record::{Attribute, StoredEvent, attribute};
 use tidemark_storage::{EventId, Position};
 
 use super::ADMIN_BOUNDARY;
-use crate::command::{BoundaryDefinition, Due, EventToAppend, Retention};
+use crate::{
+    boundary::{BoundaryDefinition, Retention},
+    command::{Due, EventToAppend},
+};
 
 /// The attribute that holds the name of the boundary that an event is about.
 pub const NAME_ATTRIBUTE: &str = "boundary";

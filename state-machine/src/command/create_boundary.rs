@@ -3,8 +3,11 @@
 use tidemark_proto::record;
 use tidemark_storage::EventId;
 
-use super::{BoundaryDefinition, Retention, checked_id, checked_time};
-use crate::fault::Malformed;
+use super::{checked_id, checked_time};
+use crate::{
+    boundary::{BoundaryDefinition, Retention},
+    fault::Malformed,
+};
 
 /// Creates a boundary. Only logs that began before there was a catalog have it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,9 +5,9 @@ use tidemark_storage::{BoundaryHash, EventId, Position};
 
 use super::{checked_id, checked_time};
 use crate::{
+    consumer_group::{GroupDefinition, GroupLife},
     context::position_to_record,
     fault::Malformed,
-    group::{GroupDefinition, GroupLife},
     positions::place_from_record,
 };
 

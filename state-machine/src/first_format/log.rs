@@ -12,10 +12,10 @@ use super::{expiry_key, parse_expiry_key};
 use crate::{
     apply::append_batch::{EXPIRED_ROWS_PER_REQUEST_MAX, fire_at, id_after, place},
     boundary::{
-        self, Boundary, BoundaryState, DESCRIPTION_BYTES_MAX, IDEMPOTENCY_RETENTION_MS_DEFAULT,
-        IDEMPOTENCY_RETENTION_MS_MAX, TIME_BUCKET_MS_MAX,
+        self, Boundary, BoundaryDefinition, BoundaryState, DESCRIPTION_BYTES_MAX,
+        IDEMPOTENCY_RETENTION_MS_DEFAULT, IDEMPOTENCY_RETENTION_MS_MAX, TIME_BUCKET_MS_MAX,
     },
-    command::{AppendBatch, AppendRequest, BoundaryDefinition, CreateBoundary},
+    command::{AppendBatch, AppendRequest, CreateBoundary},
     fault::Fault,
     idempotency::{self, RecordedSave, expiry::Accepted},
     outcome::{AppendOutcome, AppendRejection, Outcome, WrittenEvents},

@@ -2,7 +2,7 @@
 
 use tidemark_storage::Position;
 
-use crate::group::{Group, definition::GroupDefinitionError};
+use crate::consumer_group::{Group, definition::GroupDefinitionError};
 
 /// The answer to the creation of a consumer group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub enum GroupRejection {
     GroupExists,
     /// The rows of a deleted group of this name are still being removed.
     BeingDeleted,
-    /// The boundary has [`crate::group::GROUPS_MAX`] groups.
+    /// The boundary has [`crate::consumer_group::GROUPS_MAX`] groups.
     TooManyGroups,
     /// Nothing has been where the group shall begin.
     Beyond {
@@ -84,8 +84,8 @@ pub enum SettleRejection {
         /// Bucket of the clock and last event id.
         frontier: Position,
     },
-    /// The group keeps as much as it may: [`SETTLED_MAX`](crate::group::SETTLED_MAX) ranges, which are to be joined,
-    /// [`PARKED_MAX`](crate::group::PARKED_MAX) parked events, or twice `max_in_flight` retries.
+    /// The group keeps as much as it may: [`SETTLED_MAX`](crate::consumer_group::SETTLED_MAX) ranges, which are to be joined,
+    /// [`PARKED_MAX`](crate::consumer_group::PARKED_MAX) parked events, or twice `max_in_flight` retries.
     Full,
 }
 
@@ -109,7 +109,7 @@ pub enum FloorOutcome {
         /// Bucket of the clock and last event id.
         frontier: Position,
     },
-    /// The group has [`SETTLED_MAX`](crate::group::SETTLED_MAX) settled ranges, and this would be one more.
+    /// The group has [`SETTLED_MAX`](crate::consumer_group::SETTLED_MAX) settled ranges, and this would be one more.
     Full,
     /// This life of the group is over, or its boundary is gone.
     GroupGone,

@@ -7,18 +7,18 @@ use prost::Message;
 use tidemark_proto::record;
 use tidemark_state_machine::{
     CheckedHistory, Command, Fault, Fence, Holder, LeaseName, Observation, PositionReader, WriteContext,
+    boundary::{BoundaryDefinition, Retention},
     catalog::{CatalogEvent, admin_hash},
     command::{
-        AcquireLease, AdvanceFloors, AppendBatch, AppendRequest, Bootstrap, BoundaryDefinition,
-        ChangeScheduled, CommitPositions, CreateBoundary, CreateGroup, DeleteGroup, Digest, Due,
-        EraseBoundary, EventToAppend, FEATURE_LEVEL, FEATURE_LEVEL_CONDITIONAL, FEATURE_LEVEL_FIRST,
-        FEATURE_LEVEL_GROUPS, FireOrDrop, FloorAdvance, GiveNodeIds, GroupSettlements, Idempotency,
-        ImportRows, ParkedRange, PositionCommit, RaiseFeatureLevel, ReleaseLease, RemoveSettled, RenewLeases,
-        Resolution, ResolveConditional, Retention, ScheduledEvent, Settle, Settlement, Sweep, TIME_MS_MAX,
-        Tick, Tracking, Verdict,
+        AcquireLease, AdvanceFloors, AppendBatch, AppendRequest, Bootstrap, ChangeScheduled, CommitPositions,
+        CreateBoundary, CreateGroup, DeleteGroup, Digest, Due, EraseBoundary, EventToAppend, FEATURE_LEVEL,
+        FEATURE_LEVEL_CONDITIONAL, FEATURE_LEVEL_FIRST, FEATURE_LEVEL_GROUPS, FireOrDrop, FloorAdvance,
+        GiveNodeIds, GroupSettlements, Idempotency, ImportRows, ParkedRange, PositionCommit,
+        RaiseFeatureLevel, ReleaseLease, RemoveSettled, RenewLeases, Resolution, ResolveConditional,
+        ScheduledEvent, Settle, Settlement, Sweep, TIME_MS_MAX, Tick, Tracking, Verdict,
     },
+    consumer_group::{GroupDefinition, GroupLife, definition::Ordering},
     fault::Malformed,
-    group::{GroupDefinition, GroupLife, definition::Ordering},
     query::{Criterion, Operator, Query, Tag},
 };
 use tidemark_storage::{BoundaryHash, EventId, Position, tables::ConditionalKey};

@@ -7,9 +7,10 @@ use proptest::{collection::vec, prelude::*, sample::Index};
 use tidemark_state_machine::{
     AppendOutcome, AppendRejection, Command, CreateGroupOutcome, Event, GroupDefinition, GroupLife,
     Observation, Outcome, RemoveSettledOutcome, WriteContext, WriteId,
+    boundary::{BoundaryDefinition, Retention},
     command::{
-        AdvanceFloors, AppendBatch, AppendRequest, BoundaryDefinition, CreateGroup, Due, EventToAppend,
-        FloorAdvance, RemoveSettled, Retention, Tick,
+        AdvanceFloors, AppendBatch, AppendRequest, CreateGroup, Due, EventToAppend, FloorAdvance,
+        RemoveSettled, Tick,
     },
     query::{Criterion, Operator, Query, Tag},
     read::{self, HistoryCheck, Unlimited, check_history},

@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use tidemark_state_machine::{
     AppendOutcome, AppendRejection, Boundary, BoundaryState, Command, Fault, Outcome, StateMachine,
+    boundary::BoundaryDefinition,
     catalog::ADMIN_BOUNDARY,
-    command::{AppendBatch, AppendRequest, Bootstrap, BoundaryDefinition, Digest, Due, EventToAppend, Tick},
+    command::{AppendBatch, AppendRequest, Bootstrap, Digest, Due, EventToAppend, Tick},
     read::{self, PageRequest, Unlimited},
 };
 use tidemark_storage::{Batch, BoundaryHash, Direction, Durability, EventId, Position, tables};

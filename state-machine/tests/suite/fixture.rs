@@ -7,15 +7,14 @@ use prost::Message;
 use tidemark_proto::record::{LeaseTimeRow, LocalIndexRow, LocalIndexesRow, StoredEvent};
 use tidemark_state_machine::{
     Boundary, BoundaryState, Chunk, Command, Outcome, StateDigest, StateMachine,
-    command::BoundaryDefinition,
+    boundary::BoundaryDefinition,
     digest,
-    index::{Named, fill::Filler},
+    index::{Named, backfill::Filler},
     read,
     schedule::{NextMoments, Passed},
 };
 use tidemark_storage::{
-    Batch, BoundaryHash, Db, Direction, Durability, Engine, EventId, KeyRange, Position, Snapshot,
-    event_repository,
+    Batch, BoundaryHash, Db, Direction, Durability, Engine, EventId, KeyRange, Position, Snapshot, metadata,
     model::{ModelDisk, ModelEngine},
     tables::{self, IdempotencyKey},
 };
@@ -162,7 +161,7 @@ impl Replica {
             definition.idempotency_retention_ms = 86_400_000;
         }
         let snapshot = self.snapshot();
-        let before = event_repository::read_clock(&*snapshot).expect("readable");
+        let before = metadata::read_clock(&*snapshot).expect("readable");
         let clock = before.observe(time_ms);
         let boundary = Boundary {
             definition,
@@ -182,8 +181,8 @@ impl Replica {
         let mut batch = Batch::new();
         batch.put(tables::boundary_key(hash), boundary.encode());
         batch.put(tables::local_indexes_key(hash), progress.encode_to_vec());
-        batch.put(tables::clock_key(), event_repository::encode_clock(clock));
-        batch.put(tables::last_id_key(), event_repository::encode_last_id(event_id));
+        batch.put(tables::clock_key(), metadata::encode_clock(clock));
+        batch.put(tables::last_id_key(), metadata::encode_last_id(event_id));
         let lease_time = snapshot.get(&tables::lease_time_key()).expect("readable").unwrap_or_default();
         let lease_time = LeaseTimeRow::decode(lease_time).expect("well formed");
         if lease_time.term != self.term {

@@ -14,10 +14,10 @@ use datadriven::TestCase;
 use tidemark_state_machine::{
     AppendOutcome, Boundary, ChangeScheduledOutcome, Command, ConditionalEvent, Event, Observation, Outcome,
     WriteContext,
+    boundary::{BoundaryDefinition, Retention},
     command::{
-        AppendBatch, AppendRequest, BoundaryDefinition, ChangeScheduled, Digest, Due, EventToAppend,
-        GiveNodeIds, Idempotency, RaiseFeatureLevel, ResolveConditional, Retention, ScheduledEvent, Sweep,
-        Tick,
+        AppendBatch, AppendRequest, ChangeScheduled, Digest, Due, EventToAppend, GiveNodeIds, Idempotency,
+        RaiseFeatureLevel, ResolveConditional, ScheduledEvent, Sweep, Tick,
     },
     conditional::{
         conditional_event,

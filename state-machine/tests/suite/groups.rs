@@ -10,12 +10,12 @@ use proptest::{collection::vec, prelude::*, sample::Index};
 use tidemark_state_machine::{
     Command, CreateGroupOutcome, DeleteGroupOutcome, FloorOutcome, GroupDefinition, GroupLife, GroupSettled,
     Outcome, ParkedOutcome, RemoveSettledOutcome, SettleOutcome, SettleRejection,
+    boundary::{BoundaryDefinition, Retention},
     command::{
-        AdvanceFloors, AppendBatch, AppendRequest, BoundaryDefinition, CreateGroup, DeleteGroup, Due,
-        EventToAppend, FloorAdvance, GroupSettlements, ParkedRange, RemoveSettled, Retention, Settle,
-        Settlement, Sweep, Verdict,
+        AdvanceFloors, AppendBatch, AppendRequest, CreateGroup, DeleteGroup, Due, EventToAppend,
+        FloorAdvance, GroupSettlements, ParkedRange, RemoveSettled, Settle, Settlement, Sweep, Verdict,
     },
-    group::{self, Retry},
+    consumer_group::{self, Retry},
     read,
 };
 use tidemark_storage::{BoundaryHash, EventId, Position, Snapshot, tables};
@@ -83,7 +83,7 @@ impl Run {
     }
 
     fn floor(&self, group: &GroupLife) -> Position {
-        group::progress(&*self.snapshot(), group).expect("readable").expect("alive").floor
+        consumer_group::progress(&*self.snapshot(), group).expect("readable").expect("alive").floor
     }
 
     /// Appends events; gives their positions.
@@ -368,7 +368,8 @@ pub fn check(steps: &[Step]) {
         take(&mut run, &mut group, &mut model, step);
         compare(&run, &group, &model);
     }
-    let untouched = group::progress(&*run.snapshot(), &neighbour).expect("readable").expect("it is there");
+    let untouched =
+        consumer_group::progress(&*run.snapshot(), &neighbour).expect("readable").expect("it is there");
     assert_eq!([untouched.settled, untouched.retries, untouched.parked], [0; 3]);
     for chunk in [3, 50] {
         let mut other = Replica::new();
@@ -469,22 +470,22 @@ fn compare(run: &Run, group: &GroupLife, model: &Model) {
     let rows = run.replica.rows().into_iter().filter(|(key, _)| key[0] == tables::EVENTS);
     let stored = rows.map(|(key, _)| tables::parse_event_key(&key).expect("well formed").position());
     assert_eq!(stored.collect::<Vec<_>>(), model.stored.keys().copied().collect::<Vec<_>>());
-    let progress = group::progress(&*snapshot, group).expect("readable").expect("alive");
+    let progress = consumer_group::progress(&*snapshot, group).expect("readable").expect("alive");
     // Pages of two, so that their seams are looked at.
     let (mut ranges, mut from) = (Vec::new(), Some(Position::START));
     while let Some(at) = from {
-        let page = group::settled(&*snapshot, group, at, 2).expect("readable");
+        let page = consumer_group::settled(&*snapshot, group, at, 2).expect("readable");
         ranges.extend(page.ranges);
         from = page.next;
     }
     let (mut parked, mut from) = (BTreeMap::new(), Some(Position::START));
     while let Some(at) = from {
-        let page = group::parked(&*snapshot, group, at, 2).expect("readable");
+        let page = consumer_group::parked(&*snapshot, group, at, 2).expect("readable");
         parked.extend(page.parked.into_iter().map(|parked| (parked.position, parked.attempts)));
         from = page.next;
     }
     assert_eq!(parked, model.parked);
-    let retries = group::retries(&*snapshot, group).expect("readable");
+    let retries = consumer_group::retries(&*snapshot, group).expect("readable");
     let waiting = model.fates.iter().filter_map(|(position, fate)| match *fate {
         Fate::Waits { attempts, not_before_ms } => {
             Some(Retry { position: *position, attempts, not_before_ms })
@@ -492,7 +493,7 @@ fn compare(run: &Run, group: &GroupLife, model: &Model) {
         Fate::Open | Fate::Settled => None,
     });
     assert_eq!(retries, waiting.collect::<Vec<_>>());
-    let due = group::retries_due(&*snapshot, group, run.time_ms).expect("readable");
+    let due = consumer_group::retries_due(&*snapshot, group, run.time_ms).expect("readable");
     assert_eq!(due.len(), retries.iter().filter(|retry| retry.not_before_ms <= run.time_ms).count());
     let counts = [progress.settled, progress.retries, progress.parked].map(|count| count as usize);
     assert_eq!(counts, [ranges.len(), retries.len(), parked.len()]);

@@ -6,9 +6,10 @@ use bytes::Bytes;
 use proptest::{collection::vec, option, prelude::*, sample::Index};
 use tidemark_state_machine::{
     Command, Outcome,
+    boundary::BoundaryDefinition,
     command::{
-        AppendBatch, AppendRequest, BoundaryDefinition, ChangeScheduled, Digest, Due, EventToAppend,
-        Idempotency, ScheduledEvent, Sweep, Tick,
+        AppendBatch, AppendRequest, ChangeScheduled, Digest, Due, EventToAppend, Idempotency, ScheduledEvent,
+        Sweep, Tick,
     },
 };
 use tidemark_storage::{BoundaryHash, EventId, Position, tables::IdempotencyKey};

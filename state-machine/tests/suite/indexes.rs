@@ -10,11 +10,12 @@ use tidemark_proto::record::StoredEvent;
 use tidemark_state_machine::{
     AppendOutcome, Boundary, ChangeScheduledOutcome, Command, CreateIndexOutcome, DropIndexOutcome, Event,
     IndexDefinition, IndexField, IndexRejection, Outcome, ValueType,
+    boundary::BoundaryDefinition,
     command::{
-        AppendBatch, AppendRequest, BoundaryDefinition, ChangeScheduled, CreateIndex, DropIndex, Due,
-        EventToAppend, ScheduledEvent, Sweep, Tick,
+        AppendBatch, AppendRequest, ChangeScheduled, CreateIndex, DropIndex, Due, EventToAppend,
+        ScheduledEvent, Sweep, Tick,
     },
-    index::fill::{Built, built},
+    index::backfill::{Built, built},
     query::{Criterion, Matcher, Operator, Query, Tag},
     read::{self, Asked, PageRequest, Rows, Unlimited, Way, explain},
 };
@@ -547,7 +548,7 @@ fn a_filler_that_only_removes_builds_nothing() {
     let mut run = thousand_orders();
     run.step(&Step::Create(index("by_order", &["order"])));
     run.step(&Step::Fill { rows: 500 });
-    let mut filler = tidemark_state_machine::index::fill::Filler::default();
+    let mut filler = tidemark_state_machine::index::backfill::Filler::default();
     filler.set_removes_only(true);
     let mut has_step = |run: &Run| filler.step(&*run.replica.snapshot(), 100).expect("readable").is_some();
     assert_eq!([has_step(&run), has_step(&run)], [false; 2]);

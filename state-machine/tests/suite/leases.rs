@@ -6,9 +6,9 @@ use proptest::prelude::*;
 use tidemark_state_machine::{
     AcquireLeaseOutcome, AppendOutcome, AppendRejection, Command, Fence, Holder, Lease, LeaseName,
     LeaseRejection, Outcome,
+    boundary::BoundaryDefinition,
     command::{
-        AcquireLease, AppendBatch, AppendRequest, BoundaryDefinition, Due, EventToAppend, ReleaseLease,
-        RenewLeases, Tick,
+        AcquireLease, AppendBatch, AppendRequest, Due, EventToAppend, ReleaseLease, RenewLeases, Tick,
     },
     lease,
 };

@@ -1,6 +1,5 @@
 //! The state machine from outside: golden scripts, properties against a naive reference, and crashes.
 
-mod beginnings;
 mod catalog;
 mod codec;
 mod conditional;
@@ -8,6 +7,7 @@ mod contexts;
 mod crafted;
 mod encodings;
 mod first_format;
+mod first_visible;
 mod fixture;
 mod golden;
 mod groups;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 use tidemark_state_machine::{
     Command, Fence, Holder, LeaseName, Outcome, PositionOutcome, PositionReader, PositionRejection,
+    boundary::BoundaryDefinition,
     command::{
-        AcquireLease, AppendBatch, AppendRequest, BoundaryDefinition, CommitPositions, Due, EventToAppend,
-        PositionCommit,
+        AcquireLease, AppendBatch, AppendRequest, CommitPositions, Due, EventToAppend, PositionCommit,
     },
     positions,
 };

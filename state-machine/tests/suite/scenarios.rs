@@ -8,7 +8,8 @@ use std::num::NonZeroU64;
 use serde::Deserialize;
 use tidemark_state_machine::{
     AppendOutcome, AppendRejection, CheckedHistory, Command, Observation, Outcome, WriteContext,
-    command::{AppendBatch, AppendRequest, BoundaryDefinition, Due, EventToAppend},
+    boundary::BoundaryDefinition,
+    command::{AppendBatch, AppendRequest, Due, EventToAppend},
     query::{Criterion, Operator, Query, Tag},
     read::{self, Asked, HistoryCheck, Latest, PageRequest, Unlimited, check_history},
 };

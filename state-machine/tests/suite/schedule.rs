@@ -4,7 +4,8 @@ use std::num::NonZeroU64;
 
 use tidemark_state_machine::{
     Boundary, Command, Outcome,
-    command::{AppendBatch, AppendRequest, BoundaryDefinition, Due, EventToAppend, Sweep, Tick},
+    boundary::BoundaryDefinition,
+    command::{AppendBatch, AppendRequest, Due, EventToAppend, Sweep, Tick},
     counters::counters,
     read,
     schedule::Passed,

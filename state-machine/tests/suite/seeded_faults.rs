@@ -9,7 +9,8 @@ use proptest::{
 };
 use tidemark_state_machine::{
     AppendOutcome, Command, Outcome,
-    command::{AppendBatch, AppendRequest, BoundaryDefinition, Due, EventToAppend},
+    boundary::BoundaryDefinition,
+    command::{AppendBatch, AppendRequest, Due, EventToAppend},
     seeded_faults::SeededFault,
 };
 use tidemark_storage::{BoundaryHash, EventId};

@@ -7,9 +7,9 @@ use rocksdb::{IngestExternalFileOptions, SstFileWriter};
 use self_cell::self_cell;
 
 use crate::{
+    bulk_load::Checks,
     contract::{BulkLoad, Snapshot},
     error::Result,
-    load::Checks,
 };
 
 use super::{database::Shared, families::Family, fault};

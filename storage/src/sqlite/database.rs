@@ -17,11 +17,11 @@ use parking_lot::Mutex;
 use rusqlite::{Connection, OpenFlags};
 
 use crate::{
+    bulk_load::Checks,
     contract::{Batch, BulkLoad, Db, Direction, Durability, FailureListener, KeyRange, Snapshot, Write},
     directory::{self, DirectoryLock, PrivateDirectory},
     error::Result,
     failure::Failure,
-    load::Checks,
     space, tables,
     worker::Worker,
 };

@@ -1,7 +1,12 @@
 //! The golden layout of every table and the check of the format row.
 
+use std::path::Path;
+
 use super::*;
-use crate::key::{Bucket, EventId};
+use crate::{
+    error::{Damage, Error},
+    key::{Bucket, EventId, EventKey, Position},
+};
 
 fn event() -> EventKey {
     EventKey {

@@ -32,7 +32,8 @@ use crate::{
     handle::Leadership,
     machine::Replica,
     members::MemberChange,
-    network::{Stores, service::Contacts},
+    network::service::Contacts,
+    stores::Stores,
     types::{LogId, Member, NodeId},
 };
 

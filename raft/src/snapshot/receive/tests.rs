@@ -9,7 +9,7 @@ use tidemark_storage::{
 use super::*;
 use crate::{
     environment::{SystemClock, SystemRandom, TokioExecutor},
-    network::{Lane, Peer, PeerAddress, Transport},
+    peer::{Lane, Peer, PeerAddress, Transport},
     snapshot::{Header, Options, Source, send},
     types::StoredMembership,
     vfs::SimulatedDisk,

@@ -9,8 +9,8 @@ use tidemark_state_machine::{
         PositionCommit, ScheduledEvent, Settle, Settlement, Tick, Tracking, Verdict,
     },
     conditional::read_pending,
+    consumer_group::{self, GroupLife},
     counters::{Counters, counters, total},
-    group::{self, GroupLife},
     read::{PageRequest, Rows},
 };
 use tidemark_storage::{
@@ -492,7 +492,7 @@ fn a_second_life_remembers_nothing_of_the_first() {
     let mut full = Full::new();
     assert_eq!(stored_counters(&full.run, &full.orders), counted(&full.run, &full.orders));
     assert_eq!(stored_counters(&full.run, &full.orders).events, 980 + 1);
-    let group = group::group(&*full.run.replica.snapshot(), hash_of(&full.orders), "billing");
+    let group = consumer_group::group(&*full.run.replica.snapshot(), hash_of(&full.orders), "billing");
     let group = group.expect("readable").expect("it was created").life;
     full.run.delete(&full.orders, &full.duty);
     assert_eq!(settle(&mut full.run, group.clone(), vec![]), [GroupSettled::GroupGone]);
@@ -500,7 +500,8 @@ fn a_second_life_remembers_nothing_of_the_first() {
     let second = full.run.open(definition("orders"));
     assert_eq!(stored_counters(&full.run, &second), Counters::default());
     assert_eq!(settle(&mut full.run, group, vec![]), [GroupSettled::GroupGone]);
-    let groups = group::groups(&*full.run.replica.snapshot(), hash_of(&second), "", 10).expect("readable");
+    let groups =
+        consumer_group::groups(&*full.run.replica.snapshot(), hash_of(&second), "", 10).expect("readable");
     assert_eq!(groups.groups, []);
     let tracked = conditional(&full.run, &second, 0);
     let outcomes = full.run.append(vec![tracked]);

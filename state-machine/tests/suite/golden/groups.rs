@@ -7,7 +7,7 @@ use tidemark_state_machine::{
         AdvanceFloors, CreateGroup, DeleteGroup, FloorAdvance, GroupSettlements, ParkedRange, RemoveSettled,
         Settle, Settlement, Verdict,
     },
-    group::{self, SettledRange},
+    consumer_group::{self, SettledRange},
 };
 
 use super::*;
@@ -70,7 +70,7 @@ fn create(replica: &Replica, case: &mut TestCase) -> Command {
 fn life(replica: &Replica, case: &mut TestCase) -> GroupLife {
     let boundary = named(replica, case).hash();
     let name: String = argument(case, "group").expect("a group is named");
-    let group = group::group(&*replica.snapshot(), boundary, &name).expect("readable");
+    let group = consumer_group::group(&*replica.snapshot(), boundary, &name).expect("readable");
     match argument(case, "epoch") {
         Some(epoch) => GroupLife { boundary, name, epoch: id(epoch) },
         None => group.expect("the group exists").life,
@@ -145,18 +145,19 @@ fn floor(outcome: &FloorOutcome) -> String {
 
 fn describe_group(replica: &Replica, case: &mut TestCase) -> String {
     let (life, snapshot) = (life(replica, case), replica.snapshot());
-    let progress = group::progress(&*snapshot, &life).expect("readable").expect("the group is alive");
+    let progress =
+        consumer_group::progress(&*snapshot, &life).expect("readable").expect("the group is alive");
     let mut text = format!("floor {}\n", progress.floor);
     for SettledRange { after, to } in
-        group::settled(&*snapshot, &life, Position::START, 100).expect("readable").ranges
+        consumer_group::settled(&*snapshot, &life, Position::START, 100).expect("readable").ranges
     {
         let _ = writeln!(text, "settled behind {after} to {to}");
     }
-    for retry in group::retries(&*snapshot, &life).expect("readable") {
+    for retry in consumer_group::retries(&*snapshot, &life).expect("readable") {
         let _ =
             writeln!(text, "retry {} attempts={} at={}", retry.position, retry.attempts, retry.not_before_ms);
     }
-    for parked in group::parked(&*snapshot, &life, Position::START, 100).expect("readable").parked {
+    for parked in consumer_group::parked(&*snapshot, &life, Position::START, 100).expect("readable").parked {
         let _ = writeln!(
             text,
             "parked {} attempts={} at={} {}",

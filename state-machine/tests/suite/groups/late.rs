@@ -2,7 +2,7 @@
 
 use tidemark_state_machine::{
     command::{ChangeGroups, FEATURE_LEVEL_INCARNATIONS, GroupChange},
-    group::Unfinished,
+    consumer_group::Unfinished,
 };
 
 use super::*;
@@ -44,7 +44,7 @@ pub fn check_late_acknowledgement() {
     let mut run = Run::new();
     let group = run.created(definition("billing"));
     let event = run.append(1, None)[0];
-    let state = |run: &Run| group::unfinished(&*run.snapshot(), &group, event).expect("readable");
+    let state = |run: &Run| consumer_group::unfinished(&*run.snapshot(), &group, event).expect("readable");
     run.settle(&group, vec![park(event, 1), ack(event)]);
     assert_eq!(state(&run), Some(Unfinished::Parked), "a parked event counts as done");
     run.replay(&group, event, event);

@@ -4,7 +4,7 @@ use super::*;
 use tidemark_state_machine::{
     GroupRejection,
     command::{ChangeGroups, GroupChange, TIME_MS_MAX},
-    group::{
+    consumer_group::{
         GROUPS_MAX, PARKED_MAX, REASON_BYTES_MAX, SETTLED_MAX,
         definition::{GroupDefinitionError, Ordering, QUERY_BYTES_MAX},
     },
@@ -45,7 +45,7 @@ fn a_group_begins_at_the_frontier_or_at_a_place_before_it() {
     let events = run.append(2, None);
     let floor = |run: &Run, outcome: CreateGroupOutcome| match outcome {
         CreateGroupOutcome::Created(group) => {
-            group::progress(&*run.snapshot(), &group.life).expect("readable").expect("alive").floor
+            consumer_group::progress(&*run.snapshot(), &group.life).expect("readable").expect("alive").floor
         }
         other => panic!("{other:?}"),
     };
@@ -83,7 +83,7 @@ fn a_boundary_has_so_many_groups_and_they_are_listed_in_pages() {
     assert_eq!(run.create(definition("one more"), None), refused);
     let (mut names, mut from) = (Vec::new(), Some(String::new()));
     while let Some(at) = from {
-        let page = group::groups(&*run.snapshot(), orders(), &at, 100).expect("readable");
+        let page = consumer_group::groups(&*run.snapshot(), orders(), &at, 100).expect("readable");
         names.extend(page.groups.into_iter().map(|group| group.definition.name));
         from = page.next;
     }
@@ -107,7 +107,7 @@ fn one_event_that_waits_does_not_let_settled_rows_pile_up() {
             run.advance(&group, Some(first), events[199]),
             FloorOutcome::Advanced { floor, more: false }
         );
-        let progress = group::progress(&*run.snapshot(), &group).expect("readable").expect("alive");
+        let progress = consumer_group::progress(&*run.snapshot(), &group).expect("readable").expect("alive");
         assert_eq!((progress.floor, progress.settled, progress.retries), (floor, 1, 1));
     }
     let end = run.frontier();
@@ -218,7 +218,7 @@ fn a_long_reason_is_cut_between_characters() {
     let event = run.append(1, None)[0];
     let reason = format!("a{}", "ä".repeat(REASON_BYTES_MAX));
     run.settle(&group, vec![Settlement { position: event, verdict: Verdict::Park { attempt: 1, reason } }]);
-    let page = group::parked(&*run.snapshot(), &group, Position::START, 1).expect("readable");
+    let page = consumer_group::parked(&*run.snapshot(), &group, Position::START, 1).expect("readable");
     let expected = format!("a{}", "ä".repeat((REASON_BYTES_MAX - 1) / 2));
     assert_eq!((page.parked[0].reason.as_str(), page.parked[0].parked_at_ms), (&expected[..], run.time_ms));
 }

@@ -19,7 +19,7 @@ fn count(run: &Run) -> u64 {
 fn is_removable(run: &Run) -> bool {
     let snapshot = run.snapshot();
     let boundary = read::boundary(&*snapshot, orders()).expect("readable").expect("it is there");
-    group::removable(&*snapshot, &boundary).expect("readable").is_some()
+    consumer_group::removable(&*snapshot, &boundary).expect("readable").is_some()
 }
 
 #[test]

@@ -21,7 +21,7 @@
 //! settled before it was there.
 
 pub mod definition;
-mod ledger;
+mod places;
 mod ranges;
 mod read;
 mod retention;
@@ -41,7 +41,7 @@ use crate::{
 };
 
 pub use definition::GroupDefinition;
-pub(crate) use ledger::{Joined, Ledger};
+pub(crate) use places::{Joined, Ledger};
 pub use read::{
     GroupPage, ParkedPage, SettledPage, Unfinished, group, groups, parked, progress, retries, retries_due,
     settled, unfinished,

@@ -5,13 +5,13 @@ use tidemark_storage::Position;
 use crate::{
     boundary::BoundaryState,
     command::CreateGroup,
+    consumer_group::{self, GROUPS_MAX, Group, GroupLife, Ledger},
     fault::Fault,
-    group::{self, GROUPS_MAX, Group, GroupLife, Ledger},
     outcome::{CreateGroupOutcome, GroupRejection, Outcome},
     state::State,
 };
 
-pub(super) fn apply(state: &mut State<'_>, create: &CreateGroup) -> Result<Outcome, Fault> {
+pub(crate) fn apply(state: &mut State<'_>, create: &CreateGroup) -> Result<Outcome, Fault> {
     let now_ms = state.advance_clock(create.time_ms)?;
     if create.event_id <= state.memory.last_id {
         return Ok(Outcome::StaleBatch { last_id: state.memory.last_id });
@@ -31,7 +31,7 @@ fn created(state: &mut State<'_>, create: &CreateGroup, now_ms: u64) -> Result<C
     else {
         return rejected(GroupRejection::BoundaryGone);
     };
-    match group::group(&state.overlay, create.boundary, &create.definition.name)? {
+    match consumer_group::group(&state.overlay, create.boundary, &create.definition.name)? {
         Some(known) if known.is_deleted => return rejected(GroupRejection::BeingDeleted),
         Some(known) if known.definition == create.definition => {
             return Ok(CreateGroupOutcome::AlreadyExists(known));
@@ -39,7 +39,7 @@ fn created(state: &mut State<'_>, create: &CreateGroup, now_ms: u64) -> Result<C
         Some(_) => return rejected(GroupRejection::GroupExists),
         None => {}
     }
-    let groups = group::groups(&state.overlay, create.boundary, "", GROUPS_MAX)?;
+    let groups = consumer_group::groups(&state.overlay, create.boundary, "", GROUPS_MAX)?;
     if groups.groups.len() >= GROUPS_MAX {
         return rejected(GroupRejection::TooManyGroups);
     }

@@ -4,8 +4,8 @@ use tidemark_storage::EventId;
 
 use crate::{
     command::ParkedRange,
+    consumer_group::{Ledger, Retry},
     fault::Fault,
-    group::{Ledger, Retry},
     outcome::{Outcome, ParkedOutcome},
     state::State,
 };
@@ -13,7 +13,7 @@ use crate::{
 /// Events that one command replays: a few milliseconds, for which everybody waits.
 const EVENTS_MAX: usize = 256;
 
-pub(super) fn apply(
+pub(crate) fn apply(
     state: &mut State<'_>,
     range: &ParkedRange,
     incarnation: Option<EventId>,

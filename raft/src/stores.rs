@@ -26,7 +26,7 @@ pub struct Stores {
 
 /// Somebody else's store than the one that the membership names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Foreign;
+pub(crate) struct Foreign;
 
 impl Stores {
     pub(crate) fn new(own_id: NodeId, own: StoreId) -> Self {
@@ -46,17 +46,17 @@ impl Stores {
     }
 
     /// The store of a member, if it is known.
-    pub(super) fn of(&self, node_id: NodeId) -> Option<StoreId> {
+    pub(crate) fn of(&self, node_id: NodeId) -> Option<StoreId> {
         self.known.read().get(&node_id).copied().flatten()
     }
 
     /// Whether the newest membership has this node.
-    pub(super) fn is_member(&self, node_id: NodeId) -> bool {
+    pub(crate) fn is_member(&self, node_id: NodeId) -> bool {
         self.known.read().contains_key(&node_id) || seeded!(ServesRemovedNodes)
     }
 
     /// Checks what a caller shows of itself.
-    pub(super) fn check_caller(&self, node_id: NodeId, shown: StoreId) -> Result<(), Foreign> {
+    pub(crate) fn check_caller(&self, node_id: NodeId, shown: StoreId) -> Result<(), Foreign> {
         match self.of(node_id) {
             Some(known) if known != shown => Err(Foreign),
             Some(_) | None => Ok(()),
@@ -65,7 +65,7 @@ impl Stores {
 
     /// Checks whether a caller means this store. If the cluster knows another one under this member's id, this member
     /// must not go on.
-    pub(super) fn check_own(&self, wanted: StoreId) -> Result<(), Foreign> {
+    pub(crate) fn check_own(&self, wanted: StoreId) -> Result<(), Foreign> {
         if wanted == self.own {
             return Ok(());
         }
@@ -90,7 +90,7 @@ impl Stores {
 }
 
 /// What to tell whoever started a node on an empty directory under the id of a member.
-pub(super) fn wiped(node_id: NodeId) -> String {
+pub(crate) fn wiped(node_id: NodeId) -> String {
     format!(
         "node {node_id} of this cluster has another data directory: this one was wiped or is new, and what the member \
          had acknowledged is not in it. Empty the directory, start the node with --join and the address of a member \

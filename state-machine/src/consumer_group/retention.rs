@@ -7,8 +7,7 @@ use tidemark_storage::{
 
 use super::{GROUPS_MAX, GroupLife, groups, progress, read::page, rows::before};
 use crate::{
-    boundary::Boundary,
-    command::Retention,
+    boundary::{Boundary, Retention},
     fault::Fault,
     positions::{self, PositionReader},
     seeded,

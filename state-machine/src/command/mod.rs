@@ -14,7 +14,6 @@ mod indexes;
 
 use bytes::Bytes;
 use prost::Message;
-use serde::{Deserialize, Serialize};
 use tidemark_proto::record;
 use tidemark_storage::{BoundaryHash, EventId, Position};
 
@@ -25,6 +24,8 @@ use crate::{
     positions::{PositionReader, place_from_record},
 };
 
+#[doc(hidden)]
+pub use crate::boundary::{BoundaryDefinition, Retention};
 pub use append::{AppendBatch, AppendRequest, Due, EventToAppend, Idempotency, Tracking, feature_level};
 pub use change_groups::{ChangeGroups, GroupChange};
 pub use conditional::{FireOrDrop, Resolution, ResolveConditional};
@@ -192,35 +193,6 @@ pub struct EraseBoundary {
     pub incarnation: EventId,
     /// What the duty that asks for it holds.
     pub fence: Fence,
-}
-
-/// What a client says about a boundary; immutable once it exists.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct BoundaryDefinition {
-    /// The name.
-    pub name: String,
-    /// Free text for people.
-    pub description: String,
-    /// Width of a time bucket in milliseconds; at least 1.
-    pub time_bucket_ms: u64,
-    /// The group that orders the boundary.
-    pub placement_group: u32,
-    /// How long idempotency keys are remembered, in milliseconds of replicated time; at least 1.
-    pub idempotency_retention_ms: u64,
-    /// Which events it keeps.
-    pub retention: Retention,
-}
-
-/// Which events a boundary keeps. What has a lifetime goes when that is over in any case.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Retention {
-    /// All.
-    #[default]
-    Everything,
-    /// Those that a consumer group is not done with, and all behind the first of them. Everything, as long as there is no
-    /// group. A context is about the events that are left: one may hold because what spoke against it was removed.
-    UntilSettled,
 }
 
 /// Makes every replica digest its state at this entry.

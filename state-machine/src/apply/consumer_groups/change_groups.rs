@@ -8,7 +8,7 @@ use crate::{
     state::State,
 };
 
-pub(super) fn apply(state: &mut State<'_>, command: &ChangeGroups) -> Result<Outcome, Fault> {
+pub(crate) fn apply(state: &mut State<'_>, command: &ChangeGroups) -> Result<Outcome, Fault> {
     let (all, only) = (&command.incarnations, command.incarnations.first().copied());
     match &command.change {
         GroupChange::Delete(delete) => delete_group::apply(state, delete, only),

@@ -5,8 +5,8 @@ use tidemark_storage::{EventId, Position};
 
 use crate::{
     command::{AdvanceFloors, FloorAdvance},
+    consumer_group::{Joined, Ledger},
     fault::Fault,
-    group::{Joined, Ledger},
     outcome::{FloorOutcome, Outcome},
     seeded,
     state::State,
@@ -15,7 +15,7 @@ use crate::{
 /// Settled ranges that one command joins: a few milliseconds, for which everybody waits.
 const RANGES_MAX: usize = 512;
 
-pub(super) fn apply(
+pub(crate) fn apply(
     state: &mut State<'_>,
     command: &AdvanceFloors,
     incarnations: &[EventId],

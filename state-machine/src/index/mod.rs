@@ -16,15 +16,17 @@
 //! **Invariant**: an entry only proposes an event, and the evaluator decides (ADR 006). An index proposes every visible
 //! event that can match, so it changes how fast an answer comes and never the answer.
 
+pub mod backfill;
 pub mod definition;
 pub mod encoding;
 pub(crate) mod entry;
-pub mod fill;
 pub(crate) mod plan;
 pub(crate) mod progress;
 pub(crate) mod search;
 pub(crate) mod set;
 
+#[doc(hidden)]
+pub use backfill as fill;
 pub use definition::{IndexDefinition, IndexField, ValueType};
 pub use entry::Named;
 pub use plan::{attribute_index_name, type_index_name};

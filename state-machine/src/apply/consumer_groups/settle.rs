@@ -5,14 +5,14 @@ use tidemark_storage::{EventId, Position};
 
 use crate::{
     command::{GroupSettlements, Settle, Settlement, Verdict},
+    consumer_group::{GroupDefinition, Ledger, Parked, REASON_BYTES_MAX, Retry},
     fault::Fault,
-    group::{GroupDefinition, Ledger, Parked, REASON_BYTES_MAX, Retry},
     outcome::{GroupSettled, Outcome, SettleOutcome, SettleRejection},
     seeded,
     state::State,
 };
 
-pub(super) fn apply(
+pub(crate) fn apply(
     state: &mut State<'_>,
     settle: &Settle,
     incarnations: &[EventId],

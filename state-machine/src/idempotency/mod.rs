@@ -3,7 +3,7 @@
 //! Each row is listed once in the expiry table (`expiry`), so that it can be removed without being searched for.
 
 pub(crate) mod expiry;
-pub(crate) mod newest;
+pub(crate) mod recent;
 
 use bytes::{Bytes, BytesMut};
 use prost::{

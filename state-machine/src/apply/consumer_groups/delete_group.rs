@@ -5,11 +5,11 @@ use tidemark_storage::{
     tables::{self, GroupPlace},
 };
 
-use super::some_keys;
 use crate::{
+    apply::some_keys,
     command::DeleteGroup,
+    consumer_group::{self, Group},
     fault::Fault,
-    group::{self, Group},
     outcome::{DeleteGroupOutcome, Outcome},
     state::State,
 };
@@ -17,7 +17,7 @@ use crate::{
 /// Rows that one step removes: a few milliseconds, for which everybody waits.
 const ROWS_MAX: usize = 512;
 
-pub(super) fn apply(
+pub(crate) fn apply(
     state: &mut State<'_>,
     delete: &DeleteGroup,
     incarnation: Option<EventId>,
@@ -33,7 +33,7 @@ fn deleted(
 ) -> Result<DeleteGroupOutcome, Fault> {
     let life = &delete.group;
     let is_active = state.boundary_of(life, incarnation)?.is_some();
-    let group = group::group(&state.overlay, life.boundary, &life.name)?;
+    let group = consumer_group::group(&state.overlay, life.boundary, &life.name)?;
     let Some(group) = group.filter(|group| is_active && group.life == *life) else {
         return Ok(DeleteGroupOutcome::GroupGone);
     };

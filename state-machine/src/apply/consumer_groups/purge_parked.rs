@@ -4,8 +4,8 @@ use tidemark_storage::EventId;
 
 use crate::{
     command::ParkedRange,
+    consumer_group::Ledger,
     fault::Fault,
-    group::Ledger,
     outcome::{Outcome, ParkedOutcome},
     state::State,
 };
@@ -13,7 +13,7 @@ use crate::{
 /// Rows that one command removes: a few milliseconds, for which everybody waits.
 const ROWS_MAX: usize = 512;
 
-pub(super) fn apply(
+pub(crate) fn apply(
     state: &mut State<'_>,
     range: &ParkedRange,
     incarnation: Option<EventId>,

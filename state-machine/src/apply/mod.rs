@@ -4,28 +4,21 @@
 //! means that the state or the log is damaged.
 
 mod acquire_lease;
-mod advance_floors;
 pub(crate) mod append_batch;
 mod bootstrap;
-mod change_groups;
 mod change_scheduled;
 mod commit_positions;
-mod create_group;
+mod consumer_groups;
 mod create_index;
-mod delete_group;
 mod digest;
 mod drop_index;
 mod erase_boundary;
 mod give_node_ids;
 mod import_rows;
-mod purge_parked;
 mod raise_feature_level;
 mod release_lease;
-mod remove_settled;
 mod renew_leases;
-mod replay_parked;
 mod resolve_conditional;
-mod settle;
 mod sweep;
 mod tail_check;
 mod tick;
@@ -35,6 +28,10 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use tidemark_storage::{BoundaryHash, Direction, EventId, KeyRange, Overlay};
 
+use self::consumer_groups::{
+    advance_floors, change_groups, create_group, delete_group, purge_parked, remove_settled, replay_parked,
+    settle,
+};
 use crate::{
     boundary::BoundaryState,
     command::Command,

@@ -9,8 +9,8 @@ use tidemark_storage::{Direction, tables};
 use crate::{
     boundary::{Boundary, BoundaryState},
     command::RemoveSettled,
+    consumer_group,
     fault::Fault,
-    group,
     outcome::{Outcome, RemoveSettledOutcome},
     state::State,
     stored_event::Event,
@@ -22,7 +22,7 @@ const EVENTS_MAX: usize = 512;
 /// Bytes of events that one step reads before it removes them.
 const BYTES_MAX: usize = 1 << 20;
 
-pub(super) fn apply(state: &mut State<'_>, remove: &RemoveSettled) -> Result<Outcome, Fault> {
+pub(crate) fn apply(state: &mut State<'_>, remove: &RemoveSettled) -> Result<Outcome, Fault> {
     state.advance_clock(remove.time_ms)?;
     let boundary = state.boundary(remove.boundary)?.cloned();
     let Some(boundary) = boundary
@@ -31,7 +31,7 @@ pub(super) fn apply(state: &mut State<'_>, remove: &RemoveSettled) -> Result<Out
         return Ok(Outcome::RemoveSettled(RemoveSettledOutcome::BoundaryGone));
     };
     let (mut events, mut bytes) = (Vec::new(), 0);
-    if let Some(range) = group::removable(&state.overlay, &boundary)? {
+    if let Some(range) = consumer_group::removable(&state.overlay, &boundary)? {
         state.overlay.scan(&range, Direction::Ascending, &mut |physical, value| {
             bytes += value.len();
             events.push((Bytes::copy_from_slice(physical), Bytes::copy_from_slice(value)));

@@ -3,10 +3,10 @@
 //! All times are the replicated clock of that same view, so the answers of one view fit together and do not
 //! change while it lives. An event is visible when its bucket is not above the clock's and it has not expired.
 
-mod beginnings;
 mod budget;
 mod events;
 mod explain;
+mod first_visible;
 mod history_check;
 mod indexed;
 pub(crate) mod latest;
@@ -15,9 +15,8 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use tidemark_storage::{
-    BoundaryHash, Direction, EventId, KeyRange, Position, Read,
-    event_repository::{self, ClockMs},
-    key,
+    BoundaryHash, Direction, EventId, KeyRange, Position, Read, key,
+    metadata::{self, ClockMs},
     tables::{self, IdempotencyKey, KEY_HASH_LENGTH},
 };
 
@@ -31,28 +30,28 @@ use crate::{
     write_id::WriteId,
 };
 
-pub use beginnings::Beginnings;
 pub use budget::{Budget, Rows, Unlimited};
 pub use events::{Page, PageRequest, read_events, read_scheduled};
 pub use explain::{CriterionExplanation, Way, explain};
+pub use first_visible::Beginnings;
 pub use history_check::{HistoryCheck, HistoryView, check_history};
 pub use latest::{Asked, Latest, fields_to_index, latest_match, latest_matches};
 
 /// The replicated clock, milliseconds since 1970; 0 before the first stamped entry.
 pub fn clock_ms(source: &(impl Read + ?Sized)) -> Result<u64, Fault> {
-    let ClockMs(clock_ms) = event_repository::read_clock(source)?;
+    let ClockMs(clock_ms) = metadata::read_clock(source)?;
     Ok(clock_ms)
 }
 
 /// The last assigned event id; 0 if there is none yet.
 pub fn last_event_id(source: &(impl Read + ?Sized)) -> Result<EventId, Fault> {
-    Ok(event_repository::read_last_id(source)?)
+    Ok(metadata::read_last_id(source)?)
 }
 
 /// The newest feature level that every member supports: commands up to it may be in the log.
 pub fn feature_level(source: &(impl Read + ?Sized)) -> Result<u32, Fault> {
     let row = source.get(&tables::feature_level_key())?;
-    let level = row.map(|row| event_repository::decode_u64("metadata", &row)).transpose()?;
+    let level = row.map(|row| metadata::decode_u64("metadata", &row)).transpose()?;
     // A number that is no level is larger than every one that this build supports.
     Ok(level.map_or(FEATURE_LEVEL_COMMON, |level| u32::try_from(level).unwrap_or(u32::MAX)))
 }

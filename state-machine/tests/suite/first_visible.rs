@@ -5,7 +5,8 @@ use std::{num::NonZeroU64, sync::Arc};
 use proptest::{collection::vec, prelude::*, sample::Index};
 use tidemark_state_machine::{
     Boundary, Command,
-    command::{AppendBatch, AppendRequest, BoundaryDefinition, Due, EventToAppend, Sweep, Tick},
+    boundary::BoundaryDefinition,
+    command::{AppendBatch, AppendRequest, Due, EventToAppend, Sweep, Tick},
     read::{self, Beginnings, PageRequest, Rows, Unlimited},
 };
 use tidemark_storage::{Direction, EventId, Position, Snapshot};
