@@ -3,7 +3,7 @@
 //! `kv/CURRENT` names the directory in use (`db-1`, `db-2`, …). A received snapshot is built in the next
 //! directory; the switch is an atomic rename of the pointer file, so a crash leaves the old or the new state.
 
-mod watched;
+mod reporting;
 
 use std::{
     path::{Path, PathBuf},
@@ -14,7 +14,7 @@ use arc_swap::ArcSwap;
 use tidemark_storage::contract::{Db, Engine};
 use tokio::sync::watch;
 
-use self::watched::Watched;
+use self::reporting::ReportingDb;
 use crate::{
     error::StartError,
     files,
@@ -25,7 +25,7 @@ const POINTER: &str = "CURRENT";
 
 struct Opened {
     number: u64,
-    db: Arc<Watched>,
+    db: Arc<ReportingDb>,
 }
 
 /// The databases of one replica.
@@ -42,7 +42,7 @@ pub struct Databases {
 /// same disk, and without a snapshot that it needs a replica falls behind for good, while it looks well.
 pub(crate) struct Fresh {
     number: u64,
-    pub(crate) db: Arc<Watched>,
+    pub(crate) db: Arc<ReportingDb>,
 }
 
 impl Databases {
@@ -70,14 +70,14 @@ impl Databases {
             engine.destroy(&directory(dir, neighbour)).map_err(database)?;
         }
         let fault = watch::Sender::new(None);
-        let db = Arc::new(Watched::new(opened, fault.clone()));
+        let db = Arc::new(ReportingDb::new(opened, fault.clone()));
         let current = ArcSwap::from_pointee(Opened { number, db });
         Ok(Self { engine, vfs, dir: dir.to_owned(), current, fault })
     }
 
     /// The database in use. Readers take a snapshot of it and let go.
     pub fn current(&self) -> Arc<dyn Db> {
-        Arc::<Watched>::clone(&self.current.load().db)
+        Arc::<ReportingDb>::clone(&self.current.load().db)
     }
 
     /// Why the database in use can be relied on no longer; `None` as long as it can. Changes are announced.
@@ -100,8 +100,8 @@ impl Databases {
         let number = self.current.load().number + 1;
         let dir = directory(&self.dir, number);
         let created = self.engine.destroy(&dir).and_then(|()| self.engine.create(&dir));
-        let db = created.inspect_err(|error| watched::report(error, &self.fault))?;
-        Ok(Fresh { number, db: Arc::new(Watched::new(db, self.fault.clone())) })
+        let db = created.inspect_err(|error| reporting::report(error, &self.fault))?;
+        Ok(Fresh { number, db: Arc::new(ReportingDb::new(db, self.fault.clone())) })
     }
 
     /// Makes `fresh`, which must be flushed, the current database. Returns what is needed to remove the old one.

@@ -40,7 +40,7 @@ const CHUNK_BYTES: u64 = 8 << 20;
 
 /// What became of the member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Forced {
+pub struct ForceNewReport {
     /// Who it is now.
     pub identity: Identity,
     /// The last entry that it holds.
@@ -60,7 +60,7 @@ pub async fn force_new(
     group_id: u32,
     engine: Arc<dyn Engine>,
     environment: Environment,
-) -> Result<Forced, StartError> {
+) -> Result<ForceNewReport, StartError> {
     let vfs = &*environment.vfs;
     let unfinished = match Unfinished::load(vfs, data_dir)? {
         Some(unfinished) => unfinished,
@@ -100,7 +100,7 @@ pub async fn force_new(
     let applied = progress.log_id.ok_or_else(|| StartError::NothingHeld { dir: data_dir.to_owned() })?;
     replace_log(data_dir, identity, group_id, applied, &environment).await?;
     unfinished.finish(vfs, data_dir)?;
-    Ok(Forced { identity, applied_index: applied.index, last_event_id: progress.last_event_id })
+    Ok(ForceNewReport { identity, applied_index: applied.index, last_event_id: progress.last_event_id })
 }
 
 fn failed(data_dir: &Path) -> impl FnOnce(Fault) -> StartError {

@@ -4,7 +4,7 @@ mod adapter;
 mod duties;
 mod members;
 mod observe;
-mod rounds;
+mod read_index;
 
 use std::{
     collections::BTreeMap,
@@ -18,15 +18,15 @@ use tidemark_state_machine::Fault;
 use tidemark_storage::contract::Engine;
 
 use self::{
-    adapter::Openraft,
+    adapter::OpenraftConsensus,
     duties::run_duties,
     members::Members,
     observe::{count_elections, watch_fault, watch_leadership, watch_stores, watch_vote},
-    rounds::{AnyRound, OwnRound},
+    read_index::{LeaderReadIndex, RemoteReadIndex},
 };
 use crate::{
-    activity::Activity,
     barrier::ReadIndex,
+    counters::RaftCounters,
     database::Databases,
     environment::Environment,
     error::StartError,
@@ -37,7 +37,7 @@ use crate::{
     network::{
         Network,
         client::Shared,
-        service::{Contacts, Service, Upcalls},
+        service::{Contacts, PeerHandler, Service},
     },
     snapshot,
     stores::Stores,
@@ -130,7 +130,7 @@ pub async fn start<RT: AsyncRuntime>(
     check_feature_level(&options, &replica)?;
     crate::examination::check_at_start(&replica, options.group_id).await?;
 
-    let activity = Arc::<Activity>::default();
+    let activity = Arc::<RaftCounters>::default();
     let network = Network::<RT>::new(Shared {
         node_id: identity.node_id,
         cluster_id: identity.cluster_id,
@@ -260,7 +260,7 @@ fn assemble<RT: AsyncRuntime>(
     replica: Arc<Replica>,
     contacts: Arc<Contacts>,
     stores: Stores,
-    activity: Arc<Activity>,
+    activity: Arc<RaftCounters>,
     raft: Raft<RT>,
 ) -> Handle {
     let identity = options.identity;
@@ -269,14 +269,14 @@ fn assemble<RT: AsyncRuntime>(
     let leadership = watch_leadership(&environment, identity.node_id, &raft, progress, faulty);
     let vote = watch_vote(&environment, identity.node_id, &raft);
     let round_timeout = Duration::from_millis(options.timing.election_max_ms);
-    let own_round = Arc::new(OwnRound {
+    let own_round = Arc::new(LeaderReadIndex {
         raft: raft.clone(),
         own_id: identity.node_id,
         contacts: Arc::clone(&contacts),
         transport: Arc::clone(&environment.transport),
     });
     let read_index = ReadIndex::start(&environment, own_round, round_timeout);
-    let remote_round = AnyRound {
+    let remote_round = RemoteReadIndex {
         own: read_index.clone(),
         own_id: identity.node_id,
         leadership: leadership.clone(),
@@ -297,7 +297,7 @@ fn assemble<RT: AsyncRuntime>(
     });
     environment.executor.spawn(Box::pin(Arc::clone(&members).attend(leadership.clone())));
 
-    let upcalls: Arc<OnceLock<Arc<dyn Upcalls>>> = Arc::default();
+    let peer_handler: Arc<OnceLock<Arc<dyn PeerHandler>>> = Arc::default();
     let receiver = snapshot::Receiver::new(
         Arc::clone(&replica.databases),
         identity.cluster_id,
@@ -313,13 +313,13 @@ fn assemble<RT: AsyncRuntime>(
         digests: Arc::clone(&replica.digests),
         read_index,
         receiver,
-        upcalls: Arc::clone(&upcalls),
+        peer_handler: Arc::clone(&peer_handler),
     };
     Handle {
         inner: Arc::new(Inner {
             identity,
             group_id: options.group_id,
-            consensus: Arc::new(Openraft { raft, members }),
+            consensus: Arc::new(OpenraftConsensus { raft, members }),
             replica,
             contacts,
             stores,
@@ -329,7 +329,7 @@ fn assemble<RT: AsyncRuntime>(
             vote,
             fault,
             barrier,
-            upcalls,
+            peer_handler,
             peer: Arc::new(peer),
             snapshot: options.snapshot,
         }),

@@ -17,19 +17,19 @@ use tidemark_storage::{BoundaryHash, contract::Db};
 use tokio::{sync::watch, time::Instant};
 
 use crate::{
-    activity::Activity,
     backup::Encoder,
     barrier::ReadIndex,
     clocks::Clocks,
+    counters::RaftCounters,
     error::{BarrierError, ChangeError, ProposeError},
     identity::Identity,
     log::LogHandle,
     machine::{Digests, Replica},
     members::MemberChange,
-    network::service::{Contacts, Upcalls},
+    network::service::{Contacts, PeerHandler},
     peer::{Lane, Peer, PeerAddress, Transport},
     progress::Progress,
-    snapshot::{self, Pace},
+    snapshot::{self, RateLimit},
     space::Space,
     stores::{StoreId, Stores},
     types::{LogId, NodeId},
@@ -165,14 +165,14 @@ pub(crate) struct Inner {
     pub(crate) replica: Arc<Replica>,
     pub(crate) contacts: Arc<Contacts>,
     pub(crate) stores: Stores,
-    pub(crate) activity: Arc<Activity>,
+    pub(crate) activity: Arc<RaftCounters>,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) leadership: watch::Receiver<Leadership>,
     pub(crate) vote: watch::Receiver<bool>,
     pub(crate) fault: watch::Receiver<Option<String>>,
     /// Read indexes from whoever leads.
     pub(crate) barrier: ReadIndex,
-    pub(crate) upcalls: Arc<OnceLock<Arc<dyn Upcalls>>>,
+    pub(crate) peer_handler: Arc<OnceLock<Arc<dyn PeerHandler>>>,
     pub(crate) peer: Arc<dyn Peer>,
     /// How copies of the state are sent.
     pub(crate) snapshot: snapshot::Options,
@@ -271,8 +271,8 @@ impl Handle {
     }
 
     /// How fast a copy of the state may leave this member, beginning now.
-    pub fn copy_pace(&self) -> Pace {
-        Pace::new(self.inner.snapshot.bytes_per_second)
+    pub fn copy_pace(&self) -> RateLimit {
+        RateLimit::new(self.inner.snapshot.bytes_per_second)
     }
 
     /// Waits until this replica has applied everything that was acknowledged anywhere before the call.
@@ -354,7 +354,7 @@ impl Handle {
     }
 
     /// What this member has done since it started.
-    pub fn activity(&self) -> &Activity {
+    pub fn activity(&self) -> &RaftCounters {
         &self.inner.activity
     }
 
@@ -376,9 +376,14 @@ impl Handle {
     }
 
     /// Says who answers forwarded requests and questions about the node. Only the first call counts.
-    pub fn serve_upcalls(&self, upcalls: Arc<dyn Upcalls>) {
+    pub fn set_peer_handler(&self, peer_handler: Arc<dyn PeerHandler>) {
         // A second registration is a mistake of the composition root; the first one keeps working.
-        let _ = self.inner.upcalls.set(upcalls);
+        let _ = self.inner.peer_handler.set(peer_handler);
+    }
+
+    #[doc(hidden)]
+    pub fn serve_upcalls(&self, peer_handler: Arc<dyn PeerHandler>) {
+        self.set_peer_handler(peer_handler);
     }
 
     /// Waits until this member has applied everything that it knew to be committed before it restarted, as

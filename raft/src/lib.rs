@@ -5,12 +5,12 @@
 //! **Invariant**: the segment log is the only write-ahead log. State is committed to the database without a sync
 //! and replayed from the log after a crash.
 
-mod activity;
 pub mod backup;
 mod barrier;
 mod catch_up;
 pub mod clocks;
 mod convert;
+mod counters;
 mod database;
 pub mod environment;
 pub mod error;
@@ -33,9 +33,9 @@ pub mod types;
 pub mod vfs;
 pub mod wake_ups;
 
-pub use activity::Activity;
 pub use convert::{log_id_from_record, log_id_to_record};
-pub use force_new::{Forced, SKIPPED_EVENT_IDS, force_new};
+pub use counters::RaftCounters;
+pub use force_new::{ForceNewReport, SKIPPED_EVENT_IDS, force_new};
 pub use group::{Options, Retention, Timing, start};
 pub use handle::{Handle, Leadership, MemberStatus, Proposal, Role, Status};
 pub use identity::{Identity, cluster_id};
@@ -43,6 +43,11 @@ pub use machine::Digests;
 pub use members::MemberChange;
 pub use openraft_rt_tokio::TokioRuntime;
 pub use progress::Progress;
+
+#[doc(hidden)]
+pub use ForceNewReport as Forced;
+#[doc(hidden)]
+pub use RaftCounters as Activity;
 
 /// The runtime of simulations: tokio with a seeded generator for everything that consensus draws at random.
 pub type SimulatedRuntime = openraft_rt::deterministic_rng::DeterministicRng<TokioRuntime>;

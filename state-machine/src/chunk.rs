@@ -8,8 +8,8 @@ use crate::{
     command::Command,
     fault::Fault,
     outcome::Outcome,
-    schedule::{NextMoments, Passed},
-    state::{Memory, State},
+    schedule::{NextMoments, TimeEffects},
+    state::{ApplyCache, State},
 };
 
 /// Applies chunks of the log, one after another.
@@ -18,7 +18,7 @@ use crate::{
 /// snapshot was installed, or a batch could not be committed, it reads the state again by itself.
 #[derive(Debug, Default)]
 pub struct StateMachine {
-    memory: Option<Memory>,
+    cache: Option<ApplyCache>,
 }
 
 impl StateMachine {
@@ -29,14 +29,14 @@ impl StateMachine {
 
     /// Opens a chunk over `base`, the newest applied state. The batch of the chunk before must be committed.
     pub fn begin<'a>(&'a mut self, base: impl Into<Base<'a>>) -> Result<ChunkBuilder<'a>, Fault> {
-        let state = State::open(Overlay::new(base), self.memory.take())?;
-        Ok(ChunkBuilder { remembered: &mut self.memory, state, closed: false })
+        let state = State::open(Overlay::new(base), self.cache.take())?;
+        Ok(ChunkBuilder { remembered: &mut self.cache, state, closed: false })
     }
 }
 
 /// A chunk that is being applied. Dropping it leaves the state as it was.
 pub struct ChunkBuilder<'a> {
-    remembered: &'a mut Option<Memory>,
+    remembered: &'a mut Option<ApplyCache>,
     state: State<'a>,
     closed: bool,
 }
@@ -65,12 +65,12 @@ impl ChunkBuilder<'_> {
 
     /// The replicated clock after the commands so far, milliseconds since 1970.
     pub fn clock_ms(&self) -> u64 {
-        self.state.memory.clock.0
+        self.state.cache.clock.0
     }
 
     /// The last assigned event id after the commands so far.
     pub fn last_event_id(&self) -> EventId {
-        self.state.memory.last_id
+        self.state.cache.last_id
     }
 
     /// Closes the chunk. `applied` is the encoded log id of its last entry.
@@ -82,13 +82,13 @@ impl ChunkBuilder<'_> {
         state.store_clock_and_last_id();
         state.store_counters();
         state.overlay.put(tables::raft_applied_key(), applied.clone());
-        state.memory.applied = Some(applied);
-        let State { overlay, mut memory, touched, all_touched, .. } = state;
-        let indexes_changed = std::mem::take(&mut memory.indexes_changed);
-        let leases_changed = std::mem::take(&mut memory.leases_changed);
-        let catalog_changed = std::mem::take(&mut memory.catalog_changed);
-        let (clock_ms, last_event_id, feature_level) = (memory.clock.0, memory.last_id, memory.feature_level);
-        *remembered = Some(memory);
+        state.cache.applied = Some(applied);
+        let State { overlay, mut cache, touched, all_touched, .. } = state;
+        let indexes_changed = std::mem::take(&mut cache.indexes_changed);
+        let leases_changed = std::mem::take(&mut cache.leases_changed);
+        let catalog_changed = std::mem::take(&mut cache.catalog_changed);
+        let (clock_ms, last_event_id, feature_level) = (cache.clock.0, cache.last_id, cache.feature_level);
+        *remembered = Some(cache);
         Ok(Chunk {
             batch: overlay.into_batch(),
             clock_ms,
@@ -116,7 +116,7 @@ pub struct Chunk {
     pub last_event_id: EventId,
     /// The newest feature level that every member supports.
     pub feature_level: u32,
-    /// Whether indexes were added or dropped: [`crate::index::backfill::Filler`] has work.
+    /// Whether indexes were added or dropped: [`crate::index::backfill::IndexBackfill`] has work.
     pub indexes_changed: bool,
     /// Whether a lease was granted, renewed or ended.
     pub leases_changed: bool,
@@ -127,7 +127,7 @@ pub struct Chunk {
     /// So may the readers of any boundary.
     pub all_touched: bool,
     /// What time alone did since the chunk began.
-    pub passed: Passed,
+    pub passed: TimeEffects,
     /// What it will do next.
     pub next: NextMoments,
 }

@@ -13,7 +13,7 @@ use crate::{
     index::entry::{self, Named, NewEntries},
     query::LazyFields,
     state::State,
-    stored_event::{Event, Outline},
+    stored_event::{Event, EventHeader},
 };
 
 impl State<'_> {
@@ -27,21 +27,21 @@ impl State<'_> {
         now_ms: u64,
         together: Option<&mut NewEntries>,
     ) -> Result<(), Fault> {
-        let outline = Outline::find_in(&value, &key)?;
+        let header = EventHeader::find_in(&value, &key)?;
         let is_scheduled = key.bucket > boundary.clock_bucket(now_ms);
         if is_scheduled {
             let due_ms = boundary.due_ms(key.bucket);
             self.overlay.put(tables::schedule_key(due_ms, &key), Bytes::new());
-            self.memory.upcoming.note_due(due_ms);
+            self.cache.upcoming.note_due(due_ms);
         }
-        if let Some(expires_at_ms) = outline.expires_at_ms {
+        if let Some(expires_at_ms) = header.expires_at_ms {
             self.overlay.put(tables::expiry_key(expires_at_ms, &Expiring::Event(key)), Bytes::new());
-            self.memory.upcoming.note_expiry(expires_at_ms);
+            self.cache.upcoming.note_expiry(expires_at_ms);
         }
         let is_new = together.is_some();
         let mut alone = NewEntries::default();
         let entries = together.filter(|_| !is_scheduled).unwrap_or(&mut alone);
-        self.index(boundary, key, &value, &outline, now_ms, entries)?;
+        self.index(boundary, key, &value, &header, now_ms, entries)?;
         self.write_entries(alone);
         self.count(key.boundary, value.len(), is_scheduled)?;
         let physical =
@@ -66,13 +66,13 @@ impl State<'_> {
         boundary: &Boundary,
         key: EventKey,
         value: &Bytes,
-        outline: &Outline<'_>,
+        header: &EventHeader<'_>,
         now_ms: u64,
         entries: &mut NewEntries,
     ) -> Result<(), Fault> {
         let indexes = self.indexes(key.boundary, boundary.incarnation)?;
-        let has_window = self.memory.windows.has(boundary);
-        if let Some(event_type) = outline.type_without_attributes()
+        let has_window = self.cache.windows.has(boundary);
+        if let Some(event_type) = header.type_without_attributes()
             && indexes.has_only_type()
             && !has_window
         {
@@ -84,9 +84,9 @@ impl State<'_> {
         let event = Event::decode(key, kept)?;
         let mut fields = LazyFields::of(&event);
         self.index_fields(boundary, &event, &mut fields, now_ms, entries)?;
-        if let Some(marks) = self.memory.windows.marks(boundary, &event, &mut fields) {
+        if let Some(known_values) = self.cache.windows.known_values(boundary, &event, &mut fields) {
             // Before the row is there, or a window that looks for what came due would find it twice.
-            self.memory.windows.add(&self.overlay, boundary, event, marks, now_ms)?;
+            self.cache.windows.add(&self.overlay, boundary, event, known_values, now_ms)?;
         }
         Ok(())
     }

@@ -14,6 +14,9 @@ use crate::{
     state::State,
 };
 
+#[doc(hidden)]
+pub use TimeEffects as Passed;
+
 /// Boundaries that one chunk wakes one by one; beyond them it wakes the readers of all boundaries.
 const WOKEN_MAX: usize = 256;
 
@@ -95,7 +98,7 @@ fn next_moment(
 
 /// How far rows that time made useless are removed: the last one of each kind, empty if none was.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Swept {
+pub(crate) struct SweepProgress {
     pub(crate) schedule: Bytes,
     pub(crate) expiry: Bytes,
     pub(crate) outcomes: Bytes,
@@ -103,8 +106,8 @@ pub(crate) struct Swept {
 
 /// What the passing of time did in one chunk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Passed {
-    /// Events that came due; counted no further than [`Passed::COUNTED_MAX`].
+pub struct TimeEffects {
+    /// Events that came due; counted no further than [`TimeEffects::COUNTED_MAX`].
     pub came_due: usize,
     /// Events came due or expired, so there are rows that a [`Sweep`](crate::command::Sweep) removes.
     pub left_rows: bool,
@@ -112,7 +115,7 @@ pub struct Passed {
     pub ended_waits: bool,
 }
 
-impl Passed {
+impl TimeEffects {
     /// As many events as a tail check should look at.
     pub const COUNTED_MAX: usize = 4_096;
 
@@ -124,26 +127,27 @@ impl Passed {
 
 impl State<'_> {
     /// Takes note of what has come since the chunk began, and of what comes next.
-    pub(crate) fn pass_time(&mut self) -> Result<(Passed, NextMoments), Fault> {
-        if self.memory.is_first_format {
+    pub(crate) fn pass_time(&mut self) -> Result<(TimeEffects, NextMoments), Fault> {
+        if self.cache.is_first_format {
             // It has no such rows, and others in the expiry table.
             return Ok(Default::default());
         }
-        let time = (self.chunk_began_at_ms(), self.memory.clock.0);
-        let Upcoming { due_ms, expiry_ms, wait_ms, outcome_ms } = self.memory.upcoming;
+        let time = (self.chunk_began_at_ms(), self.cache.clock.0);
+        let Upcoming { due_ms, expiry_ms, wait_ms, outcome_ms } = self.cache.upcoming;
         let overlay = &self.overlay;
         let (came_due, due_ms) = next_moment(due_ms, time, |after_ms| first_due(overlay, after_ms))?;
         let (expired, expiry_ms) = next_moment(expiry_ms, time, |after_ms| first_expiry(overlay, after_ms))?;
         let (ended_waits, wait_ms) = next_moment(wait_ms, time, |after_ms| first_wait(overlay, after_ms))?;
         let (forgotten, outcome_ms) =
             next_moment(outcome_ms, time, |after_ms| first_outcome(overlay, after_ms))?;
-        let mut passed = Passed { came_due: 0, left_rows: came_due || expired || forgotten, ended_waits };
+        let mut passed =
+            TimeEffects { came_due: 0, left_rows: came_due || expired || forgotten, ended_waits };
         if came_due {
             let (from_ms, now_ms) = time;
             passed.came_due = due_between(&self.overlay, from_ms, now_ms)?;
             self.touch_due(from_ms, now_ms)?;
         }
-        self.memory.upcoming = Upcoming {
+        self.cache.upcoming = Upcoming {
             due_ms: Some(due_ms),
             expiry_ms: Some(expiry_ms),
             wait_ms: Some(wait_ms),
@@ -160,7 +164,7 @@ impl State<'_> {
             let Some(row) = first_key(&self.overlay, &range)? else { return Ok(()) };
             let (due_ms, key) = tables::parse_schedule_key(&row)?;
             self.touched.insert(key.boundary);
-            range.lower = Some(tables::schedule_behind(due_ms, key.boundary));
+            range.lower = Some(tables::schedule_after(due_ms, key.boundary));
         }
         self.all_touched = true;
         Ok(())
@@ -168,14 +172,14 @@ impl State<'_> {
 }
 
 /// How many events come due when the clock goes from `after_ms` to `until_ms`, counted no further than
-/// [`Passed::COUNTED_MAX`].
+/// [`TimeEffects::COUNTED_MAX`].
 pub fn due_between(source: &(impl Read + ?Sized), after_ms: u64, until_ms: u64) -> Result<usize, Fault> {
     let range = tables::schedule_range(after_ms, until_ms);
     let mut count = 0;
     if !range.is_empty() {
         source.scan(&range, Direction::Ascending, &mut |_, _| {
             count += 1;
-            if count < Passed::COUNTED_MAX { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            if count < TimeEffects::COUNTED_MAX { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
     }
     Ok(count)

@@ -17,7 +17,7 @@ use crate::{
     counters::{self, Counters},
     fault::Fault,
     first_format,
-    idempotency::{expiry, recent::Newest},
+    idempotency::{expiry, recent::RecentKeys},
     index::{
         BoundaryIndexes,
         entry::NewEntries,
@@ -26,7 +26,7 @@ use crate::{
     lease::{Fence, LeaseRows, LeaseTime, Leases},
     query::LazyFields,
     read,
-    schedule::{Swept, Upcoming},
+    schedule::{SweepProgress, Upcoming},
     seeded,
     stored_event::Event,
     window::Windows,
@@ -40,7 +40,7 @@ const REMEMBERED_BOUNDARIES_MAX: usize = 16_384;
 /// **Invariant**: all of it can be derived from the state whose applied log id is `applied`, and no outcome or
 /// written byte depends on whether something is remembered.
 #[derive(Debug)]
-pub(crate) struct Memory {
+pub(crate) struct ApplyCache {
     /// The row `raft/applied` of the state that this describes.
     pub(crate) applied: Option<Bytes>,
     pub(crate) clock: ClockMs,
@@ -54,7 +54,7 @@ pub(crate) struct Memory {
     pub(crate) nothing_expires_before_ms: u64,
     /// As the row says.
     pub(crate) expiry_removed: Option<expiry::Removed>,
-    pub(crate) newest_keys: Newest,
+    pub(crate) recent_keys: RecentKeys,
     pub(crate) windows: Windows,
     indexes: BTreeMap<(BoundaryHash, EventId), Arc<BoundaryIndexes>>,
     /// Indexes were added or dropped, so the history is to be gone through.
@@ -67,11 +67,11 @@ pub(crate) struct Memory {
     /// A boundary was created, or changed its state.
     pub(crate) catalog_changed: bool,
     pub(crate) upcoming: Upcoming,
-    pub(crate) swept: Swept,
+    pub(crate) swept: SweepProgress,
     counters: BTreeMap<BoundaryHash, Counters>,
 }
 
-impl Memory {
+impl ApplyCache {
     fn load(overlay: &Overlay<'_>, applied: Option<Bytes>) -> Result<Self, Fault> {
         Ok(Self {
             applied,
@@ -82,7 +82,7 @@ impl Memory {
             boundaries: BTreeMap::new(),
             nothing_expires_before_ms: 0,
             expiry_removed: expiry::Removed::read(overlay)?,
-            newest_keys: Newest::default(),
+            recent_keys: RecentKeys::default(),
             windows: Windows::default(),
             indexes: BTreeMap::new(),
             indexes_changed: false,
@@ -91,7 +91,7 @@ impl Memory {
             leases_changed: false,
             catalog_changed: false,
             upcoming: Upcoming::default(),
-            swept: Swept::default(),
+            swept: SweepProgress::default(),
             counters: BTreeMap::new(),
         })
     }
@@ -100,7 +100,7 @@ impl Memory {
 /// Pending writes over the applied state. Reads see the writes of the commands before.
 pub(crate) struct State<'a> {
     pub(crate) overlay: Overlay<'a>,
-    pub(crate) memory: Memory,
+    pub(crate) cache: ApplyCache,
     /// The leadership that proposed the entry being applied.
     pub(crate) term: u64,
     /// Clock and last id as the rows hold them.
@@ -114,18 +114,18 @@ pub(crate) struct State<'a> {
 }
 
 impl<'a> State<'a> {
-    /// The state that `overlay` lies on. `memory` is used if it describes exactly that state.
-    pub(crate) fn open(overlay: Overlay<'a>, memory: Option<Memory>) -> Result<Self, Fault> {
+    /// The state that `overlay` lies on. `cache` is used if it describes exactly that state.
+    pub(crate) fn open(overlay: Overlay<'a>, cache: Option<ApplyCache>) -> Result<Self, Fault> {
         let applied = overlay.get(&tables::raft_applied_key())?;
-        let memory = match memory {
+        let cache = match cache {
             // A state without an applied entry has no name to be recognised by.
-            Some(memory) if applied.is_some() && memory.applied == applied => memory,
-            Some(_) | None => Memory::load(&overlay, applied)?,
+            Some(cache) if applied.is_some() && cache.applied == applied => cache,
+            Some(_) | None => ApplyCache::load(&overlay, applied)?,
         };
-        let stored = (memory.clock, memory.last_id);
+        let stored = (cache.clock, cache.last_id);
         Ok(Self {
             overlay,
-            memory,
+            cache,
             term: 0,
             stored,
             counted: BTreeSet::new(),
@@ -142,17 +142,17 @@ impl<'a> State<'a> {
     /// When the first lease ends unless it is renewed, by the replicated clock.
     pub(crate) fn next_lease_end(&mut self) -> Result<Option<u64>, Fault> {
         let end_ms = self.leases()?.first_end();
-        Ok(end_ms.map(|end_ms| self.memory.lease_time.clock_at(end_ms)))
+        Ok(end_ms.map(|end_ms| self.cache.lease_time.clock_at(end_ms)))
     }
 
     /// Applies an entry's stamp and gives the time that everything in the entry goes by. Leases that it ends are removed,
     /// a few in each entry: whoever waits for one looks at the rows.
     pub(crate) fn advance_clock(&mut self, entry_time_ms: u64) -> Result<u64, Fault> {
-        let before_ms = self.memory.clock.0;
-        self.memory.clock = self.memory.clock.observe(entry_time_ms);
-        let now_ms = self.memory.clock.0;
+        let before_ms = self.cache.clock.0;
+        self.cache.clock = self.cache.clock.observe(entry_time_ms);
+        let now_ms = self.cache.clock.0;
         self.observe_lease_time(now_ms - before_ms);
-        let lease_now_ms = self.memory.lease_time.at(now_ms);
+        let lease_now_ms = self.cache.lease_time.at(now_ms);
         if self.leases()?.first_end().is_some_and(|end_ms| end_ms <= lease_now_ms) {
             self.change_leases(|leases, rows| leases.remove_expired(lease_now_ms, rows))?;
         }
@@ -161,8 +161,8 @@ impl<'a> State<'a> {
 
     /// Notes how far an entry moved the clock. A state of the first format has no lease time before it is adopted.
     fn observe_lease_time(&mut self, moved_ms: u64) {
-        if !self.memory.is_first_format && self.memory.lease_time.observe(self.term, moved_ms) {
-            self.overlay.put(tables::lease_time_key(), self.memory.lease_time.encode());
+        if !self.cache.is_first_format && self.cache.lease_time.observe(self.term, moved_ms) {
+            self.overlay.put(tables::lease_time_key(), self.cache.lease_time.encode());
         }
     }
 
@@ -173,7 +173,7 @@ impl<'a> State<'a> {
     ) -> Result<T, Fault> {
         let mut rows = LeaseRows::new();
         let changed = change(self.leases()?, &mut rows);
-        self.memory.leases_changed |= !rows.is_empty();
+        self.cache.leases_changed |= !rows.is_empty();
         for (key, value) in rows {
             match value {
                 Some(value) => self.overlay.put(key, value),
@@ -185,28 +185,28 @@ impl<'a> State<'a> {
 
     /// Whether a duty may still do what it does.
     pub(crate) fn holds(&mut self, fence: &Fence, now_ms: u64) -> Result<bool, Fault> {
-        let now_ms = self.memory.lease_time.at(now_ms);
+        let now_ms = self.cache.lease_time.at(now_ms);
         Ok(seeded!(NoFence) || self.leases()?.holds(fence, now_ms))
     }
 
     fn leases(&mut self) -> Result<&mut Leases, Fault> {
-        if self.memory.leases.is_none() {
-            self.memory.leases = Some(Leases::load(&self.overlay)?);
+        if self.cache.leases.is_none() {
+            self.cache.leases = Some(Leases::load(&self.overlay)?);
         }
-        Ok(self.memory.leases.as_mut().expect("it was just loaded"))
+        Ok(self.cache.leases.as_mut().expect("it was just loaded"))
     }
 
     /// Forgets all that a state of the first format did not have; now it has.
     pub(crate) fn forget_first_format(&mut self) {
-        let memory = &mut self.memory;
-        memory.is_first_format = false;
-        memory.nothing_expires_before_ms = 0;
-        memory.windows = Windows::default();
-        memory.indexes.clear();
-        memory.indexes_changed = true;
-        memory.upcoming = Upcoming::default();
-        memory.swept = Swept::default();
-        memory.catalog_changed = true;
+        let cache = &mut self.cache;
+        cache.is_first_format = false;
+        cache.nothing_expires_before_ms = 0;
+        cache.windows = Windows::default();
+        cache.indexes.clear();
+        cache.indexes_changed = true;
+        cache.upcoming = Upcoming::default();
+        cache.swept = SweepProgress::default();
+        cache.catalog_changed = true;
         self.all_touched = true;
         self.observe_lease_time(0);
     }
@@ -214,20 +214,20 @@ impl<'a> State<'a> {
     /// Notes that all ids up to `last_id` are taken.
     pub(crate) fn observe_id(&mut self, last_id: EventId) {
         if seeded!(IdsUnchecked) {
-            self.memory.last_id = self.memory.last_id.max(last_id);
+            self.cache.last_id = self.cache.last_id.max(last_id);
             return;
         }
-        assert!(last_id > self.memory.last_id, "event ids never go back: readers page by them");
-        self.memory.last_id = last_id;
+        assert!(last_id > self.cache.last_id, "event ids never go back: readers page by them");
+        self.cache.last_id = last_id;
     }
 
     /// The boundary with this hash.
     pub(crate) fn boundary(&mut self, hash: BoundaryHash) -> Result<Option<&Arc<Boundary>>, Fault> {
-        let memory = &mut self.memory;
-        if memory.boundaries.len() >= REMEMBERED_BOUNDARIES_MAX && !memory.boundaries.contains_key(&hash) {
-            memory.boundaries.clear();
+        let cache = &mut self.cache;
+        if cache.boundaries.len() >= REMEMBERED_BOUNDARIES_MAX && !cache.boundaries.contains_key(&hash) {
+            cache.boundaries.clear();
         }
-        match memory.boundaries.entry(hash) {
+        match cache.boundaries.entry(hash) {
             btree_map::Entry::Occupied(known) => Ok(Some(&*known.into_mut())),
             btree_map::Entry::Vacant(unknown) => {
                 let stored = read::boundary(&self.overlay, hash)?;
@@ -240,7 +240,7 @@ impl<'a> State<'a> {
     pub(crate) fn put_boundary(&mut self, hash: BoundaryHash, boundary: Boundary) {
         self.overlay.put(tables::boundary_key(hash), boundary.encode());
         self.touched.insert(hash);
-        self.memory.boundaries.insert(hash, Arc::new(boundary));
+        self.cache.boundaries.insert(hash, Arc::new(boundary));
     }
 
     /// The indexes of a boundary.
@@ -250,14 +250,14 @@ impl<'a> State<'a> {
         incarnation: EventId,
     ) -> Result<Arc<BoundaryIndexes>, Fault> {
         let id = (boundary, incarnation);
-        if let Some(known) = self.memory.indexes.get(&id) {
+        if let Some(known) = self.cache.indexes.get(&id) {
             return Ok(Arc::clone(known));
         }
-        if self.memory.indexes.len() >= REMEMBERED_BOUNDARIES_MAX {
-            self.memory.indexes.clear();
+        if self.cache.indexes.len() >= REMEMBERED_BOUNDARIES_MAX {
+            self.cache.indexes.clear();
         }
         let loaded = Arc::new(BoundaryIndexes::load(&self.overlay, boundary, incarnation)?);
-        self.memory.indexes.insert(id, Arc::clone(&loaded));
+        self.cache.indexes.insert(id, Arc::clone(&loaded));
         Ok(loaded)
     }
 
@@ -270,13 +270,13 @@ impl<'a> State<'a> {
     ) {
         self.overlay.put(tables::indexes_key(boundary), indexes.encode());
         self.overlay.put(tables::local_indexes_key(boundary), progress.encode());
-        self.memory.indexes.insert((boundary, indexes.incarnation()), Arc::new(indexes));
-        self.memory.indexes_changed = true;
+        self.cache.indexes.insert((boundary, indexes.incarnation()), Arc::new(indexes));
+        self.cache.indexes_changed = true;
     }
 
     /// Forgets what is remembered of the indexes of a life that is over.
     pub(crate) fn forget_indexes(&mut self, boundary: BoundaryHash, incarnation: EventId) {
-        self.memory.indexes.remove(&(boundary, incarnation));
+        self.cache.indexes.remove(&(boundary, incarnation));
     }
 
     /// Counts a new event of `boundary` whose value has so many bytes.
@@ -309,13 +309,13 @@ impl<'a> State<'a> {
     }
 
     fn counters_of(&mut self, boundary: BoundaryHash) -> Result<&mut Counters, Fault> {
-        let memory = &mut self.memory.counters;
-        if memory.len() >= REMEMBERED_BOUNDARIES_MAX && !memory.contains_key(&boundary) {
+        let cache = &mut self.cache.counters;
+        if cache.len() >= REMEMBERED_BOUNDARIES_MAX && !cache.contains_key(&boundary) {
             self.store_counters();
-            self.memory.counters.clear();
+            self.cache.counters.clear();
         }
         self.counted.insert(boundary);
-        Ok(match self.memory.counters.entry(boundary) {
+        Ok(match self.cache.counters.entry(boundary) {
             btree_map::Entry::Occupied(known) => known.into_mut(),
             btree_map::Entry::Vacant(unknown) => unknown.insert(counters::counters(&self.overlay, boundary)?),
         })
@@ -324,13 +324,13 @@ impl<'a> State<'a> {
     /// Forgets the counters of a boundary whose rows are about to be removed; those that changed must be stored.
     pub(crate) fn forget_counters(&mut self, boundary: BoundaryHash) {
         assert!(!self.counted.contains(&boundary), "counters are written before they are forgotten");
-        self.memory.counters.remove(&boundary);
+        self.cache.counters.remove(&boundary);
     }
 
     /// Writes the counters that changed.
     pub(crate) fn store_counters(&mut self) {
         for boundary in std::mem::take(&mut self.counted) {
-            let counters = self.memory.counters[&boundary];
+            let counters = self.cache.counters[&boundary];
             self.overlay.put(tables::counters_key(boundary), counters.encode());
         }
     }
@@ -365,14 +365,14 @@ impl<'a> State<'a> {
     /// Writes the rows of clock and last id, if they changed.
     pub(crate) fn store_clock_and_last_id(&mut self) {
         let (clock, last_id) = self.stored;
-        assert!(self.memory.clock >= clock, "the replicated clock never goes back");
-        assert!(self.memory.last_id >= last_id, "event ids never go back");
-        if self.memory.clock != clock {
-            self.overlay.put(tables::clock_key(), metadata::encode_clock(self.memory.clock));
+        assert!(self.cache.clock >= clock, "the replicated clock never goes back");
+        assert!(self.cache.last_id >= last_id, "event ids never go back");
+        if self.cache.clock != clock {
+            self.overlay.put(tables::clock_key(), metadata::encode_clock(self.cache.clock));
         }
-        if self.memory.last_id != last_id {
-            self.overlay.put(tables::last_id_key(), metadata::encode_last_id(self.memory.last_id));
+        if self.cache.last_id != last_id {
+            self.overlay.put(tables::last_id_key(), metadata::encode_last_id(self.cache.last_id));
         }
-        self.stored = (self.memory.clock, self.memory.last_id);
+        self.stored = (self.cache.clock, self.cache.last_id);
     }
 }

@@ -20,13 +20,16 @@ use tidemark_storage::{Bucket, EventId, EventKey, Overlay, Position, tables};
 
 use crate::{fault::Fault, write_id::WriteId};
 
+#[doc(hidden)]
+pub use EncodedEvent as PassedOn;
+
 /// The media type of data that names none.
 const CONTENT_TYPE_DEFAULT: &str = "application/json";
 
 /// What apply knows about an event beside the sequencer's bytes: the fields of a `StoredEvent` behind those. Decoding them
 /// skips everything else without copying.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub(crate) struct Times {
+pub(crate) struct EventTimes {
     /// Replicated time of the entry.
     #[prost(fixed64, tag = "16")]
     pub(crate) appended_at_ms: u64,
@@ -41,7 +44,7 @@ pub(crate) struct Times {
     pub(crate) write_commit_position: u64,
 }
 
-impl Times {
+impl EventTimes {
     /// Bytes that all of them take, at most.
     pub(crate) const LENGTH_MAX: usize = 4 * (2 + 8);
 
@@ -57,8 +60,8 @@ impl Times {
 }
 
 /// The value of an event: `stored` with the encoding of `times` behind it.
-pub(crate) fn append_times(stored: &[u8], times: &Times, overlay: &mut Overlay<'_>) -> Bytes {
-    overlay.make(stored.len() + Times::LENGTH_MAX, |value| {
+pub(crate) fn append_times(stored: &[u8], times: &EventTimes, overlay: &mut Overlay<'_>) -> Bytes {
+    overlay.make(stored.len() + EventTimes::LENGTH_MAX, |value| {
         value.extend_from_slice(stored);
         times.encode(value).expect("a growing buffer has room");
     })
@@ -66,26 +69,26 @@ pub(crate) fn append_times(stored: &[u8], times: &Times, overlay: &mut Overlay<'
 
 /// When the event in `value` expires; `None` is never.
 pub(crate) fn expires_at_ms(physical_key: &[u8], value: &[u8]) -> Result<Option<u64>, Fault> {
-    Ok(Times::decode_from(physical_key, value)?.expires_at_ms)
+    Ok(EventTimes::decode_from(physical_key, value)?.expires_at_ms)
 }
 
 /// What every event is indexed and kept by. It is looked for in the encoded event, because each node does that for each event.
 #[derive(Default)]
-pub(crate) struct Outline<'a> {
+pub(crate) struct EventHeader<'a> {
     event_type: &'a [u8],
     has_attributes: bool,
     /// When the event expires; `None` is never.
     pub(crate) expires_at_ms: Option<u64>,
 }
 
-impl<'a> Outline<'a> {
+impl<'a> EventHeader<'a> {
     /// That of the event in `value`, under `key`.
     pub(crate) fn find_in(value: &'a [u8], key: &EventKey) -> Result<Self, Fault> {
         Self::find(value).map_err(|source| corrupt(&tables::event_key(key), source))
     }
 
     fn find(mut rest: &'a [u8]) -> Result<Self, DecodeError> {
-        let mut outline = Self::default();
+        let mut header = Self::default();
         while !rest.is_empty() {
             let (tag, wire_type) = encoding::decode_key(&mut rest)?;
             let before = rest;
@@ -95,17 +98,17 @@ impl<'a> Outline<'a> {
                 3 => {
                     encoding::check_wire_type(WireType::LengthDelimited, wire_type)?;
                     encoding::decode_varint(&mut field)?;
-                    outline.event_type = field;
+                    header.event_type = field;
                 }
-                7 => outline.has_attributes = true,
+                7 => header.has_attributes = true,
                 18 => {
-                    let expires_at_ms = outline.expires_at_ms.get_or_insert_default();
+                    let expires_at_ms = header.expires_at_ms.get_or_insert_default();
                     encoding::fixed64::merge(wire_type, expires_at_ms, &mut field, DecodeContext::default())?;
                 }
                 _ => {}
             }
         }
-        Ok(outline)
+        Ok(header)
     }
 
     /// The event's type, if the event has no attributes. Its data may still have fields.
@@ -137,7 +140,7 @@ impl Event {
     }
 
     /// The value of this event with other times.
-    pub(crate) fn with_times(&self, times: &Times) -> Bytes {
+    pub(crate) fn with_times(&self, times: &EventTimes) -> Bytes {
         let stored = StoredEvent {
             appended_at_ms: times.appended_at_ms,
             happened_at_ms: times.happened_at_ms,
@@ -182,7 +185,7 @@ fn write_id(key: &EventKey, write_index: u32, write_commit_position: u64) -> Res
 
 /// What subscribers see of an event, for those who only pass it on. Texts stay bytes: they were checked when they were saved.
 #[derive(Clone, PartialEq, Message)]
-pub struct PassedOn {
+pub struct EncodedEvent {
     /// The event's label.
     #[prost(bytes = "bytes", tag = "2")]
     pub event_id: Bytes,
@@ -215,7 +218,7 @@ pub struct PassedOn {
     write_commit_position: u64,
 }
 
-impl PassedOn {
+impl EncodedEvent {
     /// Decodes the value under `key`; payloads and texts point into it.
     pub fn decode_from(key: &EventKey, value: Bytes) -> Result<Self, Fault> {
         Self::decode(value).map_err(|source| corrupt(&tables::event_key(key), source))
@@ -278,7 +281,7 @@ mod tests {
 
     #[test]
     fn the_value_decodes_to_all_fields_of_both_parts() {
-        let times = Times {
+        let times = EventTimes {
             appended_at_ms: 1_000,
             happened_at_ms: 1_250,
             expires_at_ms: Some(u64::MAX),
@@ -311,14 +314,14 @@ mod tests {
         let without = StoredEvent { attributes: Vec::new(), expires_at_ms: Some(7), ..with.clone() };
         for stored in [with, without, StoredEvent::default()] {
             let value = stored.encode_to_vec();
-            let outline = Outline::find_in(&value, &key()).expect("well formed");
-            assert_eq!(outline.expires_at_ms, stored.expires_at_ms);
+            let header = EventHeader::find_in(&value, &key()).expect("well formed");
+            assert_eq!(header.expires_at_ms, stored.expires_at_ms);
             let event_type = stored.attributes.is_empty().then_some(stored.event_type.as_str());
-            assert_eq!(outline.type_without_attributes(), event_type);
+            assert_eq!(header.type_without_attributes(), event_type);
             // Wherever it is cut, both say the same about it.
             for cut in 0..value.len() {
                 let (found, decoded) =
-                    (Outline::find_in(&value[..cut], &key()), StoredEvent::decode(&value[..cut]));
+                    (EventHeader::find_in(&value[..cut], &key()), StoredEvent::decode(&value[..cut]));
                 assert_eq!(found.is_ok(), decoded.is_ok(), "{cut}");
             }
         }
@@ -326,8 +329,12 @@ mod tests {
 
     #[test]
     fn an_event_without_lifetime_never_expires() {
-        let times =
-            Times { appended_at_ms: 0, happened_at_ms: 0, expires_at_ms: None, write_commit_position: 0 };
+        let times = EventTimes {
+            appended_at_ms: 0,
+            happened_at_ms: 0,
+            expires_at_ms: None,
+            write_commit_position: 0,
+        };
         let value = append_times(b"", &times, &mut Overlay::empty());
         assert_eq!(expires_at_ms(b"key", &value).expect("well formed"), None);
         let event = Event::decode(key(), value).expect("well formed");
@@ -337,8 +344,12 @@ mod tests {
 
     #[test]
     fn an_expiry_of_zero_is_kept_apart_from_never() {
-        let times =
-            Times { appended_at_ms: 1, happened_at_ms: 1, expires_at_ms: Some(0), write_commit_position: 1 };
+        let times = EventTimes {
+            appended_at_ms: 1,
+            happened_at_ms: 1,
+            expires_at_ms: Some(0),
+            write_commit_position: 1,
+        };
         let value = append_times(b"", &times, &mut Overlay::empty());
         assert_eq!(expires_at_ms(b"key", &value).expect("well formed"), Some(0));
     }

@@ -22,7 +22,7 @@ const HEAD_LENGTH: usize = POSITION_LENGTH + 4;
 
 /// The contexts that one entry adds.
 #[derive(Debug, Default)]
-pub(crate) struct Added(BTreeMap<BoundaryHash, Row>);
+pub(crate) struct NewContexts(BTreeMap<BoundaryHash, Row>);
 
 #[derive(Debug)]
 struct Row {
@@ -36,7 +36,7 @@ impl Row {
     }
 }
 
-impl Added {
+impl NewContexts {
     /// Notes the context of the save whose first event is at `first`; event ids ascend.
     pub(crate) fn add(
         &mut self,
@@ -88,7 +88,7 @@ pub(crate) fn find(
     boundary: BoundaryHash,
     first: Position,
 ) -> Result<Option<WriteContext>, Fault> {
-    let behind = tables::behind(&tables::write_contexts_key(boundary, first.parts().1));
+    let behind = tables::just_after(&tables::write_contexts_key(boundary, first.parts().1));
     let range = KeyRange::new(tables::write_contexts_key(boundary, EventId::ZERO), behind);
     let wanted = tables::encode_position(first);
     let mut found = None;

@@ -11,13 +11,13 @@ use crate::{
 };
 
 /// What was loaded so far: rows that ascend, with a format that this build can open.
-pub(crate) struct Checks {
+pub(crate) struct LoadChecks {
     dir: PathBuf,
     last: Option<Bytes>,
     rows: u64,
 }
 
-impl Checks {
+impl LoadChecks {
     /// Fails unless the database in `dir`, which is `now`, holds nothing but its format row.
     pub(crate) fn begin(dir: &Path, now: &dyn Snapshot) -> Result<Self> {
         let format_key = tables::format_key();

@@ -17,7 +17,7 @@ use parking_lot::{Mutex, RwLock};
 use rpds::RedBlackTreeMapSync;
 
 use crate::{
-    bulk_load::Checks,
+    bulk_load::LoadChecks,
     contract::{Batch, BulkLoad, Db, Direction, Durability, Engine, KeyRange, Rows, Snapshot, Visit, Write},
     error::{Result, Usage},
     tables,
@@ -221,7 +221,7 @@ impl Drop for ModelDb {
 /// A bulk load: nothing is on the disk before its end.
 struct Load {
     db: Arc<ModelDb>,
-    checks: Checks,
+    checks: LoadChecks,
     rows: Map,
 }
 
@@ -273,7 +273,7 @@ impl Db for ModelDb {
     }
 
     fn bulk_load(self: Arc<Self>) -> Result<Box<dyn BulkLoad>> {
-        let checks = Checks::begin(&self.dir, &*self.snapshot()?)?;
+        let checks = LoadChecks::begin(&self.dir, &*self.snapshot()?)?;
         let rows = self.read(|directory| directory.current.clone())?;
         Ok(Box::new(Load { db: self, checks, rows }))
     }

@@ -20,13 +20,13 @@ use crate::{
 };
 
 /// openraft behind the face that the handle sees.
-pub(super) struct Openraft<RT: AsyncRuntime> {
+pub(super) struct OpenraftConsensus<RT: AsyncRuntime> {
     pub(super) raft: Raft<RT>,
     pub(super) members: Arc<Members<RT>>,
 }
 
 #[async_trait]
-impl<RT: AsyncRuntime> Consensus for Openraft<RT> {
+impl<RT: AsyncRuntime> Consensus for OpenraftConsensus<RT> {
     async fn propose(&self, command: Bytes, term: u64) -> Result<Proposal, ProposeError> {
         let (sender, answer) = Types::<RT>::oneshot();
         let responder = OneshotResponder::new(sender);

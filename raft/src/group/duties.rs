@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use openraft::{AsyncRuntime, async_runtime::watch::WatchReceiver};
-use tidemark_state_machine::index::backfill::Filler;
+use tidemark_state_machine::index::backfill::IndexBackfill;
 
 use super::{Options, Raft, Retention};
 use crate::{
@@ -49,19 +49,19 @@ pub(super) fn run_duties<RT: AsyncRuntime>(
 /// apply's. On a disk that is nearly full it only removes.
 async fn build_indexes(replica: Arc<Replica>, space: Arc<Space>) {
     loop {
-        let mut filler = Filler::default();
+        let mut backfill = IndexBackfill::default();
         loop {
-            filler.set_removes_only(space.is_low());
+            backfill.set_removes_only(space.is_low());
             let building = Arc::clone(&replica);
-            let step = move || building.fill_indexes(&mut filler).map(|more| (filler, more));
+            let step = move || building.fill_indexes(&mut backfill).map(|more| (backfill, more));
             match replica.environment.in_turn(replica.environment.blocking(step)).await {
                 Ok((_, false)) => break,
-                Ok((next, true)) => filler = next,
+                Ok((next, true)) => backfill = next,
                 // Queries do without the index, and apply will tell what is wrong with the database.
                 Err(fault) => {
                     tracing::error!(%fault, "could not build an index; trying again");
                     tokio::time::sleep(BUILD_AGAIN).await;
-                    filler = Filler::default();
+                    backfill = IndexBackfill::default();
                 }
             }
         }

@@ -7,8 +7,8 @@ use tokio::sync::watch;
 
 use super::Raft;
 use crate::{
-    activity::Activity, environment::Environment, error::StartError, handle::Leadership, machine::Replica,
-    progress::Progress, stores::Stores, types::NodeId,
+    counters::RaftCounters, environment::Environment, error::StartError, handle::Leadership,
+    machine::Replica, progress::Progress, stores::Stores, types::NodeId,
 };
 
 pub(super) fn watch_leadership<RT: AsyncRuntime>(
@@ -84,7 +84,7 @@ pub(super) fn count_elections<RT: AsyncRuntime>(
     environment: &Environment,
     own_id: NodeId,
     raft: &Raft<RT>,
-    activity: Arc<Activity>,
+    activity: Arc<RaftCounters>,
 ) {
     let mut server = raft.server_metrics();
     environment.executor.spawn(Box::pin(async move {

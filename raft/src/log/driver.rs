@@ -100,13 +100,13 @@ async fn run_as_task(mut writer: LogWriter, sync_latency: Duration) {
 
 /// As [`LogWriter::step`], but a sync takes simulated time, in which the next batch gathers.
 async fn step(writer: &mut LogWriter, sync_latency: Duration) -> Next {
-    let Some(mut drain) = writer.take() else { return Next::Continue };
-    let mut result = writer.write(&mut drain);
-    if result.is_ok() && drain.durability() == Durability::Synced {
+    let Some(mut batch) = writer.take() else { return Next::Continue };
+    let mut result = writer.write(&mut batch);
+    if result.is_ok() && batch.durability() == Durability::Synced {
         if !sync_latency.is_zero() {
             tokio::time::sleep(sync_latency).await;
         }
         result = writer.sync();
     }
-    writer.finish(drain, result)
+    writer.finish(batch, result)
 }

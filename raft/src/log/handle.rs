@@ -7,14 +7,14 @@ use tokio::sync::oneshot;
 use super::{
     Error, LogReader,
     queue::{Completion, Request},
-    state::{Lifeline, Shared, SyncTimes},
+    state::{Shared, SyncTimes, WriterGuard},
 };
 use crate::types::LogId;
 
 /// Cheap to clone.
 #[derive(Clone)]
 pub struct LogHandle {
-    lifeline: Arc<Lifeline>,
+    writer_guard: Arc<WriterGuard>,
 }
 
 impl fmt::Debug for LogHandle {
@@ -59,12 +59,12 @@ pub struct Stats {
 }
 
 impl LogHandle {
-    pub(super) fn new(lifeline: Arc<Lifeline>) -> Self {
-        Self { lifeline }
+    pub(super) fn new(writer_guard: Arc<WriterGuard>) -> Self {
+        Self { writer_guard }
     }
 
     pub(super) fn shared(&self) -> &Arc<Shared> {
-        &self.lifeline.0
+        &self.writer_guard.0
     }
 
     /// Index of the last entry that is durable here, or up to which the log was purged.
@@ -74,7 +74,7 @@ impl LogHandle {
 
     /// Index up to which the log was purged.
     pub fn purged_index(&self) -> Option<u64> {
-        self.shared().state.lock().sticky.purged.map(|purged| purged.index)
+        self.shared().state.lock().carried.purged.map(|purged| purged.index)
     }
 
     /// The last entry, durable or not, or where the log was purged when it holds none.
@@ -112,7 +112,7 @@ impl LogHandle {
 
     /// Reads entries, for tools and checks that compare the logs of members.
     pub fn reader(&self) -> LogReader {
-        LogReader::new(Arc::clone(&self.lifeline))
+        LogReader::new(Arc::clone(&self.writer_guard))
     }
 
     /// How the log is doing now.
@@ -124,7 +124,7 @@ impl LogHandle {
             first_index: (first < next).then_some(first),
             last_index: (first < next).then(|| next - 1),
             durable_index: state.durable_next.checked_sub(1),
-            purged_index: state.sticky.purged.map(|purged| purged.index),
+            purged_index: state.carried.purged.map(|purged| purged.index),
             segments: state.index.segments().count() as u64,
             bytes_on_disk: state.index.segments().map(|segment| segment.file_bytes).sum(),
             cached_bytes: state.cache.bytes(),

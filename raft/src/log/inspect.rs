@@ -69,9 +69,9 @@ pub fn inspect(
         });
     })?;
     Ok(Inspection {
-        vote: recovered.sticky.vote,
-        purged: recovered.sticky.purged,
-        committed: recovered.sticky.committed,
+        vote: recovered.carried.vote,
+        purged: recovered.carried.purged,
+        committed: recovered.carried.committed,
         next_index: recovered.next,
         torn_bytes: recovered.leftovers.torn_bytes,
     })

@@ -38,7 +38,7 @@ use self::{
     cache::Cache,
     files::Files,
     segment::Header,
-    state::{Counters, Lifeline, Shared, State},
+    state::{Counters, Shared, State, WriterGuard},
     writer::LogWriter,
 };
 pub use self::{
@@ -179,7 +179,7 @@ impl SegmentLog {
         let mut recovered =
             recovery::read(&**vfs, directory, Some(*identity), Access::ReadWrite, &mut |_| {})?;
         recovery::clean_up(&files, &mut recovered)?;
-        let recovery::Recovered { mut index, terms, sticky, origin, next, active, next_sequence, .. } =
+        let recovery::Recovered { mut index, terms, carried, origin, next, active, next_sequence, .. } =
             recovered;
         let active = match active {
             Some(active) => active,
@@ -189,7 +189,7 @@ impl SegmentLog {
                     sequence: next_sequence,
                     first_index: next,
                     previous_end: 0,
-                    sticky,
+                    carried,
                 };
                 let active = files.create(&header)?;
                 index.push_segment(index::IndexedSegment::new(
@@ -201,7 +201,7 @@ impl SegmentLog {
             }
         };
         let state = State {
-            sticky,
+            carried,
             cache: Cache::new(next, options.cache_bytes),
             terms,
             index,
@@ -219,8 +219,9 @@ impl SegmentLog {
             writer::payload_bytes_max(files.segment_bytes),
             options.blocking.clone(),
         ));
-        let writer = LogWriter::new(shared.clone(), files, active, sticky, next, options.clock.clone(), lock);
+        let writer =
+            LogWriter::new(shared.clone(), files, active, carried, next, options.clock.clone(), lock);
         options.driver.start(writer)?;
-        Ok(Self::new(Arc::new(Lifeline(shared))))
+        Ok(Self::new(Arc::new(WriterGuard(shared))))
     }
 }

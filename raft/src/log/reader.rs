@@ -19,7 +19,7 @@ use super::{
     index::IndexedSegment,
     record::{self, Kind, Salt},
     segment,
-    state::{Lifeline, Shared},
+    state::{Shared, WriterGuard},
 };
 use crate::{
     convert::{self, PayloadKind},
@@ -36,7 +36,7 @@ const INLINE_BYTES_MAX: u64 = 64 << 10;
 /// Reads entries and the vote. Cheap to clone.
 #[derive(Clone)]
 pub struct LogReader {
-    lifeline: Arc<Lifeline>,
+    writer_guard: Arc<WriterGuard>,
 }
 
 impl Debug for LogReader {
@@ -72,12 +72,12 @@ struct Plan {
 }
 
 impl LogReader {
-    pub(super) fn new(lifeline: Arc<Lifeline>) -> Self {
-        Self { lifeline }
+    pub(super) fn new(writer_guard: Arc<WriterGuard>) -> Self {
+        Self { writer_guard }
     }
 
     fn shared(&self) -> &Arc<Shared> {
-        &self.lifeline.0
+        &self.writer_guard.0
     }
 
     /// Entries from `start` up to but excluding `end` that the log holds, at least one if it holds `start`,
@@ -164,7 +164,7 @@ impl LogReader {
 
     /// The last durable vote.
     pub fn vote(&self) -> Option<Vote> {
-        self.shared().state.lock().sticky.vote
+        self.shared().state.lock().carried.vote
     }
 }
 

@@ -16,7 +16,7 @@ use super::{
     files::{Active, Files},
     index::{Index, IndexedSegment, Place, Terms},
     record::{self, FLAG, Found, Kind, Salt},
-    segment::{self, Header, Invalid, Sticky},
+    segment::{self, CarriedState, Header, Invalid},
 };
 use crate::{
     convert,
@@ -34,7 +34,7 @@ const ZEROS_BYTES: usize = 1 << 20;
 pub(super) struct Recovered {
     pub index: Index,
     pub terms: Terms,
-    pub sticky: Sticky,
+    pub carried: CarriedState,
     /// Index of the first entry of a log that was never purged.
     pub origin: u64,
     /// Index after the last entry.
@@ -105,9 +105,9 @@ pub(super) fn read(
         }
     }
     let first_path = segments.first().map(|oldest| oldest.path.clone()).unwrap_or_default();
-    let Replay { index, terms, sticky, origin, next, .. } = replay.finish(first_path)?;
+    let Replay { index, terms, carried, origin, next, .. } = replay.finish(first_path)?;
     let leftovers = Leftovers { torn_bytes, ..leftovers };
-    Ok(Recovered { index, terms, sticky, origin, next, active, next_sequence, leftovers })
+    Ok(Recovered { index, terms, carried, origin, next, active, next_sequence, leftovers })
 }
 
 /// Cleans up what a crash left, and makes durable what was read: it may have been in the page cache only.
@@ -337,7 +337,7 @@ impl Scan {
 struct Replay {
     index: Index,
     terms: Terms,
-    sticky: Sticky,
+    carried: CarriedState,
     /// Index of the first entry of a log that was never purged.
     origin: u64,
     next: u64,
@@ -348,9 +348,9 @@ struct Replay {
 
 impl Replay {
     fn begin(oldest: Option<&Header>) -> Self {
-        let (next, sticky) =
-            oldest.map_or((0, Sticky::default()), |header| (header.first_index, header.sticky));
-        Self { index: Index::default(), terms: Terms::default(), sticky, origin: 0, next, base: next }
+        let (next, carried) =
+            oldest.map_or((0, CarriedState::default()), |header| (header.first_index, header.carried));
+        Self { index: Index::default(), terms: Terms::default(), carried, origin: 0, next, base: next }
     }
 
     fn apply(&mut self, kind: Kind, header: &record::Header, place: Place) -> Result<(), Damage> {
@@ -358,7 +358,7 @@ impl Replay {
         let flag = header.flags & FLAG != 0;
         match kind {
             Kind::Blank | Kind::Command | Kind::Membership => {
-                if self.sticky.purged.is_none() && self.next == self.origin {
+                if self.carried.purged.is_none() && self.next == self.origin {
                     // An empty log may begin anywhere.
                     (self.origin, self.base, self.next) = (header.index, header.index, header.index);
                 }
@@ -371,7 +371,7 @@ impl Replay {
             }
             Kind::Vote => {
                 let leader_id = LeaderId { term: header.term, voted_for: header.leader };
-                self.sticky.vote = Some(Vote { leader_id, committed: flag });
+                self.carried.vote = Some(Vote { leader_id, committed: flag });
             }
             Kind::Truncate => {
                 let next = if flag { 0 } else { header.index + 1 };
@@ -384,14 +384,14 @@ impl Replay {
                 self.base = self.base.min(next);
             }
             Kind::Purge => self.purge(log_id),
-            Kind::Committed => self.sticky.committed = (!flag).then_some(log_id),
+            Kind::Committed => self.carried.committed = (!flag).then_some(log_id),
             Kind::Mark | Kind::Closing => {}
         }
         Ok(())
     }
 
     fn purge(&mut self, upto: LogId) {
-        self.sticky.purged = Some(upto);
+        self.carried.purged = Some(upto);
         self.index.purge(upto.index);
         self.terms.purge(upto.index);
         if upto.index >= self.next {
@@ -403,7 +403,7 @@ impl Replay {
 
     /// Checks that the log reaches back to where it was purged.
     fn finish(mut self, first_path: PathBuf) -> Result<Self, Error> {
-        let purged = self.sticky.purged.map(|purged| purged.index);
+        let purged = self.carried.purged.map(|purged| purged.index);
         let first = purged.map_or(self.origin, |purged| purged + 1);
         if self.base > first || self.next < first {
             let damage = Damage::MissingEntries { purged };
@@ -416,11 +416,11 @@ impl Replay {
         }
         // `committed` is not synced with what it refers to; it is a lower bound, so less is always right.
         let last = if self.next == first {
-            self.sticky.purged
+            self.carried.purged
         } else {
             self.terms.term_at(self.next - 1).map(|term| convert::log_id(term, self.next - 1))
         };
-        self.sticky.committed = self.sticky.committed.min(last);
+        self.carried.committed = self.carried.committed.min(last);
         Ok(self)
     }
 }

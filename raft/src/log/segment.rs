@@ -34,7 +34,7 @@ const HAS_COMMITTED: u32 = 8;
 
 /// The parts of the log's state that are not entries; each segment begins with them so that older ones can go.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Sticky {
+pub(super) struct CarriedState {
     pub vote: Option<Vote>,
     pub purged: Option<LogId>,
     pub committed: Option<LogId>,
@@ -50,7 +50,7 @@ pub(super) struct Header {
     pub first_index: u64,
     /// Where the records of the segment before end; 0 when there was none.
     pub previous_end: u64,
-    pub sticky: Sticky,
+    pub carried: CarriedState,
 }
 
 /// Why bytes are not a header.
@@ -90,7 +90,7 @@ pub(super) fn salt(identity: &LogIdentity, sequence: u64) -> Salt {
 impl Header {
     /// The encoding.
     pub(super) fn encode(&self) -> Vec<u8> {
-        let Sticky { vote, purged, committed } = self.sticky;
+        let CarriedState { vote, purged, committed } = self.carried;
         let mut flags = 0;
         if let Some(vote) = vote {
             flags |= HAS_VOTE | if vote.committed { VOTE_COMMITTED } else { 0 };
@@ -149,7 +149,11 @@ impl Header {
             sequence: u64_at(header, 48),
             first_index: u64_at(header, 56),
             previous_end: u64_at(header, 64),
-            sticky: Sticky { vote, purged: log_id(HAS_PURGED, 96), committed: log_id(HAS_COMMITTED, 112) },
+            carried: CarriedState {
+                vote,
+                purged: log_id(HAS_PURGED, 96),
+                committed: log_id(HAS_COMMITTED, 112),
+            },
         })
     }
 }
@@ -162,29 +166,29 @@ fn term_and_index(log_id: Option<LogId>) -> (u64, u64) {
 mod tests {
     use super::*;
 
-    fn header(sticky: Sticky) -> Header {
+    fn header(carried: CarriedState) -> Header {
         let identity = LogIdentity { cluster_id: [7; 16], node_id: 3, group_id: 1 };
-        Header { identity, sequence: 12, first_index: 1000, previous_end: 4096, sticky }
+        Header { identity, sequence: 12, first_index: 1000, previous_end: 4096, carried }
     }
 
     #[test]
     fn headers_survive_the_round_trip() {
         let vote = Vote { leader_id: LeaderId { term: 4, voted_for: 2 }, committed: true };
-        let full = Sticky {
+        let full = CarriedState {
             vote: Some(vote),
             purged: Some(convert::log_id(1, 10)),
             committed: Some(convert::log_id(3, 900)),
         };
-        for sticky in [Sticky::default(), full] {
-            let bytes = header(sticky).encode();
+        for carried in [CarriedState::default(), full] {
+            let bytes = header(carried).encode();
             assert_eq!(bytes.len() as u64, HEADER_BYTES);
-            assert_eq!(Header::decode(&bytes), Ok(header(sticky)));
+            assert_eq!(Header::decode(&bytes), Ok(header(carried)));
         }
     }
 
     #[test]
     fn every_flipped_bit_of_a_header_is_noticed() {
-        let mut bytes = header(Sticky::default()).encode();
+        let mut bytes = header(CarriedState::default()).encode();
         for bit in 0..bytes.len() * 8 {
             bytes[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(Header::decode(&bytes), Err(Invalid::Damaged), "bit {bit}");

@@ -10,7 +10,7 @@ use super::{
     cache::Cache,
     index::{Index, Terms},
     queue::{Queue, Request},
-    segment::Sticky,
+    segment::CarriedState,
 };
 use crate::{convert, types::LogId, vfs::Vfs};
 
@@ -58,7 +58,7 @@ pub(super) struct Progress {
 /// The log as readers see it.
 pub(super) struct State {
     /// The vote is the last durable one; purged and committed are the last requested ones.
-    pub sticky: Sticky,
+    pub carried: CarriedState,
     pub cache: Cache,
     pub terms: Terms,
     pub index: Index,
@@ -113,19 +113,19 @@ impl Counters {
 impl State {
     /// Index of the first entry that was not purged.
     pub(super) fn first(&self) -> u64 {
-        self.sticky.purged.map_or(self.origin, |purged| purged.index + 1)
+        self.carried.purged.map_or(self.origin, |purged| purged.index + 1)
     }
 
     /// Whether the log may begin anywhere: it holds nothing and nothing was purged. Raft begins at 0; openraft's
     /// suite does not always.
     pub(super) fn is_pristine(&self) -> bool {
-        self.sticky.purged.is_none() && self.cache.next() == self.origin
+        self.carried.purged.is_none() && self.cache.next() == self.origin
     }
 
     /// The last entry, or where the log was purged when it holds none.
     pub(super) fn last_log_id(&self) -> Option<LogId> {
         if self.cache.next() == self.first() {
-            self.sticky.purged
+            self.carried.purged
         } else {
             self.log_id_at(self.cache.next() - 1)
         }
@@ -191,9 +191,9 @@ impl Shared {
 }
 
 /// Held by everything that can use the log; when the last goes, the writer finishes what is queued and ends.
-pub(super) struct Lifeline(pub Arc<Shared>);
+pub(super) struct WriterGuard(pub Arc<Shared>);
 
-impl Drop for Lifeline {
+impl Drop for WriterGuard {
     fn drop(&mut self) {
         self.0.queue.abandon();
     }

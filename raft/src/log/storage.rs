@@ -12,7 +12,7 @@ use super::{
     Error, LogHandle, LogReader,
     queue::Request,
     reader::to_io_error,
-    state::{Lifeline, Shared},
+    state::{Shared, WriterGuard},
 };
 use crate::{
     convert,
@@ -21,7 +21,7 @@ use crate::{
 
 /// The segment log: openraft's `RaftLogStorage`. There is one per directory; readers and handles are cloneable.
 pub struct SegmentLog {
-    lifeline: Arc<Lifeline>,
+    writer_guard: Arc<WriterGuard>,
 }
 
 impl fmt::Debug for SegmentLog {
@@ -31,22 +31,22 @@ impl fmt::Debug for SegmentLog {
 }
 
 impl SegmentLog {
-    pub(super) fn new(lifeline: Arc<Lifeline>) -> Self {
-        Self { lifeline }
+    pub(super) fn new(writer_guard: Arc<WriterGuard>) -> Self {
+        Self { writer_guard }
     }
 
     fn shared(&self) -> &Arc<Shared> {
-        &self.lifeline.0
+        &self.writer_guard.0
     }
 
     /// A reader of entries and vote.
     pub fn reader(&self) -> LogReader {
-        LogReader::new(self.lifeline.clone())
+        LogReader::new(self.writer_guard.clone())
     }
 
     /// A handle for everything beside openraft.
     pub fn handle(&self) -> LogHandle {
-        LogHandle::new(self.lifeline.clone())
+        LogHandle::new(self.writer_guard.clone())
     }
 
     /// Checks that entries continue the log and fit.
@@ -98,7 +98,7 @@ impl<RT: AsyncRuntime> RaftLogStorage<Types<RT>> for SegmentLog {
 
     async fn get_log_state(&mut self) -> Result<LogState<Types<RT>>, io::Error> {
         let state = self.shared().state.lock();
-        Ok(LogState { last_purged_log_id: state.sticky.purged, last_log_id: state.last_log_id() })
+        Ok(LogState { last_purged_log_id: state.carried.purged, last_log_id: state.last_log_id() })
     }
 
     async fn get_log_reader(&mut self) -> LogReader {
@@ -113,12 +113,12 @@ impl<RT: AsyncRuntime> RaftLogStorage<Types<RT>> for SegmentLog {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        self.shared().state.lock().sticky.committed = committed;
+        self.shared().state.lock().carried.committed = committed;
         self.push(Request::Committed(committed))
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
-        Ok(self.shared().state.lock().sticky.committed)
+        Ok(self.shared().state.lock().carried.committed)
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types<RT>>) -> Result<(), io::Error>
@@ -170,14 +170,14 @@ impl<RT: AsyncRuntime> RaftLogStorage<Types<RT>> for SegmentLog {
         let Some(upto) = self.clamp_purge(log_id) else { return Ok(()) };
         {
             let mut state = self.shared().state.lock();
-            let already = state.sticky.purged.is_some_and(|purged| upto.index <= purged.index);
+            let already = state.carried.purged.is_some_and(|purged| upto.index <= purged.index);
             if already || upto.index + 1 < state.first() {
                 return Ok(());
             }
             if upto.index >= state.cache.next() {
                 state.terms.clear();
             }
-            state.sticky.purged = Some(upto);
+            state.carried.purged = Some(upto);
             state.cache.purge(upto.index);
             state.terms.purge(upto.index);
             // What the state machine has made durable need not be in the log.

@@ -13,7 +13,7 @@ use super::{
     index::{IndexedSegment, Place},
     queue::Request,
     record::{self, FLAG, Kind},
-    segment::{self, Sticky},
+    segment::{self, CarriedState},
     state::{Shared, State},
 };
 use crate::{
@@ -38,13 +38,13 @@ pub(super) fn payload_bytes_max(segment_bytes: u64) -> u64 {
 }
 
 /// Requests between being taken and being completed.
-pub(super) struct Drain {
+pub(super) struct WriteBatch {
     requests: Vec<Request>,
     effects: Vec<Effect>,
     durability: Durability,
 }
 
-/// Whether a drain holds something that must be durable before its completion.
+/// Whether a batch holds something that must be durable before its completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Durability {
     Synced,
@@ -66,7 +66,7 @@ pub(super) enum Next {
     Ended,
 }
 
-impl Drain {
+impl WriteBatch {
     pub(super) fn durability(&self) -> Durability {
         self.durability
     }
@@ -78,7 +78,7 @@ pub(super) struct LogWriter {
     files: Files,
     active: Active,
     /// State of the log after the last request written, for the header of the next segment.
-    sticky: Sticky,
+    carried: CarriedState,
     next: u64,
     /// Encoded records that end at `active.end` and are not written yet.
     buffer: Vec<u8>,
@@ -92,12 +92,12 @@ impl LogWriter {
         shared: Arc<Shared>,
         files: Files,
         active: Active,
-        sticky: Sticky,
+        carried: CarriedState,
         next: u64,
         clock: Clock,
         lock: Box<dyn VfsLock>,
     ) -> Self {
-        Self { shared, files, active, sticky, next, buffer: Vec::new(), clock, _lock: lock }
+        Self { shared, files, active, carried, next, buffer: Vec::new(), clock, _lock: lock }
     }
 
     pub(super) fn shared(&self) -> Arc<Shared> {
@@ -106,16 +106,16 @@ impl LogWriter {
 
     /// One whole round. Errors are final and have been told to everyone when this returns.
     pub(super) fn step(&mut self) -> Next {
-        let Some(mut drain) = self.take() else { return Next::Continue };
-        let result = self.write(&mut drain).and_then(|()| match drain.durability() {
+        let Some(mut batch) = self.take() else { return Next::Continue };
+        let result = self.write(&mut batch).and_then(|()| match batch.durability() {
             Durability::Synced => self.sync(),
             Durability::Unsynced => Ok(()),
         });
-        self.finish(drain, result)
+        self.finish(batch, result)
     }
 
     /// Takes what is queued.
-    pub(super) fn take(&mut self) -> Option<Drain> {
+    pub(super) fn take(&mut self) -> Option<WriteBatch> {
         let requests = self.shared.queue.take(DRAIN_BYTES_MAX);
         let must_sync = |request: &Request| match request {
             Request::Append { .. } => !seeded!(CountsUnsynced),
@@ -128,18 +128,18 @@ impl LogWriter {
         };
         let durability =
             if requests.iter().any(must_sync) { Durability::Synced } else { Durability::Unsynced };
-        (!requests.is_empty()).then(|| Drain { requests, effects: Vec::new(), durability })
+        (!requests.is_empty()).then(|| WriteBatch { requests, effects: Vec::new(), durability })
     }
 
-    /// Writes a drain, with as few writes as it touches segments.
-    pub(super) fn write(&mut self, drain: &mut Drain) -> Result<(), Error> {
+    /// Writes a batch, with as few writes as it touches segments.
+    pub(super) fn write(&mut self, batch: &mut WriteBatch) -> Result<(), Error> {
         let last_committed =
-            drain.requests.iter().rposition(|request| matches!(request, Request::Committed(_)));
-        for (position, request) in drain.requests.iter().enumerate() {
+            batch.requests.iter().rposition(|request| matches!(request, Request::Committed(_)));
+        for (position, request) in batch.requests.iter().enumerate() {
             match request {
                 Request::Append { entries, .. } => {
                     for entry in entries {
-                        self.put_entry(entry, &mut drain.effects)?;
+                        self.put_entry(entry, &mut batch.effects)?;
                     }
                 }
                 // Only the latest matters.
@@ -150,7 +150,7 @@ impl LogWriter {
                 | Request::Truncate { .. }
                 | Request::Purge { .. }
                 | Request::Committed(_) => {
-                    self.put_control(request, &mut drain.effects)?;
+                    self.put_control(request, &mut batch.effects)?;
                 }
             }
         }
@@ -169,24 +169,24 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Completes a drain, or fails it and everything after it.
-    pub(super) fn finish(&mut self, drain: Drain, result: Result<(), Error>) -> Next {
+    /// Completes a batch, or fails it and everything after it.
+    pub(super) fn finish(&mut self, batch: WriteBatch, result: Result<(), Error>) -> Next {
         if let Err(error) = result {
-            return self.fail(drain, error);
+            return self.fail(batch, error);
         }
-        let closing = matches!(drain.requests.first(), Some(Request::Close { .. }));
-        let purged_segments = self.publish(&drain);
+        let closing = matches!(batch.requests.first(), Some(Request::Close { .. }));
+        let purged_segments = self.publish(&batch);
         // Unlinked before the completions, so that a flush also waits for it; purges are rare.
         for sequence in purged_segments {
             if let Err(error) = self.files.remove(sequence) {
-                return self.fail(drain, error);
+                return self.fail(batch, error);
             }
         }
         if closing {
             self.shared.end(Error::Closed);
-            return self.release(drain);
+            return self.release(batch);
         }
-        for done in drain.requests.into_iter().filter_map(Request::into_completion) {
+        for done in batch.requests.into_iter().filter_map(Request::into_completion) {
             done(Ok(()));
         }
         Next::Continue
@@ -209,28 +209,28 @@ impl LogWriter {
         }
     }
 
-    fn fail(&mut self, drain: Drain, error: Error) -> Next {
+    fn fail(&mut self, batch: WriteBatch, error: Error) -> Next {
         let error = self.shared.end(error);
-        for done in drain.requests.into_iter().filter_map(Request::into_completion) {
+        for done in batch.requests.into_iter().filter_map(Request::into_completion) {
             done(Err(error.clone()));
         }
         Next::Ended
     }
 
     /// Answers a close after the lock is free.
-    fn release(&mut self, drain: Drain) -> Next {
+    fn release(&mut self, batch: WriteBatch) -> Next {
         self._lock = Box::new(Released);
-        for done in drain.requests.into_iter().filter_map(Request::into_completion) {
+        for done in batch.requests.into_iter().filter_map(Request::into_completion) {
             done(Ok(()));
         }
         Next::Ended
     }
 
-    /// Lets readers and waiters see a drain; returns the segments that are not needed any more.
-    fn publish(&mut self, drain: &Drain) -> Vec<u64> {
+    /// Lets readers and waiters see a batch; returns the segments that are not needed any more.
+    fn publish(&mut self, batch: &WriteBatch) -> Vec<u64> {
         let mut guard = self.shared.state.lock();
         let state: &mut State = &mut guard;
-        for request in &drain.requests {
+        for request in &batch.requests {
             match request {
                 Request::Append { entries, .. } => {
                     let Some(last) = entries.last() else { continue };
@@ -241,7 +241,7 @@ impl LogWriter {
                 Request::Truncate { .. } => {
                     state.pending_truncations.pop_front();
                 }
-                Request::Vote { vote, .. } => state.sticky.vote = Some(*vote),
+                Request::Vote { vote, .. } => state.carried.vote = Some(*vote),
                 Request::Purge { .. }
                 | Request::Committed(_)
                 | Request::Flush { .. }
@@ -249,7 +249,7 @@ impl LogWriter {
             }
         }
         let mut purged_segments = Vec::new();
-        for effect in &drain.effects {
+        for effect in &batch.effects {
             match effect {
                 Effect::Entry(index, place) => state.index.push(*index, *place),
                 Effect::Segment(segment) => state.index.push_segment((**segment).clone()),
@@ -277,7 +277,7 @@ impl LogWriter {
             PayloadKind::Membership => Kind::Membership,
         };
         let term = convert::term_of(&entry.log_id);
-        let leader = match self.sticky.vote {
+        let leader = match self.carried.vote {
             Some(vote) if vote.leader_id.term == term => vote.leader_id.voted_for,
             _ => 0,
         };
@@ -297,7 +297,7 @@ impl LogWriter {
                 let header =
                     record_header(Kind::Vote, flags, (vote.leader_id.term, vote.leader_id.voted_for, 0));
                 self.put(header, &[], effects)?;
-                self.sticky.vote = Some(*vote);
+                self.carried.vote = Some(*vote);
             }
             Request::Truncate { next } => {
                 let (flags, index) = next.checked_sub(1).map_or((FLAG, 0), |after| (0, after));
@@ -310,7 +310,7 @@ impl LogWriter {
                 let header = record_header(Kind::Purge, 0, (convert::term_of(upto), 0, upto.index));
                 self.put(header, &[], effects)?;
                 effects.push(Effect::Purge(upto.index));
-                self.sticky.purged = Some(*upto);
+                self.carried.purged = Some(*upto);
                 self.next = self.next.max(upto.index + 1);
             }
             Request::Committed(committed) => {
@@ -320,7 +320,7 @@ impl LogWriter {
                 };
                 let header = record_header(Kind::Committed, flags, (term, 0, index));
                 self.put(header, &[], effects)?;
-                self.sticky.committed = *committed;
+                self.carried.committed = *committed;
             }
             Request::Append { .. } | Request::Flush { .. } | Request::Close { .. } => {}
         }
@@ -389,7 +389,7 @@ impl LogWriter {
             sequence: self.active.sequence + 1,
             first_index: self.next,
             previous_end: self.active.end,
-            sticky: self.sticky,
+            carried: self.carried,
         };
         self.active = self.files.create(&header)?;
         let Active { sequence, salt, .. } = &self.active;

@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 use prost::Message;
 use tidemark_proto::record;
 use tidemark_state_machine::{
-    Command, Fault, Outcome, StateMachine, index::backfill::Filler, schedule::NextMoments,
+    Command, Fault, Outcome, StateMachine, index::backfill::IndexBackfill, schedule::NextMoments,
 };
 use tidemark_storage::{
     Read,
@@ -137,11 +137,11 @@ impl Replica {
     }
 
     /// Takes one step of building indexes, between chunks of the log; whether there was one. Blocks.
-    pub(crate) fn fill_indexes(&self, filler: &mut Filler) -> Result<bool, Fault> {
+    pub(crate) fn fill_indexes(&self, backfill: &mut IndexBackfill) -> Result<bool, Fault> {
         // Nothing else may commit between the reads of the step and its batch.
         let _machine = self.machine.lock();
         let db = self.databases.current();
-        match filler.step(&*db, INDEX_STEP_ROWS)? {
+        match backfill.step(&*db, INDEX_STEP_ROWS)? {
             Some(batch) => {
                 if !batch.is_empty() {
                     db.commit(batch, Durability::Buffered)?;

@@ -31,8 +31,8 @@ use tokio::{sync::Notify, time::Instant};
 
 use super::{messages, stall::Sending};
 use crate::{
-    activity::Activity,
     catch_up::CatchUps,
+    counters::RaftCounters,
     environment::Environment,
     log::LogHandle,
     peer::{Lane, Peer, PeerAddress, PeerError},
@@ -50,7 +50,7 @@ pub(crate) struct Shared {
     pub(crate) group_id: u32,
     pub(crate) environment: Environment,
     pub(crate) contacts: Arc<super::service::Contacts>,
-    pub(crate) activity: Arc<Activity>,
+    pub(crate) activity: Arc<RaftCounters>,
     pub(crate) snapshot: snapshot::Options,
     /// An answer inside an append stream may take this long, plus the transfer time of the body.
     pub(crate) append_timeout: Duration,

@@ -28,7 +28,7 @@ use tonic::{
 pub use super::handshake::PeerIdentity;
 use super::{
     connector::connector,
-    handshake::{self, Stamp},
+    handshake::{self, CallMetadata},
     socket,
     tls::Certificates,
 };
@@ -114,9 +114,9 @@ impl GrpcTransport {
 
 impl Transport for GrpcTransport {
     fn connect(&self, target: &PeerAddress, lane: Lane) -> Arc<dyn Peer> {
-        let stamp = Stamp::new(&self.identity, target.node_id, Arc::clone(&self.stores));
+        let call_metadata = CallMetadata::new(&self.identity, target.node_id, Arc::clone(&self.stores));
         let channel = self.channel(&target.address, lane);
-        Arc::new(Stub { channel, stamp, message_bytes_max: self.options.message_bytes_max })
+        Arc::new(Stub { channel, call_metadata, message_bytes_max: self.options.message_bytes_max })
     }
 
     fn use_stores(&self, stores: Stores) {
@@ -127,13 +127,13 @@ impl Transport for GrpcTransport {
 
 struct Stub {
     channel: Result<Channel, PeerError>,
-    stamp: Stamp,
+    call_metadata: CallMetadata,
     message_bytes_max: usize,
 }
 
 impl Stub {
-    fn client(&self) -> Result<PeerClient<InterceptedService<Channel, Stamp>>, PeerError> {
-        Ok(PeerClient::with_interceptor(self.channel.clone()?, self.stamp.clone())
+    fn client(&self) -> Result<PeerClient<InterceptedService<Channel, CallMetadata>>, PeerError> {
+        Ok(PeerClient::with_interceptor(self.channel.clone()?, self.call_metadata.clone())
             .max_decoding_message_size(self.message_bytes_max)
             .max_encoding_message_size(self.message_bytes_max))
     }

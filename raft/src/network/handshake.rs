@@ -41,7 +41,7 @@ fn ascii(value: String) -> MetadataValue<Ascii> {
 
 /// Adds the metadata of a call.
 #[derive(Clone)]
-pub(super) struct Stamp {
+pub(super) struct CallMetadata {
     cluster: MetadataValue<Ascii>,
     group: MetadataValue<Ascii>,
     from: MetadataValue<Ascii>,
@@ -51,7 +51,7 @@ pub(super) struct Stamp {
     stores: Arc<OnceLock<Stores>>,
 }
 
-impl Stamp {
+impl CallMetadata {
     pub(super) fn new(own: &PeerIdentity, target: NodeId, stores: Arc<OnceLock<Stores>>) -> Self {
         Self {
             cluster: ascii(hex(own.cluster_id)),
@@ -64,7 +64,7 @@ impl Stamp {
     }
 }
 
-impl Interceptor for Stamp {
+impl Interceptor for CallMetadata {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         let metadata = request.metadata_mut();
         metadata.insert(CLUSTER, self.cluster.clone());

@@ -18,10 +18,10 @@ use tidemark_state_machine::command::FEATURE_LEVEL_COMMON;
 
 use super::messages;
 use crate::{
-    activity::Activity,
     barrier::ReadIndex,
     clocks::Readings,
     convert,
+    counters::RaftCounters,
     environment::{Clock, Environment},
     machine::{Digests, Machine},
     peer::{Peer, PeerError, Stream},
@@ -31,9 +31,14 @@ use crate::{
     types::{NodeId, Types},
 };
 
+#[doc(hidden)]
+pub use CallStart as Asked;
+#[doc(hidden)]
+pub use PeerHandler as Upcalls;
+
 /// What the node answers itself.
 #[async_trait]
-pub trait Upcalls: Send + Sync + 'static {
+pub trait PeerHandler: Send + Sync + 'static {
     /// Requests that other members forwarded.
     async fn forward(
         &self,
@@ -70,7 +75,7 @@ pub trait Upcalls: Send + Sync + 'static {
 
 /// The beginning of a call, by the monotonic clock of the member that makes it.
 #[derive(Clone, Copy, Debug)]
-pub struct Asked(Duration);
+pub struct CallStart(Duration);
 
 /// What a member knows about the others from their messages.
 pub struct Contacts {
@@ -124,12 +129,12 @@ impl Contacts {
     }
 
     /// When a call begins whose answer will say what the other member's clock shows.
-    pub fn ask(&self) -> Asked {
-        Asked(self.clock.monotonic())
+    pub fn ask(&self) -> CallStart {
+        CallStart(self.clock.monotonic())
     }
 
     /// Takes over what the wall clock of `node` showed, according to the answer that has just come.
-    pub fn learn_clock(&self, node: NodeId, asked: Asked, wall_clock_ms: u64) {
+    pub fn learn_clock(&self, node: NodeId, asked: CallStart, wall_clock_ms: u64) {
         self.readings.lock().note(node, asked.0, self.clock.monotonic(), wall_clock_ms);
     }
 
@@ -193,11 +198,11 @@ pub(crate) struct Service<RT: AsyncRuntime> {
     pub(crate) environment: Environment,
     pub(crate) contacts: Arc<Contacts>,
     pub(crate) stores: Stores,
-    pub(crate) activity: Arc<Activity>,
+    pub(crate) activity: Arc<RaftCounters>,
     pub(crate) digests: Arc<Digests>,
     pub(crate) read_index: ReadIndex,
     pub(crate) receiver: snapshot::Receiver,
-    pub(crate) upcalls: Arc<OnceLock<Arc<dyn Upcalls>>>,
+    pub(crate) peer_handler: Arc<OnceLock<Arc<dyn PeerHandler>>>,
 }
 
 fn malformed(error: messages::Malformed) -> PeerError {
@@ -221,8 +226,8 @@ impl<RT: AsyncRuntime> Service<RT> {
         messages::append_request_from::<RT>(message).map_err(malformed)
     }
 
-    fn upcalls(&self) -> Result<&Arc<dyn Upcalls>, PeerError> {
-        self.upcalls.get().ok_or_else(|| PeerError::Unavailable("the member is starting".to_owned()))
+    fn peer_handler(&self) -> Result<&Arc<dyn PeerHandler>, PeerError> {
+        self.peer_handler.get().ok_or_else(|| PeerError::Unavailable("the member is starting".to_owned()))
     }
 }
 
@@ -322,32 +327,32 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         &self,
         requests: Stream<peer::ForwardRequest>,
     ) -> Result<Stream<Result<peer::ForwardResponse, PeerError>>, PeerError> {
-        self.upcalls()?.forward(requests).await
+        self.peer_handler()?.forward(requests).await
     }
 
     async fn describe(&self, _: peer::DescribeRequest) -> Result<peer::DescribeResponse, PeerError> {
-        self.upcalls()?.describe().await
+        self.peer_handler()?.describe().await
     }
 
     async fn list_subscriptions(
         &self,
         request: peer::ListSubscriptionsRequest,
     ) -> Result<peer::ListSubscriptionsResponse, PeerError> {
-        self.upcalls()?.list_subscriptions(request).await
+        self.peer_handler()?.list_subscriptions(request).await
     }
 
     async fn consume(
         &self,
         requests: Stream<peer::ConsumeRequest>,
     ) -> Result<Stream<Result<peer::ConsumeResponse, PeerError>>, PeerError> {
-        self.upcalls()?.consume(requests).await
+        self.peer_handler()?.consume(requests).await
     }
 
     async fn describe_groups(
         &self,
         request: peer::DescribeGroupsRequest,
     ) -> Result<peer::DescribeGroupsResponse, PeerError> {
-        self.upcalls()?.describe_groups(request).await
+        self.peer_handler()?.describe_groups(request).await
     }
 
     async fn get_digest(
@@ -362,6 +367,6 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         &self,
         request: peer::ChangeMembersRequest,
     ) -> Result<peer::ChangeMembersResponse, PeerError> {
-        self.upcalls()?.change_members(request).await
+        self.peer_handler()?.change_members(request).await
     }
 }

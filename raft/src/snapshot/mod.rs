@@ -15,11 +15,14 @@ use std::sync::Arc;
 use tidemark_storage::contract::Snapshot;
 
 pub use block::BlockError;
-pub use rate_limit::Pace;
+pub use rate_limit::RateLimit;
 pub(crate) use receive::{Received, Receiver, Reception};
 pub(crate) use send::send;
 
 use crate::types::{LogId, StoredMembership, Vote};
+
+#[doc(hidden)]
+pub use RateLimit as Pace;
 
 /// Version of the stream's format.
 pub(crate) const FORMAT_VERSION: u32 = 1;

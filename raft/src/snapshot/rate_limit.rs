@@ -6,12 +6,12 @@ use tokio::time::Instant;
 
 /// When the next block of a stream may leave.
 #[derive(Clone, Copy, Debug)]
-pub struct Pace {
+pub struct RateLimit {
     due: Instant,
     bytes_per_second: u64,
 }
 
-impl Pace {
+impl RateLimit {
     /// A stream that begins now.
     pub fn new(bytes_per_second: u64) -> Self {
         Self { due: Instant::now(), bytes_per_second }

@@ -34,7 +34,7 @@ impl Rows {
     /// The rows of one boundary, and those that say which state they are of.
     pub(crate) fn of_boundary(view: Arc<dyn Snapshot>, boundary: BoundaryHash) -> Self {
         let own = tables::boundary_key(boundary);
-        let own = KeyRange { upper: Some(tables::behind(&own)), lower: Some(own) };
+        let own = KeyRange { upper: Some(tables::just_after(&own)), lower: Some(own) };
         let tables = tables::TABLES_OF_BOUNDARY.map(|tag| tables::boundary_range(tag, boundary));
         let mut rest = vec![own, tables::table_range(tables::METADATA)];
         rest.extend(tables);
@@ -58,7 +58,7 @@ impl Rows {
                 if block.bytes() < block_bytes {
                     return ControlFlow::Continue(());
                 }
-                last = Some(tables::behind(key));
+                last = Some(tables::just_after(key));
                 ControlFlow::Break(())
             })?;
             match last {

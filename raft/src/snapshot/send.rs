@@ -4,13 +4,13 @@ use bytes::Bytes;
 use futures::StreamExt;
 use tidemark_proto::peer;
 
-use super::{FORMAT_VERSION, Header, Options, Source, rate_limit::Pace, rows::Rows};
+use super::{FORMAT_VERSION, Header, Options, Source, rate_limit::RateLimit, rows::Rows};
 use crate::{convert, environment::Environment, peer::Stream};
 
 /// What is still to be sent.
 enum Stage {
     Header(peer::SnapshotHeader),
-    Rows(Box<Rows>, Pace),
+    Rows(Box<Rows>, RateLimit),
     End,
 }
 
@@ -36,11 +36,13 @@ pub(crate) fn send(
     futures::stream::unfold(state, |(stage, source, environment, options)| async move {
         match stage {
             Stage::Header(header) => {
-                let stage =
-                    Stage::Rows(Box::new(Rows::new(source?.snapshot)), Pace::new(options.bytes_per_second));
+                let stage = Stage::Rows(
+                    Box::new(Rows::new(source?.snapshot)),
+                    RateLimit::new(options.bytes_per_second),
+                );
                 Some((chunk(peer::snapshot_chunk::Part::Header(header)), (stage, None, environment, options)))
             }
-            Stage::Rows(rows, pace) => next(rows, pace, environment, options).await,
+            Stage::Rows(rows, rate_limit) => next(rows, rate_limit, environment, options).await,
             Stage::End => None,
         }
     })
@@ -51,11 +53,11 @@ type State = (Stage, Option<Source>, Environment, Options);
 
 async fn next(
     mut rows: Box<Rows>,
-    mut pace: Pace,
+    mut rate_limit: RateLimit,
     environment: Environment,
     options: Options,
 ) -> Option<(peer::SnapshotChunk, State)> {
-    pace.wait().await;
+    rate_limit.wait().await;
     let block_bytes = options.block_bytes;
     let read = environment.background(move || rows.next_block(block_bytes).map(|block| (block, rows))).await;
     let (block, rows) = read
@@ -63,8 +65,8 @@ async fn next(
         .ok()?;
     let (part, stage) = match block {
         Some(block) => {
-            pace.sent(block.compressed.len());
-            (peer::snapshot_chunk::Part::Block(block), Stage::Rows(rows, pace))
+            rate_limit.sent(block.compressed.len());
+            (peer::snapshot_chunk::Part::Block(block), Stage::Rows(rows, rate_limit))
         }
         None => (peer::snapshot_chunk::Part::Trailer(rows.trailer()), Stage::End),
     };

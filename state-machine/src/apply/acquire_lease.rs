@@ -12,13 +12,13 @@ use crate::{
 
 pub(super) fn apply(state: &mut State<'_>, acquire: &AcquireLease) -> Result<Outcome, Fault> {
     let now_ms = state.advance_clock(acquire.time_ms)?;
-    if acquire.event_id <= state.memory.last_id {
-        return Ok(Outcome::StaleBatch { last_id: state.memory.last_id });
+    if acquire.event_id <= state.cache.last_id {
+        return Ok(Outcome::StaleBatch { last_id: state.cache.last_id });
     }
     state.observe_id(acquire.event_id);
     Ok(Outcome::AcquireLease(match rejects(state, acquire)? {
         Some(rejection) => AcquireLeaseOutcome::Rejected(rejection),
-        None => grant(state, acquire, state.memory.lease_time.at(now_ms))?,
+        None => grant(state, acquire, state.cache.lease_time.at(now_ms))?,
     }))
 }
 

@@ -7,7 +7,7 @@ use tidemark_storage::{
     tables::{ConditionalKey, IdempotencyKey},
 };
 
-use super::tail_check::{self, Tail};
+use super::tail_check::{self, TailResult};
 use crate::{
     boundary::Boundary,
     catalog,
@@ -20,7 +20,7 @@ use crate::{
     outcome::{AppendOutcome, AppendRejection, DELAY_MS_MAX, Outcome, WrittenEvents},
     seeded,
     state::State,
-    stored_event::{Times, append_times},
+    stored_event::{EventTimes, append_times},
     tracking, write_contexts,
 };
 
@@ -30,11 +30,11 @@ pub(crate) const EXPIRED_ROWS_PER_REQUEST_MAX: usize = 2;
 
 pub(super) fn apply(state: &mut State<'_>, batch: &AppendBatch) -> Result<Outcome, Fault> {
     // First of all, so that every request of the entry goes by one time.
-    let before_ms = state.memory.clock.0;
+    let before_ms = state.cache.clock.0;
     let now_ms = state.advance_clock(batch.time_ms)?;
     let now_ms = if seeded!(ClockAfterRequests) { before_ms } else { now_ms };
-    if batch.first_event_id <= state.memory.last_id && !seeded!(IdsUnchecked) {
-        return Ok(Outcome::StaleBatch { last_id: state.memory.last_id });
+    if batch.first_event_id <= state.cache.last_id && !seeded!(IdsUnchecked) {
+        return Ok(Outcome::StaleBatch { last_id: state.cache.last_id });
     }
     expiry::remove_expired(state, now_ms, EXPIRED_ROWS_PER_REQUEST_MAX * batch.requests.len())?;
     let mut next_id = batch.first_event_id;
@@ -59,7 +59,7 @@ pub(super) fn apply(state: &mut State<'_>, batch: &AppendBatch) -> Result<Outcom
 #[derive(Default)]
 struct Lists {
     accepted: expiry::Accepted,
-    contexts: write_contexts::Added,
+    contexts: write_contexts::NewContexts,
     entries: NewEntries,
 }
 
@@ -82,7 +82,7 @@ fn append(
     let mut expired = None;
     if let Some(idempotency) = &request.idempotency {
         let key = IdempotencyKey { boundary: request.boundary, key_hash: idempotency.key_hash };
-        let known = if state.memory.newest_keys.may_have(&state.overlay, &key, now_ms)? {
+        let known = if state.cache.recent_keys.may_have(&state.overlay, &key, now_ms)? {
             idempotency::lookup(&state.overlay, &key)?
         } else {
             None
@@ -105,12 +105,12 @@ fn append(
     }
     if let (Some(context), Some(checked)) = (&request.context, &request.checked) {
         match tail_check::check(state, context, checked, &target.boundary, now_ms)? {
-            Tail::Holds => {}
-            Tail::Conflict { observation_index, expected, actual } => {
+            TailResult::Holds => {}
+            TailResult::Conflict { observation_index, expected, actual } => {
                 let conflict = AppendRejection::ContextConflict { observation_index, expected, actual };
                 return Ok(AppendOutcome::Rejected(conflict));
             }
-            Tail::Outdated => return Ok(AppendOutcome::Rejected(AppendRejection::ContextOutdated)),
+            TailResult::Outdated => return Ok(AppendOutcome::Rejected(AppendRejection::ContextOutdated)),
         }
     }
     let change = if target.hash == catalog::admin_hash() {
@@ -259,8 +259,8 @@ pub(crate) struct Placement {
 
 impl Placement {
     /// The times of an event of an entry at `now_ms`, in a save whose first event is at `first`.
-    pub(crate) fn times(&self, now_ms: u64, first: Position) -> Times {
-        Times {
+    pub(crate) fn times(&self, now_ms: u64, first: Position) -> EventTimes {
+        EventTimes {
             appended_at_ms: now_ms,
             happened_at_ms: self.happened_at_ms,
             expires_at_ms: self.expires_at_ms,

@@ -12,8 +12,8 @@ use crate::{
 
 pub(super) fn apply(state: &mut State<'_>, bootstrap: &Bootstrap) -> Result<Outcome, Fault> {
     let now_ms = state.advance_clock(bootstrap.time_ms)?;
-    if bootstrap.event_id <= state.memory.last_id {
-        return Ok(Outcome::StaleBatch { last_id: state.memory.last_id });
+    if bootstrap.event_id <= state.cache.last_id {
+        return Ok(Outcome::StaleBatch { last_id: state.cache.last_id });
     }
     state.observe_id(bootstrap.event_id);
     let hash = catalog::admin_hash();
@@ -31,9 +31,9 @@ pub(super) fn apply(state: &mut State<'_>, bootstrap: &Bootstrap) -> Result<Outc
     catalog::begin_life(state, hash, bootstrap.event_id)?;
     let admin = Boundary::new(definition, bootstrap.event_id, now_ms, BoundaryState::Active);
     state.put_boundary(hash, admin.clone());
-    if state.memory.is_first_format {
+    if state.cache.is_first_format {
         adopt(state, &admin)?;
     }
-    state.memory.catalog_changed = true;
+    state.cache.catalog_changed = true;
     Ok(Outcome::Bootstrapped)
 }

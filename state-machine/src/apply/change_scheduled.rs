@@ -14,7 +14,7 @@ use crate::{
     outcome::{ChangeScheduledOutcome, DELAY_MS_MAX, Outcome, ScheduleRejection},
     seeded,
     state::State,
-    stored_event::{Event, Times},
+    stored_event::{Event, EventTimes},
 };
 
 pub(super) fn apply(state: &mut State<'_>, change: &ChangeScheduled) -> Result<Outcome, Fault> {
@@ -69,7 +69,7 @@ fn changed(
         return Ok(Ok(ChangeScheduledOutcome::Moved(key.position())));
     }
     let happened_at_ms = moved.bucket.get() * width_ms;
-    let times = Times {
+    let times = EventTimes {
         appended_at_ms: event.stored.appended_at_ms,
         happened_at_ms,
         // It lives as long as before.

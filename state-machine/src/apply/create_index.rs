@@ -15,8 +15,8 @@ use crate::{
 
 pub(super) fn apply(state: &mut State<'_>, create: &CreateIndex) -> Result<Outcome, Fault> {
     let now_ms = state.advance_clock(create.time_ms)?;
-    if create.event_id <= state.memory.last_id {
-        return Ok(Outcome::StaleBatch { last_id: state.memory.last_id });
+    if create.event_id <= state.cache.last_id {
+        return Ok(Outcome::StaleBatch { last_id: state.cache.last_id });
     }
     state.observe_id(create.event_id);
     Ok(Outcome::CreateIndex(match check(state, create)? {

@@ -21,7 +21,7 @@ use crate::{
     outcome::{EraseOutcome, Outcome},
     seeded,
     state::State,
-    stored_event::Times,
+    stored_event::EventTimes,
 };
 
 /// Rows that one step removes: a few milliseconds, for which everybody waits.
@@ -88,7 +88,7 @@ fn erase_from(state: &mut State<'_>, boundary: &Boundary, from: &Bytes) -> Resul
             keys
         };
         if keys.len() == most {
-            return Ok(keys.last().map(|last| tables::behind(last)));
+            return Ok(keys.last().map(|last| tables::just_after(last)));
         }
         room -= keys.len();
     }
@@ -105,7 +105,7 @@ fn erase_events(
     let mut rows = Vec::new();
     let mut fault = None;
     state.overlay.scan(range, Direction::Ascending, &mut |key, value| {
-        match Times::decode_from(key, value) {
+        match EventTimes::decode_from(key, value) {
             Ok(times) => rows.push((Bytes::copy_from_slice(key), times)),
             Err(error) => fault = Some(error),
         }

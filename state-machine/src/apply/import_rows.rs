@@ -47,7 +47,7 @@ fn imported(state: &mut State<'_>, import: &ImportRows, now_ms: u64) -> Result<I
             last_id = last_id.max(event.event_id);
         }
     }
-    if last_id > state.memory.last_id {
+    if last_id > state.cache.last_id {
         state.observe_id(last_id);
     }
     for (kind, key, value) in new {

@@ -44,7 +44,7 @@ use crate::{
 /// Applies `command` to `state`.
 pub(crate) fn apply(state: &mut State<'_>, command: &Command) -> Result<Outcome, Fault> {
     match command {
-        Command::AppendBatch(batch) if state.memory.is_first_format => {
+        Command::AppendBatch(batch) if state.cache.is_first_format => {
             first_format::log::append_batch(state, batch)
         }
         Command::AppendBatch(batch) => append_batch::apply(state, batch),

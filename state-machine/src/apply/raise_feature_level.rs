@@ -6,9 +6,9 @@ use tidemark_storage::{metadata::encode_u64, tables};
 use crate::{command::RaiseFeatureLevel, outcome::Outcome, state::State};
 
 pub(super) fn apply(state: &mut State<'_>, raise: &RaiseFeatureLevel) -> Outcome {
-    if raise.level > state.memory.feature_level {
-        state.memory.feature_level = raise.level;
+    if raise.level > state.cache.feature_level {
+        state.cache.feature_level = raise.level;
         state.overlay.put(tables::feature_level_key(), encode_u64(raise.level.into()));
     }
-    Outcome::RaisedFeatureLevel { level: state.memory.feature_level }
+    Outcome::RaisedFeatureLevel { level: state.cache.feature_level }
 }

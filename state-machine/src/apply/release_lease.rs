@@ -4,7 +4,7 @@ use crate::{command::ReleaseLease, fault::Fault, outcome::Outcome, state::State}
 
 pub(super) fn apply(state: &mut State<'_>, release: &ReleaseLease) -> Result<Outcome, Fault> {
     let now_ms = state.advance_clock(release.time_ms)?;
-    let now_ms = state.memory.lease_time.at(now_ms);
+    let now_ms = state.cache.lease_time.at(now_ms);
     let released = state.change_leases(|leases, rows| {
         let fence = &release.lease;
         let held = leases.held(&fence.lease, now_ms);

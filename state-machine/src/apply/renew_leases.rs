@@ -4,7 +4,7 @@ use crate::{command::RenewLeases, fault::Fault, lease::Lease, outcome::Outcome, 
 
 pub(super) fn apply(state: &mut State<'_>, renew: &RenewLeases) -> Result<Outcome, Fault> {
     let now_ms = state.advance_clock(renew.time_ms)?;
-    let now_ms = state.memory.lease_time.at(now_ms);
+    let now_ms = state.cache.lease_time.at(now_ms);
     let renewed = state.change_leases(|leases, rows| {
         let renewed = renew.leases.iter().map(|fence| {
             let held = leases.held(&fence.lease, now_ms).copied();

@@ -7,7 +7,7 @@ use tidemark_storage::{EventId, EventKey, Position, tables};
 
 use super::{
     append_batch::id_after,
-    tail_check::{self, Tail},
+    tail_check::{self, TailResult},
 };
 use crate::{
     boundary::{Boundary, BoundaryState},
@@ -16,21 +16,21 @@ use crate::{
     context::{CheckedHistory, Observation},
     fault::Fault,
     outcome::{Outcome, ResolutionOutcome},
-    read::{Asked, latest},
+    read::{PreparedQuery, latest},
     seeded,
     state::State,
-    stored_event::Times,
+    stored_event::EventTimes,
     write_contexts,
 };
 
 pub(super) fn apply(state: &mut State<'_>, resolve: &ResolveConditional) -> Result<Outcome, Fault> {
     let now_ms = state.advance_clock(resolve.time_ms)?;
-    if resolve.first_event_id <= state.memory.last_id {
-        return Ok(Outcome::StaleBatch { last_id: state.memory.last_id });
+    if resolve.first_event_id <= state.cache.last_id {
+        return Ok(Outcome::StaleBatch { last_id: state.cache.last_id });
     }
     let mut next_id = resolve.first_event_id;
     let mut outcomes = Vec::with_capacity(resolve.resolutions.len());
-    let mut contexts = write_contexts::Added::default();
+    let mut contexts = write_contexts::NewContexts::default();
     for resolution in &resolve.resolutions {
         outcomes.push(resolve_one(state, resolution, next_id, now_ms, &mut contexts)?);
         // One that does not happen takes its id too: the leader numbered them before it knew.
@@ -48,7 +48,7 @@ fn resolve_one(
     resolution: &Resolution,
     event_id: EventId,
     now_ms: u64,
-    contexts: &mut write_contexts::Added,
+    contexts: &mut write_contexts::NewContexts,
 ) -> Result<ResolutionOutcome, Fault> {
     let boundary = state.boundary(resolution.event.boundary)?.cloned();
     let Some(boundary) = boundary.filter(|known| known.state == BoundaryState::Active) else {
@@ -63,7 +63,7 @@ fn resolve_one(
     }
     let dropped = match &resolution.verdict {
         FireOrDrop::Fire(checked) => match still_holds(state, &event, checked, &boundary, now_ms)? {
-            Tail::Holds => {
+            TailResult::Holds => {
                 let position = fire(state, &boundary, &event, event_id, now_ms)?;
                 contexts.add(state, boundary.hash(), position, &event.fire_if);
                 if !seeded!(FiresAgain) {
@@ -72,10 +72,10 @@ fn resolve_one(
                 }
                 return Ok(ResolutionOutcome::Happened(position));
             }
-            Tail::Conflict { observation_index, expected, actual } => {
+            TailResult::Conflict { observation_index, expected, actual } => {
                 Some(DroppedEvent { observation_index, expected, actual })
             }
-            Tail::Outdated => None,
+            TailResult::Outdated => None,
         },
         FireOrDrop::Drop { observation_index, actual } => {
             let observation = event.fire_if.observations().get(*observation_index as usize);
@@ -103,10 +103,10 @@ fn still_holds(
     checked: &CheckedHistory,
     boundary: &Boundary,
     now_ms: u64,
-) -> Result<Tail, Fault> {
+) -> Result<TailResult, Fault> {
     if checked.observed_expires_at_ms.len() != event.fire_if.observations().len() {
         // It is about other observations, so it says nothing about these.
-        return Ok(Tail::Outdated);
+        return Ok(TailResult::Outdated);
     }
     tail_check::check(state, &event.fire_if, checked, boundary, now_ms)
 }
@@ -121,7 +121,7 @@ fn fire(
 ) -> Result<Position, Fault> {
     let key = EventKey { boundary: pending.key.boundary, bucket: boundary.clock_bucket(now_ms), event_id };
     let event = pending.to_event(boundary)?;
-    let value = event.with_times(&Times {
+    let value = event.with_times(&EventTimes {
         appended_at_ms: pending.appended_at_ms,
         happened_at_ms: now_ms,
         expires_at_ms: pending.ttl_ms.and_then(|ttl_ms| now_ms.checked_add(ttl_ms.get())),
@@ -147,7 +147,7 @@ fn is_refuted(
         let key = EventKey::at(boundary.hash(), position);
         let physical = tables::event_key(&key);
         let Some(value) = state.overlay.get(&physical)? else { return Ok(false) };
-        let asked = Asked::new(observation.query.clone());
+        let asked = PreparedQuery::new(observation.query.clone());
         let is_there = key.bucket <= boundary.clock_bucket(now_ms);
         Ok::<_, Fault>(is_there && latest::visible_match(&physical, &value, &asked, now_ms)?.is_some())
     };

@@ -40,7 +40,7 @@ pub(super) fn apply(state: &mut State<'_>, sweep: &Sweep) -> Result<Outcome, Fau
 
 /// Removes schedule rows; gives how many.
 fn remove_happened(state: &mut State<'_>, now_ms: u64) -> Result<usize, Fault> {
-    let range = behind(happened_until(now_ms), &state.memory.swept.schedule);
+    let range = behind(happened_until(now_ms), &state.cache.swept.schedule);
     let rows = some_keys(&state.overlay, &range, ROWS_MAX)?;
     for row in &rows {
         let (_, key) = tables::parse_schedule_key(row)?;
@@ -52,7 +52,7 @@ fn remove_happened(state: &mut State<'_>, now_ms: u64) -> Result<usize, Fault> {
         state.overlay.delete(row.clone());
     }
     if let Some(last) = rows.last() {
-        state.memory.swept.schedule = last.clone();
+        state.cache.swept.schedule = last.clone();
     }
     Ok(rows.len())
 }
@@ -60,7 +60,7 @@ fn remove_happened(state: &mut State<'_>, now_ms: u64) -> Result<usize, Fault> {
 /// Removes events; whether there may be more.
 fn remove_expired(state: &mut State<'_>, now_ms: u64, room: usize) -> Result<bool, Fault> {
     let until_ms = if seeded!(SweepsAhead) { now_ms + 1_000 } else { now_ms };
-    let range = behind(expired_until(until_ms), &state.memory.swept.expiry);
+    let range = behind(expired_until(until_ms), &state.cache.swept.expiry);
     let rows = some_keys(&state.overlay, &range, room)?;
     let mut bytes = 0;
     for row in &rows {
@@ -79,14 +79,14 @@ fn remove_expired(state: &mut State<'_>, now_ms: u64, room: usize) -> Result<boo
             state.remove_event(&boundary, &Event::decode(key, value.clone())?, value.len())?;
         }
         state.overlay.delete(row.clone());
-        state.memory.swept.expiry = row.clone();
+        state.cache.swept.expiry = row.clone();
     }
     Ok(rows.len() == room)
 }
 
 /// Removes outcomes of conditional events; whether there may be more.
 fn remove_forgotten(state: &mut State<'_>, now_ms: u64) -> Result<bool, Fault> {
-    let range = behind(forgotten_until(now_ms), &state.memory.swept.outcomes);
+    let range = behind(forgotten_until(now_ms), &state.cache.swept.outcomes);
     let rows = some_keys(&state.overlay, &range, OUTCOMES_MAX)?;
     for row in &rows {
         let (_, Expiring::Outcome(key)) = tables::parse_expiry_key(row)? else {
@@ -96,7 +96,7 @@ fn remove_forgotten(state: &mut State<'_>, now_ms: u64) -> Result<bool, Fault> {
         state.overlay.delete(row.clone());
     }
     if let Some(last) = rows.last() {
-        state.memory.swept.outcomes = last.clone();
+        state.cache.swept.outcomes = last.clone();
     }
     Ok(rows.len() == OUTCOMES_MAX)
 }

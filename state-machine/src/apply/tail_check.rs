@@ -17,7 +17,7 @@ use crate::{
 
 /// What the tail says about a context that held at a frontier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Tail {
+pub(super) enum TailResult {
     /// It still holds.
     Holds,
     /// This observation, the first one of its kind, does not hold.
@@ -41,9 +41,9 @@ pub(super) fn check(
     checked: &CheckedHistory,
     boundary: &Boundary,
     now_ms: u64,
-) -> Result<Tail, Fault> {
+) -> Result<TailResult, Fault> {
     if seeded!(NoTailCheck) {
-        return Ok(Tail::Holds);
+        return Ok(TailResult::Holds);
     }
     let CheckedHistory { frontier, observed_expires_at_ms, .. } = checked;
     // A window may remember events that were removed since; without one they are not there.
@@ -51,18 +51,22 @@ pub(super) fn check(
     let frontier = removed_to.max(*frontier);
     for ((index, observation), expires_at_ms) in (0..).zip(context.observations()).zip(observed_expires_at_ms)
     {
-        let (overlay, windows) = (&state.overlay, &mut state.memory.windows);
+        let (overlay, windows) = (&state.overlay, &mut state.cache.windows);
         let actual = windows.latest_match(overlay, boundary, observation, frontier, now_ms)?;
-        let is_of_batch = actual.prepare_position > state.memory.last_id.get() as i64;
+        let is_of_batch = actual.prepare_position > state.cache.last_id.get() as i64;
         if actual != Position::NONE && !(seeded!(BatchBlind) && is_of_batch) {
-            return Ok(Tail::Conflict { observation_index: index, expected: observation.position, actual });
+            return Ok(TailResult::Conflict {
+                observation_index: index,
+                expected: observation.position,
+                actual,
+            });
         }
         // Nothing newer matches, and what was observed is gone: something older is the latest match now.
         let has_expired = expires_at_ms.is_some_and(|expires_at_ms| expires_at_ms <= now_ms);
         let is_removed = observation.position != Position::NONE && observation.position <= removed_to;
         if has_expired || is_removed {
-            return Ok(Tail::Outdated);
+            return Ok(TailResult::Outdated);
         }
     }
-    Ok(Tail::Holds)
+    Ok(TailResult::Holds)
 }

@@ -4,7 +4,7 @@ use prost::Message;
 use tidemark_proto::record::StoredEvent;
 use tidemark_storage::{BoundaryHash, EventId, Position, tables};
 
-use super::{ADMIN_BOUNDARY, CatalogEvent, Life};
+use super::{ADMIN_BOUNDARY, BoundaryLife, CatalogEvent};
 use crate::{
     boundary::{
         self, Boundary, BoundaryDefinition, BoundaryState, DESCRIPTION_BYTES_MAX, Erasure,
@@ -39,7 +39,7 @@ pub(crate) fn admit(
     let parsed = stored.and_then(|stored| CatalogEvent::parse(&stored.event_type, &stored.data).ok());
     let Some(event) = parsed else { return Ok(Err(CatalogRejection::Malformed)) };
     let before = state.boundary(BoundaryHash::of(event.name()))?.map(|known| (**known).clone());
-    Ok(match fits(&event, before.as_ref(), state.memory.clock.0) {
+    Ok(match fits(&event, before.as_ref(), state.cache.clock.0) {
         Some(rejection) => Err(rejection),
         None => Ok(Change { event, before }),
     })
@@ -109,7 +109,11 @@ fn refuses_creation(definition: &BoundaryDefinition, before: Option<&Boundary>) 
     }
 }
 
-fn not_in(before: Option<&Boundary>, life: &Life, states: &[BoundaryState]) -> Option<CatalogRejection> {
+fn not_in(
+    before: Option<&Boundary>,
+    life: &BoundaryLife,
+    states: &[BoundaryState],
+) -> Option<CatalogRejection> {
     if seeded!(CatalogUnchecked) {
         return before.is_none().then_some(CatalogRejection::Outdated);
     }
@@ -155,12 +159,12 @@ pub(crate) fn take_effect(
         (CatalogEvent::Deleted(_), Some(known)) => {
             state.forget_indexes(hash, known.incarnation);
             // From now on all entries of its indexes are to be removed.
-            state.memory.indexes_changed = true;
+            state.cache.indexes_changed = true;
             Boundary { state: BoundaryState::Deleted, changed_at: position, erasure: None, ..known }
         }
     };
     state.put_boundary(hash, changed);
-    state.memory.catalog_changed = true;
+    state.cache.catalog_changed = true;
     Ok(())
 }
 
@@ -191,6 +195,6 @@ pub(crate) fn begin_life(
     let mut progress = Progress::load(&state.overlay, hash)?;
     progress.set(type_prefix(incarnation), None);
     state.overlay.put(tables::local_indexes_key(hash), progress.encode());
-    state.memory.indexes_changed = true;
+    state.cache.indexes_changed = true;
     Ok(())
 }

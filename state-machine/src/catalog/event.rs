@@ -36,30 +36,30 @@ pub enum CatalogEvent {
     /// `BoundaryImported`: it has all of them, and is prepared to take events.
     Imported {
         /// Which one.
-        life: Life,
+        life: BoundaryLife,
         /// The replicated clock of the other cluster when the rows were read there, milliseconds since 1970.
         clock_ms: u64,
         /// Every event up to here had been removed there; [`Position::NONE`]: none had.
         removed_to: Position,
     },
     /// `BoundaryActivated`: it takes events.
-    Activated(Life),
+    Activated(BoundaryLife),
     /// `BoundaryProvisioningFailed`: it cannot be prepared.
     ProvisioningFailed {
         /// Which one.
-        life: Life,
+        life: BoundaryLife,
         /// Why.
         error: String,
     },
     /// `BoundaryDeactivated`: it takes no more requests, and its data is to be removed.
-    Deactivated(Life),
+    Deactivated(BoundaryLife),
     /// `BoundaryDeleted`: its data is gone.
-    Deleted(Life),
+    Deleted(BoundaryLife),
 }
 
 /// One life of a boundary.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Life {
+pub struct BoundaryLife {
     /// The name.
     pub name: String,
     /// The event id of its `BoundaryCreated`.
@@ -159,7 +159,7 @@ impl CatalogEvent {
     }
 
     fn data(&self) -> Bytes {
-        let of_life = |life: &Life, error: &str| {
+        let of_life = |life: &BoundaryLife, error: &str| {
             let error = error[..error.floor_char_boundary(ERROR_BYTES_MAX)].to_owned();
             LifeData {
                 name: life.name.clone(),
@@ -210,7 +210,7 @@ impl CatalogEvent {
         let LifeData { name, incarnation, error, clock_ms, removed_to } =
             serde_json::from_slice(data).map_err(|_| MalformedCatalogEvent)?;
         let incarnation = EventId::new(incarnation).map_err(|_| MalformedCatalogEvent)?;
-        let life = Life { name, incarnation };
+        let life = BoundaryLife { name, incarnation };
         match event_type {
             ACTIVATED => Ok(Self::Activated(life)),
             IMPORTED => Ok(Self::Imported {
@@ -236,8 +236,8 @@ fn json(data: &impl Serialize) -> Bytes {
 mod tests {
     use super::*;
 
-    fn life() -> Life {
-        Life { name: "orders".into(), incarnation: EventId::new(7).expect("in range") }
+    fn life() -> BoundaryLife {
+        BoundaryLife { name: "orders".into(), incarnation: EventId::new(7).expect("in range") }
     }
 
     fn all() -> [CatalogEvent; 7] {

@@ -24,8 +24,11 @@ mod event;
 use tidemark_storage::BoundaryHash;
 
 pub(crate) use change::{admit, begin_life, take_effect};
-pub use event::{CatalogEvent, Life, MalformedCatalogEvent, NAME_ATTRIBUTE};
+pub use event::{BoundaryLife, CatalogEvent, MalformedCatalogEvent, NAME_ATTRIBUTE};
 pub(crate) use event::{is_about_import, removes_settled};
+
+#[doc(hidden)]
+pub use BoundaryLife as Life;
 
 /// The boundary whose events are the catalog. It comes with the cluster.
 pub const ADMIN_BOUNDARY: &str = "tidemark_admin";

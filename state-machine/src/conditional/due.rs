@@ -13,7 +13,7 @@ use super::rows;
 use crate::{
     command::{AppendRequest, Due, EventToAppend, FireOrDrop, Resolution},
     fault::Fault,
-    read::{self, HistoryCheck, HistoryView, Rows},
+    read::{self, HistoryCheck, HistoryView, RowBudget},
     schedule,
 };
 
@@ -57,7 +57,7 @@ pub fn due_events(
         }
         let Some((request, row_bytes)) = as_save(source, &key)? else { continue };
         bytes += row_bytes;
-        let checked = view.check(&request, &mut Rows(search_keys))?;
+        let checked = view.check(&request, &mut RowBudget(search_keys))?;
         match verdict(&checked) {
             Some(verdict) => found.resolutions.push(Resolution { event: key, verdict }),
             None if matches!(checked, HistoryCheck::OverBudget { .. }) => found.long.push(key),

@@ -41,17 +41,14 @@ pub(crate) fn next_end(source: &(impl Read + ?Sized), key: &ConditionalKey) -> R
 impl State<'_> {
     /// Keeps an event until its time has come, which is not yet.
     pub(crate) fn put_pending(&mut self, boundary: &Boundary, event: &PendingEvent) -> Result<(), Fault> {
-        assert!(
-            event.due_ms > self.memory.clock.0,
-            "whoever waits for what comes due looks behind the clock"
-        );
+        assert!(event.due_ms > self.cache.clock.0, "whoever waits for what comes due looks behind the clock");
         let row = event.encode();
         self.count(event.key.boundary, row.len(), true)?;
         let place = tables::pending_key(event.key.boundary, event.place(boundary));
         self.overlay.put(place, Bytes::new());
         self.overlay.put(tables::expiry_key(event.due_ms, &Expiring::Wait(event.key)), Bytes::new());
         self.overlay.put(tables::conditional_key(&event.key), row);
-        self.memory.upcoming.note_wait(event.due_ms);
+        self.cache.upcoming.note_wait(event.due_ms);
         Ok(())
     }
 
@@ -83,7 +80,7 @@ impl State<'_> {
         let row = Row { event: outcome, expires_at_ms: Some(expires_at_ms) };
         self.overlay.put(tables::conditional_key(&event.key), row.encode());
         self.overlay.put(tables::expiry_key(expires_at_ms, &Expiring::Outcome(event.key)), Bytes::new());
-        self.memory.upcoming.note_outcome(expires_at_ms);
+        self.cache.upcoming.note_outcome(expires_at_ms);
         Ok(())
     }
 }

@@ -41,7 +41,7 @@ use crate::{
 };
 
 pub use definition::GroupDefinition;
-pub(crate) use places::{Joined, Ledger};
+pub(crate) use places::{GroupPlaces, Joined};
 pub use read::{
     GroupPage, ParkedPage, SettledPage, Unfinished, group, groups, parked, progress, retries, retries_due,
     settled, unfinished,

@@ -18,7 +18,7 @@ use super::{
 use crate::{fault::Fault, seeded};
 
 /// The places of one group over pending writes. [`Self::store`] writes floor and counts.
-pub(crate) struct Ledger<'o, 'b> {
+pub(crate) struct GroupPlaces<'o, 'b> {
     pub(crate) overlay: &'o mut Overlay<'b>,
     boundary: BoundaryHash,
     epoch: EventId,
@@ -37,7 +37,7 @@ pub(crate) enum Joined {
     Nothing,
 }
 
-impl<'o, 'b> Ledger<'o, 'b> {
+impl<'o, 'b> GroupPlaces<'o, 'b> {
     /// Writes the rows of a new group whose deliveries begin behind `start`.
     pub(crate) fn begin(overlay: &'o mut Overlay<'b>, group: &Group, start: Position) {
         group.store(overlay);
@@ -100,7 +100,7 @@ impl<'o, 'b> Ledger<'o, 'b> {
     /// The first event behind `after`, up to `to`, that waits for another delivery.
     pub(crate) fn first_retry(&self, after: Position, to: Position) -> Result<Option<Position>, Fault> {
         let mut range = tables::group_places_range(self.boundary, GroupPlace::Retry, self.epoch);
-        range.lower = Some(tables::behind(&self.key(GroupPlace::Retry, after)));
+        range.lower = Some(tables::just_after(&self.key(GroupPlace::Retry, after)));
         let (first, _) = page(&*self.overlay, &range, Retry::decode, 1)?;
         Ok(first.first().map(|retry| retry.position).filter(|position| *position <= to))
     }
@@ -160,7 +160,7 @@ impl<'o, 'b> Ledger<'o, 'b> {
         count_max: usize,
     ) -> Result<(Vec<Position>, Option<Position>), Fault> {
         let mut range = places_from(self.boundary, GroupPlace::Parked, self.epoch, first);
-        range.upper = Some(tables::behind(&self.key(GroupPlace::Parked, last)));
+        range.upper = Some(tables::just_after(&self.key(GroupPlace::Parked, last)));
         let position = |physical: &[u8], _: &[u8]| Ok(tables::parse_group_place(physical)?);
         page(&*self.overlay, &range, position, count_max)
     }

@@ -22,12 +22,12 @@ use crate::{
     index::{BoundaryIndexes, progress::Progress},
     read,
     state::State,
-    stored_event::{Event, Outline, Times, append_times},
+    stored_event::{Event, EventHeader, EventTimes, append_times},
 };
 
 /// Adopts everything into the catalog whose boundary is `admin`; the clock has the time of the entry.
 pub(crate) fn adopt(state: &mut State<'_>, admin: &Boundary) -> Result<(), Fault> {
-    let last_id = state.memory.last_id;
+    let last_id = state.cache.last_id;
     let boundaries = read::boundaries(&state.overlay, None, usize::MAX)?.boundaries;
     // First of all: what follows writes into the expiry table.
     list_keys(state, last_id)?;
@@ -66,24 +66,24 @@ fn list_keys(state: &mut State<'_>, last_id: EventId) -> Result<(), Fault> {
 
 /// Writes what is derived from the events of `boundary`: its counters, schedule and lifetimes, and which attributes there are.
 fn derive_rows(state: &mut State<'_>, boundary: &Boundary) -> Result<(), Fault> {
-    let (hash, now_ms) = (boundary.hash(), state.memory.clock.0);
+    let (hash, now_ms) = (boundary.hash(), state.cache.clock.0);
     let now = boundary.clock_bucket(now_ms);
     let mut counters = Counters::default();
     let mut indexes = BoundaryIndexes::load(&state.overlay, hash, boundary.incarnation)?;
     let mut rows = Vec::new();
     for_each_row(state, &key::boundary_range(hash), |physical, value| {
         let key = tables::parse_event_key(physical)?;
-        let outline = Outline::find_in(value, &key)?;
+        let header = EventHeader::find_in(value, &key)?;
         counters.events += 1;
         counters.bytes += value.len() as u64;
         if key.bucket > now {
             counters.scheduled += 1;
             rows.push(tables::schedule_key(boundary.due_ms(key.bucket), &key));
         }
-        if let Some(expires_at_ms) = outline.expires_at_ms {
+        if let Some(expires_at_ms) = header.expires_at_ms {
             rows.push(tables::expiry_key(expires_at_ms, &Expiring::Event(key)));
         }
-        if outline.type_without_attributes().is_none() {
+        if header.type_without_attributes().is_none() {
             let event = Event::decode(key, Bytes::copy_from_slice(value))?;
             indexes.add_attributes(&event, now_ms);
         }
@@ -115,7 +115,7 @@ fn for_each_row(
 /// Enters a boundary into the catalog at the place of its creation. It is provisioned like a new one.
 fn enter(state: &mut State<'_>, admin: &Boundary, boundary: Boundary) -> Result<(), Fault> {
     let bucket = Bucket::new(boundary.created_at_ms)?;
-    let times = Times {
+    let times = EventTimes {
         appended_at_ms: boundary.created_at_ms,
         happened_at_ms: boundary.created_at_ms,
         expires_at_ms: None,
@@ -125,7 +125,7 @@ fn enter(state: &mut State<'_>, admin: &Boundary, boundary: Boundary) -> Result<
     let created = CatalogEvent::Created(boundary.definition.clone()).to_event(label, Bytes::new());
     let value = append_times(&created.stored, &times, &mut state.overlay);
     let key = EventKey { boundary: catalog::admin_hash(), bucket, event_id: boundary.incarnation };
-    state.write_event(admin, key, value, state.memory.clock.0, None)?;
+    state.write_event(admin, key, value, state.cache.clock.0, None)?;
     let changed_at = Position::new(bucket, boundary.incarnation);
     state.put_boundary(
         boundary.hash(),

@@ -26,16 +26,16 @@ use crate::{
 /// Nobody waits for the answer any more: who asked for the boundary did so through another build.
 pub(crate) fn create_boundary(state: &mut State<'_>, create: &CreateBoundary) -> Result<Outcome, Fault> {
     let now_ms = advance_clock(state, create.time_ms);
-    if create.event_id <= state.memory.last_id {
-        return Ok(Outcome::StaleBatch { last_id: state.memory.last_id });
+    if create.event_id <= state.cache.last_id {
+        return Ok(Outcome::StaleBatch { last_id: state.cache.last_id });
     }
     state.observe_id(create.event_id);
     let hash = BoundaryHash::of(&create.definition.name);
     if is_valid(&create.definition) && state.boundary(hash)?.is_none() {
         let definition = with_defaults(&create.definition);
         state.put_boundary(hash, Boundary::new(definition, create.event_id, now_ms, BoundaryState::Active));
-        state.memory.is_first_format = true;
-        state.memory.catalog_changed = true;
+        state.cache.is_first_format = true;
+        state.cache.catalog_changed = true;
     }
     Ok(Outcome::Ticked { clock_ms: now_ms })
 }
@@ -61,8 +61,8 @@ fn with_defaults(definition: &BoundaryDefinition) -> BoundaryDefinition {
 
 pub(crate) fn append_batch(state: &mut State<'_>, batch: &AppendBatch) -> Result<Outcome, Fault> {
     let now_ms = advance_clock(state, batch.time_ms);
-    if batch.first_event_id <= state.memory.last_id {
-        return Ok(Outcome::StaleBatch { last_id: state.memory.last_id });
+    if batch.first_event_id <= state.cache.last_id {
+        return Ok(Outcome::StaleBatch { last_id: state.cache.last_id });
     }
     remove_expired(state, now_ms, EXPIRED_ROWS_PER_REQUEST_MAX * batch.requests.len())?;
     let mut next_id = batch.first_event_id;
@@ -87,8 +87,8 @@ fn asks_for_more(request: &AppendRequest) -> bool {
 
 /// There was no lease time.
 fn advance_clock(state: &mut State<'_>, entry_time_ms: u64) -> u64 {
-    state.memory.clock = state.memory.clock.observe(entry_time_ms);
-    state.memory.clock.0
+    state.cache.clock = state.cache.clock.observe(entry_time_ms);
+    state.cache.clock.0
 }
 
 fn append(
@@ -131,8 +131,8 @@ fn append(
         // It is listed by its own row, not with the others of its entry.
         idempotency::record(state, key, &save, &mut Accepted::default());
         state.overlay.put(expiry_key(expires_at_ms, key), Bytes::new());
-        let memory = &mut state.memory;
-        memory.nothing_expires_before_ms = memory.nothing_expires_before_ms.min(expires_at_ms);
+        let cache = &mut state.cache;
+        cache.nothing_expires_before_ms = cache.nothing_expires_before_ms.min(expires_at_ms);
     }
     Ok(AppendOutcome::Written(written))
 }
@@ -168,7 +168,7 @@ fn write_events(
 
 /// Removes idempotency rows that have expired, oldest first, at most `rows_max`.
 fn remove_expired(state: &mut State<'_>, now_ms: u64, rows_max: usize) -> Result<(), Fault> {
-    let known_from_ms = state.memory.nothing_expires_before_ms;
+    let known_from_ms = state.cache.nothing_expires_before_ms;
     if known_from_ms > now_ms || rows_max == 0 {
         return Ok(());
     }
@@ -189,7 +189,7 @@ fn remove_expired(state: &mut State<'_>, now_ms: u64, rows_max: usize) -> Result
         }
         ControlFlow::Break(())
     })?;
-    state.memory.nothing_expires_before_ms = first_left_ms?;
+    state.cache.nothing_expires_before_ms = first_left_ms?;
     for (expires_at_ms, key) in expired {
         state.overlay.delete(tables::idempotency_key(&key));
         state.overlay.delete(expiry_key(expires_at_ms, &key));

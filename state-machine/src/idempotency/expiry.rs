@@ -89,8 +89,8 @@ pub(crate) fn list(
 ) {
     let list = List { expires_at_ms, first_event_id };
     state.overlay.put(list.key(), tables::idempotency_keys(keys));
-    let memory = &mut state.memory;
-    memory.nothing_expires_before_ms = memory.nothing_expires_before_ms.min(expires_at_ms);
+    let cache = &mut state.cache;
+    cache.nothing_expires_before_ms = cache.nothing_expires_before_ms.min(expires_at_ms);
 }
 
 /// Takes `key` off the list that it expired with at `expired_at_ms`, because a new row takes the place of its row.
@@ -136,14 +136,14 @@ pub(crate) fn unlist(
 /// Removes idempotency rows that have expired, oldest first, at most `rows_max`, and lists that are used up.
 /// An expired row that is still there counts as absent.
 pub(crate) fn remove_expired(state: &mut State<'_>, now_ms: u64, rows_max: usize) -> Result<(), Fault> {
-    let known_from_ms = state.memory.nothing_expires_before_ms;
+    let known_from_ms = state.cache.nothing_expires_before_ms;
     if known_from_ms > now_ms || rows_max == 0 {
         return Ok(());
     }
     let mut removal = Removal {
         now_ms,
         room: rows_max,
-        removed: state.memory.expiry_removed,
+        removed: state.cache.expiry_removed,
         rows: Vec::new(),
         lists: Vec::new(),
         partly: None,
@@ -163,7 +163,7 @@ pub(crate) fn remove_expired(state: &mut State<'_>, now_ms: u64, rows_max: usize
     }
     removal.rows.iter().for_each(|key| state.overlay.delete(tables::idempotency_key(key)));
     removal.lists.iter().for_each(|list| state.overlay.delete(list.key()));
-    state.memory.nothing_expires_before_ms = removal.first_left_ms;
+    state.cache.nothing_expires_before_ms = removal.first_left_ms;
     set_removed(state, removal.partly);
     Ok(())
 }
@@ -210,19 +210,19 @@ impl Removal {
 
 fn removed_keys(state: &State<'_>, list: List) -> usize {
     state
-        .memory
+        .cache
         .expiry_removed
         .filter(|removed| removed.list == list)
         .map_or(0, |removed| removed.keys as usize)
 }
 
 fn set_removed(state: &mut State<'_>, removed: Option<Removed>) {
-    if state.memory.expiry_removed == removed {
+    if state.cache.expiry_removed == removed {
         return;
     }
     match removed {
         Some(removed) => state.overlay.put(tables::expiry_removed_key(), removed.encode()),
         None => state.overlay.delete(tables::expiry_removed_key()),
     }
-    state.memory.expiry_removed = removed;
+    state.cache.expiry_removed = removed;
 }

@@ -102,7 +102,7 @@ pub(crate) fn record(
         .make(tables::PHYSICAL_KEY_LENGTH, |physical| tables::put_idempotency_key(key, physical));
     let row = state.overlay.make(ROW_BYTES_MAX, |row| save.put(row));
     state.overlay.put(physical, row);
-    state.memory.newest_keys.add(key);
+    state.cache.recent_keys.add(key);
     accepted.add(save.expires_at_ms, *key);
 }
 

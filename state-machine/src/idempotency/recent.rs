@@ -33,9 +33,9 @@ const AHEAD_MS: u64 = 3_600_000;
 
 /// The newest keys of all boundaries that are written to.
 #[derive(Debug, Default)]
-pub(crate) struct Newest(BTreeMap<BoundaryHash, Span>);
+pub(crate) struct RecentKeys(BTreeMap<BoundaryHash, Span>);
 
-impl Newest {
+impl RecentKeys {
     /// Whether there may be a row of `key`; if not, there is none.
     pub(crate) fn may_have(
         &mut self,
@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn only_keys_that_were_accepted_are_looked_for() {
-        let (mut overlay, mut newest) = (Overlay::empty(), Newest::default());
+        let (mut overlay, mut newest) = (Overlay::empty(), RecentKeys::default());
         let stored = made_at(NOW_MS - 5, 1);
         store(&mut overlay, &stored);
         assert!(newest.may_have(&overlay, &stored, NOW_MS).expect("readable"));
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn a_span_moves_on_with_the_clock() {
-        let (mut overlay, mut newest) = (Overlay::empty(), Newest::default());
+        let (mut overlay, mut newest) = (Overlay::empty(), RecentKeys::default());
         assert!(!newest.may_have(&overlay, &made_at(NOW_MS, 1), NOW_MS).expect("readable"));
         let later_ms = NOW_MS + 3 * AHEAD_MS;
         // Its row was written while the span did not reach so far.
@@ -175,14 +175,14 @@ mod tests {
 
     #[test]
     fn what_is_forgotten_is_looked_for() {
-        let (mut overlay, mut newest) = (Overlay::empty(), Newest::default());
+        let (mut overlay, mut newest) = (Overlay::empty(), RecentKeys::default());
         let keys: Vec<_> = (0..2 * KEYS_MAX as u64).map(|number| made_at(NOW_MS, number)).collect();
         assert!(!newest.may_have(&overlay, &keys[0], NOW_MS).expect("readable"));
         for key in &keys {
             newest.add(key);
             store(&mut overlay, key);
         }
-        let again = &mut Newest::default();
+        let again = &mut RecentKeys::default();
         for newest in [&mut newest, again] {
             for key in &keys {
                 assert!(newest.may_have(&overlay, key, NOW_MS).expect("readable"));

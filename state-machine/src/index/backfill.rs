@@ -23,6 +23,11 @@ use crate::{
     stored_event::Event,
 };
 
+#[doc(hidden)]
+pub use BackfillProgress as Built;
+#[doc(hidden)]
+pub use IndexBackfill as Filler;
+
 /// Bytes of events that one step reads.
 const STEP_BYTES_MAX: usize = 2 << 20;
 
@@ -35,7 +40,7 @@ const PAGE_BOUNDARIES: usize = 64;
 
 /// Goes through the boundaries, step by step.
 #[derive(Clone, Debug, Default)]
-pub struct Filler {
+pub struct IndexBackfill {
     from: Option<BoundaryHash>,
     /// The last entry that was removed. Nothing is left in front of it in its index, and engines are spared the markers of
     /// what was deleted there: looking at them again in each step took longer the more there were.
@@ -43,7 +48,7 @@ pub struct Filler {
     removes_only: bool,
 }
 
-impl Filler {
+impl IndexBackfill {
     /// While this is set, steps remove the entries of dropped indexes and deleted boundaries, and build nothing.
     pub fn set_removes_only(&mut self, removes_only: bool) {
         if self.removes_only != removes_only {
@@ -84,7 +89,7 @@ impl Filler {
 fn step_of(
     source: &(impl Read + ?Sized),
     boundary: &Boundary,
-    filler: &mut Filler,
+    backfill: &mut IndexBackfill,
     rows_max: usize,
 ) -> Result<Option<Batch>, Fault> {
     let hash = boundary.hash();
@@ -94,9 +99,9 @@ fn step_of(
     let prefixes = if boundary.state == BoundaryState::Deleted { Vec::new() } else { indexes.prefixes() };
     let dropped = progress.prefixes().find(|known| !prefixes.iter().any(|prefix| prefix == known));
     if let Some(dropped) = dropped.map(<[u8]>::to_vec) {
-        return remove(source, hash, &dropped, progress, &mut filler.removed, rows_max).map(Some);
+        return remove(source, hash, &dropped, progress, &mut backfill.removed, rows_max).map(Some);
     }
-    if filler.removes_only {
+    if backfill.removes_only {
         return Ok(None);
     }
     // Those that are equally far are built together: after a snapshot that is all of them.
@@ -202,7 +207,7 @@ fn remove(
 
 /// How much of the history of a boundary an index of this replica has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Built {
+pub enum BackfillProgress {
     /// All of it: queries use the index.
     Ready,
     /// A part.
@@ -219,7 +224,7 @@ pub enum Built {
 pub fn built(
     source: &(impl Read + ?Sized),
     boundary: &Boundary,
-) -> Result<(BoundaryIndexes, Vec<Built>), Fault> {
+) -> Result<(BoundaryIndexes, Vec<BackfillProgress>), Fault> {
     let hash = boundary.hash();
     let indexes = BoundaryIndexes::load(source, hash, boundary.incarnation)?;
     let progress = Progress::load(source, hash)?;
@@ -229,9 +234,10 @@ pub fn built(
         let all = last.saturating_sub(first).max(1);
         // 100 % is only what is ready.
         let percent = u8::try_from((u128::from(done) * 100 / u128::from(all)).min(99)).unwrap_or(99);
-        Built::Building { events_scanned: cursor.events, percent }
+        BackfillProgress::Building { events_scanned: cursor.events, percent }
     };
     let prefixes = indexes.prefixes();
-    let all = prefixes.iter().map(|prefix| progress.cursor(prefix).map_or(Built::Ready, of)).collect();
+    let all =
+        prefixes.iter().map(|prefix| progress.cursor(prefix).map_or(BackfillProgress::Ready, of)).collect();
     Ok((indexes, all))
 }

@@ -317,7 +317,10 @@ impl List {
 
     /// The rows whose last events are from `first` to `last`.
     fn range(&self, first: Position, last: Position) -> KeyRange {
-        KeyRange::new(entry::key(&self.beginning, first), tables::behind(&entry::key(&self.beginning, last)))
+        KeyRange::new(
+            entry::key(&self.beginning, first),
+            tables::just_after(&entry::key(&self.beginning, last)),
+        )
     }
 
     /// Adds what a row names at `from` or behind it.

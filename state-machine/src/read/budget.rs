@@ -10,9 +10,9 @@ pub trait Budget {
 
 /// A number of rows.
 #[derive(Clone, Copy, Debug)]
-pub struct Rows(pub u64);
+pub struct RowBudget(pub u64);
 
-impl Budget for Rows {
+impl Budget for RowBudget {
     fn spend(&mut self) -> bool {
         match self.0.checked_sub(1) {
             Some(left) => {

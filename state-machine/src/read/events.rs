@@ -10,7 +10,7 @@ use crate::{
     fault::Fault,
     index::plan::Planner,
     read::{
-        Asked, Budget, clock_ms,
+        Budget, PreparedQuery, clock_ms,
         indexed::{Found, IndexedSearch},
         last_event_id, latest,
     },
@@ -53,7 +53,7 @@ pub fn read_events(
     source: &(impl Read + ?Sized),
     boundary: &Boundary,
     request: &PageRequest,
-    asked: Option<&Asked>,
+    asked: Option<&PreparedQuery>,
     budget: &mut dyn Budget,
 ) -> Result<Page, Fault> {
     let clock_ms = clock_ms(source)?;
@@ -119,7 +119,7 @@ fn visible_range(boundary: BoundaryHash, request: &PageRequest, due_upper: Bytes
 struct PageBuilder<'a> {
     page: Page,
     request: &'a PageRequest,
-    asked: Option<&'a Asked>,
+    asked: Option<&'a PreparedQuery>,
     budget: &'a mut dyn Budget,
     clock_ms: u64,
     bytes: usize,
@@ -129,7 +129,7 @@ struct PageBuilder<'a> {
 impl<'a> PageBuilder<'a> {
     fn new(
         request: &'a PageRequest,
-        asked: Option<&'a Asked>,
+        asked: Option<&'a PreparedQuery>,
         budget: &'a mut dyn Budget,
         (clock_ms, frontier): (u64, Position),
     ) -> Self {

@@ -17,12 +17,12 @@ pub struct CriterionExplanation {
     /// Names of the indexes; none: a scan.
     pub indexes: Vec<String>,
     /// What is done with them.
-    pub way: Way,
+    pub way: AccessPath,
 }
 
 /// What is done with indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum AccessPath {
     /// Nothing: all events are looked at, also for the other criteria of the query.
     Scan,
     /// The entries of one value are gone through in the order of positions.
@@ -42,10 +42,10 @@ pub fn explain(
     let plans = Planner::load(source, boundary)?.plan(query);
     let explained = query.criteria.iter().zip(plans).map(|(criterion, plan)| {
         let (indexes, way) = match plan {
-            None => (Vec::new(), Way::Scan),
-            Some(CriterionPlan::Ranges(ranges)) => (vec![ranges.index], Way::Range),
+            None => (Vec::new(), AccessPath::Scan),
+            Some(CriterionPlan::Ranges(ranges)) => (vec![ranges.index], AccessPath::Range),
             Some(CriterionPlan::Intersect(lists)) => {
-                let way = if lists.len() == 1 { Way::Seek } else { Way::Intersect };
+                let way = if lists.len() == 1 { AccessPath::Seek } else { AccessPath::Intersect };
                 (lists.into_iter().map(|lists| lists.index).collect(), way)
             }
         };

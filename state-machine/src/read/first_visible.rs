@@ -10,7 +10,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tidemark_storage::{BoundaryHash, Direction, EventId, Position, Read};
 
-use super::{Asked, Budget, Page, PageRequest, applied, clock_ms, end, last_event_id, read_events};
+use super::{Budget, Page, PageRequest, PreparedQuery, applied, clock_ms, end, last_event_id, read_events};
 use crate::{boundary::Boundary, fault::Fault};
 
 /// At most this many boundaries are remembered; beyond it the memory starts again empty.
@@ -18,7 +18,7 @@ const REMEMBERED_BOUNDARIES_MAX: usize = 16_384;
 
 /// What the readers of one database share.
 #[derive(Debug, Default)]
-pub struct Beginnings {
+pub struct FirstVisiblePositions {
     /// By boundary and incarnation.
     known: Mutex<BTreeMap<(BoundaryHash, EventId), Beginning>>,
 }
@@ -31,14 +31,14 @@ struct Beginning {
     applied: Option<Bytes>,
 }
 
-impl Beginnings {
+impl FirstVisiblePositions {
     /// As [`read_events`], without passing again what is gone.
     pub fn read_events(
         &self,
         source: &(impl Read + ?Sized),
         boundary: &Boundary,
         request: &PageRequest,
-        asked: Option<&Asked>,
+        asked: Option<&PreparedQuery>,
         budget: &mut dyn Budget,
     ) -> Result<Page, Fault> {
         if request.direction == Direction::Descending {

@@ -15,7 +15,7 @@ use crate::{
     idempotency,
     index::plan::Planner,
     outcome::{AppendOutcome, AppendRejection},
-    read::{self, Asked, Budget, Latest, latest::latest_planned},
+    read::{self, Budget, Latest, PreparedQuery, latest::latest_planned},
     seeded,
 };
 
@@ -104,7 +104,7 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
         let observations = request.context.as_ref().map_or(&[][..], |context| context.observations());
         let mut observed_expires_at_ms = Vec::with_capacity(observations.len());
         for (index, observation) in observations.iter().enumerate() {
-            let asked = Asked::new(observation.query.clone());
+            let asked = PreparedQuery::new(observation.query.clone());
             let mut search =
                 |after| latest_planned(source, planner, boundary, &asked, after, clock_ms, budget);
             let observation_index = index as u32;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tidemark_storage::{Direction, EventId, EventKey, Position, Read, tables};
 
-use super::{Asked, Budget, Latest, latest};
+use super::{Budget, Latest, PreparedQuery, latest};
 use crate::{
     boundary::Boundary,
     fault::Fault,
@@ -18,7 +18,7 @@ use crate::{
 pub(super) struct IndexedSearch<'s, R: Read + ?Sized> {
     source: &'s R,
     boundary: &'s Boundary,
-    asked: &'s Asked,
+    asked: &'s PreparedQuery,
     clock_ms: u64,
     direction: Direction,
     search: Search<'s, R>,
@@ -41,7 +41,7 @@ impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
         source: &'s R,
         planner: &Planner,
         boundary: &'s Boundary,
-        asked: &'s Asked,
+        asked: &'s PreparedQuery,
         clock_ms: u64,
         (from, direction): (Option<Position>, Direction),
         budget: &mut dyn Budget,
@@ -92,7 +92,7 @@ pub(super) fn latest_match(
     source: &(impl Read + ?Sized),
     planner: &Planner,
     boundary: &Boundary,
-    asked: &Asked,
+    asked: &PreparedQuery,
     after: Position,
     clock_ms: u64,
     budget: &mut dyn Budget,

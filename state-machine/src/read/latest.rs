@@ -17,12 +17,12 @@ use crate::{
 
 /// A query, ready to be asked.
 #[derive(Clone, Debug)]
-pub struct Asked {
+pub struct PreparedQuery {
     pub(crate) query: Query,
     pub(crate) matcher: Matcher,
 }
 
-impl Asked {
+impl PreparedQuery {
     /// Makes `query` ready; it has passed [`Query::check`].
     pub fn new(query: Query) -> Self {
         Self { matcher: Matcher::new(&query), query }
@@ -74,7 +74,7 @@ impl Latest {
 pub fn latest_matches(
     source: &(impl Read + ?Sized),
     boundary: &Boundary,
-    asked: &[Asked],
+    asked: &[PreparedQuery],
     clock_ms: u64,
     budget: &mut dyn Budget,
 ) -> Result<Vec<Latest>, Fault> {
@@ -93,7 +93,7 @@ pub fn latest_matches(
 pub fn latest_match(
     source: &(impl Read + ?Sized),
     boundary: &Boundary,
-    asked: &Asked,
+    asked: &PreparedQuery,
     after: Position,
     clock_ms: u64,
     budget: &mut dyn Budget,
@@ -106,7 +106,7 @@ pub(crate) fn latest_planned(
     source: &(impl Read + ?Sized),
     planner: &Planner,
     boundary: &Boundary,
-    asked: &Asked,
+    asked: &PreparedQuery,
     after: Position,
     clock_ms: u64,
     budget: &mut dyn Budget,
@@ -126,7 +126,7 @@ pub(crate) fn latest_planned(
 pub(crate) fn scan_latest(
     source: &(impl Read + ?Sized),
     range: &KeyRange,
-    asked: &Asked,
+    asked: &PreparedQuery,
     clock_ms: u64,
     budget: &mut dyn Budget,
 ) -> Result<Latest, Fault> {
@@ -158,7 +158,7 @@ pub(crate) fn scan_latest(
 pub(crate) fn visible_match(
     physical_key: &[u8],
     value: &[u8],
-    asked: &Asked,
+    asked: &PreparedQuery,
     clock_ms: u64,
 ) -> Result<Option<Event>, Fault> {
     if is_expired(physical_key, value, clock_ms)? {

@@ -30,12 +30,21 @@ use crate::{
     write_id::WriteId,
 };
 
-pub use budget::{Budget, Rows, Unlimited};
+pub use budget::{Budget, RowBudget, Unlimited};
 pub use events::{Page, PageRequest, read_events, read_scheduled};
-pub use explain::{CriterionExplanation, Way, explain};
-pub use first_visible::Beginnings;
+pub use explain::{AccessPath, CriterionExplanation, explain};
+pub use first_visible::FirstVisiblePositions;
 pub use history_check::{HistoryCheck, HistoryView, check_history};
-pub use latest::{Asked, Latest, fields_to_index, latest_match, latest_matches};
+pub use latest::{Latest, PreparedQuery, fields_to_index, latest_match, latest_matches};
+
+#[doc(hidden)]
+pub use AccessPath as Way;
+#[doc(hidden)]
+pub use FirstVisiblePositions as Beginnings;
+#[doc(hidden)]
+pub use PreparedQuery as Asked;
+#[doc(hidden)]
+pub use RowBudget as Rows;
 
 /// The replicated clock, milliseconds since 1970; 0 before the first stamped entry.
 pub fn clock_ms(source: &(impl Read + ?Sized)) -> Result<u64, Fault> {

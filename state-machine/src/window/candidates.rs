@@ -18,12 +18,12 @@ pub(super) struct KnownFields {
 
 /// What one event has in the fields that are known. Those must not become more before it is added.
 #[derive(Debug)]
-pub(crate) struct Marks {
+pub(crate) struct KnownValues {
     hashes: Vec<u64>,
     beginnings: Vec<Beginning>,
 }
 
-impl Marks {
+impl KnownValues {
     /// Bytes that they take.
     pub(super) fn bytes(&self) -> usize {
         size_of_val(&*self.hashes) + size_of_val(&*self.beginnings)
@@ -41,17 +41,17 @@ pub(super) enum Candidates {
 
 impl KnownFields {
     /// The marks of `event`.
-    pub(super) fn marks(&self, event: &Event, fields: &mut LazyFields<'_>) -> Marks {
-        Marks {
+    pub(super) fn known_values(&self, event: &Event, fields: &mut LazyFields<'_>) -> KnownValues {
+        KnownValues {
             hashes: self.postings.hashes(event, fields),
             beginnings: self.columns.beginnings(event, fields),
         }
     }
 
     /// Adds the newest event.
-    pub(super) fn add(&mut self, number: u64, marks: Marks) {
-        self.postings.add(number, marks.hashes);
-        self.columns.add(marks.beginnings);
+    pub(super) fn add(&mut self, number: u64, known_values: KnownValues) {
+        self.postings.add(number, known_values.hashes);
+        self.columns.add(known_values.beginnings);
     }
 
     /// Forgets the oldest event, whose number is `number`.
@@ -188,8 +188,8 @@ mod tests {
             for (at, value) in (0u64..).zip(values) {
                 let number = round * values.len() as u64 + at;
                 let event = event(number, value);
-                let marks = known.marks(&event, &mut LazyFields::of(&event));
-                known.add(number, marks);
+                let known_values = known.known_values(&event, &mut LazyFields::of(&event));
+                known.add(number, known_values);
                 events.push((number, event));
             }
             for (from, dropped) in [(0, 0), (5, 2)] {

@@ -18,7 +18,7 @@ use tidemark_storage::{BoundaryHash, EventId, Overlay, Position};
 
 use crate::{boundary::Boundary, context::Observation, fault::Fault, query::LazyFields, stored_event::Event};
 
-use candidates::Marks;
+use candidates::KnownValues;
 use tail::Window;
 
 /// Bytes of event values in all windows together. Above it the window that was used longest ago goes.
@@ -76,14 +76,14 @@ impl Windows {
     }
 
     /// The marks that an event about to be written has in the window of its boundary; none if it has no window.
-    pub(crate) fn marks(
+    pub(crate) fn known_values(
         &self,
         boundary: &Boundary,
         event: &Event,
         fields: &mut LazyFields<'_>,
-    ) -> Option<Marks> {
+    ) -> Option<KnownValues> {
         let entry = self.windows.get(&(boundary.hash(), boundary.incarnation))?;
-        Some(entry.window.marks(event, fields))
+        Some(entry.window.known_values(event, fields))
     }
 
     /// Takes note of an event that an entry at `now_ms` is about to write.
@@ -92,7 +92,7 @@ impl Windows {
         overlay: &Overlay<'_>,
         boundary: &Boundary,
         event: Event,
-        marks: Marks,
+        known_values: KnownValues,
         now_ms: u64,
     ) -> Result<(), Fault> {
         let id = (boundary.hash(), boundary.incarnation);
@@ -105,7 +105,7 @@ impl Windows {
             return Ok(());
         }
         entry.window.advance(overlay, boundary, now_ms)?;
-        entry.window.add(boundary, event, marks, now_ms);
+        entry.window.add(boundary, event, known_values, now_ms);
         self.bytes = self.bytes - before + entry.window.bytes();
         self.make_room(id);
         Ok(())

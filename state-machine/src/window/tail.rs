@@ -5,13 +5,13 @@ use std::{collections::VecDeque, ops::ControlFlow};
 use bytes::Bytes;
 use tidemark_storage::{Bucket, Direction, KeyRange, Overlay, Position, key, tables};
 
-use super::candidates::{Candidates, KnownFields, Marks};
+use super::candidates::{Candidates, KnownFields, KnownValues};
 use crate::{
     boundary::Boundary,
     context::Observation,
     fault::Fault,
     query::LazyFields,
-    read::{Asked, Latest, Unlimited, latest},
+    read::{Latest, PreparedQuery, Unlimited, latest},
     seeded,
     stored_event::Event,
 };
@@ -118,18 +118,18 @@ impl Window {
     }
 
     /// Adds an event that was just written: to the tail if it is visible, or as one that will come due.
-    pub(super) fn add(&mut self, boundary: &Boundary, event: Event, marks: Marks, now_ms: u64) {
+    pub(super) fn add(&mut self, boundary: &Boundary, event: Event, known_values: KnownValues, now_ms: u64) {
         let bucket = event.key.bucket;
         if bucket > boundary.clock_bucket(now_ms) {
             self.next_due = Some(self.next_due.map_or(bucket, |due| due.min(bucket)));
             return;
         }
-        self.push(event, marks);
+        self.push(event, known_values);
     }
 
     /// The marks that an event has in this window.
-    pub(super) fn marks(&self, event: &Event, fields: &mut LazyFields<'_>) -> Marks {
-        self.fields.marks(event, fields)
+    pub(super) fn known_values(&self, event: &Event, fields: &mut LazyFields<'_>) -> KnownValues {
+        self.fields.known_values(event, fields)
     }
 
     /// As [`super::Windows::latest_match`].
@@ -152,7 +152,7 @@ impl Window {
         self.keep = (self.tail.len() * 2).clamp(self.keep, EVENTS_MAX);
         let hash = boundary.hash();
         let range = KeyRange::new(key::position_upper(hash, frontier), key::position_upper(hash, self.start));
-        let asked = Asked::new(observation.query.clone());
+        let asked = PreparedQuery::new(observation.query.clone());
         match latest::scan_latest(overlay, &range, &asked, now_ms, &mut Unlimited)? {
             Latest::Found(event) => Ok(event.position()),
             Latest::Nothing | Latest::OverBudget => Ok(Position::NONE),
@@ -185,7 +185,7 @@ impl Window {
             Candidates::These(numbers) => Box::new(numbers.into_iter().rev()),
             Candidates::All => Box::new((from..end).rev()),
         };
-        let asked = Asked::new(observation.query.clone());
+        let asked = PreparedQuery::new(observation.query.clone());
         let numbers = numbers.filter(|number| !seeded!(WindowForgetsNewest) || number + 1 != end);
         let events = numbers.map(|number| &self.tail[(number - self.first_number) as usize].event);
         let is_visible = |event: &&Event| event.stored.expires_at_ms.is_none_or(|at| at > now_ms);
@@ -226,8 +226,8 @@ impl Window {
             self.start = left_out;
         }
         for event in newest.into_iter().rev() {
-            let marks = self.fields.marks(&event, &mut LazyFields::of(&event));
-            self.push(event, marks);
+            let known_values = self.fields.known_values(&event, &mut LazyFields::of(&event));
+            self.push(event, known_values);
         }
         Ok(())
     }
@@ -247,13 +247,13 @@ impl Window {
         Ok(())
     }
 
-    fn push(&mut self, event: Event, marks: Marks) {
+    fn push(&mut self, event: Event, known_values: KnownValues) {
         let newest = self.tail.back().map_or(self.start, |newest| newest.event.position());
         assert!(event.position() > newest, "whatever becomes visible sorts after everything visible before");
         let number = self.first_number + self.tail.len() as u64;
         // Texts and framing are small beside data and metadata, and counted roughly.
-        let bytes = event.stored.data.len() + event.stored.metadata.len() + marks.bytes() + 256;
-        self.fields.add(number, marks);
+        let bytes = event.stored.data.len() + event.stored.metadata.len() + known_values.bytes() + 256;
+        self.fields.add(number, known_values);
         self.bytes += bytes;
         self.added_since_asked += 1;
         self.tail.push_back(InTail { event, bytes });

@@ -15,7 +15,7 @@ use tidemark_state_machine::{
     boundary::{
         BoundaryDefinition, DESCRIPTION_BYTES_MAX, Erasure, IDEMPOTENCY_RETENTION_MS_MAX, TIME_BUCKET_MS_MAX,
     },
-    catalog::{ADMIN_BOUNDARY, CatalogEvent, Life, NAME_ATTRIBUTE, admin_hash},
+    catalog::{ADMIN_BOUNDARY, BoundaryLife, CatalogEvent, NAME_ATTRIBUTE, admin_hash},
     command::{AcquireLease, AppendBatch, AppendRequest, Bootstrap, Due, EraseBoundary, EventToAppend},
     lease,
     query::{Criterion, Operator, Query, Tag},
@@ -39,8 +39,8 @@ fn definition(name: &str) -> BoundaryDefinition {
     }
 }
 
-fn life(name: &str, incarnation: EventId) -> Life {
-    Life { name: name.into(), incarnation }
+fn life(name: &str, incarnation: EventId) -> BoundaryLife {
+    BoundaryLife { name: name.into(), incarnation }
 }
 
 fn event(label: &str) -> EventToAppend {
@@ -48,7 +48,7 @@ fn event(label: &str) -> EventToAppend {
 }
 
 /// A save into one life of a boundary.
-fn request(life: &Life, events: Vec<EventToAppend>) -> AppendRequest {
+fn request(life: &BoundaryLife, events: Vec<EventToAppend>) -> AppendRequest {
     AppendRequest {
         boundary: BoundaryHash::of(&life.name),
         incarnation: life.incarnation,
@@ -107,18 +107,18 @@ impl Run {
         }
     }
 
-    fn save(&mut self, life: &Life) -> AppendOutcome {
+    fn save(&mut self, life: &BoundaryLife) -> AppendOutcome {
         self.append(vec![request(life, vec![event("a")])]).pop().expect("one request has one outcome")
     }
 
     #[track_caller]
-    fn assert_takes_events(&mut self, life: &Life) {
+    fn assert_takes_events(&mut self, life: &BoundaryLife) {
         let outcome = self.save(life);
         assert!(matches!(outcome, AppendOutcome::Written(_)), "{outcome:?}");
     }
 
     /// The life of the boundary of the catalog.
-    fn admin(&self) -> Life {
+    fn admin(&self) -> BoundaryLife {
         let admin = read::boundary(&*self.replica.snapshot(), admin_hash()).expect("readable");
         life(ADMIN_BOUNDARY, admin.map_or(EventId::ZERO, |admin| admin.incarnation))
     }
@@ -142,7 +142,7 @@ impl Run {
     }
 
     #[track_caller]
-    fn create(&mut self, definition: BoundaryDefinition) -> Life {
+    fn create(&mut self, definition: BoundaryDefinition) -> BoundaryLife {
         let name = definition.name.clone();
         self.change(&CatalogEvent::Created(definition)).expect("it can be created");
         life(&name, self.boundary(&name).incarnation)
@@ -150,7 +150,7 @@ impl Run {
 
     /// Creates a boundary that takes events.
     #[track_caller]
-    fn open(&mut self, definition: BoundaryDefinition) -> Life {
+    fn open(&mut self, definition: BoundaryDefinition) -> BoundaryLife {
         let life = self.create(definition);
         self.change(&CatalogEvent::Activated(life.clone())).expect("it can be activated");
         life
@@ -189,7 +189,7 @@ impl Run {
         self.fence(LeaseName::duty("provisioning"))
     }
 
-    fn erase(&mut self, life: &Life, fence: &Fence) -> EraseOutcome {
+    fn erase(&mut self, life: &BoundaryLife, fence: &Fence) -> EraseOutcome {
         let erase = EraseBoundary {
             time_ms: self.time_ms,
             boundary: BoundaryHash::of(&life.name),
@@ -203,7 +203,7 @@ impl Run {
     }
 
     #[track_caller]
-    fn erase_all(&mut self, life: &Life, fence: &Fence) {
+    fn erase_all(&mut self, life: &BoundaryLife, fence: &Fence) {
         // Nothing here has so many rows that it takes longer.
         for _ in 0..100 {
             match self.erase(life, fence) {
@@ -217,7 +217,7 @@ impl Run {
 
     /// Takes a boundary from active to deleted.
     #[track_caller]
-    fn delete(&mut self, life: &Life, fence: &Fence) {
+    fn delete(&mut self, life: &BoundaryLife, fence: &Fence) {
         self.change(&CatalogEvent::Deactivated(life.clone())).expect("it can be deactivated");
         self.erase_all(life, fence);
         self.change(&CatalogEvent::Deleted(life.clone())).expect("it can be deleted");
@@ -367,7 +367,7 @@ fn a_boundary_that_could_not_be_prepared_says_why_and_can_be_tried_again() {
 }
 
 /// A boundary `orders` in every state, or none, and the life that it lives.
-fn in_every_state() -> Vec<(&'static str, Run, Life)> {
+fn in_every_state() -> Vec<(&'static str, Run, BoundaryLife)> {
     let mut runs = Vec::new();
     let mut add = |state, until: usize| {
         let mut run = Run::bootstrapped();
@@ -425,7 +425,7 @@ pub fn check_every_change() {
         "deleted" => [None, Some(Outdated), Some(Outdated), Some(Outdated), Some(Outdated)],
         other => panic!("no state is called {other}"),
     };
-    let events = |life: &Life| {
+    let events = |life: &BoundaryLife| {
         [
             CatalogEvent::Created(definition(&life.name)),
             CatalogEvent::Activated(life.clone()),
@@ -439,7 +439,7 @@ pub fn check_every_change() {
             let before = run.rows();
             // The same change of a life that is not the present one fits nowhere.
             if number > 0 {
-                let other = Life { incarnation: EventId::ZERO, ..orders.clone() };
+                let other = BoundaryLife { incarnation: EventId::ZERO, ..orders.clone() };
                 assert_eq!(run.change(&events(&other)[number]), Err(Outdated), "{number} of another life");
             }
             assert_eq!(run.rows(), before);

@@ -272,7 +272,7 @@ impl Run {
         let boundary = read::boundary_by_name(&**state, NAME).expect("readable").expect("created");
         let clock_ms = read::clock_ms(&**state).expect("readable");
         let observe = |wish: &Wish| {
-            let asked = read::Asked::new(wish.query.clone());
+            let asked = read::PreparedQuery::new(wish.query.clone());
             let latest =
                 read::latest_match(&**state, &boundary, &asked, Position::NONE, clock_ms, &mut Unlimited);
             let latest = latest.expect("readable").position().expect("nothing bounds the search");

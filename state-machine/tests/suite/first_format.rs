@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use tidemark_state_machine::{
     AppendOutcome, Boundary, BoundaryState, Command, Event, Outcome,
-    catalog::{CatalogEvent, Life, admin_hash},
+    catalog::{BoundaryLife, CatalogEvent, admin_hash},
     command::{AppendBatch, AppendRequest, Bootstrap, Due, EventToAppend, Idempotency, Sweep},
     counters::counters,
     first_format::{is_first_format, recorded_save},
@@ -85,7 +85,7 @@ fn request(boundary: &Boundary, event: EventToAppend) -> AppendRequest {
 fn activate(replica: &mut Replica) {
     let admin = read::boundary(&*replica.snapshot(), admin_hash()).expect("readable").expect("it is there");
     for boundary in boundaries(replica) {
-        let life = Life { name: boundary.definition.name.clone(), incarnation: boundary.incarnation };
+        let life = BoundaryLife { name: boundary.definition.name.clone(), incarnation: boundary.incarnation };
         let event = CatalogEvent::Activated(life).to_event(String::new(), Bytes::new());
         let time_ms = clock_ms(replica);
         let outcome = append(replica, time_ms, request(&admin, event));

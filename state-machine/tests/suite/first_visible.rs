@@ -7,7 +7,7 @@ use tidemark_state_machine::{
     Boundary, Command,
     boundary::BoundaryDefinition,
     command::{AppendBatch, AppendRequest, Due, EventToAppend, Sweep, Tick},
-    read::{self, Beginnings, PageRequest, Rows, Unlimited},
+    read::{self, FirstVisiblePositions, PageRequest, RowBudget, Unlimited},
 };
 use tidemark_storage::{Direction, EventId, Position, Snapshot};
 
@@ -108,7 +108,7 @@ proptest! {
             run.take(step);
             views.push(run.replica.snapshot());
         }
-        let (boundary, beginnings) = (&run.boundary, Beginnings::default());
+        let (boundary, beginnings) = (&run.boundary, FirstVisiblePositions::default());
         for (view, count, asks_for_ends) in looks {
             let view = &**view.get(&views);
             let request = request(None, count);
@@ -131,9 +131,9 @@ fn what_is_gone_is_passed_once() {
     run.take(&Step::Save { count: 1_000, delay_ms: 0, ttl_ms });
     run.take(&Step::Save { count: 1, delay_ms: 0, ttl_ms: None });
     run.take(&Step::Pass(20));
-    let (view, beginnings) = (run.replica.snapshot(), Beginnings::default());
+    let (view, beginnings) = (run.replica.snapshot(), FirstVisiblePositions::default());
     let rows = |rows_max| {
-        let mut budget = Rows(rows_max);
+        let mut budget = RowBudget(rows_max);
         let read = beginnings.read_events(&*view, &run.boundary, &request(None, 10), None, &mut budget);
         (read.expect("readable").events.len(), rows_max - budget.0)
     };

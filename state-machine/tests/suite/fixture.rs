@@ -9,9 +9,9 @@ use tidemark_state_machine::{
     Boundary, BoundaryState, Chunk, Command, Outcome, StateDigest, StateMachine,
     boundary::BoundaryDefinition,
     digest,
-    index::{Named, backfill::Filler},
+    index::{Named, backfill::IndexBackfill},
     read,
-    schedule::{NextMoments, Passed},
+    schedule::{NextMoments, TimeEffects},
 };
 use tidemark_storage::{
     Batch, BoundaryHash, Db, Direction, Durability, Engine, EventId, KeyRange, Position, Snapshot, metadata,
@@ -64,7 +64,7 @@ pub struct Replica {
 pub struct Notes {
     /// Boundaries whose readers are woken; none: all of them.
     pub woken: Option<BTreeSet<BoundaryHash>>,
-    pub passed: Passed,
+    pub passed: TimeEffects,
     /// Entries of indexes are to be written or removed.
     pub indexes_changed: bool,
 }
@@ -206,7 +206,7 @@ impl Replica {
 
     /// Takes one step of building indexes; whether there was one.
     pub fn fill(&mut self, rows_max: usize) -> bool {
-        match Filler::default().step(&*self.db, rows_max).expect("the state is sound") {
+        match IndexBackfill::default().step(&*self.db, rows_max).expect("the state is sound") {
             Some(batch) => {
                 self.db.commit(batch, Durability::Buffered).expect("the disk has room");
                 true

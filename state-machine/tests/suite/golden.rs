@@ -26,7 +26,7 @@ use tidemark_state_machine::{
     counters::{Counters, counters},
     outcome::WrittenEvents,
     query::{Criterion, Operator, Query, Tag},
-    read::{self, PageRequest, Rows},
+    read::{self, PageRequest, RowBudget},
     schedule::NextMoments,
 };
 use tidemark_storage::{
@@ -320,7 +320,7 @@ fn page(replica: &Replica, case: &mut TestCase) -> String {
         count_max: argument(case, "count").unwrap_or(100),
         bytes_max: argument(case, "bytes").unwrap_or(1_000_000),
     };
-    let mut rows = Rows(argument(case, "scan").unwrap_or(1_000));
+    let mut rows = RowBudget(argument(case, "scan").unwrap_or(1_000));
     let page =
         read::read_events(&*replica.snapshot(), &boundary, &request, None, &mut rows).expect("readable");
     let mut text = String::new();

@@ -15,9 +15,9 @@ use tidemark_state_machine::{
         AppendBatch, AppendRequest, ChangeScheduled, CreateIndex, DropIndex, Due, EventToAppend,
         ScheduledEvent, Sweep, Tick,
     },
-    index::backfill::{Built, built},
+    index::backfill::{BackfillProgress, built},
     query::{Criterion, Matcher, Operator, Query, Tag},
-    read::{self, Asked, PageRequest, Rows, Unlimited, Way, explain},
+    read::{self, AccessPath, PageRequest, PreparedQuery, RowBudget, Unlimited, explain},
 };
 use tidemark_storage::{BoundaryHash, Direction, EventId, Position, Snapshot, tables};
 
@@ -222,7 +222,7 @@ impl Run {
         let (snapshot, boundary) = (self.replica.snapshot(), self.boundary());
         let clock_ms = read::clock_ms(&*snapshot).expect("readable");
         let expected = matches_by_hand(&self.replica, query, clock_ms);
-        let asked = Asked::new(query.clone());
+        let asked = PreparedQuery::new(query.clone());
         let ways = || explain(&*snapshot, &boundary, query);
         let after = *expected.get(after).unwrap_or(&Position::NONE);
         for after in [Position::NONE, after] {
@@ -275,7 +275,7 @@ fn matches_by_hand(replica: &Replica, query: &Query, clock_ms: u64) -> Vec<Posit
 fn pages(
     snapshot: &dyn Snapshot,
     boundary: &Boundary,
-    asked: &Asked,
+    asked: &PreparedQuery,
     direction: Direction,
     count_max: usize,
     rows: u64,
@@ -283,7 +283,7 @@ fn pages(
     let mut request = PageRequest { from: None, until: None, direction, count_max, bytes_max: usize::MAX };
     let mut found = Vec::new();
     loop {
-        let page = read::read_events(snapshot, boundary, &request, Some(asked), &mut Rows(rows));
+        let page = read::read_events(snapshot, boundary, &request, Some(asked), &mut RowBudget(rows));
         let page = page.expect("readable");
         found.extend(page.events.iter().map(|(key, _)| key.position()));
         match page.next {
@@ -346,7 +346,7 @@ fn index(name: &str, keys: &[&str]) -> IndexDefinition {
 }
 
 #[track_caller]
-fn assert_way(run: &Run, query: &Query, way: Way, indexes: &[&str]) {
+fn assert_way(run: &Run, query: &Query, way: AccessPath, indexes: &[&str]) {
     let explained = explain(&*run.replica.snapshot(), &run.boundary(), query).expect("readable");
     let [explained] = explained.as_slice() else { panic!("one criterion") };
     assert_eq!(
@@ -377,23 +377,28 @@ fn thousand_orders() -> Run {
 fn queries_use_the_indexes_that_help_them_once_they_are_built() {
     let mut run = thousand_orders();
     let by_order = query(&[tag("order", Operator::Eq, "o7")]);
-    assert_way(&run, &by_order, Way::Scan, &[]);
-    assert_way(&run, &query(&[tag("__eventType", Operator::Eq, "Opened")]), Way::Seek, &["__eventType"]);
+    assert_way(&run, &by_order, AccessPath::Scan, &[]);
+    assert_way(
+        &run,
+        &query(&[tag("__eventType", Operator::Eq, "Opened")]),
+        AccessPath::Seek,
+        &["__eventType"],
+    );
     run.step(&Step::Create(index("by_order", &["order"])));
     run.step(&Step::Create(index("by_order_amount", &["order", "amount"])));
-    assert_way(&run, &by_order, Way::Scan, &[]);
+    assert_way(&run, &by_order, AccessPath::Scan, &[]);
     run.step(&Step::Fill { rows: 600 });
-    assert_way(&run, &by_order, Way::Scan, &[]);
+    assert_way(&run, &by_order, AccessPath::Scan, &[]);
     while run.replica.fill(600) {}
-    assert_way(&run, &by_order, Way::Seek, &["by_order"]);
+    assert_way(&run, &by_order, AccessPath::Seek, &["by_order"]);
     let both = query(&[tag("amount", Operator::Eq, "5.0"), tag("order", Operator::Eq, "o7")]);
-    assert_way(&run, &both, Way::Seek, &["by_order_amount"]);
+    assert_way(&run, &both, AccessPath::Seek, &["by_order_amount"]);
     let typed = query(&[tag("__eventType", Operator::Eq, "Moved"), tag("order", Operator::Eq, "o7")]);
-    assert_way(&run, &typed, Way::Intersect, &["__eventType", "by_order"]);
+    assert_way(&run, &typed, AccessPath::Intersect, &["__eventType", "by_order"]);
     let ranged = query(&[tag("amount", Operator::Gte, "5"), tag("order", Operator::Gte, "o7")]);
-    assert_way(&run, &ranged, Way::Range, &["by_order"]);
-    assert_way(&run, &query(&[tag("amount", Operator::Gte, "5")]), Way::Scan, &[]);
-    assert_way(&run, &query(&[tag("order", Operator::Ne, "o7")]), Way::Scan, &[]);
+    assert_way(&run, &ranged, AccessPath::Range, &["by_order"]);
+    assert_way(&run, &query(&[tag("amount", Operator::Gte, "5")]), AccessPath::Scan, &[]);
+    assert_way(&run, &query(&[tag("order", Operator::Ne, "o7")]), AccessPath::Scan, &[]);
     for asked in [by_order, both, typed, ranged] {
         run.ask(&asked, 3, 4);
     }
@@ -406,17 +411,17 @@ fn an_indexed_search_looks_at_few_keys() {
     while run.replica.fill(600) {}
     let (snapshot, boundary) = (run.replica.snapshot(), run.boundary());
     let clock_ms = read::clock_ms(&*snapshot).expect("readable");
-    let asked = Asked::new(query(&[tag("order", Operator::Eq, "o7")]));
-    let mut budget = Rows(10);
+    let asked = PreparedQuery::new(query(&[tag("order", Operator::Eq, "o7")]));
+    let mut budget = RowBudget(10);
     let latest = read::latest_match(&*snapshot, &boundary, &asked, Position::NONE, clock_ms, &mut budget);
     assert!(latest.expect("readable").position().is_some_and(|position| position > Position::NONE));
     // A rare type beside a frequent one: whatever lies between two of its events is passed.
-    let rare = Asked::new(query(&[
+    let rare = PreparedQuery::new(query(&[
         tag("__eventType", Operator::Eq, "Opened"),
         tag("order", Operator::Eq, "o7"),
         tag("amount", Operator::Eq, "0"),
     ]));
-    let mut budget = Rows(20);
+    let mut budget = RowBudget(20);
     let latest = read::latest_match(&*snapshot, &boundary, &rare, Position::NONE, clock_ms, &mut budget);
     assert!(latest.expect("readable").position().is_some_and(|position| position > Position::NONE));
 }
@@ -429,9 +434,9 @@ fn a_partial_index_serves_queries_that_imply_its_condition() {
     run.step(&Step::Create(IndexDefinition { condition, ..index("open_orders", &["order"]) }));
     while run.replica.fill(600) {}
     let order = tag("order", Operator::Eq, "o7");
-    assert_way(&run, &query(std::slice::from_ref(&order)), Way::Scan, &[]);
+    assert_way(&run, &query(std::slice::from_ref(&order)), AccessPath::Scan, &[]);
     let implied = query(&[open, order]).into_canonical();
-    assert_way(&run, &implied, Way::Seek, &["open_orders"]);
+    assert_way(&run, &implied, AccessPath::Seek, &["open_orders"]);
     run.ask(&implied, 1, 2);
 }
 
@@ -510,17 +515,22 @@ fn dropped_indexes_leave_no_entries_and_progress_is_told() {
     let mut run = thousand_orders();
     run.step(&Step::Create(index("by_order", &["order"])));
     let progress = |run: &Run| built(&*run.replica.snapshot(), &run.boundary()).expect("readable").1;
-    assert_eq!(progress(&run), [Built::Ready, Built::Building { events_scanned: 0, percent: 0 }]);
+    assert_eq!(
+        progress(&run),
+        [BackfillProgress::Ready, BackfillProgress::Building { events_scanned: 0, percent: 0 }]
+    );
     run.step(&Step::Fill { rows: 500 });
-    let [Built::Ready, Built::Building { events_scanned: 500, percent }] = progress(&run)[..] else {
+    let [BackfillProgress::Ready, BackfillProgress::Building { events_scanned: 500, percent }] =
+        progress(&run)[..]
+    else {
         panic!("{:?}", progress(&run))
     };
     assert!((45..=55).contains(&percent), "{percent}");
     while run.replica.fill(500) {}
-    assert_eq!(progress(&run), [Built::Ready, Built::Ready]);
+    assert_eq!(progress(&run), [BackfillProgress::Ready, BackfillProgress::Ready]);
     assert_eq!(run.replica.index_entries().len(), 2_000);
     run.step(&Step::Drop { name: "by_order".into() });
-    assert_eq!(progress(&run), [Built::Ready]);
+    assert_eq!(progress(&run), [BackfillProgress::Ready]);
     assert!(run.replica.fill(300), "entries are removed step by step");
     assert_eq!(run.replica.index_entries().len(), 1_700);
     while run.replica.fill(300) {}
@@ -534,11 +544,11 @@ fn a_replica_that_got_a_snapshot_answers_before_its_indexes_are_built() {
     while run.replica.fill(600) {}
     run.step(&Step::Install);
     let asked = query(&[tag("order", Operator::Eq, "o7")]);
-    assert_way(&run, &asked, Way::Scan, &[]);
+    assert_way(&run, &asked, AccessPath::Scan, &[]);
     assert!(run.replica.index_rows().is_empty());
     run.ask(&asked, 3, 4);
     while run.replica.fill(600) {}
-    assert_way(&run, &asked, Way::Seek, &["by_order"]);
+    assert_way(&run, &asked, AccessPath::Seek, &["by_order"]);
     assert_eq!(run.replica.index_entries().len(), 2_000);
     run.ask(&asked, 3, 4);
 }
@@ -548,9 +558,9 @@ fn a_filler_that_only_removes_builds_nothing() {
     let mut run = thousand_orders();
     run.step(&Step::Create(index("by_order", &["order"])));
     run.step(&Step::Fill { rows: 500 });
-    let mut filler = tidemark_state_machine::index::backfill::Filler::default();
-    filler.set_removes_only(true);
-    let mut has_step = |run: &Run| filler.step(&*run.replica.snapshot(), 100).expect("readable").is_some();
+    let mut backfill = tidemark_state_machine::index::backfill::IndexBackfill::default();
+    backfill.set_removes_only(true);
+    let mut has_step = |run: &Run| backfill.step(&*run.replica.snapshot(), 100).expect("readable").is_some();
     assert_eq!([has_step(&run), has_step(&run)], [false; 2]);
     run.step(&Step::Drop { name: "by_order".into() });
     assert!(has_step(&run));

@@ -8,7 +8,7 @@ use tidemark_proto::record::StoredEvent;
 use tidemark_state_machine::{
     Boundary, Event, RecordedSave,
     counters::counters,
-    read::{self, Page, PageRequest, Rows},
+    read::{self, Page, PageRequest, RowBudget},
 };
 use tidemark_storage::{
     BoundaryHash, Direction, Position, Snapshot,
@@ -36,7 +36,7 @@ const EVERYTHING: PageRequest = PageRequest {
 
 #[track_caller]
 fn page(snapshot: &dyn Snapshot, boundary: &Boundary, request: &PageRequest, rows_max: u64) -> Page {
-    read::read_events(snapshot, boundary, request, None, &mut Rows(rows_max)).expect("readable")
+    read::read_events(snapshot, boundary, request, None, &mut RowBudget(rows_max)).expect("readable")
 }
 
 fn positions(page: &Page) -> Vec<Position> {

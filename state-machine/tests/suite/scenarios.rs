@@ -11,7 +11,7 @@ use tidemark_state_machine::{
     boundary::BoundaryDefinition,
     command::{AppendBatch, AppendRequest, Due, EventToAppend},
     query::{Criterion, Operator, Query, Tag},
-    read::{self, Asked, HistoryCheck, Latest, PageRequest, Unlimited, check_history},
+    read::{self, HistoryCheck, Latest, PageRequest, PreparedQuery, Unlimited, check_history},
 };
 use tidemark_storage::{BoundaryHash, Direction, EventId, Position};
 
@@ -240,7 +240,7 @@ impl Run {
     fn read(&self, wanted: &Read, expect: &[usize]) {
         let snapshot = self.replica.snapshot();
         let boundary = read::boundary_by_name(&*snapshot, NAME).expect("readable").expect("created");
-        let asked = wanted.query.as_ref().map(|criteria| Asked::new(query(criteria)));
+        let asked = wanted.query.as_ref().map(|criteria| PreparedQuery::new(query(criteria)));
         let direction = if wanted.direction == "ASC" { Direction::Ascending } else { Direction::Descending };
         let request = PageRequest {
             from: wanted.from.map(|ordinal| self.positions[ordinal]),
@@ -262,7 +262,7 @@ impl Run {
         let clock_ms = read::clock_ms(&*snapshot).expect("readable");
         let mut context = Position::NONE;
         for (criterion, expected) in criteria.iter().zip(&expect.results) {
-            let asked = Asked::new(query(std::slice::from_ref(criterion)));
+            let asked = PreparedQuery::new(query(std::slice::from_ref(criterion)));
             let latest =
                 read::latest_match(&*snapshot, &boundary, &asked, Position::NONE, clock_ms, &mut Unlimited);
             let latest: Latest = latest.expect("readable");

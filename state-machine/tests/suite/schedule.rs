@@ -8,7 +8,7 @@ use tidemark_state_machine::{
     command::{AppendBatch, AppendRequest, Due, EventToAppend, Sweep, Tick},
     counters::counters,
     read,
-    schedule::Passed,
+    schedule::TimeEffects,
 };
 use tidemark_storage::{EventId, tables};
 
@@ -47,7 +47,7 @@ fn schedule(replica: &mut Replica, boundary: &Boundary, count: usize, due_ms: u6
     replica.apply(&Command::AppendBatch(batch));
 }
 
-fn tick(replica: &mut Replica, time_ms: u64) -> Passed {
+fn tick(replica: &mut Replica, time_ms: u64) -> TimeEffects {
     replica.apply(&Command::Tick(Tick { time_ms }));
     replica.last.passed
 }
@@ -57,15 +57,15 @@ fn a_chunk_says_how_many_events_came_due_up_to_a_bound() {
     let mut replica = Replica::new();
     let orders = install(&mut replica, 1, "orders".into());
     schedule(&mut replica, &orders, 3, 2_000, None);
-    assert_eq!(tick(&mut replica, 1_999), Passed::default());
-    assert_eq!(tick(&mut replica, 2_000), Passed { came_due: 3, left_rows: true, ended_waits: false });
-    assert_eq!(tick(&mut replica, 2_001), Passed::default());
+    assert_eq!(tick(&mut replica, 1_999), TimeEffects::default());
+    assert_eq!(tick(&mut replica, 2_000), TimeEffects { came_due: 3, left_rows: true, ended_waits: false });
+    assert_eq!(tick(&mut replica, 2_001), TimeEffects::default());
     let mut replica = Replica::new();
     let orders = install(&mut replica, 1, "orders".into());
-    schedule(&mut replica, &orders, Passed::COUNTED_MAX + 5, 2_000, None);
+    schedule(&mut replica, &orders, TimeEffects::COUNTED_MAX + 5, 2_000, None);
     let passed = tick(&mut replica, 3_000);
     assert!(passed.is_flood());
-    assert_eq!(passed.came_due, Passed::COUNTED_MAX);
+    assert_eq!(passed.came_due, TimeEffects::COUNTED_MAX);
 }
 
 #[test]

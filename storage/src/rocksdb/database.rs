@@ -28,7 +28,7 @@ use super::{
     levels::Levels,
     load::Load,
     maintenance,
-    manifest::Tear,
+    manifest::TornManifest,
     pace::{AMPLE_BYTES, Pace},
     reclaim::Removals,
     snapshot::RocksDbSnapshot,
@@ -179,7 +179,7 @@ impl RocksDb {
         let open = |dir: &Path| tuning.open_for_read_only(dir).map_err(|error| fault("open", dir, error));
         let db = match open(dir) {
             Ok(db) if !gather::has_begun(dir) => db,
-            Err(error) if !families::are_missing(dir) && !matches!(Tear::find(dir), Ok(Some(_))) => {
+            Err(error) if !families::are_missing(dir) && !matches!(TornManifest::find(dir), Ok(Some(_))) => {
                 return Err(error);
             }
             // It has to be changed before it can be read.
@@ -254,7 +254,7 @@ fn open_mended(dir: &Path, open: impl Fn() -> Result<DB>) -> Result<DB> {
     loop {
         match open() {
             Ok(db) => return Ok(db),
-            Err(error) => match Tear::find(dir) {
+            Err(error) => match TornManifest::find(dir) {
                 Ok(Some(tear)) => tear.mend(dir)?,
                 Ok(None) | Err(_) => return Err(error),
             },

@@ -267,7 +267,7 @@ fn others_options(chosen: &EngineOptions, cache: &Cache) -> Options {
     options.set_prefix_extractor(SliceTransform::create(
         "keys-looked-for-in-vain",
         |key| key,
-        Some(tables::is_looked_for_in_vain),
+        Some(tables::is_usually_absent),
     ));
     options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_RATIO);
     // What was just flushed is soon rewritten by a compaction: compressing it first costs more than it saves.

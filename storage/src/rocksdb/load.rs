@@ -7,7 +7,7 @@ use rocksdb::{IngestExternalFileOptions, SstFileWriter};
 use self_cell::self_cell;
 
 use crate::{
-    bulk_load::Checks,
+    bulk_load::LoadChecks,
     contract::{BulkLoad, Snapshot},
     error::Result,
 };
@@ -59,14 +59,14 @@ impl Table {
 
 pub(super) struct Load {
     shared: Arc<Shared>,
-    checks: Checks,
+    checks: LoadChecks,
     table: Option<Table>,
     files: Vec<(Family, PathBuf)>,
 }
 
 impl Load {
     pub(super) fn begin(shared: Arc<Shared>, now: &dyn Snapshot) -> Result<Self> {
-        let checks = Checks::begin(shared.dir(), now)?;
+        let checks = LoadChecks::begin(shared.dir(), now)?;
         Ok(Self { shared, checks, table: None, files: Vec::new() })
     }
 

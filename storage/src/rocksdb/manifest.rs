@@ -45,14 +45,14 @@ const NAME: &str = "MANIFEST-";
 const REPLACEMENT: &str = "000000.dbtmp";
 
 /// What a power cut left half done.
-pub(super) enum Tear {
+pub(super) enum TornManifest {
     /// This MANIFEST counts, and has a torn write behind this content.
     Write { manifest: String, whole: Vec<u8> },
     /// The MANIFEST that CURRENT names was lost. This is the one before.
     Name { previous: String },
 }
 
-impl Tear {
+impl TornManifest {
     /// What is torn in the database in `dir`, if anything is.
     pub(super) fn find(dir: &Path) -> Result<Option<Self>> {
         let current = read(&dir.join(MARKER))?;

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use rusqlite::{Connection, OpenFlags};
 
 use crate::{
-    bulk_load::Checks,
+    bulk_load::LoadChecks,
     contract::{Batch, BulkLoad, Db, Direction, Durability, FailureListener, KeyRange, Snapshot, Write},
     directory::{self, DirectoryLock, PrivateDirectory},
     error::Result,
@@ -336,7 +336,7 @@ impl Writer {
 /// A bulk load: large transactions.
 struct Load {
     db: Arc<SqliteDb>,
-    checks: Checks,
+    checks: LoadChecks,
     batch: Batch,
 }
 
@@ -397,7 +397,7 @@ impl Db for SqliteDb {
     }
 
     fn bulk_load(self: Arc<Self>) -> Result<Box<dyn BulkLoad>> {
-        let checks = Checks::begin(&self.shared.dir, &*self.snapshot()?)?;
+        let checks = LoadChecks::begin(&self.shared.dir, &*self.snapshot()?)?;
         Ok(Box::new(Load { db: self, checks, batch: Batch::new() }))
     }
 

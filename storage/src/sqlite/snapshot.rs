@@ -73,8 +73,8 @@ impl Readers {
     }
 
     /// A connection outside any transaction, kept again when dropped.
-    pub(super) fn lend(&self) -> Result<Lent<'_>> {
-        Ok(Lent { readers: self, connection: Some(self.take()?) })
+    pub(super) fn lend(&self) -> Result<BorrowedReader<'_>> {
+        Ok(BorrowedReader { readers: self, connection: Some(self.take()?) })
     }
 
     fn take(&self) -> Result<Connection> {
@@ -90,12 +90,12 @@ impl Readers {
     }
 }
 
-pub(super) struct Lent<'a> {
+pub(super) struct BorrowedReader<'a> {
     readers: &'a Readers,
     connection: Option<Connection>,
 }
 
-impl Deref for Lent<'_> {
+impl Deref for BorrowedReader<'_> {
     type Target = Connection;
 
     fn deref(&self) -> &Connection {
@@ -103,7 +103,7 @@ impl Deref for Lent<'_> {
     }
 }
 
-impl Drop for Lent<'_> {
+impl Drop for BorrowedReader<'_> {
     fn drop(&mut self) {
         if let Some(connection) = self.connection.take() {
             self.readers.give_back(connection);

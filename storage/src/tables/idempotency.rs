@@ -60,7 +60,7 @@ pub fn put_idempotency_key(key: &IdempotencyKey, out: &mut BytesMut) {
 
 /// Whether this is the key of an idempotency row that is looked for in the database whenever a client uses its key first. Keys
 /// that are UUIDs of version 7 are not: the state machine knows the newest of them.
-pub fn is_looked_for_in_vain(physical: &[u8]) -> bool {
+pub fn is_usually_absent(physical: &[u8]) -> bool {
     physical.first() == Some(&IDEMPOTENCY)
         && physical.get(1 + 8..).is_some_and(|key_hash| !is_uuid_v7(key_hash))
 }

@@ -93,6 +93,13 @@ pub use leases::*;
 pub use metadata::*;
 pub use schedule::*;
 
+#[doc(hidden)]
+pub use is_usually_absent as is_looked_for_in_vain;
+#[doc(hidden)]
+pub use just_after as behind;
+#[doc(hidden)]
+pub use schedule_after as schedule_behind;
+
 /// Tag of the boundaries.
 pub const BOUNDARIES: u8 = b'b';
 /// Tag of the counters of boundaries.
@@ -171,7 +178,7 @@ pub fn prefixed(tag: u8, own_key: &[u8]) -> Bytes {
 }
 
 /// The first physical key behind `physical`.
-pub fn behind(physical: &[u8]) -> Bytes {
+pub fn just_after(physical: &[u8]) -> Bytes {
     let mut next = BytesMut::with_capacity(physical.len() + 1);
     next.put_slice(physical);
     next.put_u8(0);

@@ -28,15 +28,15 @@ pub fn parse_schedule_key(physical: &[u8]) -> Result<(u64, EventKey)> {
 
 /// The schedule rows whose events happen after `after_ms`, up to `until_ms`, itself included.
 pub fn schedule_range(after_ms: u64, until_ms: u64) -> KeyRange {
-    let behind = |time_ms: u64| match time_ms.checked_add(1) {
+    let after = |time_ms: u64| match time_ms.checked_add(1) {
         Some(next) => prefixed(SCHEDULE, &next.to_be_bytes()),
         None => table_end(SCHEDULE),
     };
-    KeyRange::new(behind(after_ms), behind(until_ms))
+    KeyRange::new(after(after_ms), after(until_ms))
 }
 
 /// The first key of the schedule behind all rows of `boundary` that happen at `due_ms`.
-pub fn schedule_behind(due_ms: u64, boundary: BoundaryHash) -> Bytes {
+pub fn schedule_after(due_ms: u64, boundary: BoundaryHash) -> Bytes {
     let range = prefix_range(&prefixed(SCHEDULE, &[due_ms.to_be_bytes(), boundary.0.to_be_bytes()].concat()));
     range.upper.expect("the tag is not 0xff")
 }

@@ -200,9 +200,9 @@ fn prefix_ranges_hold_exactly_the_keys_with_the_prefix() {
     }
     assert_eq!(prefix_range(b"\xff\xff").upper, None);
     for key in keys {
-        assert!(key < &behind(key)[..]);
+        assert!(key < &just_after(key)[..]);
         assert!(
-            keys.iter().all(|other| *other <= key || behind(key)[..] <= **other),
+            keys.iter().all(|other| *other <= key || just_after(key)[..] <= **other),
             "nothing between {key:?}"
         );
     }
@@ -248,11 +248,11 @@ fn the_schedule_is_in_the_order_of_time_and_then_of_boundaries() {
             let last = EventKey { bucket: Bucket::MAX, event_id: EventId::MAX, boundary: BoundaryHash(hash) };
             schedule_key(due_ms, &last)
         };
-        let behind = schedule_behind(100, BoundaryHash(hash));
-        assert!(of(hash, 100) < behind);
-        assert!(behind <= schedule_key(101, &EventKey { boundary: BoundaryHash(0), ..event() }));
+        let after = schedule_after(100, BoundaryHash(hash));
+        assert!(of(hash, 100) < after);
+        assert!(after <= schedule_key(101, &EventKey { boundary: BoundaryHash(0), ..event() }));
         if let Some(next) = hash.checked_add(1) {
-            assert!(behind <= schedule_key(100, &EventKey { boundary: BoundaryHash(next), ..event() }));
+            assert!(after <= schedule_key(100, &EventKey { boundary: BoundaryHash(next), ..event() }));
         }
     }
 }

@@ -5,7 +5,7 @@ use tidemark_storage::{EventId, Position};
 
 use crate::{
     command::{AdvanceFloors, FloorAdvance},
-    consumer_group::{Joined, Ledger},
+    consumer_group::{GroupPlaces, Joined},
     fault::Fault,
     outcome::{FloorOutcome, Outcome},
     seeded,
@@ -38,30 +38,30 @@ fn advance_one(
     let Some((boundary, group)) = state.group(&advance.group, incarnation)? else {
         return Ok(FloorOutcome::GroupGone);
     };
-    let frontier = Position::new(boundary.clock_bucket(now_ms), state.memory.last_id);
+    let frontier = Position::new(boundary.clock_bucket(now_ms), state.cache.last_id);
     if advance.to > frontier {
         return Ok(FloorOutcome::Beyond { frontier });
     }
-    let mut ledger = Ledger::load(&mut state.overlay, &group)?;
+    let mut places = GroupPlaces::load(&mut state.overlay, &group)?;
     if incarnation.is_some() {
-        ledger.allow_gaps(&group.definition.ordering);
+        places.allow_gaps(&group.definition.ordering);
     }
-    let floor = ledger.progress.floor;
+    let floor = places.progress.floor;
     let after = advance.after.map_or(floor, |after| after.max(floor));
     if advance.to <= after {
         return Ok(FloorOutcome::Advanced { floor, more: false });
     }
-    if let Some(position) = ledger.first_retry(after, advance.to)?
+    if let Some(position) = places.first_retry(after, advance.to)?
         && !seeded!(FloorPassesUnsettled)
     {
         return Ok(FloorOutcome::Unsettled { position });
     }
-    let more = match ledger.join(after, advance.to, room)? {
+    let more = match places.join(after, advance.to, room)? {
         Joined::All => false,
         Joined::Part => true,
         Joined::Nothing => return Ok(FloorOutcome::Full),
     };
-    let floor = ledger.progress.floor;
-    ledger.store();
+    let floor = places.progress.floor;
+    places.store();
     Ok(FloorOutcome::Advanced { floor, more })
 }

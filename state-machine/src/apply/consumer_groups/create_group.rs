@@ -5,7 +5,7 @@ use tidemark_storage::Position;
 use crate::{
     boundary::BoundaryState,
     command::CreateGroup,
-    consumer_group::{self, GROUPS_MAX, Group, GroupLife, Ledger},
+    consumer_group::{self, GROUPS_MAX, Group, GroupLife, GroupPlaces},
     fault::Fault,
     outcome::{CreateGroupOutcome, GroupRejection, Outcome},
     state::State,
@@ -13,8 +13,8 @@ use crate::{
 
 pub(crate) fn apply(state: &mut State<'_>, create: &CreateGroup) -> Result<Outcome, Fault> {
     let now_ms = state.advance_clock(create.time_ms)?;
-    if create.event_id <= state.memory.last_id {
-        return Ok(Outcome::StaleBatch { last_id: state.memory.last_id });
+    if create.event_id <= state.cache.last_id {
+        return Ok(Outcome::StaleBatch { last_id: state.cache.last_id });
     }
     state.observe_id(create.event_id);
     Ok(Outcome::CreateGroup(created(state, create, now_ms)?))
@@ -43,7 +43,7 @@ fn created(state: &mut State<'_>, create: &CreateGroup, now_ms: u64) -> Result<C
     if groups.groups.len() >= GROUPS_MAX {
         return rejected(GroupRejection::TooManyGroups);
     }
-    let frontier = Position::new(boundary.clock_bucket(now_ms), state.memory.last_id);
+    let frontier = Position::new(boundary.clock_bucket(now_ms), state.cache.last_id);
     let start = create.start.unwrap_or(frontier);
     if start > frontier {
         return rejected(GroupRejection::Beyond { frontier });
@@ -55,7 +55,7 @@ fn created(state: &mut State<'_>, create: &CreateGroup, now_ms: u64) -> Result<C
         created_at_ms: now_ms,
         is_deleted: false,
     };
-    Ledger::begin(&mut state.overlay, &group, start);
+    GroupPlaces::begin(&mut state.overlay, &group, start);
     state.touched.insert(create.boundary);
     Ok(CreateGroupOutcome::Created(group))
 }

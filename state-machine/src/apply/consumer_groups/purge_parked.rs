@@ -4,7 +4,7 @@ use tidemark_storage::EventId;
 
 use crate::{
     command::ParkedRange,
-    consumer_group::Ledger,
+    consumer_group::GroupPlaces,
     fault::Fault,
     outcome::{Outcome, ParkedOutcome},
     state::State,
@@ -22,9 +22,9 @@ pub(crate) fn apply(
     let Some((_, group)) = state.group(&range.group, incarnation)? else {
         return Ok(Outcome::PurgeParked(ParkedOutcome::GroupGone));
     };
-    let mut ledger = Ledger::load(&mut state.overlay, &group)?;
-    let (events, next) = ledger.parked(range.first, range.last, ROWS_MAX)?;
-    events.iter().for_each(|position| ledger.purge(*position));
-    ledger.store();
+    let mut places = GroupPlaces::load(&mut state.overlay, &group)?;
+    let (events, next) = places.parked(range.first, range.last, ROWS_MAX)?;
+    events.iter().for_each(|position| places.purge(*position));
+    places.store();
     Ok(Outcome::PurgeParked(ParkedOutcome::Done { count: events.len() as u32, next }))
 }

@@ -4,7 +4,7 @@ use tidemark_storage::EventId;
 
 use crate::{
     command::ParkedRange,
-    consumer_group::{Ledger, Retry},
+    consumer_group::{GroupPlaces, Retry},
     fault::Fault,
     outcome::{Outcome, ParkedOutcome},
     state::State,
@@ -23,17 +23,17 @@ pub(crate) fn apply(
         return Ok(Outcome::ReplayParked(ParkedOutcome::GroupGone));
     };
     state.touched.insert(range.group.boundary);
-    let mut ledger = Ledger::load(&mut state.overlay, &group)?;
-    let room = group.definition.max_in_flight.saturating_sub(ledger.progress.retries);
-    let (events, next) = ledger.parked(range.first, range.last, EVENTS_MAX.min(room as usize))?;
+    let mut places = GroupPlaces::load(&mut state.overlay, &group)?;
+    let room = group.definition.max_in_flight.saturating_sub(places.progress.retries);
+    let (events, next) = places.parked(range.first, range.last, EVENTS_MAX.min(room as usize))?;
     for position in &events {
-        ledger.purge(*position);
+        places.purge(*position);
         // One that has expired is delivered to nobody.
-        if ledger.has_event(*position)? {
-            ledger.unsettle(*position)?;
-            ledger.put_retry(&Retry { position: *position, attempts: 0, not_before_ms: now_ms })?;
+        if places.has_event(*position)? {
+            places.unsettle(*position)?;
+            places.put_retry(&Retry { position: *position, attempts: 0, not_before_ms: now_ms })?;
         }
     }
-    ledger.store();
+    places.store();
     Ok(Outcome::ReplayParked(ParkedOutcome::Done { count: events.len() as u32, next }))
 }

@@ -5,7 +5,7 @@ use tidemark_storage::{EventId, Position};
 
 use crate::{
     command::{GroupSettlements, Settle, Settlement, Verdict},
-    consumer_group::{GroupDefinition, Ledger, Parked, REASON_BYTES_MAX, Retry},
+    consumer_group::{GroupDefinition, GroupPlaces, Parked, REASON_BYTES_MAX, Retry},
     fault::Fault,
     outcome::{GroupSettled, Outcome, SettleOutcome, SettleRejection},
     seeded,
@@ -35,44 +35,44 @@ fn settle_group(
     let Some((boundary, group)) = state.group(&of.group, incarnation)? else {
         return Ok(GroupSettled::GroupGone);
     };
-    let frontier = Position::new(boundary.clock_bucket(now_ms), state.memory.last_id);
-    let mut ledger = Ledger::load(&mut state.overlay, &group)?;
+    let frontier = Position::new(boundary.clock_bucket(now_ms), state.cache.last_id);
+    let mut places = GroupPlaces::load(&mut state.overlay, &group)?;
     if incarnation.is_some() {
-        ledger.allow_gaps(&group.definition.ordering);
+        places.allow_gaps(&group.definition.ordering);
     }
     let answers = of.settlements.iter().map(|settlement| {
         if settlement.position > frontier {
             return Ok(SettleOutcome::Rejected(SettleRejection::Beyond { frontier }));
         }
-        settle_one(&mut ledger, &group.definition, settlement, now_ms)
+        settle_one(&mut places, &group.definition, settlement, now_ms)
     });
     let answers = answers.collect::<Result<_, Fault>>()?;
-    ledger.store();
+    places.store();
     Ok(GroupSettled::Answered(answers))
 }
 
 fn settle_one(
-    ledger: &mut Ledger<'_, '_>,
+    places: &mut GroupPlaces<'_, '_>,
     definition: &GroupDefinition,
     settlement: &Settlement,
     now_ms: u64,
 ) -> Result<SettleOutcome, Fault> {
     let position = settlement.position;
-    let retry = ledger.retry(position)?;
-    if retry.is_none() && ledger.is_settled(position)? {
+    let retry = places.retry(position)?;
+    if retry.is_none() && places.is_settled(position)? {
         return Ok(SettleOutcome::AlreadySettled);
     }
-    if !ledger.has_event(position)? {
-        ledger.remove_retry(position)?;
+    if !places.has_event(position)? {
+        places.remove_retry(position)?;
         return Ok(SettleOutcome::EventGone);
     }
     let attempts = retry.map_or(0, |retry| retry.attempts);
     let (attempt, retry_at_ms, reason) = match &settlement.verdict {
-        Verdict::Ack if !ledger.can_settle(position) => {
+        Verdict::Ack if !places.can_settle(position) => {
             return Ok(SettleOutcome::Rejected(SettleRejection::Full));
         }
         Verdict::Ack => {
-            ledger.settle(position)?;
+            places.settle(position)?;
             return Ok(SettleOutcome::Done);
         }
         Verdict::Nack { attempt, retry_at_ms, reason } => (*attempt, Some(*retry_at_ms), reason),
@@ -85,17 +85,17 @@ fn settle_one(
         && attempt < definition.max_attempts
     {
         // Events in flight and those that wait are at most `max_in_flight`, and so are those that were replayed.
-        if retry.is_none() && ledger.progress.retries >= 2 * definition.max_in_flight {
+        if retry.is_none() && places.progress.retries >= 2 * definition.max_in_flight {
             return Ok(SettleOutcome::Rejected(SettleRejection::Full));
         }
         let attempts = if seeded!(AttemptsNotCounted) { attempts } else { attempt };
-        ledger.put_retry(&Retry { position, attempts, not_before_ms })?;
+        places.put_retry(&Retry { position, attempts, not_before_ms })?;
         return Ok(SettleOutcome::Done);
     }
-    if !ledger.can_park(position) {
+    if !places.can_park(position) {
         return Ok(SettleOutcome::Rejected(SettleRejection::Full));
     }
-    ledger.park(&Parked { position, attempts: attempt, reason: cut(reason), parked_at_ms: now_ms })?;
+    places.park(&Parked { position, attempts: attempt, reason: cut(reason), parked_at_ms: now_ms })?;
     Ok(if retry_at_ms.is_some() { SettleOutcome::ParkedAfterLast } else { SettleOutcome::Done })
 }
 

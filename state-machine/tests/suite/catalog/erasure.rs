@@ -11,7 +11,7 @@ use tidemark_state_machine::{
     conditional::read_pending,
     consumer_group::{self, GroupLife},
     counters::{Counters, counters, total},
-    read::{PageRequest, Rows},
+    read::{PageRequest, RowBudget},
 };
 use tidemark_storage::{
     Direction,
@@ -24,11 +24,11 @@ use crate::fixture::still_listed;
 /// Rows that one step may remove.
 const STEP_ROWS_MAX: usize = 512;
 
-fn hash_of(life: &Life) -> BoundaryHash {
+fn hash_of(life: &BoundaryLife) -> BoundaryHash {
     BoundaryHash::of(&life.name)
 }
 
-fn keyed(life: &Life, key: &str, label: &str) -> AppendRequest {
+fn keyed(life: &BoundaryLife, key: &str, label: &str) -> AppendRequest {
     let key_hash = IdempotencyKey::of(hash_of(life), key.as_bytes()).key_hash;
     let request_digest = blake3::hash(label.as_bytes()).into();
     AppendRequest {
@@ -38,7 +38,7 @@ fn keyed(life: &Life, key: &str, label: &str) -> AppendRequest {
 }
 
 /// Depends on nothing that anybody writes.
-fn conditional(run: &Run, life: &Life, number: u64) -> AppendRequest {
+fn conditional(run: &Run, life: &BoundaryLife, number: u64) -> AppendRequest {
     let tag = Tag { key: "nothing".into(), operator: Operator::Eq, value: "x".into() };
     let query = Query { criteria: vec![Criterion { tags: vec![tag] }] };
     let checked =
@@ -53,7 +53,7 @@ fn conditional(run: &Run, life: &Life, number: u64) -> AppendRequest {
 }
 
 /// Some rows of every table of a boundary, more than one step removes.
-fn fill(run: &mut Run, lives: &[&Life]) {
+fn fill(run: &mut Run, lives: &[&BoundaryLife]) {
     for life in lives {
         let create = CreateIndex {
             time_ms: run.time_ms,
@@ -82,7 +82,7 @@ fn fill(run: &mut Run, lives: &[&Life]) {
             ttl_ms: NonZeroU64::new(5),
             ..event("later")
         };
-        let many = |life: &&Life| {
+        let many = |life: &&BoundaryLife| {
             let mut events = vec![scheduled.clone(); 5];
             events.extend(vec![event("many"); 195]);
             request(life, events)
@@ -96,7 +96,7 @@ fn fill(run: &mut Run, lives: &[&Life]) {
         let requests = requests.map(|(life, number)| conditional(run, life, number)).collect();
         write(run, requests);
     }
-    let subscribers = |life: &&Life| {
+    let subscribers = |life: &&BoundaryLife| {
         let (boundary, incarnation) = (hash_of(life), life.incarnation);
         let commit = move |number| PositionCommit {
             boundary,
@@ -120,7 +120,7 @@ fn fill(run: &mut Run, lives: &[&Life]) {
 }
 
 /// Leaves an event that is still to happen only if facts hold, and what is known of one that never will.
-fn wait_for_facts(run: &mut Run, life: &Life) {
+fn wait_for_facts(run: &mut Run, life: &BoundaryLife) {
     let context = conditional(run, life, 0).context;
     let later = EventToAppend { due: Due::After { delay_ms: 1_000_000 }, fire_if: context, ..event("later") };
     let handle = run.next_id();
@@ -137,7 +137,7 @@ fn wait_for_facts(run: &mut Run, life: &Life) {
 }
 
 /// Leaves a row of each kind that a consumer group has.
-fn consume(run: &mut Run, life: &Life) {
+fn consume(run: &mut Run, life: &BoundaryLife) {
     let create = CreateGroup {
         time_ms: run.time_ms,
         event_id: run.next_id(),
@@ -159,7 +159,8 @@ fn consume(run: &mut Run, life: &Life) {
         count_max: 3,
         bytes_max: usize::MAX,
     };
-    let page = read::read_events(&*snapshot, &boundary, &request, None, &mut Rows(100)).expect("readable");
+    let page =
+        read::read_events(&*snapshot, &boundary, &request, None, &mut RowBudget(100)).expect("readable");
     let verdicts = [
         Verdict::Ack,
         Verdict::Nack { attempt: 1, retry_at_ms: 0, reason: String::new() },
@@ -180,7 +181,7 @@ fn settle(run: &mut Run, group: GroupLife, settlements: Vec<Settlement>) -> Vec<
 }
 
 /// How many rows the boundary has in each of its tables.
-fn counts(run: &Run, life: &Life) -> Vec<usize> {
+fn counts(run: &Run, life: &BoundaryLife) -> Vec<usize> {
     let rows = run.replica.rows();
     let of = |tag| {
         let range = tables::boundary_range(tag, hash_of(life));
@@ -190,7 +191,7 @@ fn counts(run: &Run, life: &Life) -> Vec<usize> {
 }
 
 /// All keys of the boundary that wait for their expiry.
-fn listed(run: &Run, life: &Life) -> Vec<IdempotencyKey> {
+fn listed(run: &Run, life: &BoundaryLife) -> Vec<IdempotencyKey> {
     let rows = run.replica.rows().into_iter().filter(|(key, _)| key[0] == tables::EXPIRY);
     let keys = rows.flat_map(|(key, value)| match tables::parse_expiry_key(&key).expect("well formed") {
         (_, Expiring::Idempotency { .. }) => still_listed(&run.replica, &key, &value),
@@ -200,7 +201,7 @@ fn listed(run: &Run, life: &Life) -> Vec<IdempotencyKey> {
 }
 
 /// How many rows say what time will do to events of the boundary.
-fn waiting_for_time(run: &Run, life: &Life) -> usize {
+fn waiting_for_time(run: &Run, life: &BoundaryLife) -> usize {
     let keys = run.replica.rows().into_iter().map(|(key, _)| key);
     let boundary = keys.filter_map(|key| match key[0] {
         tables::SCHEDULE => Some(tables::parse_schedule_key(&key).expect("well formed").1.boundary),
@@ -215,19 +216,19 @@ fn waiting_for_time(run: &Run, life: &Life) -> usize {
 }
 
 /// The rows of the boundary, the entries of its indexes aside.
-fn rows_of(run: &Run, life: &Life) -> Vec<(Bytes, Bytes)> {
+fn rows_of(run: &Run, life: &BoundaryLife) -> Vec<(Bytes, Bytes)> {
     let tags = [tables::BOUNDARIES].into_iter().chain(tables::TABLES_OF_BOUNDARY);
     let ranges: Vec<_> = tags.map(|tag| tables::boundary_range(tag, hash_of(life))).collect();
     let rows = run.replica.rows().into_iter();
     rows.filter(|(key, _)| ranges.iter().any(|range| range.contains(key))).collect()
 }
 
-fn stored_counters(run: &Run, life: &Life) -> Counters {
+fn stored_counters(run: &Run, life: &BoundaryLife) -> Counters {
     counters(&*run.replica.snapshot(), hash_of(life)).expect("readable")
 }
 
 /// What is stored, counted one by one.
-fn counted(run: &Run, life: &Life) -> Counters {
+fn counted(run: &Run, life: &BoundaryLife) -> Counters {
     let range = tables::boundary_range(tables::EVENTS, hash_of(life));
     let rows = run.replica.rows().into_iter().filter(|(key, _)| range.contains(key));
     let is_scheduled = |key: &[u8], value: Bytes| {
@@ -252,8 +253,8 @@ fn counted(run: &Run, life: &Life) -> Counters {
 /// `orders`, deactivated and full, its neighbours, and what erases it.
 struct Full {
     run: Run,
-    orders: Life,
-    neighbours: [Life; 2],
+    orders: BoundaryLife,
+    neighbours: [BoundaryLife; 2],
     duty: Fence,
 }
 

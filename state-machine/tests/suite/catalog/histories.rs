@@ -51,7 +51,7 @@ struct Model {
 }
 
 impl Model {
-    fn life(&self, name: usize, present: bool) -> Life {
+    fn life(&self, name: usize, present: bool) -> BoundaryLife {
         let lives = &self.lives[name];
         let incarnation = if present { lives.last() } else { lives.iter().rev().nth(1) };
         life(NAMES[name], incarnation.copied().unwrap_or(EventId::ZERO))

@@ -12,13 +12,13 @@ use super::*;
 
 impl Run {
     #[track_caller]
-    fn begin_import(&mut self) -> Life {
+    fn begin_import(&mut self) -> BoundaryLife {
         let definition = BoundaryDefinition { time_bucket_ms: 1, ..definition("orders") };
         self.change(&CatalogEvent::ImportBegun(definition)).expect("it can be imported");
         life("orders", self.boundary("orders").incarnation)
     }
 
-    fn import(&mut self, life: &Life, rows: Vec<(Bytes, Bytes)>) -> ImportOutcome {
+    fn import(&mut self, life: &BoundaryLife, rows: Vec<(Bytes, Bytes)>) -> ImportOutcome {
         let import = ImportRows {
             time_ms: self.time_ms,
             boundary: BoundaryHash::of(&life.name),

@@ -30,14 +30,14 @@ use crate::{
 /// openraft (0.10.0-alpha.37) takes an answer to an earlier append for one to the latest if both end at the same entry. A leader
 /// that was replaced while its process stood still would confirm itself with answers from before that. So members are asked here
 /// (ADR 014).
-pub(super) struct OwnRound<RT: AsyncRuntime> {
+pub(super) struct LeaderReadIndex<RT: AsyncRuntime> {
     pub(super) raft: Raft<RT>,
     pub(super) own_id: NodeId,
     pub(super) contacts: Arc<Contacts>,
     pub(super) transport: Arc<dyn Transport>,
 }
 
-impl<RT: AsyncRuntime> OwnRound<RT> {
+impl<RT: AsyncRuntime> LeaderReadIndex<RT> {
     /// What is committed, as far as this member knows, which leads by its own account.
     async fn committed(&self) -> Result<LogId, BarrierError> {
         // Without a recent sign of a quorum it waits for one.
@@ -99,7 +99,7 @@ fn is_quorum(configs: &[BTreeSet<NodeId>], members: &BTreeSet<NodeId>) -> bool {
 }
 
 #[async_trait]
-impl<RT: AsyncRuntime> Round for OwnRound<RT> {
+impl<RT: AsyncRuntime> Round for LeaderReadIndex<RT> {
     async fn read_index(&self) -> Result<LogId, BarrierError> {
         let metrics = self.raft.server_metrics();
         // Read first: what was committed must have been so under the leadership that is confirmed.
@@ -115,7 +115,7 @@ impl<RT: AsyncRuntime> Round for OwnRound<RT> {
 }
 
 /// A read index from whoever leads.
-pub(super) struct AnyRound<RT: AsyncRuntime> {
+pub(super) struct RemoteReadIndex<RT: AsyncRuntime> {
     pub(super) own: ReadIndex,
     pub(super) own_id: NodeId,
     pub(super) leadership: watch::Receiver<Leadership>,
@@ -124,7 +124,7 @@ pub(super) struct AnyRound<RT: AsyncRuntime> {
 }
 
 #[async_trait]
-impl<RT: AsyncRuntime> Round for AnyRound<RT> {
+impl<RT: AsyncRuntime> Round for RemoteReadIndex<RT> {
     async fn read_index(&self) -> Result<LogId, BarrierError> {
         let leadership = *self.leadership.borrow();
         let leader = match leadership {

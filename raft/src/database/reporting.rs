@@ -18,13 +18,13 @@ use tidemark_storage::{
 use tokio::sync::watch;
 
 /// What a database and all views of it report to.
-struct Witness {
+struct FaultReporter {
     fault: watch::Sender<Option<String>>,
     /// Another database has taken its place: its files may be gone while somebody still reads.
     is_retired: AtomicBool,
 }
 
-impl Witness {
+impl FaultReporter {
     fn seen<T>(&self, result: Result<T>) -> Result<T> {
         result.inspect_err(|error| self.report(error))
     }
@@ -49,63 +49,63 @@ pub(super) fn report(error: &Error, fault: &watch::Sender<Option<String>>) {
 }
 
 /// A database whose failures are reported.
-pub(crate) struct Watched {
+pub(crate) struct ReportingDb {
     db: Arc<dyn Db>,
-    witness: Arc<Witness>,
+    reporter: Arc<FaultReporter>,
 }
 
-impl Watched {
+impl ReportingDb {
     /// Failures of `db` go to `fault`.
     pub(super) fn new(db: Arc<dyn Db>, fault: watch::Sender<Option<String>>) -> Self {
         #[cfg(feature = "seeded-faults")]
         if tidemark_state_machine::seeded!(FailedSyncIgnored) {
             tidemark_storage::seeded_faults::FAILED_SYNC_IGNORED.store(true, Ordering::Relaxed);
         }
-        let witness = Arc::new(Witness { fault, is_retired: AtomicBool::new(false) });
-        let listener = Arc::clone(&witness);
+        let reporter = Arc::new(FaultReporter { fault, is_retired: AtomicBool::new(false) });
+        let listener = Arc::clone(&reporter);
         db.on_failure(Box::new(move |error| listener.report(error)));
-        Self { db, witness }
+        Self { db, reporter }
     }
 
     /// Another database has taken its place: it reports nothing any more.
     pub(super) fn retire(&self) {
-        self.witness.is_retired.store(true, Ordering::Relaxed);
+        self.reporter.is_retired.store(true, Ordering::Relaxed);
     }
 }
 
-impl Db for Watched {
+impl Db for ReportingDb {
     fn engine(&self) -> &'static str {
         self.db.engine()
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        self.witness.seen(self.db.get(key))
+        self.reporter.seen(self.db.get(key))
     }
 
     fn commit(&self, batch: Batch, durability: Durability) -> Result<()> {
-        self.witness.seen(self.db.commit(batch, durability))
+        self.reporter.seen(self.db.commit(batch, durability))
     }
 
     fn snapshot(&self) -> Result<Arc<dyn Snapshot>> {
-        let view = self.witness.seen(self.db.snapshot())?;
-        Ok(Arc::new(View { view, witness: Arc::clone(&self.witness) }))
+        let view = self.reporter.seen(self.db.snapshot())?;
+        Ok(Arc::new(View { view, reporter: Arc::clone(&self.reporter) }))
     }
 
     fn flush(&self) -> Result<()> {
-        self.witness.seen(self.db.flush())
+        self.reporter.seen(self.db.flush())
     }
 
     fn durable_applied(&self) -> Result<Option<Bytes>> {
-        self.witness.seen(self.db.durable_applied())
+        self.reporter.seen(self.db.durable_applied())
     }
 
     fn bulk_load(self: Arc<Self>) -> Result<Box<dyn BulkLoad>> {
-        let load = self.witness.seen(Arc::clone(&self.db).bulk_load())?;
-        Ok(Box::new(Load { load, witness: Arc::clone(&self.witness) }))
+        let load = self.reporter.seen(Arc::clone(&self.db).bulk_load())?;
+        Ok(Box::new(Load { load, reporter: Arc::clone(&self.reporter) }))
     }
 
     fn verify(&self) -> Result<()> {
-        self.witness.seen(self.db.verify())
+        self.reporter.seen(self.db.verify())
     }
 
     fn disk_bytes(&self) -> Result<u64> {
@@ -133,45 +133,45 @@ impl Db for Watched {
 /// A bulk load into such a database.
 struct Load {
     load: Box<dyn BulkLoad>,
-    witness: Arc<Witness>,
+    reporter: Arc<FaultReporter>,
 }
 
 impl BulkLoad for Load {
     fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-        self.witness.seen(self.load.put(key, value))
+        self.reporter.seen(self.load.put(key, value))
     }
 
     fn finish(self: Box<Self>) -> Result<()> {
-        self.witness.seen(self.load.finish())
+        self.reporter.seen(self.load.finish())
     }
 }
 
 /// A view of such a database.
 struct View {
     view: Arc<dyn Snapshot>,
-    witness: Arc<Witness>,
+    reporter: Arc<FaultReporter>,
 }
 
 impl Snapshot for View {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        self.witness.seen(self.view.get(key))
+        self.reporter.seen(self.view.get(key))
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
-        self.witness.seen(self.view.scan(range, direction, visit))
+        self.reporter.seen(self.view.scan(range, direction, visit))
     }
 
     fn check_structure(&self) -> Result<()> {
-        self.witness.seen(self.view.check_structure())
+        self.reporter.seen(self.view.check_structure())
     }
 
     fn copy(&self, range: &KeyRange, visit: Visit<'_>) -> Result<()> {
-        self.witness.seen(self.view.copy(range, visit))
+        self.reporter.seen(self.view.copy(range, visit))
     }
 
     fn rows<'a>(&'a self, range: &KeyRange, direction: Direction) -> Result<Rows<'a>> {
-        let rows = self.witness.seen(self.view.rows(range, direction))?;
-        Ok(Box::new(rows.map(|row| self.witness.seen(row))))
+        let rows = self.reporter.seen(self.view.rows(range, direction))?;
+        Ok(Box::new(rows.map(|row| self.reporter.seen(row))))
     }
 }
 
@@ -217,8 +217,8 @@ mod tests {
     fn view_of(error: fn() -> Error) -> (View, watch::Receiver<Option<String>>) {
         let fault = watch::Sender::new(None);
         let receiver = fault.subscribe();
-        let witness = Arc::new(Witness { fault, is_retired: AtomicBool::new(false) });
-        (View { view: Arc::new(Broken(error)), witness }, receiver)
+        let reporter = Arc::new(FaultReporter { fault, is_retired: AtomicBool::new(false) });
+        (View { view: Arc::new(Broken(error)), reporter }, receiver)
     }
 
     #[test]
@@ -263,7 +263,7 @@ mod tests {
             [|mut load| load.put(Bytes::new(), Bytes::new()), |load| load.finish()];
         for way in ways {
             let (view, fault) = view_of(full);
-            let load = Load { load: Box::new(Broken(full)), witness: Arc::clone(&view.witness) };
+            let load = Load { load: Box::new(Broken(full)), reporter: Arc::clone(&view.reporter) };
             way(Box::new(load)).expect_err("it fails");
             assert!(
                 fault.borrow().as_ref().is_some_and(|fault| fault.starts_with("no space left")),
@@ -275,7 +275,7 @@ mod tests {
     #[test]
     fn a_database_that_was_replaced_reports_nothing() {
         let (view, fault) = view_of(damaged);
-        view.witness.is_retired.store(true, Ordering::Relaxed);
+        view.reporter.is_retired.store(true, Ordering::Relaxed);
         view.get(b"k").expect_err("it fails");
         assert!(fault.borrow().is_none());
     }

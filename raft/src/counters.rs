@@ -4,14 +4,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Counts since the member started.
 #[derive(Debug, Default)]
-pub struct Activity {
+pub struct RaftCounters {
     elections: AtomicU64,
     leader_changes: AtomicU64,
     snapshots_sent: AtomicU64,
     snapshots_received: AtomicU64,
 }
 
-impl Activity {
+impl RaftCounters {
     /// Terms in which this member stood for election.
     pub fn elections(&self) -> u64 {
         self.elections.load(Ordering::Relaxed)
