@@ -120,6 +120,12 @@ impl Position {
         Self { commit_position: bucket.position_part(), prepare_position: event_id.position_part() }
     }
 
+    /// The last position before this one in the same bucket: a read after it starts at `self`. Event ids begin
+    /// at 1, so the id stops at 0 and the bucket never changes.
+    pub fn just_before(self) -> Self {
+        Self { prepare_position: self.prepare_position.saturating_sub(1).max(0), ..self }
+    }
+
     /// Bucket and event id, with negative parts as 0: everything below [`Position::START`] sorts before every
     /// event, as it does.
     pub fn parts(self) -> (Bucket, EventId) {

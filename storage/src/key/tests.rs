@@ -170,3 +170,9 @@ proptest! {
         prop_assert!(starts < u128::from(fire_at_ms) + u128::from(width));
     }
 }
+
+#[test]
+fn the_position_just_before_another_stays_in_its_bucket() {
+    let at = |prepare_position| Position { commit_position: 5, prepare_position };
+    assert_eq!([7, 1, 0, i64::MIN].map(|id| at(id).just_before()), [6, 0, 0, 0].map(at));
+}
