@@ -95,7 +95,8 @@ const COMPRESSION_BY_LEVEL: [DBCompressionType; 7] = [
     DBCompressionType::Lz4,
 ];
 
-/// A file is only moved to a level with the same compression.
+/// The same on all levels, because RocksDB moves a file only to a level with the same compression. Without
+/// compression there are more bytes to write, which costs 15 % of the events per second.
 const COMPRESSION_OF_EVENTS: [DBCompressionType; 7] = [DBCompressionType::Lz4; 7];
 
 /// Compactions begin a new file wherever the first two bytes of the key change, which are the tag and the first one of the boundary's
@@ -230,6 +231,7 @@ fn database_options() -> Options {
     options.set_atomic_flush(true);
     // Writers are throttled by flushes and compactions on two threads; more would starve a small machine.
     options.set_max_background_jobs(2);
+    // Files go through the page cache: direct writes cost 7 to 10 % of the saves per second.
     options.set_bytes_per_sync(BYTES_PER_SYNC);
     options.set_max_log_file_size(TEXT_LOG_BYTES_MAX);
     options.set_keep_log_file_num(TEXT_LOGS_MAX);
@@ -239,6 +241,8 @@ fn database_options() -> Options {
 /// What both families have in common.
 fn tune_family(options: &mut Options, chosen: &EngineOptions, table: &BlockBasedOptions) {
     options.set_block_based_table_factory(table);
+    // The memtable gets no insert hints: a search that starts at the last row of the same table and boundary
+    // gains nothing, and costs up to 10 % more processor time for saves with a context.
     options.set_write_buffer_size(chosen.memtable_bytes);
     options.set_level_zero_file_num_compaction_trigger(FLUSHED_FILES);
     options.add_compact_on_deletion_collector_factory(MARKERS_AMONG, MARKERS_MAX, MARKERS_RATIO);
@@ -246,6 +250,8 @@ fn tune_family(options: &mut Options, chosen: &EngineOptions, table: &BlockBased
 
 /// Nobody looks for events that are not there, so they have no filters.
 fn events_options(chosen: &EngineOptions, cache: &Cache) -> Options {
+    // Blocks keep the default of 4 KiB, because a read of one event decompresses its whole block. Blocks of
+    // 16 KiB, or a faster and weaker compression, save only 2 % of the processor time of a save of 64 events.
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(cache);
     let options = Options::default().get_options_from_string(format!("{PARTITIONS};{NEVER_WRITTEN_AGAIN}"));

@@ -14,8 +14,9 @@ use rusqlite::Connection;
 use super::{connection, errors::uninterrupted, fault, snapshot::Readers};
 use crate::error::Result;
 
-/// Size of the WAL above which a checkpoint is asked for. What it syncs stands before the next sync of the log, and holds up
-/// every save for as long as the disk takes.
+/// Size of the WAL above which a commit requests a checkpoint. The checkpoint's sync delays the next sync of the
+/// log, and with it every save. On a busy disk the 99th percentile of saves is 30 ms with 2 MiB and 160 ms with
+/// 32 MiB, at the same number of saves per second.
 pub(super) const WAL_BYTES_WANTED: u64 = 2 << 20;
 
 /// Size of the WAL above which commits wait until it is empty: bounds the disk use and the recovery time.
