@@ -4,8 +4,38 @@
 //! (server processes on one machine). [`node::Node`] is one node.
 
 pub use tidemark_server::{
-    VERSION, api, catalog, certificates, config, leader, lease_holder, node, relay, telemetry,
+    VERSION, catalog, certificate_authority as certificates, config, lease_holder, node, relay,
 };
+
+/// What clients can ask of a node, callable without a socket.
+pub mod api {
+    pub use tidemark_server::{
+        api::{join as admission, *},
+        config::limits,
+        reads::Readiness,
+        scan_budget::ScanBudget,
+        subscriptions::SubscriptionStream,
+    };
+
+    /// Outcomes and faults as results and errors of the API.
+    pub mod outcome {
+        pub use tidemark_server::convert::{errors::*, position_to_message as position, write_result};
+    }
+}
+
+/// The write path and the tasks of a leader.
+pub mod leader {
+    pub use tidemark_server::{
+        catalog::catalog_request,
+        leader_tasks::{conditional_events as conditional, feature_level as features, janitor},
+        write_path::*,
+    };
+}
+
+/// Logs and metrics.
+pub mod telemetry {
+    pub use tidemark_server::{metrics, telemetry::logging};
+}
 
 /// The `tidemark` command.
 pub mod cli {

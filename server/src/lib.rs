@@ -1,18 +1,60 @@
-//! The Tidemark server.
+//! A running Tidemark node. [`node::Node`] starts one, and programs can embed it.
 //!
-//! [`node::Node`] is one node: a Raft group, the API over it, and the listeners. It can be embedded; the command
-//! is a thin layer over it and over the client that users have too.
+//! A module imports only modules that are listed before it here. `tests/rooms.rs` has the exact rule.
 
-pub mod api;
-pub mod catalog;
-pub mod certificates;
+// Settings, their sources, and the limits of requests.
 pub mod config;
-mod groups;
-pub mod leader;
-pub mod lease_holder;
-pub mod node;
-pub mod relay;
+
+// Outcomes, faults, events and queries as messages and errors of the API.
+pub mod convert;
+
+// How many keys and how much time one search may take.
+pub mod scan_budget;
+
+// Logging and histograms of durations.
 pub mod telemetry;
+
+// A request on its way into the log.
+pub mod write_path;
+
+// Loops that work only while this node leads.
+pub mod leader_tasks;
+
+// The leases of this node, and the duties that run under them.
+pub mod lease_holder;
+
+// The boundaries that this node knows, and their provisioning.
+pub mod catalog;
+
+// One view of a boundary, as fresh as the caller asks.
+pub mod reads;
+
+// Deliveries of consumer groups, on the leader.
+mod consumer_groups;
+
+// Running subscriptions, their names and their committed positions.
+pub mod subscriptions;
+
+// The status of the relays of this node.
+mod relay_status;
+
+// What clients can ask: validation, the services, gRPC.
+pub mod api;
+
+// Publishes events or hints to NATS.
+pub mod relay;
+
+// The page for Prometheus.
+pub mod metrics;
+
+// Starts and stops all of the above.
+pub mod node;
+
+// Issues certificates for `tidemark cert` and for tests.
+pub mod certificate_authority;
 
 /// The version of this release.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+#[doc(hidden)]
+pub use certificate_authority as certificates;

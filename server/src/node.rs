@@ -1,22 +1,22 @@
 //! The composition root: the only place where concrete types meet.
 
 mod addresses;
-mod certificates;
-mod consensus;
+mod certificate_files;
 mod descriptors;
 mod disk;
 mod examine;
 mod force_new;
 mod founders;
-mod group;
 mod join;
 mod listeners;
 mod options;
+mod peer_handler;
+mod raft_group;
 mod removal;
 mod restore;
 #[cfg(feature = "seeded-faults")]
 mod shifted_clock;
-mod upcalls;
+mod threads;
 
 use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
@@ -32,30 +32,36 @@ use tidemark_storage::space::Shortage;
 use tokio::{sync::watch, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 
+use self::{
+    addresses::bind,
+    descriptors::Descriptors,
+    listeners::{serve_clients, serve_metrics, serve_peers},
+    options::{
+        checker_options, engine, grpc_options, half_of_the_cores, nats_source, relay_options,
+        sequencer_options,
+    },
+    peer_handler::NodeUpcalls,
+    raft_group::{GroupParts, start_group},
+    threads::Consensus,
+};
 use crate::{
-    api::{Api, Parts, Readiness, admission::Admissions, limits::Limits},
+    api::{Api, Parts, join::Admissions},
     catalog::{self, Catalog},
-    config::{Address, Config, Engine as EngineName},
-    leader::{Checker, Router, Sequencer, conditional, features, janitor},
+    config::{Address, Config, Engine as EngineName, limits::Limits},
+    leader_tasks::{conditional_events, feature_level, janitor},
     lease_holder::{self, LeaseHolder},
-    relay::{self, RelayStates, Source},
-    telemetry::metrics::{self, Metrics},
+    metrics::{self, Metrics},
+    reads::Readiness,
+    relay::{self, Source},
+    relay_status::RelayStates,
+    write_path::{Checker, Router, Sequencer},
 };
-use addresses::bind;
-use consensus::Consensus;
-use descriptors::Descriptors;
-use group::{GroupParts, start_group};
-use listeners::{serve_clients, serve_metrics, serve_peers};
-use options::{
-    checker_options, engine, grpc_options, half_of_the_cores, nats_source, relay_options, sequencer_options,
-};
-use upcalls::NodeUpcalls;
 
-pub use consensus::start_runtime;
 pub use descriptors::raise_descriptor_limit;
 pub use examine::examine;
 pub use force_new::force_new;
 pub use restore::{RestoreError, restore};
+pub use threads::start_runtime;
 
 /// Why a node could not be started.
 #[derive(Debug, thiserror::Error)]
@@ -242,16 +248,18 @@ impl Node {
                 supervisor.fail(why);
             }
         }));
-        if let Some((files, certificates)) = certificates::Files::of(&config).zip(grpc.certificates.clone()) {
-            certificates::follow(files, certificates, &environment);
+        if let Some((files, certificates)) =
+            certificate_files::Files::of(&config).zip(grpc.certificates.clone())
+        {
+            certificate_files::follow(files, certificates, &environment);
         }
 
         let (readiness, readiness_receiver) = watch::channel(Readiness::Recovering);
         let sequencer = Sequencer::start(raft.clone(), &environment, sequencer_options(&config));
         let checker = Checker::start(raft.clone(), &environment, sequencer, checker_options(&config));
         janitor::start(raft.clone(), &environment, checker.clone());
-        conditional::start(raft.clone(), &environment, checker.clone());
-        features::start(raft.clone(), &environment, checker.clone());
+        conditional_events::start(raft.clone(), &environment, checker.clone());
+        feature_level::start(raft.clone(), &environment, checker.clone());
         let router = Arc::new(Router::new(raft.clone(), environment.clone(), checker));
         let lease_options = lease_holder::Options {
             duration: Duration::from_millis(config.leases.duration_ms),

@@ -15,7 +15,8 @@ use tokio::{
     time::Instant,
 };
 
-use super::{Api, outcome, validate};
+use super::{Api, validate};
+use crate::convert::errors;
 
 /// Messages of one backup. An error is the last item.
 pub type BackupStream = BoxStream<'static, Result<v1::TakeBackupResponse, ApiError>>;
@@ -82,7 +83,7 @@ impl Api {
     ) -> Result<BackupStream, ApiError> {
         let level = validate::level(request.consistency.as_ref())?;
         let permit = self.backups.begin()?;
-        self.fresh_enough(level, deadline).await?;
+        self.reads.fresh_enough(level, deadline).await?;
         let boundary = request.boundary.clone();
         let view = if self.raft.database().is_held_back_by_views() {
             None
@@ -104,7 +105,7 @@ impl Api {
             };
             let written = tokio::select! {
                 written = write => written,
-                () = self.stopping() => Err(ApiError::Stopping),
+                () = self.reads.stopping() => Err(ApiError::Stopping),
             };
             drop(permit);
             if let Err(error) = written {
@@ -119,7 +120,7 @@ impl Api {
         let reading = Arc::clone(&self.backups.reading).read_owned().await;
         let (raft, boundary) = (self.raft.clone(), boundary.to_owned());
         let only = move || raft.backup((!boundary.is_empty()).then_some(&*boundary));
-        let encoder = self.environment.blocking(only).await.map_err(|fault| outcome::fault(&fault))?;
+        let encoder = self.environment.blocking(only).await.map_err(|fault| errors::fault(&fault))?;
         Ok((encoder, reading))
     }
 
@@ -142,7 +143,7 @@ impl Api {
             pace.wait().await;
             let read =
                 self.environment.background(move || encoder.next_bytes().map(|bytes| (bytes, encoder)));
-            let (bytes, rest) = read.await.map_err(|fault| outcome::fault(&fault))?;
+            let (bytes, rest) = read.await.map_err(|fault| errors::fault(&fault))?;
             encoder = rest;
             let Some(mut bytes) = bytes else { break };
             pace.sent(bytes.len());

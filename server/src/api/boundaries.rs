@@ -15,8 +15,12 @@ use tidemark_state_machine::{
 use tidemark_storage::{BoundaryHash, EventId, Position, contract::Db};
 use tokio::time::Instant;
 
-use super::{Api, event, outcome, validate};
-use crate::leader::{Answer, Work, catalog_request};
+use super::{Api, validate};
+use crate::{
+    catalog::catalog_request,
+    convert::{errors, event, position_to_message},
+    write_path::{Answer, Work},
+};
 
 /// Boundaries read at a time when all are listed.
 const LIST_PAGE: usize = 1_000;
@@ -92,7 +96,7 @@ impl Api {
             known if known.state == BoundaryState::Failed => {
                 Ok(Decision::Write(CatalogEvent::Created(known.definition.clone())))
             }
-            known if known.state == BoundaryState::Inactive => Err(outcome::unavailable(known)),
+            known if known.state == BoundaryState::Inactive => Err(errors::unavailable(known)),
             known => Ok(Decision::Done(Box::new(known.clone()))),
         };
         let boundary = self.change_catalog(&request.name, deadline, decide).await?;
@@ -111,12 +115,12 @@ impl Api {
         deadline: Instant,
     ) -> Result<v1::GetBoundaryResponse, ApiError> {
         validate::boundary_of(&request.name, &self.limits)?;
-        self.serving(deadline).await?;
-        self.raft.read_barrier(deadline).await.map_err(outcome::barrier)?;
+        self.reads.serving(deadline).await?;
+        self.raft.read_barrier(deadline).await.map_err(errors::barrier)?;
         let (db, name) = (self.raft.database(), request.name.clone());
-        let beginnings = Arc::clone(&self.beginnings);
+        let beginnings = self.reads.first_visible();
         let found = self.environment.blocking(move || describe(&*db, &beginnings, &name)).await;
-        let found = found.map_err(|fault| outcome::fault(&fault))?;
+        let found = found.map_err(|fault| errors::fault(&fault))?;
         let (boundary, statistics) = found.ok_or(ApiError::BoundaryUnknown { boundary: request.name })?;
         Ok(v1::GetBoundaryResponse { boundary: Some(to_message(boundary)), statistics: Some(statistics) })
     }
@@ -140,8 +144,8 @@ impl Api {
         request: &v1::ListBoundariesRequest,
         deadline: Instant,
     ) -> Result<v1::ListBoundariesResponse, ApiError> {
-        self.serving(deadline).await?;
-        self.raft.read_barrier(deadline).await.map_err(outcome::barrier)?;
+        self.reads.serving(deadline).await?;
+        self.raft.read_barrier(deadline).await.map_err(errors::barrier)?;
         let db = self.raft.database();
         let listed = self.environment.blocking(move || {
             let snapshot = db.snapshot()?;
@@ -155,7 +159,7 @@ impl Api {
                 }
             }
         });
-        let mut boundaries = listed.await.map_err(|fault| outcome::fault(&fault))?;
+        let mut boundaries = listed.await.map_err(|fault| errors::fault(&fault))?;
         boundaries.retain(|boundary| {
             boundary.state != BoundaryState::Deleted && boundary.definition.name >= request.from_name
         });
@@ -163,26 +167,6 @@ impl Api {
         let (boundaries, next) = self.page_size(request.count).take(boundaries.into_iter().map(to_message));
         let next_name = next.and_then(|next| next.definition).unwrap_or_default().name;
         Ok(v1::ListBoundariesResponse { boundaries, next_name })
-    }
-
-    /// Takes over all changes of the catalog that were acknowledged before the call.
-    pub(super) async fn look_again(&self, deadline: Instant) -> Result<(), ApiError> {
-        self.raft.read_barrier(deadline).await.map_err(outcome::barrier)?;
-        self.catalog.refresh().await.map_err(|fault| outcome::fault(&fault))
-    }
-
-    /// Waits while the boundary `name` is being provisioned, as far as this node knows, at most until `deadline`. Before the
-    /// catalog has begun, nobody knows which boundaries there are.
-    pub(super) async fn provisioned(&self, name: &str, deadline: Instant) {
-        let mut changes = self.catalog.changes();
-        let is_prepared = |_: &u64| {
-            self.catalog.get(name).map_or_else(
-                || self.catalog.get(ADMIN_BOUNDARY).is_some(),
-                |known| known.state != BoundaryState::Provisioning,
-            )
-        };
-        // An error means that the node is stopping: whoever asks next is told.
-        let _ = tokio::time::timeout_at(deadline, changes.wait_for(is_prepared)).await;
     }
 
     /// The boundary that was just created as it is once it has been provisioned, or when the caller's time is up.
@@ -199,8 +183,8 @@ impl Api {
             .map_or(deadline, |wait_ms| deadline.min(Instant::now() + Duration::from_millis(wait_ms.into())));
         let name = boundary.definition.name.as_str();
         // Without a quorum the answer is still that it was created.
-        if self.look_again(until).await.is_ok() {
-            self.provisioned(name, until).await;
+        if self.reads.refresh_catalog(until).await.is_ok() {
+            self.reads.provisioned(name, until).await;
         }
         let known = self.catalog.get(name).filter(|known| known.incarnation == boundary.incarnation);
         match known {
@@ -216,17 +200,17 @@ impl Api {
         deadline: Instant,
         decide: impl Fn(Option<&Boundary>) -> Result<Decision, ApiError>,
     ) -> Result<Boundary, ApiError> {
-        self.serving(deadline).await?;
-        let named = |error| outcome::with_boundary(error, name);
+        self.reads.serving(deadline).await?;
+        let named = |error| errors::with_boundary(error, name);
         loop {
-            self.raft.read_barrier(deadline).await.map_err(outcome::barrier)?;
+            self.raft.read_barrier(deadline).await.map_err(errors::barrier)?;
             let (db, hash) = (self.raft.database(), BoundaryHash::of(name));
             let read = self.environment.blocking(move || {
                 let snapshot = db.snapshot()?;
                 let admin = read::boundary_by_name(&*snapshot, ADMIN_BOUNDARY)?;
                 Ok::<_, Fault>((admin, read::boundary(&*snapshot, hash)?))
             });
-            let (admin, known) = read.await.map_err(|fault| outcome::fault(&fault))?;
+            let (admin, known) = read.await.map_err(|fault| errors::fault(&fault))?;
             let Some(admin) = admin else {
                 if Instant::now() >= deadline {
                     return Err(ApiError::Recovering);
@@ -268,7 +252,7 @@ impl Api {
 
 /// Nothing: somebody else changed the catalog in between.
 fn rejection_or_again(rejection: AppendRejection, name: &str) -> Option<ApiError> {
-    error_or_again(outcome::append_rejection(rejection, name))
+    error_or_again(errors::append_rejection(rejection, name))
 }
 
 fn error_or_again(error: ApiError) -> Option<ApiError> {
@@ -289,10 +273,10 @@ fn creation(wanted: &BoundaryDefinition, known: Option<&Boundary>) -> Result<Dec
     let Some(known) = known else { return Ok(Decision::Write(CatalogEvent::Created(wanted))) };
     match known.state {
         BoundaryState::Deleted if known.definition.time_bucket_ms != width => {
-            Err(outcome::time_bucket_kept(known.definition.time_bucket_ms))
+            Err(errors::time_bucket_kept(known.definition.time_bucket_ms))
         }
         BoundaryState::Deleted => Ok(Decision::Write(CatalogEvent::Created(wanted))),
-        BoundaryState::Inactive | BoundaryState::Importing => Err(outcome::unavailable(known)),
+        BoundaryState::Inactive | BoundaryState::Importing => Err(errors::unavailable(known)),
         BoundaryState::Provisioning | BoundaryState::Active | BoundaryState::Failed => {
             if known.definition == wanted {
                 Ok(Decision::Done(Box::new(known.clone())))
@@ -352,8 +336,8 @@ fn describe(
     let statistics = v1::BoundaryStatistics {
         events,
         bytes,
-        first_position: ends.map(|(first, _)| outcome::position(first)),
-        last_position: ends.map(|(_, last)| outcome::position(last)),
+        first_position: ends.map(|(first, _)| position_to_message(first)),
+        last_position: ends.map(|(_, last)| position_to_message(last)),
         groups: groups as u64,
         scheduled,
     };

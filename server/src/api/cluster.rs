@@ -8,7 +8,7 @@ use tidemark_raft::{MemberStatus, Role, clocks::Clocks, network::PeerError};
 use tokio::time::Instant;
 
 use super::Api;
-use crate::leader::{Answer, Single, Work};
+use crate::write_path::{Answer, Single, Work};
 
 /// A member that does not describe itself within this time is shown as unreachable.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(800);
@@ -170,7 +170,7 @@ impl Api {
             timeout_ms => Duration::from_millis(timeout_ms.into()),
         };
         let deadline = Instant::now() + timeout;
-        self.serving(deadline).await?;
+        self.reads.serving(deadline).await?;
         let digest_id = self.environment.random.next_u64();
         let index = match self.router.submit(Work::Single(Single::Digest(digest_id)), deadline).await? {
             Answer::Digest(log_id) => log_id.index,

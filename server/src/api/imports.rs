@@ -12,9 +12,12 @@ use tokio::time::Instant;
 use super::{
     Api,
     boundaries::{Decision, existing, life, to_message},
-    outcome, validate,
+    validate,
 };
-use crate::leader::{Answer, Single, Work};
+use crate::{
+    convert::{errors, position_from_message},
+    write_path::{Answer, Single, Work},
+};
 
 impl Api {
     /// Creates a boundary for rows of another cluster, or finds it if its import was begun before.
@@ -39,11 +42,11 @@ impl Api {
             Some(known) if known.state == BoundaryState::Importing && known.definition == definition => {
                 Ok(Decision::Done(Box::new(known.clone())))
             }
-            Some(known) if known.state == BoundaryState::Inactive => Err(outcome::unavailable(known)),
+            Some(known) if known.state == BoundaryState::Inactive => Err(errors::unavailable(known)),
             Some(known) if known.state == BoundaryState::Deleted => {
                 let width = known.definition.time_bucket_ms;
                 if width != definition.time_bucket_ms {
-                    return Err(outcome::time_bucket_kept(width));
+                    return Err(errors::time_bucket_kept(width));
                 }
                 Ok(Decision::Write(CatalogEvent::ImportBegun(definition.clone())))
             }
@@ -65,7 +68,7 @@ impl Api {
         deadline: Instant,
     ) -> Result<v1::ImportRowsResponse, ApiError> {
         validate::boundary_of(&request.boundary, &self.limits)?;
-        self.serving(deadline).await?;
+        self.reads.serving(deadline).await?;
         let id = |field: &'static str, id: u64| {
             let id = EventId::new(id).ok().filter(|id| id.get() <= IMPORTED_ID_MAX);
             id.ok_or_else(|| ApiError::invalid(field, format!("is more than {IMPORTED_ID_MAX}")))
@@ -109,7 +112,7 @@ impl Api {
         if wait_ms > 0 && self.raft.progress().borrow().clock_ms < request.clock_ms {
             return Ok(v1::FinishImportResponse { wait_ms, boundary: None });
         }
-        let removed_to = request.removed_to.as_ref().map_or(Position::NONE, validate::to_position);
+        let removed_to = request.removed_to.as_ref().map_or(Position::NONE, position_from_message);
         let decide = |known: Option<&Boundary>| {
             let known = existing(known, &request.boundary)?;
             if known.incarnation.get() != request.incarnation {
@@ -125,7 +128,7 @@ impl Api {
                     Ok(Decision::Done(Box::new(known.clone())))
                 }
                 BoundaryState::Failed | BoundaryState::Inactive | BoundaryState::Deleted => {
-                    Err(outcome::unavailable(known))
+                    Err(errors::unavailable(known))
                 }
             }
         };

@@ -2,24 +2,23 @@
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
-    BoundaryState, CreateIndexOutcome, DropIndexOutcome, IndexDefinition, IndexField, ValueType,
+    BoundaryState, CreateIndexOutcome, DropIndexOutcome,
     command::{CreateIndex, DropIndex},
     index::{
         BoundaryIndexes, CreatedIndex, attribute_index_name,
         fill::{Built, built},
         type_index_name,
     },
-    query::Query,
 };
 use tidemark_storage::{BoundaryHash, EventId};
 use tokio::time::Instant;
 
-use super::{
-    Api, event, outcome,
-    read::query_to_message,
-    validate::{self, ReadLevel},
+use super::{Api, validate};
+use crate::{
+    convert::{errors, event, index_to_message},
+    reads::ReadLevel,
+    write_path::{Answer, Single, Work},
 };
-use crate::leader::{Answer, Single, Work};
 
 impl Api {
     /// Creates an index; the same name and definition again is no error. It returns at once: the history is indexed in
@@ -129,14 +128,14 @@ impl Api {
         deadline: Instant,
         make: impl Fn(EventId) -> Work,
     ) -> Result<Answer, ApiError> {
-        self.serving(deadline).await?;
-        let named = |error| outcome::with_boundary(outcome::with_index(error, index), boundary);
+        self.reads.serving(deadline).await?;
+        let named = |error| errors::with_boundary(errors::with_index(error, index), boundary);
         let make = &make;
         let submit = |incarnation| async move {
             match self.router.submit(make(incarnation), deadline).await? {
                 Answer::CreateIndex(CreateIndexOutcome::Rejected(rejection))
                 | Answer::DropIndex(DropIndexOutcome::Rejected(rejection)) => {
-                    Err(outcome::index_rejection(rejection, boundary, index))
+                    Err(errors::index_rejection(rejection, boundary, index))
                 }
                 Answer::Refused(error) => Err(error),
                 answer => Ok(answer),
@@ -144,7 +143,7 @@ impl Api {
         };
         // One that is being imported gets them before anybody asks it something.
         let states = [BoundaryState::Active, BoundaryState::Importing];
-        self.in_boundary_with(&states, boundary, deadline, submit).await.map_err(named)
+        self.reads.with_boundary_in(&states, boundary, deadline, submit).await.map_err(named)
     }
 
     /// Created ones ascending by name, then those that the store makes by itself.
@@ -154,7 +153,7 @@ impl Api {
         level: ReadLevel,
         deadline: Instant,
     ) -> Result<Vec<v1::Index>, ApiError> {
-        let read = self.read(boundary, level, deadline, |snapshot, boundary| {
+        let read = self.reads.read(boundary, level, deadline, |snapshot, boundary| {
             let (indexes, built) = built(snapshot, boundary)?;
             Ok(messages(&indexes, &built, boundary.created_at_ms))
         });
@@ -185,7 +184,7 @@ fn name_of(index: &v1::Index) -> &str {
 }
 
 fn created_message(index: &CreatedIndex, built: Built) -> v1::Index {
-    message(definition_message(&index.definition), false, built, index.created_at_ms)
+    message(index_to_message(&index.definition), false, built, index.created_at_ms)
 }
 
 fn built_in(name: String, key: &str, built: Built, created_at_ms: u64) -> v1::Index {
@@ -207,42 +206,5 @@ fn message(definition: v1::IndexDefinition, built_in: bool, built: Built, create
         state: state.into(),
         events_scanned,
         percent: percent.into(),
-    }
-}
-
-/// The definition as clients know it.
-pub fn definition_message(definition: &IndexDefinition) -> v1::IndexDefinition {
-    let field = |field: &IndexField| v1::IndexField {
-        json_key: field.key.clone(),
-        value_type: value_type_message(field.value_type).into(),
-    };
-    let (conditions, combinator) = definition.condition.as_ref().map_or_else(
-        || (Vec::new(), v1::ConditionCombinator::Unspecified),
-        |condition| (tags(condition), combinator(condition)),
-    );
-    v1::IndexDefinition {
-        name: definition.name.clone(),
-        fields: definition.fields.iter().map(field).collect(),
-        conditions,
-        condition_combinator: combinator.into(),
-    }
-}
-
-fn tags(condition: &Query) -> Vec<v1::Tag> {
-    query_to_message(condition).criteria.into_iter().flat_map(|criterion| criterion.tags).collect()
-}
-
-/// One criterion holds all conditions of an AND; an OR has one for each.
-fn combinator(condition: &Query) -> v1::ConditionCombinator {
-    if condition.criteria.len() > 1 { v1::ConditionCombinator::Or } else { v1::ConditionCombinator::And }
-}
-
-fn value_type_message(value_type: ValueType) -> v1::IndexValueType {
-    match value_type {
-        ValueType::Any => v1::IndexValueType::Any,
-        ValueType::Text => v1::IndexValueType::Text,
-        ValueType::Numeric => v1::IndexValueType::Numeric,
-        ValueType::Boolean => v1::IndexValueType::Boolean,
-        ValueType::Timestamptz => v1::IndexValueType::Timestamptz,
     }
 }

@@ -12,7 +12,8 @@ use tidemark_state_machine::{
 use tidemark_storage::contract::Db;
 use tokio::time::Instant;
 
-use super::{Api, outcome};
+use super::Api;
+use crate::convert::errors;
 
 impl Api {
     /// Every lease that has not expired.
@@ -34,11 +35,11 @@ impl Api {
         request: &v1::ListLeasesRequest,
         deadline: Instant,
     ) -> Result<v1::ListLeasesResponse, ApiError> {
-        self.serving(deadline).await?;
-        self.raft.read_barrier(deadline).await.map_err(outcome::barrier)?;
+        self.reads.serving(deadline).await?;
+        self.raft.read_barrier(deadline).await.map_err(errors::barrier)?;
         let db = self.raft.database();
         let listed = self.environment.blocking(move || list(&*db)).await;
-        let mut leases = listed.map_err(|fault| outcome::fault(&fault))?;
+        let mut leases = listed.map_err(|fault| errors::fault(&fault))?;
         leases.retain(|lease| token(lease) >= request.from_token);
         leases.sort_by_cached_key(token);
         if leases.iter().any(|lease| lease.kind() == v1::LeaseKind::Relay) {

@@ -14,7 +14,7 @@ use tidemark_state_machine::command::GiveNodeIds;
 use tokio::time::Instant;
 
 use super::Api;
-use crate::leader::{self, Answer, Single, Work};
+use crate::write_path::{self, Answer, Single, Work};
 
 /// A node that was wrong about the leader looks again after this long, or when it learns of a change.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
@@ -34,7 +34,7 @@ impl Api {
         request: v1::ChangeMembersRequest,
         deadline: Instant,
     ) -> Result<v1::ChangeMembersResponse, ApiError> {
-        self.serving(deadline).await?;
+        self.reads.serving(deadline).await?;
         let change = request.change.clone().ok_or_else(|| ApiError::invalid("change", "is missing"))?;
         let mut leadership = self.raft.leadership();
         let mut last = ApiError::NoQuorum;
@@ -55,10 +55,10 @@ impl Api {
             if Instant::now() >= deadline {
                 return Err(last);
             }
-            let look_again = deadline.min(Instant::now() + LOOK_AGAIN);
+            let retry_at = deadline.min(Instant::now() + LOOK_AGAIN);
             tokio::select! {
                 changed = leadership.changed() => if changed.is_err() { return Err(ApiError::Stopping) },
-                () = tokio::time::sleep_until(look_again) => {}
+                () = tokio::time::sleep_until(retry_at) => {}
             }
         }
     }
@@ -204,7 +204,7 @@ impl Api {
     async fn give_node_ids(&self, count: u32, deadline: Instant) -> Result<u64, ApiError> {
         let above = self.raft.status().members.iter().map(|member| member.node_id).max().unwrap_or(0);
         let work = Work::Single(Single::GiveNodeIds(GiveNodeIds { above, count }));
-        match self.checker().submit(work, deadline).await.map_err(leader::api_error)? {
+        match self.checker().submit(work, deadline).await.map_err(write_path::api_error)? {
             Answer::GaveNodeIds { last_id } => Ok(last_id),
             _ => Err(ApiError::Internal { what: "match an answer to node ids".to_owned() }),
         }

@@ -1,66 +1,49 @@
 //! What the node offers, callable without a socket. The gRPC services are thin over this.
 
-pub mod admission;
 mod backup;
 mod boundaries;
 mod cluster;
-mod encoded;
-pub(crate) mod event;
 mod groups;
 pub mod grpc;
 mod imports;
-mod incarnation;
 mod indexes;
+pub mod join;
 pub mod json;
 mod leases;
-pub mod limits;
 mod members;
-pub mod outcome;
 mod page;
 mod read;
 mod save;
 mod schedules;
 mod stats;
-mod subscribe;
+mod subscriptions;
 pub mod validate;
 
 use std::{sync::Arc, time::Duration};
 
-use tidemark_proto::{ApiError, v1};
+use tidemark_proto::v1;
 use tidemark_raft::{
     Handle,
     environment::{Environment, Executor},
 };
-use tidemark_state_machine::read::Beginnings;
 use tokio::{sync::watch, time::Instant};
 
+use self::backup::Backups;
 use crate::{
     catalog::Catalog,
-    groups::{GroupStats, Groups},
-    leader::{Checker, Router},
+    config::limits::Limits,
+    consumer_groups::{GroupStats, Groups},
     lease_holder::LeaseHolder,
-    relay::RelayStates,
+    reads::{Readiness, StateReader},
+    relay_status::RelayStates,
+    subscriptions::Subscriptions,
+    write_path::{Checker, Router},
 };
-pub use backup::BackupStream;
-use backup::Backups;
-pub use indexes::definition_message as index_to_message;
-use limits::Limits;
-pub use read::{EventStream, ScanBudget};
-pub(crate) use stats::ApiStats;
-pub(crate) use subscribe::Deliveries;
-pub use subscribe::SubscriptionStream;
-use subscribe::Subscriptions;
 
-/// Whether the node can answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Readiness {
-    /// It has not yet applied everything that it had committed before it restarted.
-    Recovering,
-    /// It takes requests.
-    Serving,
-    /// It is stopping.
-    Stopping,
-}
+pub use backup::BackupStream;
+pub use read::EventStream;
+pub(crate) use stats::ApiStats;
+pub(crate) use subscriptions::Deliveries;
 
 /// The node's offer, over one Raft group.
 pub struct Api {
@@ -73,8 +56,7 @@ pub struct Api {
     groups: Groups,
     relays: Arc<RelayStates>,
     backups: Backups,
-    beginnings: Arc<Beginnings>,
-    readiness: watch::Receiver<Readiness>,
+    reads: Arc<StateReader>,
     request_timeout: Duration,
     started: Duration,
     client_address: String,
@@ -126,7 +108,15 @@ impl Api {
             request_timeout,
             client_address,
         } = parts;
-        let subscriptions = Subscriptions::new(&raft, Arc::clone(&router), Arc::clone(&background), leases);
+        let reads = Arc::new(StateReader::new(
+            raft.clone(),
+            environment.clone(),
+            Arc::clone(&catalog),
+            limits,
+            readiness,
+        ));
+        let subscriptions =
+            Subscriptions::new(Arc::clone(&reads), Arc::clone(&router), Arc::clone(&background), leases);
         let checker = router.checker().clone();
         let groups = Groups::start(raft.clone(), environment.clone(), &*background, checker);
         Self {
@@ -139,8 +129,7 @@ impl Api {
             groups,
             relays,
             backups: Backups::default(),
-            beginnings: Arc::default(),
-            readiness,
+            reads,
             request_timeout,
             started,
             client_address,
@@ -193,6 +182,14 @@ impl Api {
         }
     }
 
+    pub(crate) fn reads(&self) -> &StateReader {
+        &self.reads
+    }
+
+    pub(crate) fn subscriptions(&self) -> &Subscriptions {
+        &self.subscriptions
+    }
+
     /// What was done for consumer groups.
     pub(crate) fn group_stats(&self) -> &GroupStats {
         self.groups.stats()
@@ -207,22 +204,7 @@ impl Api {
         let uptime = self.environment.clock.monotonic().saturating_sub(self.started);
         u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX)
     }
-
-    /// Waits until the node stops.
-    async fn stopping(&self) {
-        let mut readiness = self.readiness.clone();
-        // An error means that the node is gone.
-        let _ = readiness.wait_for(|readiness| *readiness == Readiness::Stopping).await;
-    }
-
-    /// Waits until the node serves, as long as the caller has patience.
-    async fn serving(&self, deadline: Instant) -> Result<(), ApiError> {
-        let mut readiness = self.readiness.clone();
-        let serving = readiness.wait_for(|readiness| *readiness != Readiness::Recovering);
-        match tokio::time::timeout_at(deadline, serving).await {
-            Ok(Ok(readiness)) if *readiness == Readiness::Serving => Ok(()),
-            Ok(_) => Err(ApiError::Stopping),
-            Err(_) => Err(ApiError::Recovering),
-        }
-    }
 }
+
+#[doc(hidden)]
+pub use crate::convert::index_to_message;

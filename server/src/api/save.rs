@@ -8,10 +8,13 @@ use tidemark_storage::BoundaryHash;
 use tokio::time::Instant;
 
 use super::{
-    Api, outcome,
+    Api,
     validate::{self, FirstIdempotency, ValidSave},
 };
-use crate::leader::{Answer, Work};
+use crate::{
+    convert::{errors, write_result},
+    write_path::{Answer, Work},
+};
 
 /// A save after the checks that need no state.
 pub(super) struct CheckedSave {
@@ -68,10 +71,10 @@ impl Api {
         if valid.boundary == ADMIN_BOUNDARY {
             return Err(ApiError::PermissionDenied { what: format!("writing to {ADMIN_BOUNDARY}") });
         }
-        self.serving(deadline).await?;
+        self.reads.serving(deadline).await?;
         let (name, indexes, conditional) = (valid.boundary, valid.observation_indexes, valid.conditional);
         // Observations that were merged have other indexes in the log than in the request.
-        let named = |error| outcome::with_boundary(outcome::with_observation(error, &indexes), &name);
+        let named = |error| errors::with_boundary(errors::with_observation(error, &indexes), &name);
         let request = AppendRequest::from_record(valid.request).map_err(|error| {
             ApiError::InvalidRequest { field: "events".to_owned(), why: error.to_string() }
         })?;
@@ -84,16 +87,16 @@ impl Api {
                 if let Some(first) = first
                     && let Some(outcome) = self.saved_at_first(name, first).await?
                 {
-                    return outcome::write_result(outcome, name, conditional);
+                    return write_result(outcome, name, conditional);
                 }
                 match self.router.submit(Work::Append(request), deadline).await? {
-                    Answer::Append(outcome) => outcome::write_result(outcome, name, conditional),
+                    Answer::Append(outcome) => write_result(outcome, name, conditional),
                     Answer::Refused(error) => Err(error),
                     _ => Err(ApiError::Internal { what: "match an answer to a save".to_owned() }),
                 }
             }
         };
-        self.in_boundary(name, deadline, submit).await.map_err(named)
+        self.reads.with_boundary(name, deadline, submit).await.map_err(named)
     }
 
     /// What became of a request that was accepted before there was a catalog, and is repeated now. Everything of that time is
@@ -108,7 +111,7 @@ impl Api {
         }
         let (db, boundary) = (self.raft.database(), BoundaryHash::of(name));
         let look = move || first_format::recorded_save(&*db, boundary, first.key_hash);
-        let found = self.environment.blocking(look).await.map_err(|fault| outcome::fault(&fault))?;
+        let found = self.environment.blocking(look).await.map_err(|fault| errors::fault(&fault))?;
         Ok(found.map(|save| save.repeated(first.request_digest)))
     }
 

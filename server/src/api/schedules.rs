@@ -13,8 +13,12 @@ use tidemark_state_machine::{
 use tidemark_storage::{BoundaryHash, Position, tables::ConditionalKey};
 use tokio::time::Instant;
 
-use super::{Api, event, limits::GRPC_MESSAGE_BYTES, outcome, page::PageSize, validate};
-use crate::leader::{Answer, Single, Work};
+use super::{Api, page::PageSize, validate};
+use crate::{
+    config::limits::GRPC_MESSAGE_BYTES,
+    convert::{event, position_to_message},
+    write_path::{Answer, Single, Work},
+};
 
 /// What a page holds beside its events, in bytes at most.
 const ENVELOPE_BYTES: usize = 256;
@@ -31,10 +35,10 @@ impl Api {
         deadline: Instant,
     ) -> Result<v1::ListScheduledResponse, ApiError> {
         let page = validate::list_scheduled(request, &self.limits)?;
-        let budget = self.read_budgets();
+        let budget = self.reads.read_budgets();
         let size = self.page_size(request.count);
         let most = (page.count, size.bytes);
-        let found = self.read(&request.boundary, page.level, deadline, move |snapshot, boundary| {
+        let found = self.reads.read(&request.boundary, page.level, deadline, move |snapshot, boundary| {
             let plain = read::read_scheduled(snapshot, boundary, page.from, most, &mut budget())?;
             let pending = read_pending(snapshot, boundary, page.from, most)?;
             let (events, next) = in_order_of_time(boundary, plain, pending, size)?;
@@ -43,7 +47,7 @@ impl Api {
         let ((events, next, scheduled), read_state) = found.await?;
         Ok(v1::ListScheduledResponse {
             events,
-            next_position: next.map(outcome::position),
+            next_position: next.map(position_to_message),
             scheduled,
             read_state: Some(read_state),
         })
@@ -61,18 +65,18 @@ impl Api {
     ) -> Result<v1::GetScheduledOutcomeResponse, ApiError> {
         use v1::get_scheduled_outcome_response::Outcome;
         let (handle, level) = validate::scheduled_outcome(request, &self.limits)?;
-        let found = self.read(&request.boundary, level, deadline, move |snapshot, boundary| {
+        let found = self.reads.read(&request.boundary, level, deadline, move |snapshot, boundary| {
             conditional_event(snapshot, &ConditionalKey { boundary: boundary.hash(), handle })
         });
         let (found, read_state) = found.await?;
         let missing = || ApiError::NotFound { what: named(ScheduledEvent::Conditional(handle)) };
         let outcome = match found.ok_or_else(missing)? {
             ConditionalEvent::Pending(event) => Outcome::Pending(event::timestamp(event.due_ms)),
-            ConditionalEvent::Happened(position) => Outcome::Happened(outcome::position(position)),
+            ConditionalEvent::Happened(position) => Outcome::Happened(position_to_message(position)),
             ConditionalEvent::Dropped(dropped) => Outcome::Dropped(v1::ContextConflict {
                 observation_index: dropped.observation_index,
-                expected: Some(outcome::position(dropped.expected)),
-                actual: Some(outcome::position(dropped.actual)),
+                expected: Some(position_to_message(dropped.expected)),
+                actual: Some(position_to_message(dropped.actual)),
             }),
             ConditionalEvent::Cancelled => Outcome::Cancelled(v1::Cancelled {}),
         };
@@ -114,7 +118,7 @@ impl Api {
         let deliver_at_ms = u64::try_from(request.deliver_at_ms).unwrap_or(0);
         match self.change_scheduled(&request.boundary, event, Some(deliver_at_ms), deadline).await? {
             ChangeScheduledOutcome::Moved(position) => {
-                Ok(v1::RescheduleScheduledResponse { position: Some(outcome::position(position)) })
+                Ok(v1::RescheduleScheduledResponse { position: Some(position_to_message(position)) })
             }
             ChangeScheduledOutcome::Postponed => Ok(v1::RescheduleScheduledResponse { position: None }),
             other => Err(refusal(other, event)),
@@ -128,7 +132,7 @@ impl Api {
         deliver_at_ms: Option<u64>,
         deadline: Instant,
     ) -> Result<ChangeScheduledOutcome, ApiError> {
-        self.serving(deadline).await?;
+        self.reads.serving(deadline).await?;
         let submit = |incarnation| async move {
             let change = ChangeScheduled {
                 time_ms: 0,
@@ -148,7 +152,7 @@ impl Api {
                 }
             }
         };
-        self.in_boundary(boundary, deadline, submit).await
+        self.reads.with_boundary(boundary, deadline, submit).await
     }
 }
 

@@ -5,8 +5,7 @@ use std::time::Duration;
 use prometheus_client::metrics::{counter::Counter, family::Family, histogram::Histogram};
 use tidemark_proto::{ApiError, Retry, v1};
 
-use super::validate::ReadLevel;
-use crate::telemetry::metrics::{Label, Seconds, seconds};
+use crate::telemetry::durations::{Label, seconds};
 
 /// Counts since the node started.
 #[derive(Debug)]
@@ -17,28 +16,16 @@ pub(crate) struct ApiStats {
     pub(crate) events: Counter,
     /// From the request to the answer, whatever it is.
     pub(crate) save_seconds: Histogram,
-    /// By consistency.
-    pub(crate) read_seconds: Seconds,
 }
 
 const SAVE_RESULTS: [&str; 6] = ["written", "repeated", "conflict", "rejected", "unavailable", "unknown"];
 
-const READ_LEVELS: [&str; 3] = ["linearizable", "at_least", "local"];
-
 impl Default for ApiStats {
     fn default() -> Self {
-        let stats = Self {
-            saves: Family::default(),
-            events: Counter::default(),
-            save_seconds: seconds(),
-            read_seconds: Family::new_with_constructor(seconds),
-        };
+        let stats = Self { saves: Family::default(), events: Counter::default(), save_seconds: seconds() };
         // A rate can be told from the first one on only if there was a zero before.
         for result in SAVE_RESULTS {
             drop(stats.saves.get_or_create(&[("result", result)]));
-        }
-        for level in READ_LEVELS {
-            drop(stats.read_seconds.get_or_create(&[("consistency", level)]));
         }
         stats
     }
@@ -52,15 +39,6 @@ impl ApiStats {
             self.events.inc_by(events as u64);
         }
         self.save_seconds.observe(took.as_secs_f64());
-    }
-
-    pub(super) fn read(&self, level: ReadLevel, took: Duration) {
-        let level = match level {
-            ReadLevel::Linearizable => "linearizable",
-            ReadLevel::AtLeast(_) => "at_least",
-            ReadLevel::Local => "local",
-        };
-        self.read_seconds.get_or_create(&[("consistency", level)]).observe(took.as_secs_f64());
     }
 }
 

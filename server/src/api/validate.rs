@@ -25,12 +25,14 @@ pub use group::{
 };
 pub use index::{boundary_of, create_index, index_name};
 pub use query::ValidContext;
+pub(crate) use read::level;
 pub use read::{
-    ReadLevel, ValidLatest, ValidRead, ValidStream, explain_query, get_events, get_latest, get_tracking,
+    ValidLatest, ValidRead, ValidStream, explain_query, get_events, get_latest, get_tracking,
     get_write_context, read_events,
 };
-pub(crate) use read::{level, to_position};
 pub use save::{ValidSave, save};
 pub(crate) use schedule::pending_context;
 pub use schedule::{ValidSchedulePage, list_scheduled, scheduled_event, scheduled_outcome};
-pub use subscription::{ValidSubscription, commit_position, subscription};
+pub use subscription::{commit_position, subscription};
+
+pub use crate::{reads::ReadLevel, subscriptions::ValidSubscription};

@@ -3,10 +3,11 @@
 //! The truth is in the state: events in `tidemark_admin`, and the rows that apply derives from them. A node follows those
 //! events and keeps what requests need in memory; it installs a boundary before it lets requests through.
 
-mod bootstrap;
+mod change;
 mod follower;
 mod provisioning;
 
+pub use change::catalog_request;
 pub use follower::Catalog;
 
 use std::sync::Arc;
@@ -14,8 +15,9 @@ use std::sync::Arc;
 use tidemark_raft::{Handle, environment::Environment};
 
 use crate::{
-    leader::{Checker, Router},
+    leader_tasks::catalog_bootstrap,
     lease_holder::LeaseHolder,
+    write_path::{Checker, Router},
 };
 
 /// Starts everything that the catalog needs on a node: following it, its beginning if this node leads, and provisioning if
@@ -28,7 +30,7 @@ pub fn start(
     leases: &LeaseHolder,
 ) -> Arc<Catalog> {
     let catalog = Catalog::follow(raft.clone(), environment.clone());
-    bootstrap::start(raft.clone(), environment, checker.clone());
+    catalog_bootstrap::start(raft.clone(), environment, checker.clone());
     provisioning::start(&provisioning::Parts {
         raft: raft.clone(),
         environment: environment.clone(),

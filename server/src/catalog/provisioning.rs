@@ -18,11 +18,11 @@ use tidemark_state_machine::{
 };
 use tokio::{sync::Semaphore, time::Instant};
 
-use super::Catalog;
+use super::{Catalog, catalog_request};
 use crate::{
-    api::outcome,
-    leader::{Answer, Router, Single, Work, catalog_request},
+    convert::errors,
     lease_holder::{HeldLease, LeaseHolder},
+    write_path::{Answer, Router, Single, Work},
 };
 
 /// Boundaries that are worked on at once.
@@ -189,7 +189,7 @@ impl Duty {
                 | AppendRejection::Catalog(CatalogRejection::Outdated | CatalogRejection::NotErased) => {
                     Stuck::Outdated
                 }
-                other => Stuck::Unavailable(outcome::append_rejection(other, event.name())),
+                other => Stuck::Unavailable(errors::append_rejection(other, event.name())),
             }),
             Answer::Refused(ApiError::LeaseLost) => Err(Stuck::LeaseLost),
             Answer::Refused(ApiError::ContextConflict { .. }) => Err(Stuck::Outdated),

@@ -4,7 +4,9 @@
 //! reads the environment or knows a default.
 
 mod error;
+pub mod limits;
 mod reference;
+mod relay;
 mod settings;
 mod validate;
 mod value;
@@ -13,6 +15,8 @@ use std::{collections::BTreeMap, fmt, path::PathBuf};
 
 use tidemark_state_machine::command::FEATURE_LEVEL;
 use toml::Value;
+
+pub use relay::{MissingStream, RelayMode};
 
 pub use error::ConfigError;
 pub use reference::reference;

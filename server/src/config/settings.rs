@@ -6,11 +6,12 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use toml::Value;
 
-use crate::relay::{MissingStream, RelayMode};
-
-use super::value::{
-    Address, Codec, Count, CountOrZero, Engine, Flag, HostPort, LogFormat, Members, Millis, Name, Optional,
-    Path, Size, Text,
+use super::{
+    MissingStream, RelayMode,
+    value::{
+        Address, Codec, Count, CountOrZero, Engine, Flag, HostPort, LogFormat, Members, Millis, Name,
+        Optional, Path, Size, Text,
+    },
 };
 
 /// One configuration key.

@@ -13,7 +13,7 @@ use std::{
 
 use toml::Value;
 
-use crate::relay::{MissingStream, RelayMode};
+use super::{MissingStream, RelayMode};
 
 /// Reads and shows values of type `T` in one notation.
 pub trait Codec<T> {

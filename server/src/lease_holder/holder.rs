@@ -21,7 +21,7 @@ use tidemark_storage::EventId;
 use tokio::time::Instant;
 
 use super::grant::{self, HeldLease, belief};
-use crate::leader::{Answer, Router, Single, Work};
+use crate::write_path::{Answer, Router, Single, Work};
 
 /// Leases renewed by one command.
 const RENEWED_AT_ONCE: usize = 1_000;

@@ -8,7 +8,7 @@ use tidemark_raft::{
 };
 use tidemark_storage::EngineOptions;
 
-use super::{StartError, group::GROUP};
+use super::{StartError, raft_group::GROUP};
 
 /// Reads everything in `dir` and changes nothing, whichever engine of this build the node has. Blocks on disk.
 ///

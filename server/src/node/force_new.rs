@@ -11,8 +11,8 @@ use tidemark_raft::{
 
 use super::{
     StartError,
-    group::GROUP,
     options::{engine, grpc_options},
+    raft_group::GROUP,
 };
 use crate::config::Config;
 

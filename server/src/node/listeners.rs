@@ -31,11 +31,12 @@ use tokio_util::sync::CancellationToken;
 use super::addresses::Http;
 use crate::{
     api::{
-        Api, Readiness,
-        admission::Admissions,
+        Api,
         grpc::{RequestBounds, Services},
+        join::Admissions,
     },
-    telemetry::metrics::{self, Metrics},
+    metrics::{self, Metrics},
+    reads::Readiness,
 };
 
 /// HTTP/2 windows of clients: a stream of saves must not wait for window updates.

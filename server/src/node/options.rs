@@ -5,11 +5,11 @@ use std::{sync::Arc, time::Duration};
 use tidemark_raft::network::grpc::GrpcOptions;
 use tidemark_storage::{EngineOptions, Mode, contract::Engine};
 
-use super::{StartError, certificates, descriptors::Descriptors};
+use super::{StartError, certificate_files, descriptors::Descriptors};
 use crate::{
     config::{Config, Engine as EngineName},
-    leader::{CheckerOptions, ClockOptions, SequencerOptions},
     relay::{self, Source},
+    write_path::{CheckerOptions, ClockOptions, SequencerOptions},
 };
 
 /// Rows of a snapshot that travel together.
@@ -36,7 +36,7 @@ pub(super) fn grpc_options(config: &Config) -> Result<GrpcOptions, StartError> {
         // TCP repeats what got lost at the beginning after a second: another try is sooner.
         connect_timeout: Duration::from_millis(config.raft.election_min_ms / 2),
         keep_alive: Duration::from_millis(config.raft.election_max_ms),
-        certificates: certificates::load(config)?,
+        certificates: certificate_files::load(config)?,
     })
 }
 

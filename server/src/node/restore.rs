@@ -7,8 +7,8 @@ use tidemark_raft::backup::{self, Reader, Restored, Target};
 use super::{
     StartError,
     founders::Founders,
-    group::GROUP,
     options::{engine, segment_bytes},
+    raft_group::GROUP,
 };
 use crate::config::{Config, Engine};
 

@@ -7,7 +7,8 @@ use parking_lot::Mutex;
 use tidemark_raft::environment::Executor;
 use tokio::sync::watch;
 
-use super::{ConnectOptions, RelayStates, Source};
+use super::{ConnectOptions, Source};
+use crate::relay_status::RelayStates;
 
 /// Between two attempts to connect, at least.
 const PAUSE_MIN: Duration = Duration::from_millis(100);

@@ -14,20 +14,18 @@ use async_nats::jetstream::{
 };
 use futures::{StreamExt, future::BoxFuture};
 use parking_lot::Mutex;
-use tidemark_proto::{v1, v1::catch_up_subscribe_to_events_response::Item};
+use tidemark_proto::v1::{self, catch_up_subscribe_to_events_response::Item};
 use tidemark_state_machine::{Boundary, PositionReader, PositionRejection, command::PositionCommit};
 use tidemark_storage::Position;
 use tokio::sync::watch;
 
 use super::{
-    BACKOFF_MAX, BACKOFF_MIN, RelayMode, Shared, Stop,
+    BACKOFF_MAX, BACKOFF_MIN, Shared, Stop,
     message::{self, End, Messages},
-    status::Shown,
     stream::{message_bytes_max, removal},
 };
 use crate::{
-    api::{Api, validate::to_position},
-    lease_holder::HeldLease,
+    api::Api, config::RelayMode, convert::position_from_message, lease_holder::HeldLease, relay_status::Shown,
 };
 
 /// Messages that wait for their acknowledgement.
@@ -162,7 +160,7 @@ impl EventRelay {
             incarnation: self.boundary.incarnation,
             bytes_max: self.bytes_max(&stream.cached_info().config),
         };
-        let mut events = self.api()?.follow(&self.boundary, end.position);
+        let mut events = self.api()?.subscriptions().follow(&self.boundary, end.position);
         let mut waiting = VecDeque::<v1::Event>::new();
         let mut in_flight = VecDeque::<InFlight>::new();
         // Messages go alone until one is stored: after one that is refused, the next might have the number that fits.
@@ -220,7 +218,7 @@ impl EventRelay {
         event: &v1::Event,
         end: End,
     ) -> Result<InFlight, Stop> {
-        let position = to_position(&event.position.unwrap_or_default());
+        let position = position_from_message(&event.position.unwrap_or_default());
         let subject = message::event_subject(&self.shared.options.prefix, self.name(), &event.event_type);
         let mut message = messages.of(event, position, end);
         if message.as_ref().is_none_or(|(headers, _)| headers.get(message::OMITTED).is_some()) {
@@ -291,7 +289,7 @@ impl EventRelay {
                 position,
                 fence: Some(self.held.fence()),
             };
-            match api.commit_checkpoint(commit).await {
+            match api.subscriptions().commit(commit, api.deadline(None)).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(PositionRejection::LeaseLost | PositionRejection::BoundaryGone)) => return,
                 Ok(Err(PositionRejection::Beyond { frontier })) => {

@@ -8,8 +8,8 @@ use tidemark_proto::v1::RelayState;
 use tidemark_state_machine::Boundary;
 use tidemark_storage::BoundaryHash;
 
-use super::{BACKOFF_MAX, BACKOFF_MIN, RelayMode, Shared, Stop, message, status::Shown};
-use crate::lease_holder::HeldLease;
+use super::{BACKOFF_MAX, BACKOFF_MIN, Shared, Stop, message};
+use crate::{config::RelayMode, lease_holder::HeldLease, relay_status::Shown};
 
 /// Between two hints of a boundary: what changes meanwhile is one.
 const PAUSE: Duration = Duration::from_millis(5);

@@ -11,12 +11,14 @@ mod events;
 mod hints;
 mod message;
 mod resume;
-pub(crate) mod status;
 mod stream;
 mod supervisor;
 
+pub use crate::{
+    config::{MissingStream, RelayMode},
+    relay_status::RelayStates,
+};
 pub use connection::ConnectError;
-pub use status::RelayStates;
 
 use std::{
     path::PathBuf,
@@ -27,11 +29,12 @@ use std::{
 use tidemark_proto::{ApiError, v1::RelayState};
 use tidemark_raft::{Handle, environment::Environment};
 
-use self::{connection::Connection, message::Publisher, status::Shown};
+use self::{connection::Connection, message::Publisher};
 use crate::{
     api::Api,
     catalog::Catalog,
     lease_holder::{HeldLease, LeaseHolder},
+    relay_status::Shown,
 };
 
 /// After a failure, at first.
@@ -39,24 +42,6 @@ const BACKOFF_MIN: Duration = Duration::from_millis(50);
 
 /// And at most.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
-
-/// What a relay publishes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RelayMode {
-    /// That something is new.
-    Hint,
-    /// Every event, into one JetStream stream for each boundary.
-    Event,
-}
-
-/// What a relay does when the stream that it has published to is gone.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MissingStream {
-    /// It stops: whoever reads the stream must know.
-    Stop,
-    /// It publishes all events again, also into a stream that was purged.
-    Replay,
-}
 
 /// How relays publish.
 #[derive(Clone, Debug)]

@@ -7,7 +7,8 @@
 use tidemark_state_machine::seeded;
 use tidemark_storage::Position;
 
-use super::{MissingStream, message::End};
+use super::message::End;
+use crate::config::MissingStream;
 
 /// What is known of a stream that exists.
 #[derive(Clone, Copy, Debug)]

@@ -14,12 +14,15 @@ use tidemark_state_machine::{PositionReader, counters::counters, positions, read
 use tidemark_storage::Position;
 
 use super::{
-    MissingStream, Stop,
+    Stop,
     events::EventRelay,
     message::{self, End, Origin},
     resume::{Evidence, Removal, Resume, resume},
 };
-use crate::api::{outcome, validate::to_position};
+use crate::{
+    config::MissingStream,
+    convert::{position_from_message, position_to_message},
+};
 
 /// The largest record of JetStream's file store.
 const RECORD_BYTES_MAX: usize = 32 << 20;
@@ -64,7 +67,7 @@ impl EventRelay {
     /// The checkpoint, and how far the boundary has removed its events.
     async fn checkpoint(&self) -> Result<(Position, Position), Stop> {
         let api = self.api()?;
-        let found = api.read_for_duty(&self.boundary, |snapshot, boundary| {
+        let found = api.reads().read_for_duty(&self.boundary, api.deadline(None), |snapshot, boundary| {
             let checkpoint = positions::committed(snapshot, boundary.hash(), &PositionReader::Relay)?;
             Ok((checkpoint.map_or(Position::START, |checkpoint| checkpoint.position), boundary.removed_to))
         });
@@ -162,7 +165,7 @@ impl EventRelay {
     /// from the newest event passes only those that the stream still needs.
     async fn nth_event(&self, sequence: u64) -> Result<Option<Position>, Stop> {
         let api = self.api()?;
-        let found = api.read_for_duty(&self.boundary, |snapshot, boundary| {
+        let found = api.reads().read_for_duty(&self.boundary, api.deadline(None), |snapshot, boundary| {
             Ok((counters(snapshot, boundary.hash())?, read::last(snapshot, boundary)?))
         });
         let (counters, Some(newest)) = found.await? else { return Ok(None) };
@@ -187,14 +190,16 @@ impl EventRelay {
     ) -> Result<stream::BoxStream<'static, Result<Position, ApiError>>, Stop> {
         let request = v1::ReadEventsRequest {
             boundary: self.name().to_owned(),
-            from_position: Some(outcome::position(from)),
+            from_position: Some(position_to_message(from)),
             direction: direction.into(),
             ..Default::default()
         };
         let api = self.api()?;
         let pages = api.read_events(&request, api.deadline(None))?.map_ok(|page| {
             stream::iter(
-                page.events.into_iter().map(|event| Ok(to_position(&event.position.unwrap_or_default()))),
+                page.events
+                    .into_iter()
+                    .map(|event| Ok(position_from_message(&event.position.unwrap_or_default()))),
             )
         });
         Ok(Box::pin(pages.try_flatten()))

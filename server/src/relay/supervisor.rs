@@ -8,7 +8,8 @@ use tidemark_state_machine::{Boundary, LeaseName, catalog::ADMIN_BOUNDARY};
 use tidemark_storage::EventId;
 use tokio_util::sync::CancellationToken;
 
-use super::{RelayMode, Shared, events, hints};
+use super::{Shared, events, hints};
+use crate::config::RelayMode;
 
 /// A node that has had no connection for so long gives its relays up.
 const GIVE_UP: Duration = Duration::from_secs(5);

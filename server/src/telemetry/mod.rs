@@ -1,4 +1,4 @@
-//! What a node tells about itself.
+//! Logging, and the histograms in which each part times its work.
 
+pub(crate) mod durations;
 pub mod logging;
-pub mod metrics;

@@ -13,9 +13,10 @@ use super::unknown;
 use crate::{
     api::{
         Api,
-        validate::{self, ReadLevel, ValidConsumer, ValidGroup},
+        validate::{self, ValidConsumer, ValidGroup},
     },
-    groups::{self, ConsumeStream, Opening, Requests},
+    consumer_groups::{self, ConsumeStream, Opening, Requests},
+    reads::ReadLevel,
 };
 
 /// While no leader is known, it is looked for again after this long at the latest.
@@ -36,7 +37,7 @@ impl Api {
     ) -> Result<ConsumeStream, ApiError> {
         let open = first(&mut requests, deadline).await?;
         let wanted = validate::consumer(&open, &self.limits)?;
-        self.serving(deadline).await?;
+        self.reads.serving(deadline).await?;
         if wanted.group.is_none() {
             return self.fan_out(wanted, requests, deadline).await;
         }
@@ -74,11 +75,15 @@ impl Api {
         let name = wanted.group.clone().unwrap_or_default();
         let (group, floor, incarnation) = loop {
             let asked = name.clone();
-            let found =
-                self.read(&wanted.boundary, ReadLevel::Linearizable, deadline, move |snapshot, boundary| {
-                    let found = groups::find(snapshot, boundary.hash(), &asked)?;
+            let found = self.reads.read(
+                &wanted.boundary,
+                ReadLevel::Linearizable,
+                deadline,
+                move |snapshot, boundary| {
+                    let found = consumer_groups::find(snapshot, boundary.hash(), &asked)?;
                     Ok(found.map(|(group, floor)| (group, floor, boundary.incarnation)))
-                });
+                },
+            );
             if let Some(found) = found.await?.0 {
                 break found;
             }

@@ -14,8 +14,10 @@ use tokio::time::Instant;
 
 use super::unknown;
 use crate::{
-    api::{Api, event::timestamp, outcome, read::query_to_message, validate, validate::ReadLevel},
-    groups,
+    api::{Api, validate},
+    consumer_groups,
+    convert::{event::timestamp, position_to_message, query_to_message},
+    reads::ReadLevel,
 };
 
 /// A node that was wrong about the leader looks again after this long.
@@ -70,16 +72,19 @@ impl Api {
         let from = validate::list_parked(request, &self.limits)?;
         let (name, count) = (request.group.clone(), request.count as usize);
         let size = self.page_size(request.count);
-        let found =
-            self.read(&request.boundary, ReadLevel::Linearizable, deadline, move |snapshot, boundary| {
-                let Some((group, _)) = groups::find(snapshot, boundary.hash(), &name)? else {
+        let found = self.reads.read(
+            &request.boundary,
+            ReadLevel::Linearizable,
+            deadline,
+            move |snapshot, boundary| {
+                let Some((group, _)) = consumer_groups::find(snapshot, boundary.hash(), &name)? else {
                     return Ok(None);
                 };
                 let page = group::parked(snapshot, &group.life, from, count)?;
                 let events = page.parked.into_iter().map(|parked| {
                     Ok::<_, Fault>(v1::ParkedEvent {
-                        event: groups::event_at(snapshot, boundary, parked.position)?,
-                        position: Some(outcome::position(parked.position)),
+                        event: consumer_groups::event_at(snapshot, boundary, parked.position)?,
+                        position: Some(position_to_message(parked.position)),
                         attempts: parked.attempts,
                         reason: parked.reason,
                         parked_at: Some(timestamp(parked.parked_at_ms)),
@@ -90,9 +95,10 @@ impl Api {
                 let next = next.transpose()?.and_then(|event| event.position);
                 Ok(Some(v1::ListParkedResponse {
                     events: events.into_iter().collect::<Result<_, _>>()?,
-                    next_position: next.or(page.next.map(outcome::position)),
+                    next_position: next.or(page.next.map(position_to_message)),
                 }))
-            });
+            },
+        );
         found.await?.0.ok_or_else(|| unknown(&request.group))
     }
 
@@ -192,23 +198,24 @@ impl Api {
             return Err(ApiError::NotLeader { leader: None });
         }
         let (name, clock) = (name.to_owned(), std::sync::Arc::clone(&self.environment.clock));
-        let found = self.read(boundary, ReadLevel::Linearizable, deadline, move |snapshot, boundary| {
-            let mut found = match name.as_str() {
-                "" => group::groups(snapshot, boundary.hash(), "", GROUPS_MAX)?.groups,
-                name => group::group(snapshot, boundary.hash(), name)?.into_iter().collect(),
-            };
-            found.retain(|group| !group.is_deleted);
-            let described = found.into_iter().map(|group| {
-                let state = groups::describe(snapshot, boundary, &group, &clock)?;
-                Ok(state.map(|state| (group, state, boundary.incarnation)))
+        let found =
+            self.reads.read(boundary, ReadLevel::Linearizable, deadline, move |snapshot, boundary| {
+                let mut found = match name.as_str() {
+                    "" => group::groups(snapshot, boundary.hash(), "", GROUPS_MAX)?.groups,
+                    name => group::group(snapshot, boundary.hash(), name)?.into_iter().collect(),
+                };
+                found.retain(|group| !group.is_deleted);
+                let described = found.into_iter().map(|group| {
+                    let state = consumer_groups::describe(snapshot, boundary, &group, &clock)?;
+                    Ok(state.map(|state| (group, state, boundary.incarnation)))
+                });
+                described.filter_map(Result::transpose).collect::<Result<Vec<_>, _>>()
             });
-            described.filter_map(Result::transpose).collect::<Result<Vec<_>, _>>()
-        });
         let (found, _) = found.await?;
         let all = found.into_iter().map(|(group, state, incarnation)| async move {
             let live = self.groups.live(&group.life, incarnation).await;
             v1::Group {
-                floor: Some(outcome::position(state.progress.floor)),
+                floor: Some(position_to_message(state.progress.floor)),
                 backlog: state.backlog,
                 in_flight: live.in_flight,
                 retrying: state.progress.retries.into(),

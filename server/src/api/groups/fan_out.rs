@@ -9,11 +9,11 @@ use tidemark_storage::Position;
 use tokio::time::Instant;
 
 use crate::{
-    api::{
-        Api, SubscriptionStream, outcome,
-        validate::{ReadLevel, ValidConsumer},
-    },
-    groups::{ConsumeStream, HEARTBEAT, Requests},
+    api::{Api, validate::ValidConsumer},
+    consumer_groups::{ConsumeStream, HEARTBEAT, Requests},
+    convert::position_to_message,
+    reads::ReadLevel,
+    subscriptions::SubscriptionStream,
 };
 
 type Item = v1::consume_response::Item;
@@ -38,17 +38,21 @@ impl Api {
         let after = match wanted.after {
             Some(after) => after,
             None => {
-                let frontier =
-                    self.read(&wanted.boundary, ReadLevel::Linearizable, deadline, |snapshot, boundary| {
+                let frontier = self.reads.read(
+                    &wanted.boundary,
+                    ReadLevel::Linearizable,
+                    deadline,
+                    |snapshot, boundary| {
                         let clock_bucket = boundary.clock_bucket(read::clock_ms(snapshot)?);
                         Ok(Position::new(clock_bucket, read::last_event_id(snapshot)?))
-                    });
+                    },
+                );
                 frontier.await?.0
             }
         };
         let request = v1::CatchUpSubscribeToEventsRequest {
             boundary: wanted.boundary,
-            after_position: Some(outcome::position(after)),
+            after_position: Some(position_to_message(after)),
             ..Default::default()
         };
         let subscription = self.subscribe(&request, deadline).await?;

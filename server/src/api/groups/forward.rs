@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use super::consume::first;
 use crate::{
     api::{Api, validate},
-    groups::{ConsumeStream, Requests},
+    consumer_groups::{ConsumeStream, Requests},
 };
 
 /// How long a forwarded consumer may take to begin.
@@ -126,7 +126,7 @@ impl Forwarded {
         let response = tokio::select! {
             response = self.responses.next() => response,
             _ = moved => return Err(ApiError::NotLeader { leader: None }),
-            () = self.api.stopping() => return Err(ApiError::Stopping),
+            () = self.api.reads.stopping() => return Err(ApiError::Stopping),
         };
         let Some(response) = response else {
             let is_done = self.is_done.load(Relaxed);

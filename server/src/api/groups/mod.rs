@@ -16,12 +16,14 @@ use tidemark_storage::{BoundaryHash, EventId, Position};
 use tokio::time::{Duration, Instant};
 
 use super::{
-    Api, outcome,
-    validate::{self, ReadLevel, ValidGroup, ValidParkedRange},
+    Api,
+    validate::{self, ValidGroup, ValidParkedRange},
 };
 use crate::{
-    groups,
-    leader::{Answer, GroupAnswer, GroupWork, Single, Work},
+    consumer_groups,
+    convert::{errors, position_to_message},
+    reads::ReadLevel,
+    write_path::{Answer, GroupAnswer, GroupWork, Single, Work},
 };
 
 /// The rows of a deleted group are gone soon; whoever creates it again asks again after this long.
@@ -55,11 +57,12 @@ impl Api {
     }
 
     async fn ensure_group(&self, wanted: &ValidGroup, deadline: Instant) -> Result<Group, ApiError> {
-        self.serving(deadline).await?;
-        self.in_boundary(&wanted.boundary, deadline, |incarnation| {
-            self.ensure_group_in(wanted, incarnation, deadline)
-        })
-        .await
+        self.reads.serving(deadline).await?;
+        self.reads
+            .with_boundary(&wanted.boundary, deadline, |incarnation| {
+                self.ensure_group_in(wanted, incarnation, deadline)
+            })
+            .await
     }
 
     async fn ensure_group_in(
@@ -83,7 +86,7 @@ impl Api {
                     CreateGroupOutcome::Created(group) | CreateGroupOutcome::AlreadyExists(group),
                 )) => return Ok(group),
                 Answer::Group(GroupAnswer::Created(CreateGroupOutcome::Rejected(rejection))) => {
-                    outcome::group_rejection(rejection, "", "")
+                    errors::group_rejection(rejection, "", "")
                 }
                 Answer::Refused(error) => error,
                 _ => return Err(mismatch()),
@@ -96,7 +99,7 @@ impl Api {
                 ApiError::GroupExists { .. } => {
                     return Err(ApiError::GroupExists { group: wanted.definition.name.clone() });
                 }
-                error => return Err(outcome::with_boundary(error, &wanted.boundary)),
+                error => return Err(errors::with_boundary(error, &wanted.boundary)),
             }
         }
     }
@@ -144,7 +147,7 @@ impl Api {
         let range = validate::parked_range(request.first.as_ref(), request.last.as_ref())?;
         let found = self.find_group(&request.boundary, &request.group, deadline).await?;
         let (replayed, next) = self.change_parked(found, range, GroupWork::Replay, deadline).await?;
-        Ok(v1::ReplayParkedResponse { replayed, next_position: next.map(outcome::position) })
+        Ok(v1::ReplayParkedResponse { replayed, next_position: next.map(position_to_message) })
     }
 
     /// Forgets parked events.
@@ -202,15 +205,16 @@ impl Api {
         deadline: Instant,
     ) -> Result<FoundGroup, ApiError> {
         let asked = name.to_owned();
-        let found = self.read(boundary, ReadLevel::Linearizable, deadline, move |snapshot, boundary| {
-            let clock_bucket = boundary.clock_bucket(read::clock_ms(snapshot)?);
-            let frontier = Position::new(clock_bucket, read::last_event_id(snapshot)?);
-            Ok(groups::find(snapshot, boundary.hash(), &asked)?.map(|(group, _)| FoundGroup {
-                life: group.life,
-                incarnation: boundary.incarnation,
-                frontier,
-            }))
-        });
+        let found =
+            self.reads.read(boundary, ReadLevel::Linearizable, deadline, move |snapshot, boundary| {
+                let clock_bucket = boundary.clock_bucket(read::clock_ms(snapshot)?);
+                let frontier = Position::new(clock_bucket, read::last_event_id(snapshot)?);
+                Ok(consumer_groups::find(snapshot, boundary.hash(), &asked)?.map(|(group, _)| FoundGroup {
+                    life: group.life,
+                    incarnation: boundary.incarnation,
+                    frontier,
+                }))
+            });
         found.await?.0.ok_or_else(|| unknown(name))
     }
 }

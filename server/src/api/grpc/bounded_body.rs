@@ -189,7 +189,7 @@ mod tests {
     use tonic::codegen::http::Request;
 
     use super::*;
-    use crate::api::{grpc::RequestBounds, limits::Limits};
+    use crate::{api::grpc::RequestBounds, config::limits::Limits};
 
     fn id(request_id: u64) -> Vec<u8> {
         v1::SaveEventsStreamRequest { request_id, ..Default::default() }.encode_to_vec()

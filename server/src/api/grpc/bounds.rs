@@ -14,7 +14,7 @@ use tidemark_proto::{ApiError, FILE_DESCRIPTOR_SET};
 use tonic::{body::Body, codegen::http::Request};
 
 use super::bounded_body::{BoundedBody, Refusals};
-use crate::api::limits::{GRPC_MESSAGE_BYTES, Limits};
+use crate::config::limits::{GRPC_MESSAGE_BYTES, Limits};
 
 /// No valid item of a list takes fewer bytes on the wire: an attribute of one letter and one digit.
 const ITEM_BYTES_MIN: u64 = 7;

@@ -30,7 +30,7 @@ pub(super) fn answers(
     refusals: Refusals,
 ) -> BoxStream<'static, Result<v1::SaveEventsStreamResponse, Status>> {
     let stopping = Arc::clone(&api);
-    let requests = requests.take_until(async move { stopping.stopping().await });
+    let requests = requests.take_until(async move { stopping.reads.stopping().await });
     let broken = Arc::new(OnceLock::new());
     let requests = requests.scan(Arc::clone(&broken), |broken, request| {
         ready(request.map_err(|status| broken.set(status)).ok())

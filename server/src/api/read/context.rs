@@ -1,16 +1,14 @@
 //! What a save checked, and how far other logs have been taken over.
 
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::{
-    ConditionalEvent, Observation,
-    conditional::conditional_event,
-    query::{Criterion, Query},
-    read,
-};
+use tidemark_state_machine::{ConditionalEvent, Observation, conditional::conditional_event, read};
 use tidemark_storage::{Read, tables};
 use tokio::time::Instant;
 
-use crate::api::{Api, outcome, validate};
+use crate::{
+    api::{Api, validate},
+    convert::observation_to_message,
+};
 
 impl Api {
     /// A page of the observations that a save checked before it was written, or that a pending event depends on.
@@ -39,7 +37,7 @@ impl Api {
         deadline: Instant,
     ) -> Result<(Vec<Observation>, v1::ReadState), ApiError> {
         let (handle, level) = validate::pending_context(request, &self.limits)?;
-        let found = self.read(&request.boundary, level, deadline, move |snapshot, boundary| {
+        let found = self.reads.read(&request.boundary, level, deadline, move |snapshot, boundary| {
             conditional_event(snapshot, &tables::ConditionalKey { boundary: boundary.hash(), handle })
         });
         let (Some(ConditionalEvent::Pending(event)), state) = found.await? else {
@@ -54,7 +52,7 @@ impl Api {
         deadline: Instant,
     ) -> Result<(Vec<Observation>, v1::ReadState), ApiError> {
         let (write_id, level) = validate::get_write_context(request, &self.limits)?;
-        let found = self.read(&request.boundary, level, deadline, move |snapshot, _| {
+        let found = self.reads.read(&request.boundary, level, deadline, move |snapshot, _| {
             let context = read::write_context(snapshot, &write_id)?;
             let is_known = context.is_some() || {
                 let first = tables::event_key(&write_id.first_event());
@@ -79,33 +77,11 @@ impl Api {
     ) -> Result<v1::GetTrackingResponse, ApiError> {
         let level = validate::get_tracking(&request, &self.limits)?;
         let source = request.source.clone();
-        let found = self.read(&request.boundary, level, deadline, move |snapshot, boundary| {
+        let found = self.reads.read(&request.boundary, level, deadline, move |snapshot, boundary| {
             read::tracked_position(snapshot, boundary.hash(), &source)
         });
         let (position, state) = found.await?;
         let tracking = position.map(|position| v1::Tracking { source: request.source, position });
         Ok(v1::GetTrackingResponse { tracking, read_state: Some(state) })
     }
-}
-
-/// An observation as clients see it.
-pub fn observation_to_message(observation: &Observation) -> v1::Observation {
-    v1::Observation {
-        query: Some(query_to_message(&observation.query)),
-        position: Some(outcome::position(observation.position)),
-    }
-}
-
-/// A query as clients see it.
-pub fn query_to_message(query: &Query) -> v1::Query {
-    v1::Query { criteria: query.criteria.iter().map(criterion_to_message).collect() }
-}
-
-pub(super) fn criterion_to_message(criterion: &Criterion) -> v1::Criterion {
-    let tags = criterion.tags.iter().map(|tag| v1::Tag {
-        key: tag.key.clone(),
-        operator: tag.operator.as_str().to_owned(),
-        value: tag.value.clone(),
-    });
-    v1::Criterion { tags: tags.collect() }
 }

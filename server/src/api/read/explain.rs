@@ -7,8 +7,10 @@ use tidemark_state_machine::read::{
 use tidemark_storage::Position;
 use tokio::time::Instant;
 
-use super::context::criterion_to_message;
-use crate::api::{Api, outcome, validate};
+use crate::{
+    api::{Api, validate},
+    convert::{criterion_to_message, position_to_message},
+};
 
 /// A query may name so many fields that the advice alone would fill an answer.
 const ADVISED_FIELDS_MAX: usize = 1_000;
@@ -26,8 +28,8 @@ impl Api {
     ) -> Result<v1::ExplainQueryResponse, ApiError> {
         let (query, level) = validate::explain_query(&request, &self.limits)?;
         let asked = Asked::new(query.clone());
-        let budgets = self.read_budgets();
-        let explained = self.read(&request.boundary, level, deadline, move |snapshot, boundary| {
+        let budgets = self.reads.read_budgets();
+        let explained = self.reads.read(&request.boundary, level, deadline, move |snapshot, boundary| {
             let mut budget = budgets();
             let clock_ms = read::clock_ms(snapshot)?;
             let plans = explain(snapshot, boundary, asked.query())?;
@@ -45,7 +47,7 @@ impl Api {
             next_index,
             keys_examined,
             budget_exceeded: latest == Latest::OverBudget,
-            latest_position: Some(outcome::position(latest.position().unwrap_or(Position::NONE))),
+            latest_position: Some(position_to_message(latest.position().unwrap_or(Position::NONE))),
             advised_fields,
             read_state: Some(state),
         })

@@ -11,8 +11,11 @@ use tidemark_state_machine::{
 use tidemark_storage::Position;
 use tokio::time::Instant;
 
-use super::budget::Bound;
-use crate::api::{Api, event, outcome, validate};
+use crate::{
+    api::{Api, validate},
+    convert::{event, position_to_message},
+    scan_budget::Bound,
+};
 
 /// Criteria that are searched together. Their matches are in memory at once, also those of other pages.
 const CRITERIA_AT_ONCE: usize = 32;
@@ -45,8 +48,8 @@ impl Api {
         let queries = Arc::new(valid.queries);
         let asked: Vec<Asked> = queries.iter().cloned().map(Asked::new).collect();
         let (size, from_index) = (self.page_size(request.count), request.from_index as usize);
-        let budgets = self.read_budgets();
-        let found = self.read(&valid.boundary, valid.level, deadline, move |snapshot, boundary| {
+        let budgets = self.reads.read_budgets();
+        let found = self.reads.read(&valid.boundary, valid.level, deadline, move |snapshot, boundary| {
             let clock_ms = read::clock_ms(snapshot)?;
             let mut budget = budgets();
             let (mut results, mut bytes, mut context) = (Vec::new(), 0, Position::NONE);
@@ -79,7 +82,7 @@ impl Api {
                 Ok(v1::GetLatestByCriteriaResponse {
                     results,
                     next_index: u32::try_from(next).ok().filter(|_| next < queries.len()).unwrap_or(0),
-                    context_position: Some(outcome::position(context)),
+                    context_position: Some(position_to_message(context)),
                     read_state: Some(state),
                 })
             }

@@ -1,7 +1,5 @@
 //! One page of events.
 
-use std::sync::Arc;
-
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     Event, Fault,
@@ -10,7 +8,10 @@ use tidemark_state_machine::{
 use tidemark_storage::Position;
 use tokio::time::Instant;
 
-use crate::api::{Api, event, outcome, page::PageSize, validate};
+use crate::{
+    api::{Api, page::PageSize, validate},
+    convert::{errors, event, position_from_message, position_to_message},
+};
 
 impl Api {
     /// One page of events.
@@ -33,27 +34,27 @@ impl Api {
             bytes_max: size.bytes,
         };
         let asked = read.query.map(Asked::new);
-        let (beginnings, budget) = (Arc::clone(&self.beginnings), self.read_budgets());
-        let page = self.read(&read.boundary, read.level, deadline, move |snapshot, boundary| {
+        let (beginnings, budget) = (self.reads.first_visible(), self.reads.read_budgets());
+        let page = self.reads.read(&read.boundary, read.level, deadline, move |snapshot, boundary| {
             beginnings.read_events(snapshot, boundary, &request, asked.as_ref(), &mut budget())
         });
         let (page, state) = page.await?;
-        answer(page, size, state).map_err(|fault| outcome::fault(&fault))
+        answer(page, size, state).map_err(|fault| errors::fault(&fault))
     }
 }
 
 fn answer(page: Page, size: PageSize, state: v1::ReadState) -> Result<v1::GetEventsResponse, Fault> {
-    let unread = page.next.map(outcome::position);
+    let unread = page.next.map(position_to_message);
     // An event is larger on the wire than in its row.
     let (events, next) = size.take(messages(page)?);
     let next_position = next.map_or(unread, |next| next.position);
     let positions = events.iter().filter_map(|event| event.position.as_ref());
-    let context = positions.map(validate::to_position).max().unwrap_or(Position::NONE);
+    let context = positions.map(position_from_message).max().unwrap_or(Position::NONE);
     Ok(v1::GetEventsResponse {
         events,
         has_more: next_position.is_some(),
         next_position,
-        context_position: Some(outcome::position(context)),
+        context_position: Some(position_to_message(context)),
         read_state: Some(state),
     })
 }

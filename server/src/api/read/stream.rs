@@ -13,9 +13,13 @@ use tidemark_storage::{Direction, EventId, Position};
 use tokio::time::Instant;
 
 use super::page::{largest, messages};
-use crate::api::{
-    Api, Readiness, outcome,
-    validate::{self, ReadLevel, ValidStream},
+use crate::{
+    api::{
+        Api,
+        validate::{self, ValidStream},
+    },
+    convert::{errors, position_to_message},
+    reads::ReadLevel,
 };
 
 /// Messages of one read. An error is the last item.
@@ -82,7 +86,7 @@ impl Api {
 impl Reading {
     /// The next message, and whether others follow.
     async fn message(&mut self) -> Result<(v1::ReadEventsResponse, bool), ApiError> {
-        if *self.api.readiness.borrow() == Readiness::Stopping {
+        if self.api.reads.is_stopping() {
             return Err(ApiError::Stopping);
         }
         let (page, state) = self.page().await?;
@@ -93,9 +97,9 @@ impl Reading {
         self.next = page.next.filter(|_| self.left > 0);
         let goes_on = self.next.is_some();
         let message = v1::ReadEventsResponse {
-            next_position: self.next.map(outcome::position),
-            context_position: (!goes_on).then(|| outcome::position(self.context)),
-            events: messages(page).map_err(|fault| outcome::fault(&fault))?,
+            next_position: self.next.map(position_to_message),
+            context_position: (!goes_on).then(|| position_to_message(self.context)),
+            events: messages(page).map_err(|fault| errors::fault(&fault))?,
             read_state: is_first.then_some(state),
         };
         Ok((message, goes_on))
@@ -119,9 +123,9 @@ impl Reading {
             None => (self.request.level, self.deadline),
             Some(_) => (ReadLevel::Local, Instant::now() + VIEW_TIMEOUT),
         };
-        let (asked, budget) = (self.asked.clone(), self.api.read_budgets());
-        let beginnings = Arc::clone(&self.api.beginnings);
-        let read = self.api.read(&self.request.boundary, level, deadline, move |snapshot, boundary| {
+        let (asked, budget) = (self.asked.clone(), self.api.reads.read_budgets());
+        let beginnings = self.api.reads.first_visible();
+        let read = self.api.reads.read(&self.request.boundary, level, deadline, move |snapshot, boundary| {
             let page =
                 beginnings.read_events(snapshot, boundary, &request, asked.as_deref(), &mut budget())?;
             Ok((page, boundary.incarnation))

@@ -11,9 +11,9 @@ use super::{
     field::{Field, size},
     query::{self, Queries},
 };
-use crate::api::{
-    json::{Checker, JsonError, RESERVED_PREFIX, RootKeys},
-    limits::Limits,
+use crate::{
+    api::json::{Checker, JsonError, RESERVED_PREFIX, RootKeys},
+    config::limits::Limits,
 };
 
 /// The media type that an empty `content_type` stands for.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use tidemark_proto::ApiError;
 
-use crate::api::limits::Limits;
+use crate::config::limits::Limits;
 
 /// The path of a field. It costs nothing until an error shows it.
 #[derive(Clone, Copy, Debug)]

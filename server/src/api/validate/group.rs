@@ -10,9 +10,9 @@ use tidemark_storage::Position;
 use super::{
     field::{Field, boundary_name},
     query::Queries,
-    read::{count, from_position, is_place, to_position},
+    read::{count, from_position, is_place},
 };
-use crate::api::limits::Limits;
+use crate::{config::limits::Limits, convert::position_from_message};
 
 /// A group that can be created once its boundary is known.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,7 +122,7 @@ pub fn parked_range(
     first: Option<&v1::Position>,
     last: Option<&v1::Position>,
 ) -> Result<ValidParkedRange, ApiError> {
-    let checked = |field, position: Option<&v1::Position>| match position.map(to_position) {
+    let checked = |field, position: Option<&v1::Position>| match position.map(position_from_message) {
         Some(position) if !is_place(position) => {
             Err(Field::Request(field).invalid("both parts must be at least 0"))
         }
@@ -133,7 +133,7 @@ pub fn parked_range(
 }
 
 fn after(position: Option<&v1::Position>) -> Result<Option<Position>, ApiError> {
-    let after = position.map(to_position);
+    let after = position.map(position_from_message);
     if after.is_some_and(|after| !is_place(after)) {
         let why = "both parts must be at least 0; (0,0) is in front of every event";
         return Err(Field::Request("after_position").invalid(why));

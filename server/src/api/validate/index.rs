@@ -11,7 +11,7 @@ use super::{
     field::{Field, boundary_name, renamed, size},
     query::Queries,
 };
-use crate::api::limits::Limits;
+use crate::config::limits::Limits;
 
 /// Checks `request` and gives the definition, its condition in canonical form.
 ///

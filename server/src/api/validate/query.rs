@@ -11,9 +11,9 @@ use tidemark_storage::Position;
 
 use super::{
     field::{renamed, size},
-    read::{is_place, to_position},
+    read::is_place,
 };
-use crate::api::limits::Limits;
+use crate::{config::limits::Limits, convert::position_from_message};
 
 /// Counts observations, criteria and tags over all queries of one request.
 pub(super) struct Queries<'a> {
@@ -135,7 +135,8 @@ pub(super) fn context(
         let path = |what: &str| format!("{field}[{index}].{what}");
         let missing = |what| ApiError::invalid(path(what), "is missing");
         let query = observation.query.as_ref().ok_or_else(|| missing("query"))?;
-        let position = to_position(observation.position.as_ref().ok_or_else(|| missing("position"))?);
+        let position =
+            position_from_message(observation.position.as_ref().ok_or_else(|| missing("position"))?);
         let query = queries.check(&path("query"), query)?;
         if position != Position::NONE && !is_place(position) {
             return Err(ApiError::invalid(path("position"), "must be (-1,-1), or both parts at least 0"));

@@ -8,7 +8,7 @@ use super::{
     field::{Field, boundary_name, size},
     query::{Queries, each_criterion},
 };
-use crate::api::limits::Limits;
+use crate::{config::limits::Limits, convert::position_from_message, reads::ReadLevel};
 
 /// A read that can be answered once its boundary is known.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,17 +25,6 @@ pub struct ValidRead {
     pub query: Option<Query>,
     /// How fresh the answer must be.
     pub level: ReadLevel,
-}
-
-/// How fresh the answer to a read must be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReadLevel {
-    /// It has everything that was acknowledged before the read began.
-    Linearizable,
-    /// It has at least this position; [`Position::NONE`] asks for nothing.
-    AtLeast(Position),
-    /// It has what this node has.
-    Local,
 }
 
 /// Checks `request`.
@@ -168,12 +157,12 @@ pub(super) fn count(count: u32, limits: &Limits) -> Result<(), ApiError> {
 
 /// The place that a request has to name.
 pub(super) fn place(field: &'static str, position: Option<&v1::Position>) -> Result<Position, ApiError> {
-    let position = position.map(to_position).filter(|position| is_place(*position));
+    let position = position.map(position_from_message).filter(|position| is_place(*position));
     position.ok_or_else(|| Field::Request(field).invalid("must be there, both parts at least 0"))
 }
 
 pub(super) fn from_position(position: &v1::Position) -> Result<Position, ApiError> {
-    let position = to_position(position);
+    let position = position_from_message(position);
     if !is_place(position) {
         return Err(Field::Request("from_position").invalid("both parts must be at least 0"));
     }
@@ -193,7 +182,7 @@ pub(crate) fn level(consistency: Option<&v1::ReadConsistency>) -> Result<ReadLev
         None | Some(v1::read_consistency::Level::Linearizable(_)) => Ok(ReadLevel::Linearizable),
         Some(v1::read_consistency::Level::Local(_)) => Ok(ReadLevel::Local),
         Some(v1::read_consistency::Level::AtLeast(position)) => {
-            let position = to_position(position);
+            let position = position_from_message(position);
             // A client that has seen no match holds (-1,-1) and may hand it on.
             if position != Position::NONE && !is_place(position) {
                 let field = Field::Request("consistency.at_least");
@@ -202,11 +191,6 @@ pub(crate) fn level(consistency: Option<&v1::ReadConsistency>) -> Result<ReadLev
             Ok(ReadLevel::AtLeast(position))
         }
     }
-}
-
-/// A position of a client; whether it is a place is another question.
-pub(crate) fn to_position(position: &v1::Position) -> Position {
-    Position { commit_position: position.commit_position, prepare_position: position.prepare_position }
 }
 
 pub(super) fn is_place(position: Position) -> bool {

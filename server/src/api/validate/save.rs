@@ -12,7 +12,7 @@ use super::{
     field::{Field, boundary_name, size},
     query::{self, Queries},
 };
-use crate::api::{json::Checker, limits::Limits};
+use crate::{api::json::Checker, config::limits::Limits};
 
 /// Bytes of a stored event beside the texts and payloads of the request: tags, lengths, the index and an event id that
 /// is made. Only a guess at the size of a buffer that grows.

@@ -6,9 +6,9 @@ use tidemark_storage::{EventId, Position};
 
 use super::{
     field::boundary_name,
-    read::{ReadLevel, count, from_position, level, place},
+    read::{count, from_position, level, place},
 };
-use crate::api::limits::Limits;
+use crate::{config::limits::Limits, convert::position_from_message, reads::ReadLevel};
 
 /// A page of the schedule that can be read once its boundary is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +89,7 @@ fn to_handle(handle: u64) -> Result<EventId, ApiError> {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::read::to_position, *};
+    use super::{position_from_message, *};
 
     fn refused<T: std::fmt::Debug>(result: Result<T, ApiError>) -> String {
         match result {
@@ -117,7 +117,7 @@ mod tests {
         let at = v1::Position { commit_position: 3, prepare_position: 4 };
         let named =
             |boundary, position, handle| scheduled_event(boundary, position, handle, &Limits::DEFAULT);
-        assert_eq!(named("b", Some(&at), 0), Ok(ScheduledEvent::At(to_position(&at))));
+        assert_eq!(named("b", Some(&at), 0), Ok(ScheduledEvent::At(position_from_message(&at))));
         assert_eq!(refused(named("b", None, 0)), "position");
         assert_eq!(refused(named("", Some(&at), 0)), "boundary");
         let handle = EventId::new(7).expect("in range");

@@ -3,39 +3,19 @@
 use std::time::Duration;
 
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::query::Query;
 use tidemark_storage::Position;
 
 use super::{
     field::{Field, boundary_name},
-    read::{ReadLevel, is_place, level, place, query, to_position},
+    read::{is_place, level, place, query},
 };
-use crate::api::limits::Limits;
+use crate::{config::limits::Limits, convert::position_from_message, subscriptions::ValidSubscription};
 
 /// When nothing else was sent for so long, a heartbeat is, unless the subscriber says otherwise.
 const HEARTBEAT_DEFAULT: Duration = Duration::from_secs(10);
 
 /// More heartbeats would be a load of their own.
 const HEARTBEAT_MS_MIN: u32 = 100;
-
-/// A subscription that can begin once its boundary is known.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ValidSubscription {
-    /// The boundary's name.
-    pub boundary: String,
-    /// Which events; none: all of them.
-    pub query: Option<Query>,
-    /// It begins behind this; none: at the latest match.
-    pub after: Option<Position>,
-    /// Nobody else has this name at the same time.
-    pub subscriber: Option<String>,
-    /// How fresh the first look must be.
-    pub level: ReadLevel,
-    /// It begins behind what the store keeps for the name.
-    pub resume: bool,
-    /// When nothing else was sent for so long, a heartbeat is.
-    pub heartbeat: Duration,
-}
 
 /// Checks `request`.
 ///
@@ -54,7 +34,7 @@ pub fn subscription(
         let why = "needs a subscriber_name, for which the store keeps a position";
         return Err(Field::Request("resume").invalid(why));
     }
-    let after = request.after_position.as_ref().map(to_position);
+    let after = request.after_position.as_ref().map(position_from_message);
     if after.is_some_and(|after| !is_place(after)) {
         let why = "both parts must be at least 0; (0,0) is in front of every event";
         return Err(Field::Request("after_position").invalid(why));

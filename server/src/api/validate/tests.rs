@@ -11,7 +11,7 @@ use bytes::Bytes;
 use tidemark_proto::{ApiError, LimitKind, v1};
 
 use super::ValidSave;
-use crate::api::limits::Limits;
+use crate::config::limits::Limits;
 
 /// An event that is accepted.
 fn event() -> v1::EventToSave {

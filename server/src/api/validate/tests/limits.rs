@@ -5,9 +5,9 @@ use prost::Message;
 use tidemark_proto::{ApiError, v1};
 
 use super::{event, request, text};
-use crate::api::{
-    limits::Limits,
-    validate::{get_events, save},
+use crate::{
+    api::validate::{get_events, save},
+    config::limits::Limits,
 };
 
 /// What one case does with a limit of `maximum` and a request of `size`.

@@ -5,9 +5,9 @@ use tidemark_state_machine::{WriteContext, query::Operator};
 use tidemark_storage::Position;
 
 use super::{assert_invalid, assert_too_large, event, request, try_save};
-use crate::api::{
-    limits::Limits,
-    validate::{get_events, get_latest, get_tracking, get_write_context},
+use crate::{
+    api::validate::{get_events, get_latest, get_tracking, get_write_context},
+    config::limits::Limits,
 };
 
 fn tag(key: &str, operator: &str, value: &str) -> v1::Tag {

@@ -4,9 +4,10 @@ use tidemark_proto::{ApiError, v1};
 use tidemark_storage::{Direction, Position};
 
 use super::{assert_invalid, assert_over_limit};
-use crate::api::{
-    limits::Limits,
-    validate::{ReadLevel, ValidRead, get_events},
+use crate::{
+    api::validate::{ValidRead, get_events},
+    config::limits::Limits,
+    reads::ReadLevel,
 };
 
 fn request() -> v1::GetEventsRequest {

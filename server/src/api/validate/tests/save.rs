@@ -8,7 +8,7 @@ use tidemark_state_machine::outcome::DELAY_MS_MAX;
 use tidemark_storage::BoundaryHash;
 
 use super::{assert_invalid, assert_over_limit, assert_too_large, event, integer, request, text, try_save};
-use crate::api::{limits::Limits, validate::save};
+use crate::{api::validate::save, config::limits::Limits};
 
 fn with_data(data: &'static [u8]) -> v1::EventToSave {
     v1::EventToSave { data: Bytes::from_static(data), ..event() }

@@ -1,0 +1,116 @@
+//! The calls of subscribers: subscribe, commit a position, list.
+
+mod listing;
+
+pub(crate) use listing::Deliveries;
+
+use std::sync::Arc;
+
+use tidemark_proto::{ApiError, v1};
+use tidemark_state_machine::{PositionRejection, command::PositionCommit, positions::PositionReader};
+use tidemark_storage::{BoundaryHash, EventId};
+use tokio::time::Instant;
+
+use super::{Api, validate};
+use crate::{convert::position_to_message, reads::ReadLevel, subscriptions::SubscriptionStream};
+
+impl Api {
+    /// Subscribes: all matching events behind a position, then those that are still to come. The first look is as fresh as
+    /// the request says; what comes later is what this node applies.
+    ///
+    /// # Errors
+    ///
+    /// [`ApiError`] of the request, the boundary and the name, [`ApiError::SubscriberBusy`] among them; whatever ends the
+    /// subscription later is the last item of the stream.
+    pub async fn subscribe(
+        self: &Arc<Self>,
+        request: &v1::CatchUpSubscribeToEventsRequest,
+        deadline: Instant,
+    ) -> Result<SubscriptionStream, ApiError> {
+        Ok(self.subscribe_within(None, request, deadline).await?.0)
+    }
+
+    /// As [`subscribe`](Self::subscribe), only in the incarnation `meant` if there is one; also returns the incarnation.
+    pub(super) async fn subscribe_within(
+        self: &Arc<Self>,
+        meant: Option<u64>,
+        request: &v1::CatchUpSubscribeToEventsRequest,
+        deadline: Instant,
+    ) -> Result<(SubscriptionStream, EventId), ApiError> {
+        let wanted = &validate::subscription(request, &self.limits)?;
+        if wanted.level != ReadLevel::Local {
+            self.reads.serving(deadline).await?;
+        }
+        let open = |incarnation| async move {
+            check_meant(meant, incarnation, &request.boundary)?;
+            Ok((
+                self.subscriptions.subscribe(incarnation, request.query.clone(), wanted, deadline).await?,
+                incarnation,
+            ))
+        };
+        self.reads.with_boundary(&wanted.boundary, deadline, open).await
+    }
+
+    /// Stores how far a subscriber has come; the answer tells what is stored, which may be a later position of before.
+    ///
+    /// # Errors
+    ///
+    /// [`ApiError`]; one that was outdated or came twice does no harm.
+    pub async fn commit_position(
+        &self,
+        request: &v1::CommitPositionRequest,
+        deadline: Instant,
+    ) -> Result<v1::CommitPositionResponse, ApiError> {
+        self.commit_position_within(None, request, deadline).await
+    }
+
+    /// As [`commit_position`](Self::commit_position), only in the incarnation `meant` if there is one.
+    pub(super) async fn commit_position_within(
+        &self,
+        meant: Option<u64>,
+        request: &v1::CommitPositionRequest,
+        deadline: Instant,
+    ) -> Result<v1::CommitPositionResponse, ApiError> {
+        let (subscriber, position) = validate::commit_position(request, &self.limits)?;
+        self.reads.serving(deadline).await?;
+        let subscriber = &subscriber;
+        let submit = |incarnation| async move {
+            check_meant(meant, incarnation, &request.boundary)?;
+            let commit = PositionCommit {
+                boundary: BoundaryHash::of(&request.boundary),
+                incarnation,
+                reader: PositionReader::Subscriber(subscriber.clone()),
+                position,
+                fence: None,
+            };
+            let rejection = match self.subscriptions.commit(commit, deadline).await? {
+                Ok(stored) => {
+                    return Ok(v1::CommitPositionResponse { position: Some(position_to_message(stored)) });
+                }
+                Err(rejection) => rejection,
+            };
+            Err(match rejection {
+                PositionRejection::BoundaryGone => {
+                    ApiError::BoundaryDeleted { boundary: request.boundary.clone() }
+                }
+                PositionRejection::LeaseLost => ApiError::LeaseLost,
+                PositionRejection::Beyond { frontier } => ApiError::invalid(
+                    "position",
+                    format!(
+                        "is behind everything that has happened so far, up to {}/{}",
+                        frontier.commit_position, frontier.prepare_position
+                    ),
+                ),
+            })
+        };
+        self.reads.with_boundary(&request.boundary, deadline, submit).await
+    }
+}
+
+/// A position of one incarnation says nothing about the events of another.
+fn check_meant(meant: Option<u64>, incarnation: EventId, boundary: &str) -> Result<(), ApiError> {
+    if meant.is_some_and(|meant| meant != incarnation.get()) {
+        return Err(ApiError::BoundaryDeleted { boundary: boundary.to_owned() });
+    }
+    Ok(())
+}

@@ -1,0 +1,19 @@
+//! The choices that configure relays.
+
+/// What a relay publishes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RelayMode {
+    /// That something is new.
+    Hint,
+    /// Every event, into one JetStream stream for each boundary.
+    Event,
+}
+
+/// What a relay does when the stream that it has published to is gone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MissingStream {
+    /// It stops: whoever reads the stream must know.
+    Stop,
+    /// It publishes all events again, also into a stream that was purged.
+    Replay,
+}

@@ -1,0 +1,203 @@
+//! Removes what no group needs any more, while this node leads: rows of deleted groups, whose deletion may have been cut
+//! short, and events of boundaries that keep them only until they are settled.
+
+use std::{ops::ControlFlow, time::Duration};
+
+use tidemark_raft::{
+    Handle, Leadership,
+    environment::{Environment, Executor},
+};
+use tidemark_state_machine::{
+    Boundary, BoundaryState, DeleteGroupOutcome, Fault, Group, RemoveSettledOutcome,
+    command::{DeleteGroup, RemoveSettled, Retention},
+    group::{self, GROUPS_MAX},
+    read,
+};
+use tidemark_storage::{BoundaryHash, Direction, EventId, KeyRange, Position, Snapshot};
+use tokio::time::Instant;
+
+use super::{Groups, Shared};
+use crate::write_path::{Answer, Checker, GroupAnswer, GroupWork, Single, Work};
+
+/// Between two rounds: nobody sees what is left meanwhile.
+const ROUND_PAUSE: Duration = Duration::from_secs(2);
+
+/// Between two rounds through all boundaries: most have nothing to remove, and thousands of them would keep a leader busy.
+/// In between only those are looked at that keep events until they are settled.
+const FULL_ROUND_PAUSE: Duration = Duration::from_secs(60);
+
+/// How long one step may take.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Boundaries that are looked at together.
+const BOUNDARIES_AT_ONCE: usize = 256;
+
+/// Starts it.
+pub(super) fn start(groups: Groups, executor: &dyn Executor) {
+    let Shared { raft, environment, checker, .. } = groups.shared.clone();
+    executor.spawn(Box::pin(Cleaner { raft, environment, checker, groups }.run()));
+}
+
+struct Cleaner {
+    raft: Handle,
+    environment: Environment,
+    checker: Checker,
+    groups: Groups,
+}
+
+/// What is left to do in some boundaries, each with the incarnation of its boundary.
+#[derive(Default)]
+struct Left {
+    removals: Vec<(GroupWork, EventId)>,
+    /// Groups whose floors keep events from being removed. Only the task of a group moves its floor.
+    behind: Vec<(Group, EventId, Position)>,
+}
+
+impl Cleaner {
+    async fn run(self) {
+        let (mut leadership, mut catalog) = (self.raft.leadership(), self.raft.catalog_changes());
+        let mut seen = None;
+        // Of the last round through all boundaries: under which leadership it was, when, and who keeps events only until
+        // they are settled.
+        let mut full: Option<(u64, Instant)> = None;
+        let mut forgetting = Vec::new();
+        loop {
+            let ready = leadership.wait_for(|leadership| term_of(leadership).is_some()).await;
+            let Ok(term) = ready.map(|ready| term_of(&ready).unwrap_or_default()) else { return };
+            // Where nothing was applied there is nothing new to remove.
+            let applied = self.raft.progress().borrow().index();
+            let is_full = full.is_none_or(|(of, at)| of != term || at.elapsed() >= FULL_ROUND_PAUSE)
+                || catalog.has_changed().unwrap_or(false);
+            if seen != Some(applied) && (is_full || !forgetting.is_empty()) {
+                catalog.mark_unchanged();
+                let round = if is_full { self.full_round().await } else { self.round(&forgetting).await };
+                match round {
+                    Ok(found) => {
+                        seen = Some(applied);
+                        forgetting = found;
+                        if is_full {
+                            full = Some((term, Instant::now()));
+                        }
+                    }
+                    Err(fault) => {
+                        catalog.mark_changed();
+                        tracing::error!(%fault, "cannot read what consumer groups have left");
+                    }
+                }
+            }
+            tokio::time::sleep(ROUND_PAUSE).await;
+        }
+    }
+
+    /// Goes through all boundaries; gives those that keep events only until they are settled.
+    async fn full_round(&self) -> Result<Vec<BoundaryHash>, Fault> {
+        let (mut from, mut forgetting) = (None, Vec::new());
+        loop {
+            let db = self.raft.database();
+            let look = move || {
+                let snapshot = db.snapshot()?;
+                let page = read::boundaries(&*snapshot, from, BOUNDARIES_AT_ONCE)?;
+                let left = left(&*snapshot, &page.boundaries)?;
+                Ok::<_, Fault>((left, page))
+            };
+            let (left, page) = self.environment.blocking(look).await?;
+            forgetting.extend(page.boundaries.iter().filter(|known| forgets(known)).map(Boundary::hash));
+            self.clean(left).await;
+            match page.next {
+                Some(next) => from = Some(next),
+                None => return Ok(forgetting),
+            }
+        }
+    }
+
+    /// Looks at some boundaries; gives those again that are still there.
+    async fn round(&self, boundaries: &[BoundaryHash]) -> Result<Vec<BoundaryHash>, Fault> {
+        let (db, hashes) = (self.raft.database(), boundaries.to_vec());
+        let look = move || {
+            let snapshot = db.snapshot()?;
+            let known = hashes.iter().map(|hash| read::boundary(&*snapshot, *hash));
+            let known: Vec<_> = known.filter_map(Result::transpose).collect::<Result<_, _>>()?;
+            let left = left(&*snapshot, &known)?;
+            Ok::<_, Fault>((left, known))
+        };
+        let (left, known) = self.environment.blocking(look).await?;
+        self.clean(left).await;
+        Ok(known.iter().filter(|known| forgets(known)).map(Boundary::hash).collect())
+    }
+
+    async fn clean(&self, left: Left) {
+        for (group, incarnation, floor) in left.behind {
+            self.groups.catch_up(&group, incarnation, floor).await;
+        }
+        for (work, incarnation) in left.removals {
+            self.finish(work.within(vec![incarnation], &self.raft)).await;
+        }
+    }
+
+    /// Repeats one step until nothing is left.
+    async fn finish(&self, work: GroupWork) {
+        loop {
+            let step =
+                self.checker.submit(Work::Single(Single::Group(work.clone())), Instant::now() + PATIENCE);
+            match self.environment.in_turn(step).await {
+                Ok(Answer::Group(
+                    GroupAnswer::Deleted(DeleteGroupOutcome::Deleted { more: true })
+                    | GroupAnswer::RemovedSettled(RemoveSettledOutcome::Removed { more: true }),
+                )) => {}
+                Ok(_) => return,
+                Err(error) => {
+                    tracing::debug!(%error, "could not remove what consumer groups have left");
+                    return;
+                }
+            }
+        }
+    }
+}
+
+fn term_of(leadership: &Leadership) -> Option<u64> {
+    match leadership {
+        Leadership::Ready { term } => Some(*term),
+        Leadership::Preparing | Leadership::Following { .. } | Leadership::Unknown => None,
+    }
+}
+
+fn forgets(boundary: &Boundary) -> bool {
+    boundary.state == BoundaryState::Active && boundary.definition.retention == Retention::UntilSettled
+}
+
+/// What is left to remove in some boundaries.
+fn left(snapshot: &dyn Snapshot, boundaries: &[Boundary]) -> Result<Left, Fault> {
+    let mut left = Left::default();
+    for boundary in boundaries.iter().filter(|boundary| boundary.state == BoundaryState::Active) {
+        let incarnation = boundary.incarnation;
+        let last = if forgets(boundary) { read::last(snapshot, boundary)? } else { None };
+        for group in group::groups(snapshot, boundary.hash(), "", GROUPS_MAX)?.groups {
+            if group.is_deleted {
+                let delete = DeleteGroup { time_ms: 0, group: group.life };
+                left.removals.push((GroupWork::Delete(delete), incarnation));
+            } else if let Some(last) = last
+                && let Some(progress) = group::progress(snapshot, &group.life)?
+                && (progress.floor < last || progress.retries > 0)
+            {
+                left.behind.push((group, incarnation, progress.floor));
+            }
+        }
+        if let Some(range) = group::removable(snapshot, boundary)?
+            && has_rows(snapshot, &range)?
+        {
+            let remove = RemoveSettled { time_ms: 0, boundary: boundary.hash(), incarnation };
+            left.removals.push((GroupWork::RemoveSettled(remove), incarnation));
+        }
+    }
+    Ok(left)
+}
+
+/// Whether there is anything in `range`: a command that removes nothing would be a reason to look again.
+fn has_rows(snapshot: &dyn Snapshot, range: &KeyRange) -> Result<bool, Fault> {
+    let mut found = false;
+    snapshot.scan(range, Direction::Ascending, &mut |_, _| {
+        found = true;
+        ControlFlow::Break(())
+    })?;
+    Ok(found)
+}

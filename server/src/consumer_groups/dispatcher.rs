@@ -1,0 +1,333 @@
+//! Serves one group while this node leads: finds what is open, hands it to consumers, and takes what becomes of it into the
+//! log. One task has all of it, and each group has its own, so none waits for another.
+//!
+//! **Invariant**: events are sent only within a second after the beginning of a read barrier. A leader that was replaced
+//! stops by itself then, and nothing is sent under a barrier that began after the event's settlement was confirmed.
+
+mod fetching;
+mod late;
+mod messages;
+mod settling;
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    future::pending,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use futures::future::BoxFuture;
+use tidemark_proto::{ApiError, v1};
+use tidemark_raft::{Handle, Leadership, environment::Environment, wake_ups::Listener};
+use tidemark_state_machine::{Group, group::Retry, read::Asked};
+use tidemark_storage::{EventId, Position};
+use tokio::{
+    sync::{mpsc, watch},
+    time::Instant,
+};
+
+use self::{
+    fetching::Looked,
+    late::{Checked, Late},
+    messages::CREDIT_MAX,
+    settling::{Advanced, Pending, Queued, Settled},
+};
+use super::{
+    Ended,
+    deliveries::{Book, ConsumerId},
+    holds_for,
+    settler::Settler,
+    stats::GroupStats,
+};
+use crate::write_path::{Checker, LeaderClock};
+
+pub(super) use self::fetching::SENDS_FOR;
+pub(super) use self::messages::{Claims, Conduct, Consumer, Live, Message, Said};
+
+/// After a look that failed, and while all consumers that want something are busy reading.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// A group that was not woken looks all the same after this long: a wake-up that was lost costs no more.
+const WATCHDOG: Duration = Duration::from_secs(10);
+
+/// What all groups of a node share.
+#[derive(Clone)]
+pub(super) struct Shared {
+    pub(super) raft: Handle,
+    pub(super) environment: Environment,
+    pub(super) checker: Checker,
+    pub(super) settler: Settler,
+    pub(super) stats: Arc<GroupStats>,
+}
+
+/// The task of one group.
+pub(super) struct Dispatcher {
+    shared: Shared,
+    term: u64,
+    leadership: watch::Receiver<Leadership>,
+    group: Group,
+    incarnation: EventId,
+    asked: Option<Arc<Asked>>,
+    clock: LeaderClock,
+    inbox: mpsc::Receiver<Message>,
+    listener: Listener,
+    ended: Arc<OnceLock<Ended>>,
+    book: Book,
+    consumers: BTreeMap<ConsumerId, Consumer>,
+    last_served: ConsumerId,
+    /// Nothing is sent before: consumers of an earlier leader may still be at it.
+    quiet_until_ms: u64,
+    /// Events that wait by the state, and whose place in the order is not known yet.
+    unordered: BTreeMap<Position, Retry>,
+    /// When all events that wait are to be read from the state again.
+    read_retries_at: Option<Instant>,
+    /// Rows of the state were counted while some were changing: to be done again when none is.
+    must_count: bool,
+    /// Everything that waited when this leader began has its place in the book.
+    is_complete: bool,
+    /// There may be something behind the cursor.
+    must_search: bool,
+    /// The search goes on to the end even without a consumer.
+    catches_up: bool,
+    sends_until: Option<Instant>,
+    look: Option<BoxFuture<'static, Looked>>,
+    look_not_before: Instant,
+    looked_at: Instant,
+    queue: VecDeque<Queued>,
+    pending: BTreeMap<u64, Pending>,
+    next_request: u64,
+    late: VecDeque<Late>,
+    check: Option<BoxFuture<'static, Checked>>,
+    settle: Option<BoxFuture<'static, Settled>>,
+    advance: Option<BoxFuture<'static, Advanced>>,
+    may_advance: bool,
+    advance_not_before: Instant,
+    delivered: u64,
+    redelivered: u64,
+}
+
+/// What a group begins with.
+pub(super) struct Start {
+    pub(super) term: u64,
+    pub(super) group: Group,
+    /// Of its boundary.
+    pub(super) incarnation: EventId,
+    pub(super) floor: Position,
+    pub(super) clock: LeaderClock,
+    /// How long nothing is sent.
+    pub(super) quiet: Duration,
+    pub(super) inbox: mpsc::Receiver<Message>,
+    /// Present once it has ended.
+    pub(super) ended: Arc<OnceLock<Ended>>,
+}
+
+impl Dispatcher {
+    pub(super) fn new(shared: Shared, start: Start) -> Self {
+        let Start { term, group, incarnation, floor, clock, quiet, inbox, ended } = start;
+        let now = Instant::now();
+        Self {
+            term,
+            leadership: shared.raft.leadership(),
+            asked: group.definition.query.clone().map(|query| Arc::new(Asked::new(query))),
+            inbox,
+            listener: shared.raft.listen(group.life.boundary),
+            ended,
+            book: Book::new(group.definition.clone(), floor),
+            consumers: BTreeMap::new(),
+            last_served: 0,
+            quiet_until_ms: clock.now_ms() + u64::try_from(quiet.as_millis()).unwrap_or(u64::MAX / 4),
+            unordered: BTreeMap::new(),
+            read_retries_at: Some(now),
+            must_count: false,
+            is_complete: false,
+            must_search: true,
+            catches_up: false,
+            sends_until: None,
+            look: None,
+            look_not_before: now,
+            looked_at: now,
+            queue: VecDeque::new(),
+            pending: BTreeMap::new(),
+            next_request: 0,
+            late: VecDeque::new(),
+            check: None,
+            settle: None,
+            advance: None,
+            may_advance: false,
+            advance_not_before: now,
+            delivered: 0,
+            redelivered: 0,
+            clock,
+            group,
+            incarnation,
+            shared,
+        }
+    }
+
+    /// Serves the group until the leadership or the group is over.
+    pub(super) async fn run(mut self) {
+        let why = self.serve().await;
+        if matches!(why, ApiError::NotFound { .. }) {
+            for (_, pending) in std::mem::take(&mut self.pending) {
+                let _ = pending.reply.send(vec![v1::SettleResult::GroupGone; pending.results.len()]);
+            }
+        }
+        let consumed_until = Instant::now() + holds_for(&self.group.definition);
+        // Only this task says so, and consumers look when their channels are closed, which is next.
+        let _ = self.ended.set(Ended { why, consumed_until });
+    }
+
+    async fn serve(&mut self) -> ApiError {
+        loop {
+            if *self.leadership.borrow_and_update() != (Leadership::Ready { term: self.term }) {
+                return ApiError::NotLeader { leader: None };
+            }
+            self.pass_time();
+            self.start_settling();
+            self.start_checking();
+            self.start_advancing();
+            self.start_looking();
+            let wake = self.next_wake();
+            tokio::select! {
+                message = self.inbox.recv() => match message {
+                    Some(message) => self.take(message),
+                    None => return ApiError::Stopping,
+                },
+                (batch, outcome) = finished(&mut self.settle) => {
+                    if let Err(why) = self.settled(batch, outcome) {
+                        return why;
+                    }
+                }
+                checked = finished(&mut self.check) => {
+                    if let Err(why) = self.checked(checked) {
+                        return why;
+                    }
+                }
+                looked = finished(&mut self.look) => {
+                    if let Err(why) = self.looked(looked) {
+                        return why;
+                    }
+                }
+                (advances, outcomes) = finished(&mut self.advance) => {
+                    if let Err(why) = self.advanced(&advances, outcomes) {
+                        return why;
+                    }
+                }
+                () = self.listener.woken() => self.must_search = true,
+                changed = self.leadership.changed() => if changed.is_err() {
+                    return ApiError::Stopping;
+                },
+                () = tokio::time::sleep_until(wake) => {}
+            }
+        }
+    }
+
+    fn gone(&self) -> ApiError {
+        ApiError::NotFound { what: format!("consumer group {}", self.group.life.name) }
+    }
+
+    /// Takes back what consumers had for too long, and lets go what waited long enough.
+    fn pass_time(&mut self) {
+        let now_ms = self.clock.now_ms();
+        self.book.wake(now_ms);
+        for (position, attempt) in self.book.expire(now_ms) {
+            if let Some(consumer) = self.book.missed_by(position).and_then(|id| self.consumers.get_mut(&id)) {
+                consumer.conduct = Conduct::Silent;
+            }
+            self.failed(position, attempt, None, "it was not acknowledged in time");
+        }
+    }
+
+    fn take(&mut self, message: Message) {
+        match message {
+            Message::Join(id, mut consumer) => {
+                consumer.credit = consumer.credit.min(CREDIT_MAX);
+                self.consumers.insert(id, consumer);
+            }
+            Message::Credit(id, more) => {
+                if let Some(consumer) = self.consumers.get_mut(&id) {
+                    consumer.credit = consumer.credit.saturating_add(more).min(CREDIT_MAX);
+                    consumer.conduct = Conduct::Answers;
+                }
+            }
+            Message::Settle(id, claims) => {
+                self.heard(id, &claims.said);
+                self.claim(id, claims);
+            }
+            Message::Search => self.catches_up = true,
+            Message::Leave(id) => {
+                if self.consumers.remove(&id).is_some_and(|consumer| consumer.conduct == Conduct::Leaving) {
+                    self.book.release_all(id);
+                }
+                for (position, attempt) in self.book.leave(id) {
+                    self.failed(position, attempt, Some(0), "its consumer was disconnected");
+                }
+            }
+            Message::Describe(reply) => {
+                // Whoever asked may have gone away.
+                let _ = reply.send(self.live());
+            }
+        }
+    }
+
+    fn heard(&mut self, id: ConsumerId, said: &Said) {
+        let Some(consumer) = self.consumers.get_mut(&id) else { return };
+        consumer.active_until_ms = self.clock.now_ms() + self.group.definition.ack_timeout_ms;
+        if matches!(said, Said::Release) {
+            (consumer.conduct, consumer.credit) = (Conduct::Leaving, 0);
+        } else if consumer.conduct == Conduct::Silent {
+            consumer.conduct = Conduct::Answers;
+        }
+    }
+
+    fn live(&self) -> Live {
+        let consumers = self.consumers.iter().map(|(id, consumer)| v1::Consumer {
+            name: consumer.name.clone(),
+            node_id: consumer.node_id,
+            in_flight: self.book.held_by(*id) as u64,
+        });
+        Live {
+            in_flight: self.book.held() as u64,
+            delivered: self.delivered,
+            redelivered: self.redelivered,
+            consumers: consumers.collect(),
+        }
+    }
+
+    fn next_wake(&self) -> Instant {
+        let now = Instant::now();
+        let at = |moment_ms| now + self.clock.until(moment_ms);
+        let is_stuck = self.consumers.values().any(|consumer| consumer.credit > 0 && !consumer.can_take());
+        let now_ms = self.clock.now_ms();
+        let is_quiet = now_ms < self.quiet_until_ms;
+        // An event may wait for a consumer that asks for nothing more.
+        let active = self.consumers.values().map(|consumer| consumer.active_until_ms);
+        let check = self.book.checks().next().filter(|_| self.look.is_none());
+        let wakes = [
+            self.book.next_ms().map(at),
+            active.filter(|until_ms| *until_ms > now_ms).min().map(at),
+            check.map(|(at_ms, _)| {
+                at(at_ms.min(now_ms + WATCHDOG.as_secs() * 1_000)).max(self.look_not_before)
+            }),
+            is_quiet.then(|| at(self.quiet_until_ms)),
+            is_stuck.then(|| now + PAUSE),
+            (self.may_advance && self.advance.is_none()).then_some(self.advance_not_before),
+            (self.look.is_none() && self.look_not_before > now).then_some(self.look_not_before),
+            self.read_retries_at.filter(|_| self.look.is_none()).map(|at| at.max(self.look_not_before)),
+        ];
+        let watchdog = if self.look.is_some() { now + WATCHDOG } else { self.looked_at + WATCHDOG };
+        wakes.into_iter().flatten().fold(watchdog, Instant::min)
+    }
+}
+
+/// The result of a task, once there is one.
+async fn finished<T>(task: &mut Option<BoxFuture<'static, T>>) -> T {
+    match task {
+        Some(running) => {
+            let result = running.await;
+            *task = None;
+            result
+        }
+        None => pending().await,
+    }
+}

@@ -1,0 +1,88 @@
+//! What consumers and their group tell each other.
+
+use std::sync::Arc;
+
+use tidemark_proto::v1;
+use tidemark_storage::Position;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::consumer_groups::{deliveries::ConsumerId, delivery_tags::Tags};
+
+/// Credit that a consumer can have.
+pub(super) const CREDIT_MAX: u32 = 1_000_000;
+
+/// What consumers ask of their group.
+pub(in crate::consumer_groups) enum Message {
+    /// Somebody consumes from now on.
+    Join(ConsumerId, Consumer),
+    /// So many more events may be sent.
+    Credit(ConsumerId, u32),
+    /// What became of some deliveries.
+    Settle(ConsumerId, Claims),
+    /// A consumer is gone.
+    Leave(ConsumerId),
+    /// The group is to look for open events even if it has no consumer.
+    Search,
+    /// What the group does at the moment.
+    Describe(oneshot::Sender<Live>),
+}
+
+/// One consumer.
+pub(in crate::consumer_groups) struct Consumer {
+    pub(in crate::consumer_groups) name: String,
+    pub(in crate::consumer_groups) node_id: u64,
+    pub(in crate::consumer_groups) credit: u32,
+    pub(in crate::consumer_groups) tags: Arc<Tags>,
+    pub(in crate::consumer_groups) deliveries: mpsc::Sender<Vec<v1::Delivery>>,
+    pub(in crate::consumer_groups) conduct: Conduct,
+    /// It has spoken lately, and counts as working until then even without credit or events.
+    pub(in crate::consumer_groups) active_until_ms: u64,
+}
+
+/// What a consumer did last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::consumer_groups) enum Conduct {
+    Answers,
+    /// The time for one of its events ran out, and it has said nothing since.
+    Silent,
+    /// It has released an event, and has given no credit since.
+    Leaving,
+}
+
+impl Consumer {
+    pub(in crate::consumer_groups) fn can_take(&self) -> bool {
+        self.credit > 0 && self.deliveries.capacity() > 0
+    }
+}
+
+/// Deliveries of which a consumer says something.
+pub(in crate::consumer_groups) struct Claims {
+    /// Positions and attempts.
+    pub(in crate::consumer_groups) deliveries: Vec<(Position, u32)>,
+    pub(in crate::consumer_groups) said: Said,
+    /// One result for each; dropped if the outcome is unknown.
+    pub(in crate::consumer_groups) reply: oneshot::Sender<Vec<v1::SettleResult>>,
+}
+
+/// What a consumer says.
+#[derive(Clone, Debug)]
+pub(in crate::consumer_groups) enum Said {
+    Ack,
+    Nack { delay_ms: Option<u64>, reason: String },
+    Extend,
+    Release,
+    Park { reason: String },
+}
+
+/// What a group does at the moment.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Live {
+    /// Events that consumers have.
+    pub(crate) in_flight: u64,
+    /// Deliveries since this node leads.
+    pub(crate) delivered: u64,
+    /// Those among them that were not the first of their event.
+    pub(crate) redelivered: u64,
+    /// Who is connected.
+    pub(crate) consumers: Vec<v1::Consumer>,
+}

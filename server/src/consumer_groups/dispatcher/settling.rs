@@ -1,0 +1,229 @@
+//! Takes what became of deliveries into the log, and how far nothing is left to deliver.
+
+use std::time::Duration;
+
+use tidemark_proto::{ApiError, v1};
+use tidemark_state_machine::{
+    FloorOutcome, GroupSettled, SettleOutcome, SettleRejection,
+    command::{AdvanceFloors, FloorAdvance, GroupSettlements, Settlement, Verdict},
+    group::definition::BACKOFF_MS_MAX,
+};
+use tidemark_storage::Position;
+use tokio::{sync::oneshot, time::Instant};
+
+use super::{Claims, Dispatcher, Late, Said};
+use crate::{
+    consumer_groups::{
+        deliveries::{Advance, ConsumerId, Ruling},
+        settler::SETTLEMENTS_MAX,
+    },
+    write_path::{Answer, GroupAnswer, GroupWork, Single, Work},
+};
+
+/// Between two advances of a floor: what is settled in between goes with the next one.
+const ADVANCE_PAUSE: Duration = Duration::from_millis(250);
+
+/// How long an advance may take; another one follows anyway.
+const ADVANCE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A settlement on its way into the log.
+pub(super) struct Queued {
+    pub(super) settlement: Settlement,
+    /// No other one for the event was on its way.
+    pub(super) decides: bool,
+    /// Whom to tell: the request, and the place in its answer.
+    pub(super) asked_by: Option<(u64, usize)>,
+}
+
+/// A request whose settlements are on their way.
+pub(super) struct Pending {
+    pub(super) results: Vec<v1::SettleResult>,
+    missing: usize,
+    pub(super) reply: oneshot::Sender<Vec<v1::SettleResult>>,
+}
+
+pub(super) type Settled = (Vec<Queued>, Option<GroupSettled>);
+
+pub(super) type Advanced = (Vec<Advance>, Option<Vec<FloorOutcome>>);
+
+impl Dispatcher {
+    /// Notes that an attempt failed of which nobody said so.
+    pub(super) fn failed(&mut self, position: Position, attempt: u32, delay_ms: Option<u64>, reason: &str) {
+        let verdict = Verdict::Nack {
+            attempt,
+            retry_at_ms: self.retry_at(attempt, delay_ms),
+            reason: reason.to_owned(),
+        };
+        let settlement = Settlement { position, verdict };
+        self.queue.push_back(Queued { settlement, decides: true, asked_by: None });
+    }
+
+    pub(super) fn retry_at(&self, attempt: u32, delay_ms: Option<u64>) -> u64 {
+        let delay_ms = delay_ms.unwrap_or_else(|| self.group.definition.backoff_ms(attempt));
+        self.clock.now_ms() + delay_ms.min(BACKOFF_MS_MAX)
+    }
+
+    /// Looks at each delivery for itself: one that is refused holds up no other.
+    pub(super) fn claim(&mut self, consumer: ConsumerId, claims: Claims) {
+        let request = self.next_request;
+        self.next_request += 1;
+        let (mut results, mut missing) = (Vec::with_capacity(claims.deliveries.len()), 0);
+        for (index, (position, attempt)) in claims.deliveries.into_iter().enumerate() {
+            let verdict = match &claims.said {
+                Said::Ack => Some(Verdict::Ack),
+                Said::Nack { delay_ms, reason } => Some(Verdict::Nack {
+                    attempt,
+                    retry_at_ms: self.retry_at(attempt, *delay_ms),
+                    reason: reason.clone(),
+                }),
+                Said::Park { reason } => Some(Verdict::Park { attempt, reason: reason.clone() }),
+                Said::Extend | Said::Release => None,
+            };
+            let ruling = match &verdict {
+                Some(verdict) => self.book.settle(position, attempt, consumer, verdict),
+                None if matches!(claims.said, Said::Release) => {
+                    self.book.release(position, attempt, consumer)
+                }
+                None => self.book.extend(position, attempt, consumer, self.clock.now_ms()),
+            };
+            results.push(match ruling {
+                Ruling::Done => v1::SettleResult::Done,
+                Ruling::Stale => v1::SettleResult::Stale,
+                Ruling::Propose | Ruling::Ask | Ruling::Closed => v1::SettleResult::UnknownOutcome,
+            });
+            if ruling == Ruling::Closed {
+                missing += 1;
+                let parks = matches!(claims.said, Said::Park { .. });
+                self.late.push_back(Late { position, parks, asked_by: (request, index) });
+            } else if let (Ruling::Propose | Ruling::Ask, Some(verdict)) = (ruling, verdict) {
+                missing += 1;
+                let settlement = Settlement { position, verdict };
+                let (decides, asked_by) = (ruling == Ruling::Propose, Some((request, index)));
+                self.queue.push_back(Queued { settlement, decides, asked_by });
+            }
+        }
+        if missing == 0 {
+            // The consumer may have gone away, here and below.
+            let _ = claims.reply.send(results);
+        } else {
+            self.pending.insert(request, Pending { results, missing, reply: claims.reply });
+        }
+    }
+
+    pub(super) fn start_settling(&mut self) {
+        if self.settle.is_some() || self.queue.is_empty() {
+            return;
+        }
+        let mut batch: Vec<_> = self.queue.drain(..self.queue.len().min(SETTLEMENTS_MAX)).collect();
+        // Neighbours are cheaper to settle one after another. What is said of one event stays in order.
+        batch.sort_by_key(|queued| queued.settlement.position);
+        let settlements = batch.iter().map(|queued| queued.settlement.clone()).collect();
+        let group = GroupSettlements { group: self.group.life.clone(), settlements };
+        let (settler, term, incarnation) = (self.shared.settler.clone(), self.term, self.incarnation);
+        self.settle = Some(Box::pin(async move { (batch, settler.settle(term, incarnation, group).await) }));
+    }
+
+    pub(super) fn settled(
+        &mut self,
+        batch: Vec<Queued>,
+        outcome: Option<GroupSettled>,
+    ) -> Result<(), ApiError> {
+        let outcomes = match outcome {
+            Some(GroupSettled::Answered(outcomes)) => outcomes,
+            Some(GroupSettled::GroupGone) => return Err(self.gone()),
+            // What was settled is read from the state when the group is served again.
+            None => return Err(ApiError::NotLeader { leader: None }),
+        };
+        let now_ms = self.clock.now_ms();
+        for (queued, outcome) in batch.into_iter().zip(outcomes) {
+            let Settlement { position, verdict } = &queued.settlement;
+            self.shared.stats.settled(verdict, outcome);
+            if queued.decides {
+                self.book.settled(*position, verdict, outcome, now_ms);
+            } else {
+                self.book.asked(*position, verdict, outcome, now_ms);
+            }
+            let Some((request, index)) = queued.asked_by else { continue };
+            if outcome == SettleOutcome::AlreadySettled {
+                let parks = matches!(verdict, Verdict::Park { .. });
+                self.late.push_back(Late { position: *position, parks, asked_by: (request, index) });
+            } else {
+                self.answer(request, index, result_of(outcome));
+            }
+        }
+        self.may_advance = true;
+        Ok(())
+    }
+
+    pub(super) fn answer(&mut self, request: u64, index: usize, result: v1::SettleResult) {
+        let Some(pending) = self.pending.get_mut(&request) else { return };
+        pending.results[index] = result;
+        pending.missing -= 1;
+        if pending.missing == 0
+            && let Some(pending) = self.pending.remove(&request)
+        {
+            let _ = pending.reply.send(pending.results);
+        }
+    }
+
+    pub(super) fn start_advancing(&mut self) {
+        if self.advance.is_some() || !self.may_advance || Instant::now() < self.advance_not_before {
+            return;
+        }
+        let advances = self.book.advances();
+        if advances.is_empty() {
+            self.may_advance = false;
+            return;
+        }
+        let of_group = |advance: &Advance| FloorAdvance {
+            group: self.group.life.clone(),
+            after: advance.after,
+            to: advance.to,
+        };
+        let command = AdvanceFloors { time_ms: 0, advances: advances.iter().map(of_group).collect() };
+        let work = GroupWork::Advance { term: self.term, advance: command };
+        let work = work.within(vec![self.incarnation; advances.len()], &self.shared.raft);
+        let work = Work::Single(Single::Group(work));
+        let checker = self.shared.checker.clone();
+        self.advance = Some(Box::pin(async move {
+            match checker.submit(work, Instant::now() + ADVANCE_TIMEOUT).await {
+                Ok(Answer::Group(GroupAnswer::Advanced(outcomes))) => (advances, Some(outcomes)),
+                Ok(_) | Err(_) => (advances, None),
+            }
+        }));
+    }
+
+    pub(super) fn advanced(
+        &mut self,
+        advances: &[Advance],
+        outcomes: Option<Vec<FloorOutcome>>,
+    ) -> Result<(), ApiError> {
+        self.advance_not_before = Instant::now() + ADVANCE_PAUSE;
+        for (advance, outcome) in advances.iter().zip(outcomes.unwrap_or_default()) {
+            match outcome {
+                FloorOutcome::Advanced { floor, more: false } => self.book.advanced(*advance, floor),
+                // Too many ranges for one step.
+                FloorOutcome::Advanced { more: true, .. } => self.advance_not_before = Instant::now(),
+                // Somebody has replayed an event that was parked there.
+                FloorOutcome::Unsettled { .. } => self.read_retries_soon(),
+                FloorOutcome::Beyond { .. } | FloorOutcome::Full => {}
+                FloorOutcome::GroupGone => return Err(self.gone()),
+            }
+        }
+        Ok(())
+    }
+}
+
+fn result_of(outcome: SettleOutcome) -> v1::SettleResult {
+    match outcome {
+        SettleOutcome::Done | SettleOutcome::AlreadySettled | SettleOutcome::EventGone => {
+            v1::SettleResult::Done
+        }
+        SettleOutcome::ParkedAfterLast => v1::SettleResult::Parked,
+        SettleOutcome::Rejected(SettleRejection::Stale { .. }) => v1::SettleResult::Stale,
+        // It was not done, and the event comes again.
+        SettleOutcome::Rejected(SettleRejection::Full | SettleRejection::Beyond { .. }) => {
+            v1::SettleResult::UnknownOutcome
+        }
+    }
+}

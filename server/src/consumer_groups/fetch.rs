@@ -1,0 +1,291 @@
+//! One bounded look at the state for a group: whether it still is, what is open behind a cursor, and the bodies of events
+//! that are to be delivered. Everything comes from one snapshot.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use prost::Message;
+use tidemark_proto::v1;
+use tidemark_raft::environment::Clock;
+use tidemark_state_machine::{
+    Boundary, BoundaryState, Event, Fault, Group, GroupLife, GroupProgress,
+    counters::counters,
+    group::{self, Retry},
+    query::fields::Fields,
+    read::{self, Asked, Budget, PageRequest},
+};
+use tidemark_storage::{Direction, EventId, Position, Read};
+
+use super::deliveries::{Key, before, behind};
+use crate::{convert::event, scan_budget::ScanBudget};
+
+/// Events that one look finds.
+pub(super) const CANDIDATES_MAX: usize = 64;
+
+/// Keys that one look reads while it searches.
+const KEYS_MAX: u64 = 256;
+
+/// Time that one look may take to search, in milliseconds.
+const SCAN_MS_MAX: u64 = 5;
+
+/// Bytes of events that one look returns, unless one event has more.
+const BYTES_MAX: usize = 256 << 10;
+
+/// Settled ranges that one look passes.
+const RANGES_MAX: usize = 256;
+
+/// What to look for.
+pub(super) struct Request {
+    pub(super) life: GroupLife,
+    /// Of its boundary.
+    pub(super) incarnation: EventId,
+    pub(super) asked: Option<Arc<Asked>>,
+    /// The field that orders the group.
+    pub(super) ordered_by: Option<String>,
+    /// Open events behind it and behind the floor are looked for; none: they are not.
+    pub(super) after: Option<Position>,
+    /// Events that are to be delivered.
+    pub(super) wanted: Vec<Position>,
+    /// All events that wait by the state are asked for.
+    pub(super) with_retries: bool,
+}
+
+/// An event that can be sent, and what its value orders it by.
+pub(super) struct Body {
+    pub(super) event: v1::Event,
+    pub(super) key: Option<Key>,
+    pub(super) expires_at_ms: Option<u64>,
+}
+
+/// What was found.
+pub(super) struct Found {
+    pub(super) progress: GroupProgress,
+    /// Events by their positions; nothing for one that was wanted and is there no more.
+    pub(super) bodies: BTreeMap<Position, Option<Body>>,
+    /// Those of them that are open behind the cursor.
+    pub(super) open: Vec<Position>,
+    /// Everything up to here was looked at.
+    pub(super) cursor: Position,
+    /// Where settled ranges end that were passed.
+    pub(super) passed: Vec<Position>,
+    /// Whether there may be more.
+    pub(super) more: bool,
+    pub(super) retries: Option<Vec<Retry>>,
+}
+
+/// Looks at `source`; nothing if this life of the group is over.
+pub(super) fn look(
+    source: &(impl Read + ?Sized),
+    request: &Request,
+    clock: &Arc<dyn Clock>,
+) -> Result<Option<Found>, Fault> {
+    let Some((boundary, _, progress)) = living(source, &request.life, request.incarnation)? else {
+        return Ok(None);
+    };
+    // Whoever served the group before may have moved the floor since this search was planned. No range says any more that
+    // what lies below it is settled.
+    let after = request.after.map(|after| after.max(progress.floor));
+    let mut found = Found {
+        progress,
+        bodies: BTreeMap::new(),
+        open: Vec::new(),
+        cursor: after.unwrap_or(Position::START),
+        passed: Vec::new(),
+        more: false,
+        retries: None,
+    };
+    if request.with_retries {
+        found.retries = Some(group::retries(source, &request.life)?);
+    }
+    let mut bytes = 0;
+    for position in &request.wanted {
+        if bytes >= BYTES_MAX {
+            break;
+        }
+        let body = body_at(source, &boundary, *position, request.ordered_by.as_deref())?;
+        bytes += body.as_ref().map_or(0, |body| body.event.encoded_len());
+        found.bodies.insert(*position, body);
+    }
+    if after.is_some() && bytes < BYTES_MAX {
+        let mut budget = ScanBudget::new(Arc::clone(clock), KEYS_MAX, SCAN_MS_MAX);
+        search(source, &boundary, request, BYTES_MAX - bytes, &mut budget, &mut found)?;
+    } else {
+        found.more = after.is_some();
+    }
+    Ok(Some(found))
+}
+
+/// The group with its boundary and progress, unless its life is over.
+pub(super) fn living(
+    source: &(impl Read + ?Sized),
+    life: &GroupLife,
+    incarnation: EventId,
+) -> Result<Option<(Boundary, Group, GroupProgress)>, Fault> {
+    let boundary = read::boundary(source, life.boundary)?;
+    let Some(boundary) =
+        boundary.filter(|known| known.state == BoundaryState::Active && known.incarnation == incarnation)
+    else {
+        return Ok(None);
+    };
+    let group = group::group(source, life.boundary, &life.name)?;
+    let Some(group) = group.filter(|known| known.life == *life && !known.is_deleted) else {
+        return Ok(None);
+    };
+    Ok(group::progress(source, life)?.map(|progress| (boundary, group, progress)))
+}
+
+/// Looks for open events between the settled ranges behind the cursor.
+fn search(
+    source: &(impl Read + ?Sized),
+    boundary: &Boundary,
+    request: &Request,
+    bytes_max: usize,
+    budget: &mut dyn Budget,
+    found: &mut Found,
+) -> Result<(), Fault> {
+    let mut bytes = 0;
+    for _ in 0..RANGES_MAX {
+        let range = group::settled(source, &request.life, behind(found.cursor), 1)?.ranges.first().copied();
+        if let Some(range) = range.filter(|range| range.after <= found.cursor) {
+            found.cursor = range.to;
+            found.passed.push(range.to);
+            continue;
+        }
+        let page = PageRequest {
+            from: Some(behind(found.cursor)),
+            until: range.map(|range| range.after),
+            direction: Direction::Ascending,
+            count_max: CANDIDATES_MAX - found.open.len(),
+            bytes_max: bytes_max.saturating_sub(bytes),
+        };
+        let page = read::read_events(source, boundary, &page, request.asked.as_deref(), budget)?;
+        for (key, value) in page.events {
+            bytes += value.len();
+            let event = Event::decode(key, value)?;
+            let position = event.position();
+            found.open.push(position);
+            found.bodies.insert(position, Some(to_body(event, request.ordered_by.as_deref())?));
+        }
+        if let Some(next) = page.next {
+            found.cursor = found.cursor.max(before(next));
+            found.more = true;
+            return Ok(());
+        }
+        let Some(range) = range else {
+            found.cursor = found.cursor.max(page.frontier);
+            return Ok(());
+        };
+        found.cursor = found.cursor.max(range.after);
+        if found.open.len() >= CANDIDATES_MAX || bytes >= bytes_max {
+            break;
+        }
+    }
+    found.more = true;
+    Ok(())
+}
+
+fn body_at(
+    source: &(impl Read + ?Sized),
+    boundary: &Boundary,
+    position: Position,
+    ordered_by: Option<&str>,
+) -> Result<Option<Body>, Fault> {
+    let only = PageRequest {
+        from: Some(position),
+        until: Some(position),
+        direction: Direction::Ascending,
+        count_max: 1,
+        bytes_max: BYTES_MAX,
+    };
+    let page = read::read_events(source, boundary, &only, None, &mut OneEvent)?;
+    let event = page.events.into_iter().next();
+    event.map(|(key, value)| to_body(Event::decode(key, value)?, ordered_by)).transpose()
+}
+
+/// The range of a point read has one key.
+struct OneEvent;
+
+impl Budget for OneEvent {
+    fn spend(&mut self) -> bool {
+        true
+    }
+}
+
+fn to_body(event: Event, ordered_by: Option<&str>) -> Result<Body, Fault> {
+    let key = ordered_by.and_then(|field| key_of(&event, field));
+    Ok(Body { expires_at_ms: event.stored.expires_at_ms, event: event::to_message(event)?, key })
+}
+
+/// Values are as long as they like; a digest stands for them. Events without a value are in no order.
+fn key_of(event: &Event, field: &str) -> Option<Key> {
+    let identity = Fields::of(event).get(field)?.identity()?;
+    let digest = blake3::hash(identity.as_bytes());
+    digest.as_bytes().first_chunk().copied()
+}
+
+/// What the state says of a group, as cheaply as it can be said.
+pub(crate) struct Described {
+    pub(crate) progress: GroupProgress,
+    /// At most so many events are behind the floor and not settled, whether or not they match.
+    pub(crate) backlog: u64,
+    /// How long the oldest event has waited that is not settled, in milliseconds; 0: there is none.
+    pub(crate) oldest_unsettled_ms: u64,
+}
+
+/// Describes `group`; nothing if this life of it is over. A short backlog is counted, a long one estimated from above.
+pub(crate) fn describe(
+    source: &(impl Read + ?Sized),
+    boundary: &Boundary,
+    group: &Group,
+    clock: &Arc<dyn Clock>,
+) -> Result<Option<Described>, Fault> {
+    let request = |asked| Request {
+        life: group.life.clone(),
+        incarnation: boundary.incarnation,
+        asked,
+        ordered_by: None,
+        after: None,
+        wanted: Vec::new(),
+        with_retries: false,
+    };
+    let Some(progress) = group::progress(source, &group.life)? else { return Ok(None) };
+    let all = Request { after: Some(progress.floor), ..request(None) };
+    let Some(all) = look(source, &all, clock)? else { return Ok(None) };
+    let mut backlog = all.open.len() as u64;
+    if all.more {
+        let events = counters(source, boundary.hash())?.events;
+        let last = read::last(source, boundary)?.map_or(0, |last| last.prepare_position);
+        let ids = last.saturating_sub(progress.floor.prepare_position);
+        backlog = events.min(u64::try_from(ids).unwrap_or(0)).max(backlog);
+    }
+    let matching = match group.definition.query.clone() {
+        None => all,
+        Some(query) => {
+            let asked = Some(Arc::new(Asked::new(query)));
+            let matching = Request { after: Some(progress.floor), ..request(asked) };
+            let Some(matching) = look(source, &matching, clock)? else { return Ok(None) };
+            matching
+        }
+    };
+    let retry = match progress.retries {
+        0 => None,
+        _ => group::retries(source, &group.life)?.first().map(|retry| retry.position),
+    };
+    let first = matching.open.first().copied().or(matching.more.then_some(matching.cursor));
+    let oldest = [first, retry].into_iter().flatten().min();
+    let now_ms = clock.wall_ms().max(read::clock_ms(source)?);
+    let since_ms = oldest.map(|position| boundary.due_ms(position.parts().0));
+    let oldest_unsettled_ms = since_ms.map_or(0, |since_ms| now_ms.saturating_sub(since_ms).max(1));
+    Ok(Some(Described { progress, backlog, oldest_unsettled_ms }))
+}
+
+/// The event at `position` as clients see it; nothing if it has expired.
+pub(crate) fn event_at(
+    source: &(impl Read + ?Sized),
+    boundary: &Boundary,
+    position: Position,
+) -> Result<Option<v1::Event>, Fault> {
+    Ok(body_at(source, boundary, position, None)?.map(|body| body.event))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,268 @@
+//! Consumer groups on the leader: who is served, by which task, and what they have in common.
+//!
+//! `session` (one consumer) ⇄ `dispatcher` (one group) → `settler` (all groups) → the log. What is in flight is known here
+//! only, to the task of its group; what is settled, waits or is parked is in the state, so another leader goes on from there.
+
+mod cleaner;
+mod deliveries;
+mod delivery_tags;
+mod dispatcher;
+mod fetch;
+mod session;
+mod settler;
+mod stats;
+mod turns;
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tidemark_proto::ApiError;
+use tidemark_raft::{
+    Handle, Leadership,
+    environment::{Environment, Executor},
+};
+use tidemark_state_machine::{Fault, Group, GroupDefinition, GroupLife, group::definition::Ordering, seeded};
+use tidemark_storage::{BoundaryHash, EventId, Position};
+use tokio::{
+    sync::{mpsc, oneshot, watch},
+    time::Instant,
+};
+
+use self::{
+    dispatcher::{Dispatcher, Live, Message, SENDS_FOR, Shared, Start},
+    settler::Settler,
+};
+use crate::write_path::{Checker, LeaderClock, Leading};
+
+pub(crate) use fetch::{describe, event_at};
+pub(crate) use session::{ConsumeStream, HEARTBEAT, Opening, Requests};
+pub(crate) use stats::GroupStats;
+
+/// Messages of consumers that wait for the task of their group; more wait in front of it.
+const INBOX: usize = 1_024;
+
+/// A group that does not say in time what it does is described without.
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The beginning of a leadership.
+#[derive(Clone)]
+struct Began {
+    term: u64,
+    at: Instant,
+    /// All groups go by the clock that stamps the entries of this leadership.
+    clock: LeaderClock,
+    /// Groups with a larger epoch were created since.
+    last_event_id: u64,
+}
+
+/// The end of a group's task.
+struct Ended {
+    why: ApiError,
+    /// Until then its consumers may still be at the events that they got.
+    consumed_until: Instant,
+}
+
+/// The task of a group.
+#[derive(Clone)]
+struct Running {
+    term: u64,
+    inbox: mpsc::Sender<Message>,
+    /// Present once it has ended.
+    ended: Arc<OnceLock<Ended>>,
+}
+
+impl Running {
+    /// How long its consumers may still be at events of the group; nothing while it serves them.
+    fn consumed_for(&self) -> Option<Duration> {
+        let until = self.ended.get().map(|ended| ended.consumed_until);
+        let left = until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()));
+        self.inbox.is_closed().then_some(left)
+    }
+}
+
+/// One life of a group. Its epoch alone does not name it: a boundary that came from elsewhere brings the epochs of its groups
+/// along, and may be there more than once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Served {
+    boundary: BoundaryHash,
+    incarnation: EventId,
+    epoch: EventId,
+}
+
+impl Served {
+    fn of(group: &GroupLife, incarnation: EventId) -> Self {
+        if seeded!(GroupsByEpochAlone) {
+            return Self { boundary: BoundaryHash(0), incarnation: EventId::ZERO, epoch: group.epoch };
+        }
+        Self { boundary: group.boundary, incarnation, epoch: group.epoch }
+    }
+}
+
+/// The groups that this node serves while it leads.
+#[derive(Clone)]
+pub(crate) struct Groups {
+    shared: Shared,
+    began: watch::Receiver<Option<Began>>,
+    running: Arc<Mutex<BTreeMap<Served, Running>>>,
+    last_consumer: Arc<AtomicU64>,
+}
+
+impl Groups {
+    /// Starts what all groups have in common. `background` runs what goes on beside requests.
+    pub(crate) fn start(
+        raft: Handle,
+        environment: Environment,
+        background: &dyn Executor,
+        checker: Checker,
+    ) -> Self {
+        let settler = Settler::start(raft.clone(), checker.clone(), background);
+        let (began, receiver) = watch::channel(None);
+        background.spawn(Box::pin(follow(raft.clone(), checker.leading(), began)));
+        let shared = Shared { raft, environment, checker, settler, stats: Arc::default() };
+        let groups = Self { shared, began: receiver, running: Arc::default(), last_consumer: Arc::default() };
+        cleaner::start(groups.clone(), background);
+        groups
+    }
+
+    /// The task that serves `group`, of that incarnation of its boundary, under the leadership of `term`; it is started if there
+    /// is none.
+    async fn serve(
+        &self,
+        term: u64,
+        group: &Group,
+        incarnation: EventId,
+        floor: Position,
+    ) -> Result<Running, ApiError> {
+        let (mut began, mut leadership) = (self.began.clone(), self.shared.raft.leadership());
+        let began = tokio::select! {
+            began = began.wait_for(|began| began.as_ref().is_some_and(|began| began.term >= term)) => {
+                began.map(|began| began.clone()).map_err(|_| ApiError::Stopping)?
+            }
+            // It may be over before it has stamped anything.
+            _ = leadership.wait_for(|leadership| *leadership != Leadership::Ready { term }) => None,
+        };
+        let began = began.filter(|began| began.term == term).ok_or(ApiError::NotLeader { leader: None })?;
+        let mut all = self.running.lock();
+        all.retain(|_, running| running.term == term && running.consumed_for() != Some(Duration::ZERO));
+        let served = Served::of(&group.life, incarnation);
+        let mut quiet = quiet(group, incarnation, &began);
+        if let Some(running) = all.get(&served) {
+            match running.consumed_for() {
+                None => return Ok(running.clone()),
+                Some(left) => quiet = quiet.max(left),
+            }
+        }
+        let (inbox, messages) = mpsc::channel(INBOX);
+        let running = Running { term, inbox, ended: Arc::default() };
+        let dispatcher = Dispatcher::new(
+            self.shared.clone(),
+            Start {
+                term,
+                group: group.clone(),
+                incarnation,
+                floor,
+                quiet,
+                clock: began.clock,
+                inbox: messages,
+                ended: Arc::clone(&running.ended),
+            },
+        );
+        self.shared.environment.executor.spawn(Box::pin(dispatcher.run()));
+        all.insert(served, running.clone());
+        Ok(running)
+    }
+
+    /// Lets the floor of a group follow what is settled, has expired or does not match, also while nobody consumes.
+    async fn catch_up(&self, group: &Group, incarnation: EventId, floor: Position) {
+        let Leadership::Ready { term } = *self.shared.raft.leadership().borrow() else { return };
+        if let Ok(running) = self.serve(term, group, incarnation, floor).await {
+            // A full inbox means that the group has consumers, and then it searches anyway.
+            let _ = running.inbox.try_send(Message::Search);
+        }
+    }
+
+    /// What a group does at the moment; nothing if nobody has consumed it since this node leads.
+    pub(crate) async fn live(&self, group: &GroupLife, incarnation: EventId) -> Live {
+        let running = self.running.lock().get(&Served::of(group, incarnation)).cloned();
+        let Some(running) = running else { return Live::default() };
+        let described = async {
+            let (reply, answer) = oneshot::channel();
+            running.inbox.send(Message::Describe(reply)).await.ok()?;
+            answer.await.ok()
+        };
+        tokio::time::timeout(DESCRIBE_TIMEOUT, described).await.ok().flatten().unwrap_or_default()
+    }
+
+    /// What was done for all groups.
+    pub(crate) fn stats(&self) -> &GroupStats {
+        &self.shared.stats
+    }
+
+    fn next_consumer(&self) -> u64 {
+        self.last_consumer.fetch_add(1, Relaxed) + 1
+    }
+}
+
+/// How long consumers may hold up others after the task of their group has ended: of one value only one event may be with a
+/// consumer.
+fn holds_for(definition: &GroupDefinition) -> Duration {
+    match definition.ordering {
+        Ordering::Unordered => Duration::ZERO,
+        Ordering::ByKey(_) => Duration::from_millis(definition.ack_timeout_ms),
+    }
+}
+
+/// How long nothing is sent to consumers of a group, for those of an earlier leader, which may have sent for a moment longer,
+/// may still be at the events that they got.
+fn quiet(group: &Group, incarnation: EventId, began: &Began) -> Duration {
+    let is_new = group.life.epoch.max(incarnation).get() > began.last_event_id;
+    let holds_for = holds_for(&group.definition);
+    if is_new || holds_for.is_zero() {
+        return Duration::ZERO;
+    }
+    (holds_for + SENDS_FOR).saturating_sub(began.at.elapsed())
+}
+
+/// Notes when each leadership of this node begins.
+async fn follow(
+    raft: Handle,
+    mut leading: watch::Receiver<Option<Leading>>,
+    began: watch::Sender<Option<Began>>,
+) {
+    loop {
+        let current = leading.borrow_and_update().clone();
+        if let Some(Leading { term, clock, .. }) = current {
+            began.send_if_modified(|began| {
+                let is_new = began.as_ref().is_none_or(|began| began.term != term);
+                if is_new {
+                    let progress = *raft.progress().borrow();
+                    let last_event_id = progress.last_event_id;
+                    *began = Some(Began { term, at: Instant::now(), clock, last_event_id });
+                }
+                is_new
+            });
+        }
+        if leading.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// What a look at the state finds of a group by its name.
+pub(crate) fn find(
+    source: &(impl tidemark_storage::Read + ?Sized),
+    boundary: BoundaryHash,
+    name: &str,
+) -> Result<Option<(Group, Position)>, Fault> {
+    let group = tidemark_state_machine::group::group(source, boundary, name)?;
+    let Some(group) = group.filter(|group| !group.is_deleted) else { return Ok(None) };
+    let progress = tidemark_state_machine::group::progress(source, &group.life)?;
+    Ok(progress.map(|progress| (group, progress.floor)))
+}

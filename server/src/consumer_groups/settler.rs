@@ -1,0 +1,102 @@
+//! Takes settlements of all groups into the log, as one command at a time: what comes while one is under way goes with the
+//! next.
+
+use std::time::Duration;
+
+use tidemark_raft::{Handle, environment::Executor};
+use tidemark_state_machine::{
+    GroupSettled,
+    command::{GroupSettlements, Settle},
+};
+use tidemark_storage::EventId;
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::Instant,
+};
+
+use crate::write_path::{Answer, Checker, GroupAnswer, GroupWork, Single, SubmitError, Work};
+
+/// Groups whose settlements go into one command. Each brings at most [`SETTLEMENTS_MAX`].
+const GROUPS_AT_ONCE: usize = 8;
+
+/// Settlements that a group takes into the log at once.
+pub(super) const SETTLEMENTS_MAX: usize = 256;
+
+/// Groups that wait for the command that is under way; more wait in front of it.
+const WAITING: usize = 256;
+
+/// How long a command may wait in the queue of the leader, each time.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A full queue is tried again after so long.
+const QUEUE_PAUSE: Duration = Duration::from_millis(50);
+
+struct Waiting {
+    term: u64,
+    incarnation: EventId,
+    group: GroupSettlements,
+    reply: oneshot::Sender<GroupSettled>,
+}
+
+/// The way of settlements into the log.
+#[derive(Clone)]
+pub(super) struct Settler {
+    inbox: mpsc::Sender<Waiting>,
+}
+
+impl Settler {
+    pub(super) fn start(raft: Handle, checker: Checker, executor: &dyn Executor) -> Self {
+        let (inbox, waiting) = mpsc::channel(WAITING);
+        executor.spawn(Box::pin(run(raft, checker, waiting)));
+        Self { inbox }
+    }
+
+    /// Settles deliveries that were made under the leadership of `term`; nothing if what became of that is unknown, or if
+    /// that leadership is over.
+    pub(super) async fn settle(
+        &self,
+        term: u64,
+        incarnation: EventId,
+        group: GroupSettlements,
+    ) -> Option<GroupSettled> {
+        let (reply, answer) = oneshot::channel();
+        self.inbox.send(Waiting { term, incarnation, group, reply }).await.ok()?;
+        answer.await.ok()
+    }
+}
+
+async fn run(raft: Handle, checker: Checker, mut inbox: mpsc::Receiver<Waiting>) {
+    let mut waiting = Vec::new();
+    while inbox.recv_many(&mut waiting, GROUPS_AT_ONCE).await > 0 {
+        let term = waiting.iter().map(|waiting| waiting.term).max().unwrap_or(0);
+        // Those of an earlier leadership are dropped, and with them their replies.
+        waiting.retain(|waiting| waiting.term == term);
+        let groups = waiting.iter().map(|waiting| waiting.group.clone()).collect();
+        let incarnations = waiting.iter().map(|waiting| waiting.incarnation).collect();
+        let work = GroupWork::Settle { term, settle: Settle { time_ms: 0, groups } };
+        let outcomes = submit(&checker, work.within(incarnations, &raft)).await;
+        let outcomes = outcomes.filter(|outcomes| outcomes.len() == waiting.len()).unwrap_or_default();
+        for (waiting, outcome) in std::mem::take(&mut waiting).into_iter().zip(outcomes) {
+            // The group may be served no more.
+            let _ = waiting.reply.send(outcome);
+        }
+    }
+}
+
+async fn submit(checker: &Checker, settle: GroupWork) -> Option<Vec<GroupSettled>> {
+    loop {
+        let work = Work::Single(Single::Group(settle.clone()));
+        match checker.submit(work, Instant::now() + QUEUE_TIMEOUT).await {
+            Ok(Answer::Group(GroupAnswer::Settled(outcomes))) => return Some(outcomes),
+            // Nothing was written.
+            Err(SubmitError::QueueFull { .. } | SubmitError::Expired) => {
+                tokio::time::sleep(QUEUE_PAUSE).await;
+            }
+            Ok(_) => return None,
+            Err(error) => {
+                tracing::debug!(%error, "could not settle deliveries");
+                return None;
+            }
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! Chooses the consumer that gets an event.
+//!
+//! Consumers take turns. But a consumer that hangs keeps its credit, and would use up the attempts of events that another
+//! one could handle. So while another consumer works, nobody gets an event again whose time it has just let run out, and a
+//! consumer that hangs gets only one new event at a time, with which it can show that it is back.
+
+use std::{collections::BTreeMap, ops::Bound};
+
+use tidemark_storage::Position;
+
+use super::{
+    deliveries::{Book, ConsumerId},
+    dispatcher::{Conduct, Consumer},
+};
+
+/// The consumers of a group at one moment.
+pub(super) struct Turns<'a> {
+    pub(super) consumers: &'a BTreeMap<ConsumerId, Consumer>,
+    pub(super) book: &'a Book,
+    pub(super) last_served: ConsumerId,
+    pub(super) now_ms: u64,
+}
+
+impl Turns<'_> {
+    /// Who gets the event at `position`; nobody if it has to wait.
+    pub(super) fn taker(&self, position: Position) -> Option<ConsumerId> {
+        let later = self.consumers.range((Bound::Excluded(self.last_served), Bound::Unbounded));
+        let in_turn = later.chain(self.consumers.range(..=self.last_served));
+        let takers = in_turn.filter(|(_, consumer)| consumer.can_take());
+        let missed_by = self.book.missed_by(position);
+        let is_other = |(id, _): &(&ConsumerId, &Consumer)| Some(**id) != missed_by;
+        let trusted = takers.clone().filter(is_other).find(|(id, consumer)| {
+            !self.hangs(consumer) || self.book.held_by(**id) == 0 && self.book.can_spare_attempt(position)
+        });
+        if let Some((id, _)) = trusted {
+            return Some(*id);
+        }
+        let mut working = self.consumers.iter().filter(|(id, consumer)| self.works(**id, consumer));
+        match (working.next(), working.next()) {
+            (None, _) => {
+                takers.min_by_key(|taker| (self.hangs(taker.1), !is_other(taker))).map(|(id, _)| *id)
+            }
+            // One that was too slow is better than one that hangs.
+            (Some((id, only)), None) if only.can_take() => Some(*id),
+            (Some(_), _) => None,
+        }
+    }
+
+    fn hangs(&self, consumer: &Consumer) -> bool {
+        consumer.conduct == Conduct::Silent && self.now_ms >= consumer.active_until_ms
+    }
+
+    /// Whether a consumer can be expected to ask for more.
+    fn works(&self, id: ConsumerId, consumer: &Consumer) -> bool {
+        let is_active = self.now_ms < consumer.active_until_ms;
+        match consumer.conduct {
+            Conduct::Answers => is_active || self.book.held_by(id) > 0,
+            Conduct::Silent => is_active,
+            Conduct::Leaving => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use tidemark_state_machine::{GroupDefinition, SettleOutcome, command::Verdict};
+    use tokio::sync::mpsc;
+
+    use super::*;
+    use crate::consumer_groups::tag::Tags;
+
+    const NOW_MS: u64 = 60_000;
+
+    /// Who gets an event whose time ran out at consumer 1. Each consumer has a conduct, credit, and the end of its activity.
+    fn taker(consumers: [(Conduct, u32, u64); 2]) -> Option<ConsumerId> {
+        let event = Position { commit_position: 1, prepare_position: 1 };
+        let mut book = Book::new(GroupDefinition::new("billing"), Position::START);
+        book.found(event, None);
+        book.deliver(event, 1, 0);
+        book.expire(NOW_MS);
+        let failed = Verdict::Nack { attempt: 1, retry_at_ms: 0, reason: String::new() };
+        book.settled(event, &failed, SettleOutcome::Done, NOW_MS);
+        let (deliveries, _received) = mpsc::channel(1);
+        let consumers = consumers.map(|(conduct, credit, active_until_ms)| Consumer {
+            name: String::new(),
+            node_id: 1,
+            credit,
+            tags: Arc::new(Tags::new([[0; 16]; 2])),
+            deliveries: deliveries.clone(),
+            conduct,
+            active_until_ms,
+        });
+        Turns { consumers: &(1..).zip(consumers).collect(), book: &book, last_served: 0, now_ms: NOW_MS }
+            .taker(event)
+    }
+
+    #[test]
+    fn an_event_that_was_missed_goes_to_whoever_is_most_likely_to_handle_it() {
+        let hangs = (Conduct::Silent, 9, 0);
+        assert_eq!(taker([hangs, (Conduct::Answers, 1, 0)]), Some(2));
+        assert_eq!(
+            taker([hangs, (Conduct::Answers, 0, NOW_MS + 1)]),
+            None,
+            "the other one will ask for more"
+        );
+        assert_eq!(taker([hangs, (Conduct::Answers, 0, NOW_MS)]), Some(1), "the other one wants nothing");
+        assert_eq!(taker([hangs, hangs]), Some(2));
+        assert_eq!(taker([(Conduct::Silent, 1, NOW_MS + 1), hangs]), Some(1), "it is only slow");
+        assert_eq!(taker([(Conduct::Silent, 0, NOW_MS + 1), hangs]), None);
+    }
+}

@@ -1,0 +1,206 @@
+//! Outcomes of the state machine and faults of consensus as errors and results of the API.
+
+use tidemark_proto::{ApiError, LimitKind, with_causes};
+use tidemark_raft::error::BarrierError;
+use tidemark_state_machine::{
+    AppendRejection, Boundary, BoundaryState, CatalogRejection, Fault, GroupRejection, IndexRejection,
+    group::GROUPS_MAX, index::definition::CREATED_MAX, outcome::DELAY_MS_MAX,
+};
+use tidemark_storage::Position;
+
+use super::position_to_message;
+
+/// Why a save of `boundary` was not written.
+pub fn append_rejection(rejection: AppendRejection, boundary: &str) -> ApiError {
+    let boundary = boundary.to_owned();
+    match rejection {
+        AppendRejection::NoEvents => ApiError::InvalidRequest {
+            field: "events".to_owned(),
+            why: "a save holds at least one event".to_owned(),
+        },
+        AppendRejection::BoundaryUnknown => ApiError::BoundaryUnknown { boundary },
+        AppendRejection::BoundaryNotActive { state } => boundary_state(state, boundary),
+        AppendRejection::LeaseLost => ApiError::LeaseLost,
+        AppendRejection::Catalog(rejection) => catalog_rejection(rejection, boundary),
+        // The node that asked knew an earlier boundary of this name.
+        AppendRejection::BoundaryRecreated { .. } => ApiError::BoundaryNotInstalled { boundary },
+        AppendRejection::IdempotencyKeyReused => ApiError::IdempotencyKeyReused,
+        AppendRejection::ContextConflict { observation_index, expected, actual } => {
+            ApiError::ContextConflict {
+                observation_index,
+                expected: position_to_message(expected),
+                actual: position_to_message(actual),
+            }
+        }
+        // The leader checks again instead of answering this.
+        AppendRejection::ContextOutdated => ApiError::Internal { what: "check a context again".to_owned() },
+        AppendRejection::TrackingNotAdvanced { source, given, current } => {
+            ApiError::TrackingNotAdvanced { tracked: source, given, current }
+        }
+        AppendRejection::DueTooFarAhead { event_index } => ApiError::InvalidRequest {
+            field: format!("events[{event_index}].delivery"),
+            why: format!("it is more than {DELAY_MS_MAX} ms ahead"),
+        },
+    }
+}
+
+fn catalog_rejection(rejection: CatalogRejection, boundary: String) -> ApiError {
+    let invalid = |field: &str, why: String| ApiError::InvalidRequest { field: field.to_owned(), why };
+    match rejection {
+        CatalogRejection::BoundaryExists => ApiError::BoundaryExists { boundary },
+        CatalogRejection::HashCollision { existing } => {
+            ApiError::BoundaryHashCollision { boundary, other: existing }
+        }
+        CatalogRejection::InvalidName => {
+            invalid("definition.name", "it does not match ^[A-Za-z_][A-Za-z0-9_]{0,62}$".to_owned())
+        }
+        CatalogRejection::TimeBucketKept { time_bucket_ms } => time_bucket_kept(time_bucket_ms),
+        CatalogRejection::Reserved => ApiError::PermissionDenied { what: "deleting the catalog".to_owned() },
+        // Somebody else changed the catalog in between, as a conflict would say.
+        CatalogRejection::Outdated | CatalogRejection::NotErased => ApiError::ContextConflict {
+            observation_index: 0,
+            expected: position_to_message(Position::NONE),
+            actual: position_to_message(Position::NONE),
+        },
+        // In a moment it will not be: whoever asks has looked at a clock.
+        CatalogRejection::TooEarly => ApiError::BoundaryProvisioning { boundary },
+        CatalogRejection::Malformed => ApiError::Internal { what: "write to the catalog".to_owned() },
+    }
+}
+
+/// A name was used before, with buckets of another width.
+pub fn time_bucket_kept(time_bucket_ms: u64) -> ApiError {
+    ApiError::InvalidRequest {
+        field: "definition.time_bucket_ms".to_owned(),
+        why: format!("a deleted boundary of this name had {time_bucket_ms}, which a name keeps"),
+    }
+}
+
+fn boundary_state(state: BoundaryState, boundary: String) -> ApiError {
+    match state {
+        BoundaryState::Provisioning | BoundaryState::Importing => ApiError::BoundaryProvisioning { boundary },
+        BoundaryState::Active => ApiError::BoundaryNotInstalled { boundary },
+        BoundaryState::Failed => {
+            ApiError::BoundaryFailed { boundary, failure: "provisioning failed".to_owned() }
+        }
+        BoundaryState::Inactive => ApiError::BoundaryInactive { boundary },
+        BoundaryState::Deleted => ApiError::BoundaryUnknown { boundary },
+    }
+}
+
+/// Why `boundary` takes no requests; [`ApiError::BoundaryNotInstalled`] if it does.
+pub fn unavailable(boundary: &Boundary) -> ApiError {
+    let name = boundary.definition.name.clone();
+    match boundary.state {
+        BoundaryState::Failed => {
+            ApiError::BoundaryFailed { boundary: name, failure: boundary.failure.clone() }
+        }
+        state => boundary_state(state, name),
+    }
+}
+
+/// An error that was made without the boundary's name, with it.
+pub fn with_boundary(error: ApiError, name: &str) -> ApiError {
+    let boundary = name.to_owned();
+    match error {
+        ApiError::BoundaryUnknown { .. } => ApiError::BoundaryUnknown { boundary },
+        ApiError::BoundaryProvisioning { .. } => ApiError::BoundaryProvisioning { boundary },
+        ApiError::BoundaryFailed { failure, .. } => ApiError::BoundaryFailed { boundary, failure },
+        ApiError::BoundaryNotInstalled { .. } => ApiError::BoundaryNotInstalled { boundary },
+        ApiError::BoundaryInactive { .. } => ApiError::BoundaryInactive { boundary },
+        ApiError::BoundaryExists { .. } => ApiError::BoundaryExists { boundary },
+        ApiError::BoundaryHashCollision { other, .. } => ApiError::BoundaryHashCollision { boundary, other },
+        error => error,
+    }
+}
+
+/// An error about an observation of a context, with the observation's index in the request.
+pub fn with_observation(error: ApiError, indexes: &[u32]) -> ApiError {
+    let in_request = |index: u32| indexes.get(index as usize).copied().unwrap_or(index);
+    match error {
+        ApiError::ContextConflict { observation_index, expected, actual } => {
+            ApiError::ContextConflict { observation_index: in_request(observation_index), expected, actual }
+        }
+        ApiError::ScanBudgetExceeded { limit, maximum, index, fields } => {
+            ApiError::ScanBudgetExceeded { limit, maximum, index: in_request(index), fields }
+        }
+        error => error,
+    }
+}
+
+/// Why index `name` of `boundary` was not created or dropped.
+pub fn index_rejection(rejection: IndexRejection, boundary: &str, name: &str) -> ApiError {
+    let (boundary, index) = (boundary.to_owned(), name.to_owned());
+    match rejection {
+        IndexRejection::Definition(error) => {
+            ApiError::InvalidRequest { field: "definition".to_owned(), why: error.to_string() }
+        }
+        IndexRejection::BoundaryUnknown => ApiError::BoundaryUnknown { boundary },
+        // The node that asked knew an earlier boundary of this name.
+        IndexRejection::BoundaryRecreated { .. } => ApiError::BoundaryNotInstalled { boundary },
+        IndexRejection::BoundaryNotActive { state } => boundary_state(state, boundary),
+        IndexRejection::IndexExists => ApiError::IndexExists { index },
+        IndexRejection::TooManyIndexes => ApiError::LimitExceeded {
+            limit: "indexes of one boundary".to_owned(),
+            maximum: CREATED_MAX as u64,
+            actual: CREATED_MAX as u64 + 1,
+            kind: LimitKind::Size,
+        },
+        IndexRejection::IndexUnknown => ApiError::NotFound { what: format!("index {index}") },
+    }
+}
+
+/// An error about an index that was made without its name, with it.
+pub fn with_index(error: ApiError, name: &str) -> ApiError {
+    match error {
+        ApiError::IndexExists { .. } => ApiError::IndexExists { index: name.to_owned() },
+        ApiError::NotFound { .. } => ApiError::NotFound { what: format!("index {name}") },
+        error => error,
+    }
+}
+
+/// Why the consumer group `name` of `boundary` was not created.
+pub fn group_rejection(rejection: GroupRejection, boundary: &str, name: &str) -> ApiError {
+    let boundary = boundary.to_owned();
+    match rejection {
+        GroupRejection::Definition(error) => ApiError::invalid("definition", error.to_string()),
+        // The node that asked knew an earlier boundary of this name.
+        GroupRejection::BoundaryGone => ApiError::BoundaryNotInstalled { boundary },
+        GroupRejection::GroupExists => ApiError::GroupExists { group: name.to_owned() },
+        // It is soon over, and whoever creates the group waits for it.
+        GroupRejection::BeingDeleted => ApiError::DeadlineExceeded,
+        GroupRejection::TooManyGroups => ApiError::LimitExceeded {
+            limit: "groups of one boundary".to_owned(),
+            maximum: GROUPS_MAX as u64,
+            actual: GROUPS_MAX as u64 + 1,
+            kind: LimitKind::Size,
+        },
+        GroupRejection::Beyond { frontier } => {
+            let (commit, prepare) = (frontier.commit_position, frontier.prepare_position);
+            let why = format!("is behind everything that has happened so far, up to {commit}/{prepare}");
+            ApiError::invalid("after_position", why)
+        }
+    }
+}
+
+/// A failing read of the database; the log says why. If disk or data have failed the node stops, and clients do better to
+/// ask another one.
+pub fn fault(fault: &Fault) -> ApiError {
+    tracing::error!(fault = with_causes(&fault.to_string(), fault), "cannot read the database");
+    match fault {
+        Fault::Storage(error) if error.is_fatal() => ApiError::Stopping,
+        _ => ApiError::Internal { what: "read the database".to_owned() },
+    }
+}
+
+/// Why a linearizable read could not begin.
+pub fn barrier(error: BarrierError) -> ApiError {
+    match error {
+        BarrierError::NoLeader | BarrierError::NoQuorum | BarrierError::LeaderUnreachable(_) => {
+            ApiError::NoQuorum
+        }
+        // Applied is a log index here, wanted too; positions are another currency, so no figures.
+        BarrierError::NotApplied { .. } => ApiError::Recovering,
+        BarrierError::Stopped => ApiError::Stopping,
+    }
+}

@@ -1,0 +1,14 @@
+//! Positions to and from their messages.
+
+use tidemark_proto::v1;
+use tidemark_storage::Position;
+
+/// A position as clients see it.
+pub fn position_to_message(position: Position) -> v1::Position {
+    v1::Position { commit_position: position.commit_position, prepare_position: position.prepare_position }
+}
+
+/// A position of a client; whether it is a place is another question.
+pub(crate) fn position_from_message(position: &v1::Position) -> Position {
+    Position { commit_position: position.commit_position, prepare_position: position.prepare_position }
+}

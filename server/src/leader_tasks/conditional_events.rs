@@ -1,0 +1,251 @@
+//! Lets events happen whose facts hold when their time has come, while this node leads.
+//!
+//! When the clock has passed the time of such events, their observations are checked on a snapshot, many at a time, and what
+//! that comes to is proposed; apply has the last word. An event whose check takes longer is looked at by itself, so that it
+//! holds up no other. What a former leader began is in the state: the next one finds what is left.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tidemark_raft::{Handle, Leadership, environment::Environment};
+use tidemark_state_machine::{
+    Fault, ResolutionOutcome,
+    command::Resolution,
+    conditional::due::{self, DueEvents},
+    read::HistoryCheck,
+};
+use tidemark_storage::tables::ConditionalKey;
+use tokio::{
+    sync::{Notify, Semaphore, watch},
+    time::Instant,
+};
+
+use crate::write_path::{Answer, Checker, Single, SubmitError, Work, fields_that_help};
+
+/// How long an entry, or the check of one event, may take.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// Keys that the check of an event may look at together with others: so many take about a millisecond.
+const SHORT_SEARCH_KEYS: u64 = 1_000;
+
+/// Events that wait to be looked at by themselves.
+const LONG_MAX: usize = 16_384;
+
+/// Those of them that are looked at at a time.
+const LONG_AT_ONCE: usize = 4;
+
+/// Before something is looked at again that could not be decided.
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// Before an event is looked at again whose check exceeded the limits.
+const LONG_PAUSE: Duration = Duration::from_secs(10);
+
+/// Starts the duty on a node.
+pub fn start(raft: Handle, environment: &Environment, checker: Checker) {
+    let looker = Looker { raft, environment: environment.clone(), checker };
+    let long = Arc::new(Long {
+        events: Mutex::default(),
+        turns: Semaphore::new(LONG_AT_ONCE),
+        is_over: Notify::new(),
+    });
+    let duty = Duty { looker, long, term: 0, nothing_before_ms: 0 };
+    environment.executor.spawn(Box::pin(duty.run()));
+}
+
+struct Duty {
+    looker: Looker,
+    long: Arc<Long>,
+    /// The leadership that the next field is about.
+    term: u64,
+    /// Everything is decided that came due before.
+    nothing_before_ms: u64,
+}
+
+/// Events that are looked at by themselves.
+struct Long {
+    events: Mutex<BTreeSet<ConditionalKey>>,
+    turns: Semaphore,
+    /// Rung when there is one less.
+    is_over: Notify,
+}
+
+/// What looks at events and says what is to become of them.
+#[derive(Clone)]
+struct Looker {
+    raft: Handle,
+    environment: Environment,
+    checker: Checker,
+}
+
+/// What is left after events were looked at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Left {
+    /// Nothing, or what is looked at by itself.
+    Nothing,
+    /// Events to be looked at again, after a pause.
+    Some(Duration),
+}
+
+impl Duty {
+    async fn run(mut self) {
+        let raft = self.looker.raft.clone();
+        let (mut leadership, mut ended_waits) = (raft.leadership(), raft.ended_waits());
+        loop {
+            ended_waits.mark_unchanged();
+            let current = *leadership.borrow_and_update();
+            let left = match current {
+                Leadership::Ready { term } => {
+                    if term != self.term {
+                        (self.term, self.nothing_before_ms) = (term, 0);
+                    }
+                    self.look_at_all().await
+                }
+                Leadership::Preparing | Leadership::Following { .. } | Leadership::Unknown => Left::Nothing,
+            };
+            let leads = matches!(current, Leadership::Ready { .. });
+            if !woken(&mut leadership, &mut ended_waits, &self.long.is_over, leads, left).await {
+                return;
+            }
+        }
+    }
+
+    /// Decides about everything that is due.
+    async fn look_at_all(&mut self) -> Left {
+        let mut from = due::look_from(self.nothing_before_ms);
+        let (mut left, mut began_at_ms) = (Left::Nothing, None);
+        loop {
+            let found = match self.look(from).await {
+                Ok(found) => found,
+                Err(fault) => {
+                    tracing::error!(%fault, "cannot read which conditional events are due");
+                    return Left::Some(LONG_PAUSE);
+                }
+            };
+            let began_at_ms = *began_at_ms.get_or_insert(found.clock_ms);
+            if !found.resolutions.is_empty()
+                && let some @ Left::Some(_) = self.looker.resolve(found.resolutions).await
+            {
+                left = some;
+            }
+            for event in found.long {
+                if !self.look_by_itself(event) {
+                    left = Left::Some(LONG_PAUSE);
+                }
+            }
+            if let Some(next) = found.next {
+                from = next;
+                continue;
+            }
+            if left == Left::Nothing && self.long.events.lock().is_empty() {
+                // Whatever is added comes due behind the clock.
+                self.nothing_before_ms = began_at_ms + 1;
+            }
+            return left;
+        }
+    }
+
+    async fn look(&self, from: Bytes) -> Result<DueEvents, Fault> {
+        let (db, long) = (self.looker.raft.database(), Arc::clone(&self.long));
+        let is_known = move |event: &ConditionalKey| long.events.lock().contains(event);
+        let look = move || due::due_events(&*db.snapshot()?, &from, SHORT_SEARCH_KEYS, is_known);
+        self.looker.environment.blocking(look).await
+    }
+
+    /// Begins to look at an event by itself; whether there was room for that.
+    fn look_by_itself(&self, event: ConditionalKey) -> bool {
+        let mut events = self.long.events.lock();
+        if events.len() >= LONG_MAX {
+            return false;
+        }
+        events.insert(event);
+        let (looker, long) = (self.looker.clone(), Arc::clone(&self.long));
+        self.looker.environment.executor.spawn(Box::pin(async move {
+            while looker.leads() {
+                let looked = match long.turns.acquire().await {
+                    Ok(_turn) => looker.look_long(event).await,
+                    // Nobody closes it.
+                    Err(_) => Left::Nothing,
+                };
+                match looked {
+                    Left::Nothing => break,
+                    Left::Some(pause) => tokio::time::sleep(pause).await,
+                }
+            }
+            long.events.lock().remove(&event);
+            long.is_over.notify_one();
+        }));
+        true
+    }
+}
+
+impl Looker {
+    fn leads(&self) -> bool {
+        matches!(*self.raft.leadership().borrow(), Leadership::Ready { .. })
+    }
+
+    /// Looks at an event whose check takes long.
+    async fn look_long(&self, event: ConditionalKey) -> Left {
+        let db = self.raft.database();
+        let request = self.environment.blocking(move || due::request_of(&*db, &event)).await;
+        let request = match request {
+            Ok(Some(request)) => request,
+            Ok(None) => return Left::Nothing,
+            Err(fault) => {
+                tracing::error!(%fault, "cannot read a conditional event");
+                return Left::Some(LONG_PAUSE);
+            }
+        };
+        let checked = self.checker.check_history(request.clone(), Instant::now() + PATIENCE).await;
+        let Ok(Some(found)) = checked else {
+            return Left::Some(LONG_PAUSE);
+        };
+        if let Some(verdict) = due::verdict(&found) {
+            return self.resolve(vec![Resolution { event, verdict }]).await;
+        }
+        // Otherwise its boundary is being deleted.
+        let HistoryCheck::OverBudget { observation_index } = found else { return Left::Nothing };
+        tracing::warn!(
+            boundary = %event.boundary,
+            handle = event.handle.get(),
+            observation_index,
+            fields = fields_that_help(&request, observation_index).join(", "),
+            "an event waits because its fire_if takes too long to check: create an index"
+        );
+        Left::Some(LONG_PAUSE)
+    }
+
+    async fn resolve(&self, resolutions: Vec<Resolution>) -> Left {
+        match self.checker.submit(Work::Single(Single::Resolve(resolutions)), Instant::now() + PATIENCE).await
+        {
+            Ok(Answer::Resolved(outcomes)) if !outcomes.contains(&ResolutionOutcome::Undecided) => {
+                Left::Nothing
+            }
+            Ok(_) | Err(SubmitError::TailTooLong) => Left::Some(PAUSE),
+            Err(error) => {
+                tracing::debug!(%error, "could not decide about conditional events");
+                Left::Some(PAUSE)
+            }
+        }
+    }
+}
+
+/// Waits for a reason to look again; whether there can still be one.
+async fn woken(
+    leadership: &mut watch::Receiver<Leadership>,
+    ended_waits: &mut watch::Receiver<u64>,
+    is_over: &Notify,
+    leads: bool,
+    left: Left,
+) -> bool {
+    let pause = match left {
+        Left::Some(pause) => pause,
+        Left::Nothing => Duration::ZERO,
+    };
+    tokio::select! {
+        changed = leadership.changed() => changed.is_ok(),
+        changed = ended_waits.changed(), if leads => changed.is_ok(),
+        () = is_over.notified(), if leads => true,
+        () = tokio::time::sleep(pause), if left != Left::Nothing => true,
+    }
+}

@@ -1,0 +1,6 @@
+//! Loops that work only while this node leads.
+
+pub(crate) mod catalog_bootstrap;
+pub mod conditional_events;
+pub mod feature_level;
+pub mod janitor;

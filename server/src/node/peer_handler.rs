@@ -1,0 +1,63 @@
+//! What other members ask of a node beyond consensus.
+
+use std::sync::{Arc, Weak};
+
+use async_trait::async_trait;
+use tidemark_proto::peer;
+use tidemark_raft::network::{PeerError, Stream, service::Upcalls};
+
+use crate::{api::Api, write_path::accept};
+
+/// Answers from the [`Api`].
+pub(super) struct NodeUpcalls {
+    /// Weak, for the API holds the group that holds this.
+    pub(super) api: Weak<Api>,
+}
+
+impl NodeUpcalls {
+    fn api(&self) -> Result<Arc<Api>, PeerError> {
+        self.api.upgrade().ok_or_else(|| PeerError::Unavailable("the node is stopping".to_owned()))
+    }
+}
+
+#[async_trait]
+impl Upcalls for NodeUpcalls {
+    async fn forward(
+        &self,
+        requests: Stream<peer::ForwardRequest>,
+    ) -> Result<Stream<Result<peer::ForwardResponse, PeerError>>, PeerError> {
+        Ok(accept(self.api()?.checker().clone(), requests))
+    }
+
+    async fn describe(&self) -> Result<peer::DescribeResponse, PeerError> {
+        Ok(self.api()?.describe().await)
+    }
+
+    async fn list_subscriptions(
+        &self,
+        request: peer::ListSubscriptionsRequest,
+    ) -> Result<peer::ListSubscriptionsResponse, PeerError> {
+        self.api()?.subscriptions_here(&request).await
+    }
+
+    async fn consume(
+        &self,
+        requests: Stream<peer::ConsumeRequest>,
+    ) -> Result<Stream<Result<peer::ConsumeResponse, PeerError>>, PeerError> {
+        Ok(self.api()?.consume_here(requests))
+    }
+
+    async fn describe_groups(
+        &self,
+        request: peer::DescribeGroupsRequest,
+    ) -> Result<peer::DescribeGroupsResponse, PeerError> {
+        Ok(self.api()?.groups_here(&request).await)
+    }
+
+    async fn change_members(
+        &self,
+        request: peer::ChangeMembersRequest,
+    ) -> Result<peer::ChangeMembersResponse, PeerError> {
+        Ok(self.api()?.change_members_here(request).await)
+    }
+}

@@ -1,0 +1,163 @@
+//! One view of a boundary, as fresh as the caller asks.
+//!
+//! A read waits for a barrier, for a position or for nothing (`level`). Then it gets its answer from one snapshot.
+
+mod boundary;
+mod level;
+mod readiness;
+mod stats;
+
+pub use level::ReadLevel;
+pub use readiness::Readiness;
+
+use std::sync::Arc;
+
+use tidemark_proto::{ApiError, v1};
+use tidemark_raft::{
+    Handle, Leadership,
+    environment::{Clock, Environment},
+};
+use tidemark_state_machine::{
+    Boundary, BoundaryState, Fault,
+    read::{self, Beginnings},
+};
+use tidemark_storage::{Snapshot, contract::Db};
+use tokio::{sync::watch, time::Instant};
+
+use self::stats::ReadStats;
+use crate::{catalog::Catalog, config::limits::Limits, convert::errors, scan_budget::ScanBudget};
+
+/// What a read found in one view of the state, and what that view had.
+struct View<T> {
+    /// An error: the boundary is unknown in this view, or takes no requests.
+    found: Result<T, ApiError>,
+    applied_index: u64,
+    clock_ms: u64,
+    last_event_id: u64,
+}
+
+/// Reads the state of this replica for requests, subscriptions and relays.
+pub(crate) struct StateReader {
+    raft: Handle,
+    environment: Environment,
+    catalog: Arc<Catalog>,
+    limits: Limits,
+    readiness: watch::Receiver<Readiness>,
+    first_visible: Arc<Beginnings>,
+    stats: ReadStats,
+}
+
+impl StateReader {
+    pub(crate) fn new(
+        raft: Handle,
+        environment: Environment,
+        catalog: Arc<Catalog>,
+        limits: Limits,
+        readiness: watch::Receiver<Readiness>,
+    ) -> Self {
+        Self {
+            raft,
+            environment,
+            catalog,
+            limits,
+            readiness,
+            first_visible: Arc::default(),
+            stats: ReadStats::default(),
+        }
+    }
+
+    pub(crate) fn raft(&self) -> &Handle {
+        &self.raft
+    }
+
+    pub(crate) fn clock(&self) -> &dyn Clock {
+        &*self.environment.clock
+    }
+
+    /// Where the visible events of each boundary begin. All readers of the node share it.
+    pub(crate) fn first_visible(&self) -> Arc<Beginnings> {
+        Arc::clone(&self.first_visible)
+    }
+
+    pub(crate) fn stats(&self) -> &ReadStats {
+        &self.stats
+    }
+
+    /// Runs `job` on a snapshot that is as fresh as `level` says, and on the boundary called `name` in it.
+    pub(crate) async fn read<T: Send + 'static>(
+        &self,
+        name: &str,
+        level: ReadLevel,
+        deadline: Instant,
+        job: impl Fn(&dyn Snapshot, &Boundary) -> Result<T, Fault> + Send + Sync + 'static,
+    ) -> Result<(T, v1::ReadState), ApiError> {
+        let began = Instant::now();
+        self.fresh_enough(level, deadline).await?;
+        let job = Arc::new(job);
+        let mut view = self.view(name, Arc::clone(&job)).await?;
+        if view.found.is_err() && level != ReadLevel::Local {
+            // Unknown or not active here may be so only here, or only for a moment.
+            self.refresh_catalog(deadline).await?;
+            self.provisioned(name, deadline).await;
+            view = self.view(name, job).await?;
+        }
+        self.stats.read(level, began.elapsed());
+        let state = self.read_state(&view);
+        Ok((view.found?, state))
+    }
+
+    async fn view<T: Send + 'static>(
+        &self,
+        name: &str,
+        job: Arc<impl Fn(&dyn Snapshot, &Boundary) -> Result<T, Fault> + Send + Sync + 'static>,
+    ) -> Result<View<T>, ApiError> {
+        let applied_index = self.raft.progress().borrow().index();
+        let (db, name) = (self.raft.database(), name.to_owned());
+        let view = self.environment.blocking(move || read_view(&db, &name, &*job, applied_index)).await;
+        view.map_err(|fault| errors::fault(&fault))
+    }
+
+    fn read_state<T>(&self, view: &View<T>) -> v1::ReadState {
+        let leads =
+            matches!(*self.raft.leadership().borrow(), Leadership::Ready { .. } | Leadership::Preparing);
+        let contact = self.raft.contacts().since_leader_contact();
+        v1::ReadState {
+            node_id: self.raft.identity().node_id,
+            applied_index: view.applied_index,
+            applied_event_id: view.last_event_id,
+            clock_ms: view.clock_ms,
+            leader_contact_ms: if leads {
+                Some(0)
+            } else {
+                contact.map(|contact| u64::try_from(contact.as_millis()).unwrap_or(u64::MAX))
+            },
+        }
+    }
+
+    /// Makes the budgets of reads, each of which begins when it is made.
+    pub(crate) fn read_budgets(&self) -> impl Fn() -> ScanBudget + Send + Sync + 'static + use<> {
+        let (clock, limits) = (Arc::clone(&self.environment.clock), self.limits);
+        move || ScanBudget::new(Arc::clone(&clock), limits.read_scan_keys, limits.read_scan_ms)
+    }
+}
+
+fn read_view<T>(
+    db: &Arc<dyn Db>,
+    name: &str,
+    job: &dyn Fn(&dyn Snapshot, &Boundary) -> Result<T, Fault>,
+    applied_index: u64,
+) -> Result<View<T>, Fault> {
+    let snapshot = db.snapshot()?;
+    let found = match read::boundary_by_name(&*snapshot, name)? {
+        Some(boundary) if boundary.state == BoundaryState::Active => Ok(job(&*snapshot, &boundary)?),
+        Some(boundary) => Err(errors::unavailable(&boundary)),
+        None => Err(ApiError::BoundaryUnknown { boundary: name.to_owned() }),
+    };
+    Ok(View {
+        found,
+        // Taken before the snapshot, so the snapshot has at least this.
+        applied_index,
+        clock_ms: read::clock_ms(&*snapshot)?,
+        last_event_id: read::last_event_id(&*snapshot)?.get(),
+    })
+}

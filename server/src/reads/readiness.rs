@@ -1,0 +1,41 @@
+//! Whether the node takes requests.
+
+use tidemark_proto::ApiError;
+use tokio::time::Instant;
+
+use super::StateReader;
+
+/// Whether the node can answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Readiness {
+    /// It has not yet applied everything that it had committed before it restarted.
+    Recovering,
+    /// It takes requests.
+    Serving,
+    /// It is stopping.
+    Stopping,
+}
+
+impl StateReader {
+    pub(crate) fn is_stopping(&self) -> bool {
+        *self.readiness.borrow() == Readiness::Stopping
+    }
+
+    /// Waits until the node stops.
+    pub(crate) async fn stopping(&self) {
+        let mut readiness = self.readiness.clone();
+        // An error means that the node is gone.
+        let _ = readiness.wait_for(|readiness| *readiness == Readiness::Stopping).await;
+    }
+
+    /// Waits until the node serves, as long as the caller has patience.
+    pub(crate) async fn serving(&self, deadline: Instant) -> Result<(), ApiError> {
+        let mut readiness = self.readiness.clone();
+        let serving = readiness.wait_for(|readiness| *readiness != Readiness::Recovering);
+        match tokio::time::timeout_at(deadline, serving).await {
+            Ok(Ok(readiness)) if *readiness == Readiness::Serving => Ok(()),
+            Ok(_) => Err(ApiError::Stopping),
+            Err(_) => Err(ApiError::Recovering),
+        }
+    }
+}

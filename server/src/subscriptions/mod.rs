@@ -1,0 +1,232 @@
+//! Subscriptions: events as they come, from this node.
+//!
+//! Every replica applies every entry, so every node serves live subscriptions from its own state. Applying wakes the
+//! readers of the boundaries that it wrote to (`tidemark_raft::wake_ups`); what there is to read they find out themselves.
+
+mod committer;
+mod connectivity;
+mod exclusive_name;
+mod reader;
+pub(crate) mod registry;
+mod request;
+
+pub use reader::SubscriptionStream;
+pub use request::ValidSubscription;
+
+use std::sync::Arc;
+
+use tidemark_proto::{ApiError, v1};
+use tidemark_raft::environment::Executor;
+use tidemark_state_machine::{
+    Boundary, LeaseName, PositionRejection,
+    command::PositionCommit,
+    positions::{self, PositionReader},
+    read::Asked,
+    seeded,
+};
+use tidemark_storage::{BoundaryHash, EventId, Position};
+use tokio::time::Instant;
+
+use self::{
+    committer::Committer,
+    connectivity::QuorumWatch,
+    exclusive_name::ExclusiveName,
+    reader::{Cursor, Reader},
+    registry::{Registration, Registry},
+};
+use crate::{
+    lease_holder::LeaseHolder,
+    reads::{ReadLevel, StateReader},
+    write_path::Router,
+};
+
+/// A duty needs no sign of life.
+const FOLLOW_HEARTBEAT: std::time::Duration = std::time::Duration::from_secs(60);
+
+/// What all subscriptions of a node share.
+pub(crate) struct Subscriptions {
+    reads: Arc<StateReader>,
+    registry: Arc<Registry>,
+    leases: LeaseHolder,
+    committer: Committer,
+    quorum: QuorumWatch,
+    background: Arc<dyn Executor>,
+}
+
+/// The life of a boundary that somebody is subscribed to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Subject {
+    pub(crate) boundary: String,
+    incarnation: EventId,
+}
+
+impl Subject {
+    fn hash(&self) -> BoundaryHash {
+        BoundaryHash::of(&self.boundary)
+    }
+
+    fn deleted(&self) -> ApiError {
+        ApiError::BoundaryDeleted { boundary: self.boundary.clone() }
+    }
+}
+
+impl Subscriptions {
+    pub(crate) fn new(
+        reads: Arc<StateReader>,
+        router: Arc<Router>,
+        background: Arc<dyn Executor>,
+        leases: LeaseHolder,
+    ) -> Self {
+        Self {
+            registry: Arc::default(),
+            leases,
+            committer: Committer::start(router, &*background),
+            quorum: QuorumWatch::new(reads.raft().clone(), Arc::clone(&background)),
+            background,
+            reads,
+        }
+    }
+
+    pub(crate) fn registry(&self) -> &Registry {
+        &self.registry
+    }
+
+    /// Opens a subscription. `shown_query` is its query as the subscriber sent it, for listings.
+    pub(crate) async fn subscribe(
+        &self,
+        incarnation: EventId,
+        shown_query: Option<v1::Query>,
+        wanted: &ValidSubscription,
+        deadline: Instant,
+    ) -> Result<SubscriptionStream, ApiError> {
+        let subject = Subject { boundary: wanted.boundary.clone(), incarnation };
+        let name = match &wanted.subscriber {
+            Some(name) => match self.take_name(&subject, name, deadline).await {
+                Ok(name) => Some(name),
+                Err(error) => {
+                    // The name may be refused in an earlier incarnation only.
+                    if self.reads.raft().read_barrier(deadline).await.is_ok() {
+                        self.check_current(&subject, deadline).await?;
+                    }
+                    return Err(error);
+                }
+            },
+            None => None,
+        };
+        // Before the first look, so that no change falls between the two.
+        let listener = self.reads.raft().listen(subject.hash());
+        let after = self.begin(wanted, &subject, deadline).await?;
+        self.check_current(&subject, deadline).await?;
+        let registration = Registration::new(
+            Arc::clone(&self.registry),
+            registry::Description {
+                subject: subject.clone(),
+                subscriber: wanted.subscriber.clone().unwrap_or_default(),
+                epoch: name.as_ref().map_or(0, |name| name.lease().epoch().get()),
+                started_at_ms: self.reads.clock().wall_ms(),
+                query: shown_query,
+            },
+            after,
+        );
+        let reader = Reader {
+            reads: Arc::clone(&self.reads),
+            subject,
+            asked: wanted.query.clone().map(|query| Arc::new(Asked::new(query))),
+            cursor: after.map_or(Cursor::Latest, Cursor::behind),
+            listener,
+            name,
+            quorum: match wanted.level {
+                ReadLevel::Local => None,
+                ReadLevel::AtLeast(_) => Some(self.quorum.join(wanted.resume)),
+                ReadLevel::Linearizable => Some(self.quorum.join(true)),
+            },
+            heartbeat: wanted.heartbeat,
+            registration: Some(registration),
+        };
+        Ok(reader.into_stream(after))
+    }
+
+    /// Checks that no other incarnation has followed, as far as this node has applied.
+    async fn check_current(&self, subject: &Subject, deadline: Instant) -> Result<(), ApiError> {
+        let current = self
+            .reads
+            .read(&subject.boundary, ReadLevel::Local, deadline, |_, boundary| Ok(boundary.incarnation));
+        if current.await?.0 == subject.incarnation { Ok(()) } else { Err(subject.deleted()) }
+    }
+
+    /// The events of a boundary behind `after` as this node applies them, for a duty of the node itself.
+    pub(crate) fn follow(&self, boundary: &Boundary, after: Position) -> SubscriptionStream {
+        let reader = Reader {
+            reads: Arc::clone(&self.reads),
+            subject: Subject {
+                boundary: boundary.definition.name.clone(),
+                incarnation: boundary.incarnation,
+            },
+            asked: None,
+            cursor: Cursor::behind(after),
+            listener: self.reads.raft().listen(boundary.hash()),
+            name: None,
+            quorum: None,
+            heartbeat: FOLLOW_HEARTBEAT,
+            registration: None,
+        };
+        reader.into_stream(Some(after))
+    }
+
+    /// The position that is kept for a reader, as of everything that was stored before the call.
+    async fn committed(
+        &self,
+        boundary: &str,
+        reader: PositionReader,
+        deadline: Instant,
+    ) -> Result<Option<Position>, ApiError> {
+        let found =
+            self.reads.read(boundary, ReadLevel::Linearizable, deadline, move |snapshot, boundary| {
+                positions::committed(snapshot, boundary.hash(), &reader)
+            });
+        Ok(found.await?.0.map(|committed| committed.position))
+    }
+
+    /// Stores the position of a subscriber or a relay. Returns the stored position, or why apply rejected it.
+    pub(crate) async fn commit(
+        &self,
+        commit: PositionCommit,
+        deadline: Instant,
+    ) -> Result<Result<Position, PositionRejection>, ApiError> {
+        self.committer.commit(commit, deadline).await
+    }
+
+    /// The place behind which a subscription begins, once this node has what it is to be based on; nothing: at the latest
+    /// match.
+    async fn begin(
+        &self,
+        wanted: &ValidSubscription,
+        subject: &Subject,
+        deadline: Instant,
+    ) -> Result<Option<Position>, ApiError> {
+        let Some(name) = wanted.subscriber.clone().filter(|_| wanted.resume) else {
+            if !seeded!(SubscribesWithoutBarrier) {
+                self.reads.fresh_enough(wanted.level, deadline).await?;
+            }
+            return Ok(wanted.after);
+        };
+        let reader = PositionReader::Subscriber(name);
+        // Whoever had the name before may have committed at another node a moment ago.
+        if let ReadLevel::AtLeast(_) = wanted.level {
+            self.reads.fresh_enough(wanted.level, deadline).await?;
+        }
+        Ok(self.committed(&subject.boundary, reader, deadline).await?.or(wanted.after))
+    }
+
+    /// Makes sure that nobody else in the cluster is subscribed under this name.
+    async fn take_name(
+        &self,
+        subject: &Subject,
+        name: &str,
+        deadline: Instant,
+    ) -> Result<ExclusiveName, ApiError> {
+        let lease = LeaseName::subscriber(subject.hash(), subject.incarnation, name);
+        let executor = Arc::clone(&self.background);
+        ExclusiveName::take(lease, &self.registry, self.leases.clone(), executor, deadline).await
+    }
+}

@@ -1,0 +1,486 @@
+//! One subscription: a cursor over the boundary that moves on as events are taken.
+//!
+//! **Invariants**: the cursor has one owner. A batch is checked whole before any of it is sent: the first row may be the
+//! cursor's own, every other one must be further on. The next batch is read while the one before is being sent, and no
+//! other one, so a subscriber that is slow costs one batch and is never dropped for it. A wake-up is taken before the read
+//! that it is for.
+
+use std::{pin::Pin, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures::{
+    FutureExt, StreamExt,
+    future::{BoxFuture, MaybeDone, maybe_done},
+    stream::BoxStream,
+};
+use tidemark_proto::{ApiError, v1};
+use tidemark_raft::wake_ups::Listener;
+use tidemark_state_machine::{
+    Boundary,
+    read::{self, Asked, Page, PageRequest},
+    seeded,
+};
+use tidemark_storage::{Direction, EventKey, Position, Snapshot};
+use tokio::time::Instant;
+
+use super::{Subject, connectivity::InQuorum, exclusive_name::ExclusiveName, registry::Registration};
+use crate::{
+    convert::{errors, event_batch, position_to_message},
+    reads::{ReadLevel, StateReader},
+};
+
+/// Messages of a subscription. An error is the last item.
+pub type SubscriptionStream = BoxStream<'static, Result<v1::CatchUpSubscribeToEventsResponse, ApiError>>;
+
+/// Events of one batch, at most.
+const BATCH_EVENTS: usize = 1_000;
+
+/// Bytes of the events of one batch, at most, unless one event has more.
+const BATCH_BYTES: usize = 256 << 10;
+
+/// A reader that was not woken looks all the same after this long: a wake-up that was lost costs no more.
+const WATCHDOG: Duration = Duration::from_secs(10);
+
+/// Signs of life and looks of all subscriptions fall on the same moments, so that one wake-up of a thread and one write
+/// to a connection serve many of them.
+const TOGETHER: Duration = Duration::from_millis(500);
+
+/// A view of the local state is there at once, so this only bounds a node that hangs.
+const VIEW_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Where a subscription is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cursor {
+    /// The latest match is to be looked for.
+    Latest,
+    /// Among everything that comes in order.
+    Behind {
+        /// The next read begins here, itself included.
+        from: Position,
+        /// Everything up to here was sent, or does not match.
+        seen: Position,
+    },
+}
+
+impl Cursor {
+    pub(super) fn behind(position: Position) -> Self {
+        Self::Behind { from: position, seen: position }
+    }
+}
+
+/// A subscription that runs.
+pub(super) struct Reader {
+    pub(super) reads: Arc<StateReader>,
+    pub(super) subject: Subject,
+    pub(super) asked: Option<Arc<Asked>>,
+    pub(super) cursor: Cursor,
+    pub(super) listener: Listener,
+    pub(super) name: Option<ExclusiveName>,
+    /// Absent if it does not matter.
+    pub(super) quorum: Option<InQuorum>,
+    pub(super) heartbeat: Duration,
+    /// Absent if it is nobody's who could be shown.
+    pub(super) registration: Option<Registration>,
+}
+
+impl Reader {
+    /// Runs it as it is asked for messages; the first one says that it has begun behind `after`.
+    pub(super) fn into_stream(self, after: Option<Position>) -> SubscriptionStream {
+        let started = v1::SubscriptionStarted {
+            node_id: self.reads.raft().identity().node_id,
+            after_position: after.map(position_to_message),
+            epoch: self.name.as_ref().map_or(0, |name| name.lease().epoch().get()),
+        };
+        let first = v1::catch_up_subscribe_to_events_response::Item::Started(started);
+        let now = Instant::now();
+        let running = Running {
+            reader: self,
+            due: Some(first),
+            ahead: None,
+            is_behind: true,
+            must_read: true,
+            heartbeat_at: now,
+            look_at: now,
+        };
+        let messages = futures::stream::unfold(Some(running), |running| async {
+            let mut running = running?;
+            match running.next().await {
+                Ok(item) => {
+                    let message = v1::CatchUpSubscribeToEventsResponse { item: Some(item) };
+                    Some((Ok(message), Some(running)))
+                }
+                Err(error) => Some((Err(error), None)),
+            }
+        });
+        messages.boxed()
+    }
+}
+
+type Item = v1::catch_up_subscribe_to_events_response::Item;
+
+struct Running {
+    reader: Reader,
+    /// To be sent next, whatever else there is.
+    due: Option<Item>,
+    /// The next look, which goes on while what the one before found is being sent.
+    ahead: Option<Pin<Box<MaybeDone<Looking>>>>,
+    /// Since it has last been told that it has everything, more came than one batch.
+    is_behind: bool,
+    must_read: bool,
+    /// If nothing is sent until then.
+    heartbeat_at: Instant,
+    /// If nothing is read until then.
+    look_at: Instant,
+}
+
+/// What a look at the state found, and where the cursor is behind it.
+struct Look {
+    cursor: Cursor,
+    /// Everything up to here was looked at.
+    reached: Position,
+    events: usize,
+    /// Absent if nothing is for the subscriber.
+    batch: Option<v1::EventBatch>,
+    /// Whether nothing more is visible in that view.
+    is_all: bool,
+    /// Of that view.
+    clock_ms: u64,
+}
+
+type Looking = BoxFuture<'static, Result<Look, ApiError>>;
+
+impl Look {
+    /// A batch is checked whole before any of it is sent.
+    fn new(mut cursor: Cursor, page: Page, clock_ms: u64) -> Result<Self, ApiError> {
+        let (reached, is_all) = (cursor.reached(&page), page.next.is_none());
+        let rows = cursor.advance(page)?;
+        let events = rows.len();
+        let batch = (events > 0).then(|| event_batch::batch(rows)).transpose();
+        let batch = batch.map_err(|fault| errors::fault(&fault))?;
+        Ok(Self { cursor, reached, events, batch, is_all, clock_ms })
+    }
+}
+
+impl Running {
+    /// The next message, as soon as there is one.
+    async fn next(&mut self) -> Result<Item, ApiError> {
+        loop {
+            self.reader.check()?;
+            if let Some(item) = self.due.take() {
+                self.sent();
+                return Ok(item);
+            }
+            if let Some(item) = self.heartbeat() {
+                return Ok(item);
+            }
+            if !self.must_read {
+                self.wait().await?;
+                continue;
+            }
+            if let Some(batch) = self.read().await? {
+                self.sent();
+                return Ok(Item::Events(batch));
+            }
+        }
+    }
+
+    fn sent(&mut self) {
+        self.heartbeat_at = self.together(self.reader.heartbeat);
+    }
+
+    /// About `after` from now, and never later.
+    fn together(&self, after: Duration) -> Instant {
+        let at = self.reader.reads.clock().monotonic() + after;
+        let early = Duration::from_millis((at.as_millis() % TOGETHER.as_millis()) as u64);
+        Instant::now() + if early * 8 <= after { after - early } else { after }
+    }
+
+    fn heartbeat(&mut self) -> Option<Item> {
+        let Cursor::Behind { seen, .. } = self.reader.cursor else { return None };
+        (Instant::now() >= self.heartbeat_at).then(|| {
+            self.sent();
+            Item::Heartbeat(v1::Heartbeat { position: Some(position_to_message(seen)) })
+        })
+    }
+
+    /// Waits until there may be something to read or to send.
+    async fn wait(&mut self) -> Result<(), ApiError> {
+        tokio::select! {
+            () = self.reader.listener.woken() => self.must_read = true,
+            () = tokio::time::sleep_until(self.look_at.min(self.heartbeat_at)) => {
+                self.must_read = Instant::now() >= self.look_at;
+            }
+            error = ended(&self.reader.reads, &self.reader.name, &mut self.reader.quorum) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Reads a batch; nothing if none of it is for the subscriber.
+    async fn read(&mut self) -> Result<Option<v1::EventBatch>, ApiError> {
+        let look = match self.ahead.take() {
+            Some(mut ahead) => {
+                ahead.as_mut().await;
+                ahead.as_mut().take_output().expect("it was just waited for")?
+            }
+            None => {
+                self.begins_to_read();
+                self.reader.look().await?
+            }
+        };
+        // The boundary or the lease may have gone while the batch was read.
+        self.reader.check()?;
+        self.reader.cursor = look.cursor;
+        if let Some(registration) = &self.reader.registration {
+            registration.advanced(look.reached, look.events);
+        }
+        self.must_read = !look.is_all;
+        self.is_behind |= !look.is_all;
+        if look.is_all {
+            if std::mem::take(&mut self.is_behind) {
+                let position = Some(position_to_message(look.reached));
+                self.due = Some(Item::CaughtUp(v1::CaughtUp { position, clock_ms: look.clock_ms }));
+            }
+        } else if let Cursor::Behind { from, .. } = look.cursor {
+            self.begins_to_read();
+            let mut ahead = Box::pin(maybe_done(self.reader.look_from(from)));
+            // It begins when it is first asked for.
+            let _ = futures::poll!(ahead.as_mut());
+            self.ahead = Some(ahead);
+        }
+        Ok(look.batch)
+    }
+
+    fn begins_to_read(&mut self) {
+        self.reader.listener.take();
+        self.look_at = self.together(WATCHDOG);
+    }
+}
+
+/// Waits until the subscription must end, and says why.
+async fn ended(reads: &StateReader, name: &Option<ExclusiveName>, quorum: &mut Option<InQuorum>) -> ApiError {
+    let lost = async {
+        match name {
+            Some(name) if !seeded!(ServesWithoutLease) => name.lease().lost().await,
+            Some(_) | None => std::future::pending().await,
+        }
+    };
+    let cut_off = async {
+        match quorum {
+            Some(quorum) => quorum.cut_off().await,
+            None => std::future::pending().await,
+        }
+    };
+    tokio::select! {
+        () = reads.stopping() => ApiError::Stopping,
+        () = lost => ApiError::LeaseLost,
+        () = cut_off => ApiError::NoQuorum,
+    }
+}
+
+impl Reader {
+    /// Whether the subscription may go on.
+    fn check(&self) -> Result<(), ApiError> {
+        if self.reads.is_stopping() {
+            return Err(ApiError::Stopping);
+        }
+        if self.name.as_ref().is_some_and(|name| !name.lease().is_valid()) && !seeded!(ServesWithoutLease) {
+            return Err(ApiError::LeaseLost);
+        }
+        if self.quorum.as_ref().is_some_and(InQuorum::is_cut_off) {
+            return Err(ApiError::NoQuorum);
+        }
+        let lives = self.reads.is_active(&self.subject.boundary, self.subject.incarnation);
+        if lives { Ok(()) } else { Err(self.subject.deleted()) }
+    }
+
+    /// What comes next from where the cursor is.
+    async fn look(&self) -> Result<Look, ApiError> {
+        match self.cursor {
+            Cursor::Latest => self.latest().await,
+            Cursor::Behind { from, .. } => self.look_from(from).await,
+        }
+    }
+
+    /// What comes next from `from` on. The batch is made where it is read, so that sending the one before is not held up.
+    fn look_from(&self, from: Position) -> Looking {
+        let cursor = self.cursor;
+        let request = PageRequest {
+            from: Some(from),
+            until: None,
+            direction: Direction::Ascending,
+            count_max: BATCH_EVENTS,
+            bytes_max: BATCH_BYTES,
+        };
+        let look = self.view(request, move |page, clock_ms| Look::new(cursor, page, clock_ms));
+        async { look.await? }.boxed()
+    }
+
+    /// The latest match as a batch of its own, which ends where the first view ended.
+    async fn latest(&self) -> Result<Look, ApiError> {
+        let mut request = PageRequest {
+            from: None,
+            until: None,
+            direction: Direction::Descending,
+            count_max: 1,
+            bytes_max: BATCH_BYTES,
+        };
+        let (mut page, clock_ms) = self.view(request, |page, clock_ms| (page, clock_ms)).await?;
+        let frontier = page.frontier;
+        while page.events.is_empty()
+            && let Some(next) = page.next
+        {
+            request.from = Some(next);
+            self.check()?;
+            page = self.view(request, |page, _| page).await?;
+        }
+        Look::new(Cursor::Latest, Page { next: None, frontier, ..page }, clock_ms)
+    }
+
+    /// Reads a page and gives what `make` makes of it and of the clock of its view.
+    fn view<T: Send + 'static>(
+        &self,
+        request: PageRequest,
+        make: impl Fn(Page, u64) -> T + Send + Sync + 'static,
+    ) -> BoxFuture<'static, Result<T, ApiError>> {
+        let (reads, subject, asked) = (Arc::clone(&self.reads), self.subject.clone(), self.asked.clone());
+        let (budget, beginnings) = (reads.read_budgets(), reads.first_visible());
+        let incarnation = subject.incarnation;
+        let job = move |snapshot: &dyn Snapshot, boundary: &Boundary| {
+            if boundary.incarnation != incarnation {
+                return Ok(None);
+            }
+            let clock_ms = read::clock_ms(snapshot)?;
+            let page =
+                beginnings.read_events(snapshot, boundary, &request, asked.as_deref(), &mut budget())?;
+            Ok(Some(make(page, clock_ms)))
+        };
+        let reading = async move {
+            let deadline = Instant::now() + VIEW_TIMEOUT;
+            match reads.read(&subject.boundary, ReadLevel::Local, deadline, job).await {
+                Ok((Some(made), _)) => Ok(made),
+                Ok((None, _))
+                | Err(
+                    ApiError::BoundaryInactive { .. }
+                    | ApiError::BoundaryUnknown { .. }
+                    | ApiError::BoundaryProvisioning { .. },
+                ) => Err(subject.deleted()),
+                Err(error) => Err(error),
+            }
+        };
+        reading.boxed()
+    }
+}
+
+impl Cursor {
+    /// Everything up to here will have been sent, or does not match, once `page` has been taken.
+    fn reached(self, page: &Page) -> Position {
+        let before = match self {
+            Self::Latest => Position::START,
+            Self::Behind { seen, .. } => seen,
+        };
+        let last = page.events.last().map_or(before, |(key, _)| key.position());
+        let mut looked_at = page.next.map_or(page.frontier, right_before);
+        if seeded!(CursorAhead) {
+            looked_at.prepare_position += 1;
+        }
+        before.max(last).max(looked_at)
+    }
+
+    /// The rows of `page` that are to be sent; the cursor is behind them then.
+    fn advance(&mut self, page: Page) -> Result<Vec<(EventKey, Bytes)>, ApiError> {
+        let reached = self.reached(&page);
+        let (mut last, mut is_first) = match *self {
+            Self::Latest => (Position::NONE, false),
+            Self::Behind { seen, .. } => (seen, true),
+        };
+        let mut rows = Vec::with_capacity(page.events.len());
+        for (key, value) in page.events {
+            let position = key.position();
+            let is_own = std::mem::take(&mut is_first) && position == last;
+            if is_own {
+                continue;
+            }
+            if position <= last {
+                tracing::error!(?position, ?last, "a batch of a subscription is out of order");
+                return Err(ApiError::Internal { what: "read events in their order".to_owned() });
+            }
+            last = position;
+            rows.push((key, value));
+        }
+        *self = Self::Behind { from: page.next.unwrap_or(reached), seen: reached };
+        Ok(rows)
+    }
+}
+
+/// The last place before `position`. Ids begin at 1.
+fn right_before(position: Position) -> Position {
+    Position { prepare_position: (position.prepare_position - 1).max(0), ..position }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+    use tidemark_proto::record::StoredEvent;
+    use tidemark_storage::BoundaryHash;
+
+    use super::*;
+
+    fn at(commit_position: i64, prepare_position: i64) -> Position {
+        Position { commit_position, prepare_position }
+    }
+
+    fn page(positions: &[(i64, i64)], next: Option<Position>, frontier: Position) -> Page {
+        let row = |&(commit, prepare): &(i64, i64)| {
+            let key = EventKey::at(BoundaryHash(1), at(commit, prepare));
+            (key, Bytes::from(StoredEvent::default().encode_to_vec()))
+        };
+        Page { events: positions.iter().map(row).collect(), next, frontier }
+    }
+
+    fn sent(cursor: &mut Cursor, page: Page) -> Vec<Position> {
+        let rows = cursor.advance(page).expect("the page is in order");
+        rows.iter().map(|(key, _)| key.position()).collect()
+    }
+
+    #[test]
+    fn the_event_at_the_cursor_is_left_out_and_the_cursor_ends_at_the_frontier() {
+        let mut cursor = Cursor::behind(at(5, 5));
+        assert_eq!(sent(&mut cursor, page(&[(5, 5), (6, 6)], None, at(9, 8))), [at(6, 6)]);
+        assert_eq!(cursor, Cursor::behind(at(9, 8)));
+    }
+
+    #[test]
+    fn a_page_that_ended_early_goes_on_at_its_next_one() {
+        let mut cursor = Cursor::behind(at(5, 5));
+        assert_eq!(sent(&mut cursor, page(&[(6, 6)], Some(at(7, 9)), at(9, 20))), [at(6, 6)]);
+        assert_eq!(cursor, Cursor::Behind { from: at(7, 9), seen: at(7, 8) });
+        assert_eq!(sent(&mut cursor, page(&[(7, 9)], None, at(9, 20))), [at(7, 9)]);
+        assert_eq!(cursor, Cursor::behind(at(9, 20)));
+    }
+
+    #[test]
+    fn a_cursor_that_is_ahead_of_the_view_stays_where_it_is() {
+        let mut cursor = Cursor::behind(at(50, 50));
+        assert_eq!(sent(&mut cursor, page(&[], None, at(9, 8))), []);
+        assert_eq!(cursor, Cursor::behind(at(50, 50)));
+    }
+
+    #[test]
+    fn a_page_out_of_order_sends_nothing_and_moves_nothing() {
+        for wrong in [&[(4, 4)][..], &[(6, 6), (6, 6)], &[(7, 7), (6, 6)], &[(6, 6), (5, 5)]] {
+            let mut cursor = Cursor::behind(at(5, 5));
+            assert!(cursor.advance(page(wrong, None, at(9, 8))).is_err(), "{wrong:?}");
+            assert_eq!(cursor, Cursor::behind(at(5, 5)));
+        }
+    }
+
+    #[test]
+    fn the_latest_match_is_sent_once_and_the_rest_comes_behind_the_frontier() {
+        let mut cursor = Cursor::Latest;
+        assert_eq!(sent(&mut cursor, page(&[(3, 3)], None, at(9, 8))), [at(3, 3)]);
+        assert_eq!(cursor, Cursor::behind(at(9, 8)));
+        let mut cursor = Cursor::Latest;
+        assert_eq!(sent(&mut cursor, page(&[], None, at(9, 8))), []);
+        assert_eq!(cursor, Cursor::behind(at(9, 8)));
+    }
+}

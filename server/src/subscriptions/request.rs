@@ -1,0 +1,27 @@
+//! What a subscriber asks for.
+
+use std::time::Duration;
+
+use tidemark_state_machine::query::Query;
+use tidemark_storage::Position;
+
+use crate::reads::ReadLevel;
+
+/// A subscription that can begin once its boundary is known.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ValidSubscription {
+    /// The boundary's name.
+    pub boundary: String,
+    /// Which events; none: all of them.
+    pub query: Option<Query>,
+    /// It begins behind this; none: at the latest match.
+    pub after: Option<Position>,
+    /// Nobody else has this name at the same time.
+    pub subscriber: Option<String>,
+    /// How fresh the first look must be.
+    pub level: ReadLevel,
+    /// It begins behind what the store keeps for the name.
+    pub resume: bool,
+    /// When nothing else was sent for so long, a heartbeat is.
+    pub heartbeat: Duration,
+}

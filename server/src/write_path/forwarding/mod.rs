@@ -1,0 +1,7 @@
+//! Carries requests from a follower (`client`) to the leader (`server`), and the answers back.
+
+mod client;
+mod server;
+
+pub(super) use client::Forwarder;
+pub use server::accept;

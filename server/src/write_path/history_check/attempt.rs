@@ -1,0 +1,89 @@
+//! One attempt at a save with a context, on its way through the check and the sequencer.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
+use tidemark_proto::UnknownCause;
+use tokio::{sync::oneshot, time::Instant};
+
+use super::{lanes::Checked, repeats::Turn};
+use crate::write_path::{
+    request::{Answer, SubmitError},
+    sequencer::QUEUE_ANSWERS_WITHIN,
+};
+
+/// What an attempt came to.
+pub(super) enum Told {
+    /// The check ended it, or found no room in the queue behind it.
+    Checked(Checked),
+    /// Its context held, and this became of it in the queue and behind.
+    Answered(Result<Answer, SubmitError>),
+}
+
+/// Goes with the save, so that nobody has to wake up between the check and the answer.
+pub(in crate::write_path) struct Attempt {
+    deadline: Instant,
+    told: oneshot::Sender<(Told, Option<Turn>)>,
+    is_queued: Arc<AtomicBool>,
+    /// Comes back with the answer, and goes on to the next attempt if the caller has gone away.
+    turn: Option<Turn>,
+}
+
+impl Attempt {
+    /// A new attempt, and who waits for it.
+    pub(super) fn new(deadline: Instant, turn: Option<Turn>) -> (Self, Waiting) {
+        let (told, answer) = oneshot::channel();
+        let is_queued = Arc::new(AtomicBool::new(false));
+        let waiting = Waiting { deadline, answer, is_queued: Arc::clone(&is_queued) };
+        (Self { deadline, told, is_queued, turn }, waiting)
+    }
+
+    pub(in crate::write_path) fn deadline(&self) -> Instant {
+        self.deadline
+    }
+
+    /// The save is about to be queued: from now on only the sequencer knows what becomes of it.
+    pub(super) fn queued(&self) {
+        self.is_queued.store(true, Ordering::Release);
+    }
+
+    /// Nobody waits any more.
+    pub(in crate::write_path) fn is_given_up(&self) -> bool {
+        self.told.is_closed()
+    }
+
+    pub(super) fn tell(self, told: Told) {
+        // The caller may have gone away.
+        let _ = self.told.send((told, self.turn));
+    }
+
+    pub(in crate::write_path) fn answer(self, answer: Result<Answer, SubmitError>) {
+        self.tell(Told::Answered(answer));
+    }
+}
+
+/// Waits for an [`Attempt`].
+pub(super) struct Waiting {
+    deadline: Instant,
+    answer: oneshot::Receiver<(Told, Option<Turn>)>,
+    is_queued: Arc<AtomicBool>,
+}
+
+impl Waiting {
+    pub(super) async fn answer(self) -> (Told, Option<Turn>) {
+        // The queue answers at the deadline; an entry in flight answers late or never.
+        let answered = tokio::time::timeout_at(self.deadline + QUEUE_ANSWERS_WITHIN, self.answer).await;
+        let error = match answered {
+            Ok(Ok(told)) => return told,
+            Ok(Err(_)) if self.is_queued.load(Ordering::Acquire) => {
+                SubmitError::Unknown(UnknownCause::Stopping)
+            }
+            Ok(Err(_)) => SubmitError::Stopping,
+            Err(_) if self.is_queued.load(Ordering::Acquire) => SubmitError::Unknown(UnknownCause::Deadline),
+            Err(_) => SubmitError::Expired,
+        };
+        (Told::Answered(Err(error)), None)
+    }
+}

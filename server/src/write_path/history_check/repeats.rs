@@ -1,0 +1,114 @@
+//! One attempt at a time under an idempotency key: a repeat waits for the attempt before it.
+//!
+//! Otherwise a repeat could be told that its context does not hold while the attempt before it, still on its way, is
+//! accepted afterwards.
+
+use std::{collections::HashMap, sync::Arc};
+
+use parking_lot::Mutex;
+use tidemark_state_machine::seeded;
+use tokio::{sync::oneshot, time::Instant};
+
+use crate::write_path::sequencer::IdempotencyKey;
+
+/// The keys that an attempt is under way for, with those who wait for their turn.
+#[derive(Default)]
+pub(super) struct Repeats {
+    waiting: Mutex<HashMap<IdempotencyKey, Vec<oneshot::Sender<()>>>>,
+}
+
+/// The turn of one attempt. Dropping it lets the next one go on.
+pub(super) struct Turn {
+    repeats: Arc<Repeats>,
+    key: IdempotencyKey,
+}
+
+impl Repeats {
+    /// Waits for the turn under `key`; none if it does not come before `deadline`.
+    pub(super) async fn enter(self: &Arc<Self>, key: IdempotencyKey, deadline: Instant) -> Option<Turn> {
+        let own = || Turn { repeats: Arc::clone(self), key };
+        if seeded!(RepeatsOverlap) {
+            return Some(own());
+        }
+        let mut turn = {
+            let mut waiting = self.waiting.lock();
+            match waiting.get_mut(&key) {
+                None => {
+                    waiting.insert(key, Vec::new());
+                    return Some(own());
+                }
+                Some(others) => {
+                    let (sender, turn) = oneshot::channel();
+                    others.push(sender);
+                    turn
+                }
+            }
+        };
+        match tokio::time::timeout_at(deadline, &mut turn).await {
+            Ok(Ok(())) => Some(own()),
+            Ok(Err(_)) => None,
+            Err(_) => {
+                turn.close();
+                // It may have come in the last moment; then it is to be handed on.
+                turn.try_recv().ok().map(|()| own())
+            }
+        }
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        let mut waiting = self.repeats.waiting.lock();
+        let Some(others) = waiting.get_mut(&self.key) else { return };
+        while !others.is_empty() {
+            if others.remove(0).send(()).is_ok() {
+                return;
+            }
+        }
+        waiting.remove(&self.key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    const KEY: IdempotencyKey = (1, [2; 16]);
+
+    fn soon() -> Instant {
+        Instant::now() + Duration::from_secs(1)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn turns_are_taken_one_after_another_and_keys_do_not_wait_for_each_other() {
+        let repeats = Arc::new(Repeats::default());
+        let first = repeats.enter(KEY, soon()).await.expect("nobody is there");
+        let other = repeats.enter((1, [3; 16]), soon()).await.expect("nobody is there");
+        assert!(repeats.enter(KEY, soon()).await.is_none(), "the first one is still there");
+        let second = repeats.enter(KEY, soon());
+        let release = async {
+            tokio::task::yield_now().await;
+            drop(first);
+        };
+        let (second, ()) = tokio::join!(second, release);
+        drop(second.expect("the first one has left"));
+        drop(other);
+        assert!(repeats.waiting.lock().is_empty(), "nothing is remembered");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn who_gave_up_is_passed_over() {
+        let repeats = Arc::new(Repeats::default());
+        let first = repeats.enter(KEY, soon()).await.expect("nobody is there");
+        assert!(repeats.enter(KEY, Instant::now() + Duration::from_millis(1)).await.is_none());
+        let waiting = repeats.enter(KEY, soon());
+        let release = async {
+            tokio::task::yield_now().await;
+            drop(first);
+        };
+        let (turn, ()) = tokio::join!(waiting, release);
+        assert!(turn.is_some());
+    }
+}

@@ -1,0 +1,113 @@
+//! A request on its way into the log.
+//!
+//! On the leader: `router → Checker → history_check → sequencer`. A request without a context skips the history check.
+//! On another node: `router → forwarding`, which reaches the leader's [`Checker`].
+
+mod clock;
+mod disk_space;
+mod forwarding;
+mod group_request;
+mod history_check;
+mod request;
+mod router;
+mod sequencer;
+
+pub use clock::ClockOptions;
+pub(crate) use clock::{LeaderClock, Leading};
+pub use forwarding::accept;
+pub use group_request::{GroupAnswer, GroupWork};
+pub use history_check::Options as CheckerOptions;
+pub(crate) use history_check::fields_that_help;
+pub use request::{Answer, SubmitError, Work};
+pub use router::Router;
+pub(crate) use router::api_error;
+pub(crate) use sequencer::feature_levels;
+pub use sequencer::{Options as SequencerOptions, Sequencer, SequencerStats, Single};
+
+use std::sync::Arc;
+
+use tidemark_raft::{Handle, environment::Environment};
+use tidemark_state_machine::{command::AppendRequest, read::HistoryCheck};
+use tokio::{sync::watch, time::Instant};
+
+use self::{history_check::HistoryChecker, sequencer::size};
+
+/// A cheap, cloneable handle: the way into the sequencer for saves with and without a context.
+#[derive(Clone)]
+pub struct Checker {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    raft: Handle,
+    sequencer: Sequencer,
+    history: HistoryChecker,
+}
+
+impl Checker {
+    /// Starts the check in front of `sequencer`.
+    pub fn start(
+        raft: Handle,
+        environment: &Environment,
+        sequencer: Sequencer,
+        options: CheckerOptions,
+    ) -> Self {
+        let history = HistoryChecker::start(raft.clone(), environment, sequencer.clone(), options);
+        Self { inner: Arc::new(Inner { raft, sequencer, history }) }
+    }
+
+    /// Counters of the sequencer since the start.
+    pub fn sequencer_stats(&self) -> &SequencerStats {
+        self.inner.sequencer.stats()
+    }
+
+    /// Requests that wait for an entry, and the bytes of those that wait or are in flight.
+    pub(crate) fn queue(&self) -> (usize, usize) {
+        self.inner.sequencer.queue()
+    }
+
+    /// The leadership under which this node stamps, if it does; changes are announced.
+    pub(crate) fn leading(&self) -> watch::Receiver<Option<Leading>> {
+        self.inner.sequencer.leading()
+    }
+
+    /// How far clocks are trusted.
+    pub(crate) fn clock_options(&self) -> &ClockOptions {
+        self.inner.sequencer.clock_options()
+    }
+
+    /// Submits `work` and waits for its answer. Only a leader takes work.
+    ///
+    /// # Errors
+    ///
+    /// [`SubmitError`]; anything but `Unknown` means that nothing was written.
+    pub async fn submit(&self, work: Work, deadline: Instant) -> Result<Answer, SubmitError> {
+        let _admission = if disk_space::needs_room(&work) {
+            match self.inner.raft.space().admit(size(&work) as u64, deadline).await {
+                Ok(admission) => Some(admission),
+                Err(refusal) => return Box::pin(self.refuse(work, refusal, deadline)).await,
+            }
+        } else {
+            None
+        };
+        match work {
+            Work::Append(request) if request.context.is_some() => {
+                Box::pin(self.inner.history.save(Arc::unwrap_or_clone(request), deadline)).await
+            }
+            Work::Append(_) | Work::Single(_) => self.inner.sequencer.submit(work, deadline).await,
+        }
+    }
+
+    /// Checks the context of `request` against the history by itself, for it takes long. `None`: the database cannot be read.
+    ///
+    /// # Errors
+    ///
+    /// [`SubmitError::Expired`], [`SubmitError::Stopping`].
+    pub async fn check_history(
+        &self,
+        request: AppendRequest,
+        deadline: Instant,
+    ) -> Result<Option<HistoryCheck>, SubmitError> {
+        self.inner.history.check_long(request, deadline).await
+    }
+}

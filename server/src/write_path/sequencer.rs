@@ -1,0 +1,312 @@
+//! Group commit: turns queued work into entries, one after another, under one leadership.
+//!
+//! One task submits all stamped proposals, in stamp order: it alone assigns event ids and time. It drains whatever
+//! is queued into one entry, without a timer, and keeps several entries in flight; while they are on their way
+//! the queue grows, so batches get larger exactly when they need to.
+
+pub(super) mod fair_queue;
+pub(crate) mod feature_levels;
+mod run;
+mod single;
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use tidemark_proto::UnknownCause;
+use tidemark_raft::{Handle, environment::Environment};
+use tidemark_state_machine::command::{AppendRequest, EventToAppend};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch},
+    time::Instant,
+};
+
+use self::run::{Run, Shared};
+use super::{
+    clock::{ClockOptions, Leading, monitor},
+    history_check::Attempt,
+    request::{Answer, SubmitError, Work},
+};
+use crate::telemetry::durations::seconds;
+
+pub use self::single::Single;
+
+/// Bounds of the queue and of entries; see `limits` and `sequencer` in the configuration.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Requests that wait.
+    pub queue_requests: usize,
+    /// Bytes of requests that wait or are in flight.
+    pub queue_bytes: usize,
+    /// Requests in one entry.
+    pub entry_requests: usize,
+    /// Events in one entry, unless one request has more.
+    pub entry_events: usize,
+    /// Bytes in one entry, unless one request has more.
+    pub entry_bytes: usize,
+    /// Bytes of an encoded entry, in any case.
+    pub max_entry_bytes: u64,
+    /// How long an entry waits for more requests; zero: not at all.
+    pub batch_delay: Duration,
+    /// Entries that are proposed and not yet applied.
+    pub entries_in_flight: usize,
+    /// When the outcome of an entry in flight is reported as unknown.
+    pub flush_timeout: Duration,
+    /// How far clocks are trusted.
+    pub clock: ClockOptions,
+}
+
+/// Figures of the sequencer since the start, for metrics.
+#[derive(Debug)]
+pub struct SequencerStats {
+    /// Requests that the sequencer has taken and not yet proposed.
+    queued: AtomicUsize,
+    /// Entries proposed.
+    pub entries: AtomicU64,
+    /// Requests in them.
+    pub requests: AtomicU64,
+    /// Events in them.
+    pub events: AtomicU64,
+    /// Saves in each entry that has some.
+    pub entry_saves: Histogram,
+    /// How long the save that waited longest for its entry did, in seconds.
+    pub queue_seconds: Histogram,
+    /// From the proposal of an entry until it is applied here, in seconds.
+    pub entry_seconds: Histogram,
+    /// How late the clock was moved when only time changed something, in seconds.
+    pub tick_lateness_seconds: Histogram,
+}
+
+impl Default for SequencerStats {
+    fn default() -> Self {
+        Self {
+            queued: AtomicUsize::default(),
+            entries: AtomicU64::default(),
+            requests: AtomicU64::default(),
+            events: AtomicU64::default(),
+            entry_saves: Histogram::new(exponential_buckets(1.0, 2.0, 11)),
+            queue_seconds: seconds(),
+            entry_seconds: seconds(),
+            tick_lateness_seconds: seconds(),
+        }
+    }
+}
+
+/// Who waits for an answer.
+enum Reply {
+    Caller(oneshot::Sender<Result<Answer, SubmitError>>),
+    /// The caller of a save whose context was checked on its way here.
+    Checked(Attempt),
+}
+
+impl Reply {
+    /// The caller may have gone away.
+    fn send(self, answer: Result<Answer, SubmitError>) {
+        match self {
+            Self::Caller(caller) => drop(caller.send(answer)),
+            Self::Checked(attempt) => attempt.answer(answer),
+        }
+    }
+
+    fn is_closed(&self) -> bool {
+        match self {
+            Self::Caller(caller) => caller.is_closed(),
+            Self::Checked(attempt) => attempt.is_given_up(),
+        }
+    }
+}
+
+/// A part of the byte budget.
+struct Room {
+    bytes: usize,
+    permit: OwnedSemaphorePermit,
+}
+
+/// Room for a save whose context is being checked. The next entry waits a moment for it.
+pub(super) struct Reserved {
+    room: Room,
+    _checking: Checking,
+}
+
+/// Counts a check as long as it lasts.
+struct Checking(Arc<AtomicUsize>);
+
+impl Checking {
+    fn begin(checks: &Arc<AtomicUsize>) -> Self {
+        checks.fetch_add(1, Relaxed);
+        Self(Arc::clone(checks))
+    }
+}
+
+impl Drop for Checking {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
+    }
+}
+
+struct Submission<W> {
+    work: W,
+    bytes: usize,
+    deadline: Instant,
+    queued_at: Instant,
+    reply: Reply,
+    /// Holds its part of the byte budget until the answer is there.
+    _permit: OwnedSemaphorePermit,
+}
+
+type QueuedSave = Submission<Arc<AppendRequest>>;
+
+/// A cheap, cloneable handle to the sequencer.
+#[derive(Clone)]
+pub struct Sequencer {
+    queue: mpsc::Sender<Submission<Work>>,
+    bytes: Arc<Semaphore>,
+    options: Arc<Options>,
+    stats: Arc<SequencerStats>,
+    /// Contexts that are being checked.
+    checks: Arc<AtomicUsize>,
+    leading: watch::Receiver<Option<Leading>>,
+}
+
+fn append_size(request: &AppendRequest) -> usize {
+    let context = request.context.as_ref().map_or(0, |context| context.encoded().len());
+    let event = |event: &EventToAppend| {
+        let fire_if = event.fire_if.as_ref().map_or(0, |fire_if| fire_if.encoded().len());
+        event.stored.len() + fire_if + 32
+    };
+    request.events.iter().map(event).sum::<usize>() + context + 64
+}
+
+pub(super) fn size(work: &Work) -> usize {
+    match work {
+        Work::Append(request) => append_size(request),
+        Work::Single(single) => single.size(),
+    }
+}
+
+impl Sequencer {
+    /// Starts the sequencer of the group behind `raft`.
+    pub fn start(raft: Handle, environment: &Environment, options: Options) -> Self {
+        let (queue, inbox) = mpsc::channel(options.queue_requests);
+        let options = Arc::new(options);
+        let stats = Arc::new(SequencerStats::default());
+        let checks = Arc::<AtomicUsize>::default();
+        let (leading, is_leading) = watch::channel(None);
+        monitor::start(raft.clone(), environment, options.clock.clone(), leading.clone());
+        let shared = Shared {
+            options: Arc::clone(&options),
+            stats: Arc::clone(&stats),
+            checks: Arc::clone(&checks),
+            leading,
+        };
+        let run = Run::new(raft, environment.clone(), shared, inbox);
+        environment.executor.spawn(Box::pin(run.run()));
+        let bytes = Arc::new(Semaphore::new(options.queue_bytes));
+        Self { queue, bytes, options, stats, checks, leading: is_leading }
+    }
+
+    /// Counters since the start.
+    pub fn stats(&self) -> &SequencerStats {
+        &self.stats
+    }
+
+    /// Requests that wait for an entry, and the bytes of those that wait or are in flight.
+    pub(crate) fn queue(&self) -> (usize, usize) {
+        let arriving = self.queue.max_capacity() - self.queue.capacity();
+        let bytes = self.options.queue_bytes - self.bytes.available_permits();
+        (self.stats.queued.load(Relaxed) + arriving, bytes)
+    }
+
+    /// The leadership under which this node stamps, if it does; changes are announced.
+    pub(crate) fn leading(&self) -> watch::Receiver<Option<Leading>> {
+        self.leading.clone()
+    }
+
+    /// How far clocks are trusted.
+    pub(crate) fn clock_options(&self) -> &ClockOptions {
+        &self.options.clock
+    }
+
+    /// Submits `work` and waits for its answer. Only a leader takes work.
+    ///
+    /// # Errors
+    ///
+    /// [`SubmitError`]; anything but `Unknown` means that nothing was written.
+    pub async fn submit(&self, work: Work, deadline: Instant) -> Result<Answer, SubmitError> {
+        let Room { bytes, permit } = self.reserve(size(&work), deadline).await?;
+        let (reply, answer) = oneshot::channel();
+        let (reply, queued_at) = (Reply::Caller(reply), Instant::now());
+        match tokio::time::timeout_at(deadline, self.queue.reserve()).await {
+            Ok(place) => {
+                let submission = Submission { work, bytes, deadline, queued_at, reply, _permit: permit };
+                place.map_err(|_| SubmitError::Stopping)?.send(submission);
+            }
+            Err(_) => return Err(self.full("queue_requests", self.options.queue_requests, 1)),
+        }
+        // The queue answers at the deadline; an entry in flight answers late or never.
+        match tokio::time::timeout_at(deadline + QUEUE_ANSWERS_WITHIN, answer).await {
+            Ok(answer) => answer.unwrap_or(Err(SubmitError::Unknown(UnknownCause::Stopping))),
+            Err(_) => Err(SubmitError::Unknown(UnknownCause::Deadline)),
+        }
+    }
+
+    /// Waits for the part of the byte budget that `request` takes.
+    pub(super) async fn reserve_for(
+        &self,
+        request: &AppendRequest,
+        deadline: Instant,
+    ) -> Result<Reserved, SubmitError> {
+        let room = self.reserve(append_size(request), deadline).await?;
+        Ok(Reserved { room, _checking: Checking::begin(&self.checks) })
+    }
+
+    async fn reserve(&self, bytes: usize, deadline: Instant) -> Result<Room, SubmitError> {
+        // A request larger than the whole budget may still pass, alone.
+        let budget = u32::try_from(bytes.min(self.options.queue_bytes)).unwrap_or(u32::MAX);
+        let permit = Arc::clone(&self.bytes).acquire_many_owned(budget);
+        match tokio::time::timeout_at(deadline, permit).await {
+            Ok(permit) => Ok(Room { bytes, permit: permit.map_err(|_| SubmitError::Stopping)? }),
+            Err(_) => Err(self.full("queue_bytes", self.options.queue_bytes, bytes)),
+        }
+    }
+
+    /// Queues a save whose context was checked, unless the queue is full.
+    pub(super) fn queue_checked(
+        &self,
+        request: AppendRequest,
+        reserved: Reserved,
+        attempt: Attempt,
+    ) -> Result<(), Attempt> {
+        let Ok(place) = self.queue.try_reserve() else { return Err(attempt) };
+        let Room { bytes, permit } = reserved.room;
+        place.send(Submission {
+            work: Work::Append(Arc::new(request)),
+            bytes,
+            deadline: attempt.deadline(),
+            queued_at: Instant::now(),
+            reply: Reply::Checked(attempt),
+            _permit: permit,
+        });
+        Ok(())
+    }
+
+    fn full(&self, limit: &'static str, maximum: usize, more: usize) -> SubmitError {
+        SubmitError::QueueFull { limit, maximum: maximum as u64, actual: (maximum + more) as u64 }
+    }
+}
+
+/// Queued work that is past its deadline is answered at least this often.
+pub(super) const QUEUE_ANSWERS_WITHIN: Duration = Duration::from_millis(100);
+
+/// Boundary hash and key hash.
+pub(super) type IdempotencyKey = (u64, [u8; 16]);
+
+/// The key that `request` may be repeated under.
+pub(super) fn idempotency_key(request: &AppendRequest) -> Option<IdempotencyKey> {
+    request.idempotency.map(|idempotency| (request.boundary.0, idempotency.key_hash))
+}

@@ -1,0 +1,420 @@
+//! The task that assigns event ids and time: what is queued, the leadership it is stamped under, and the clock.
+
+mod completion;
+mod entries;
+mod quorum;
+
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use tidemark_raft::{
+    Handle, Leadership, Progress, environment::Environment, error::ProposeError, types::LogId,
+};
+use tidemark_state_machine::{
+    Command, Outcome,
+    command::{AppendRequest, Tick},
+    schedule::{self, Passed},
+    seeded,
+};
+use tidemark_storage::EventId;
+use tokio::{
+    sync::{mpsc, watch},
+    time::Instant,
+};
+
+use self::{entries::Entry, quorum::Quorum};
+use super::{
+    IdempotencyKey, Options, QUEUE_ANSWERS_WITHIN, QueuedSave, SequencerStats, Single, Submission,
+    fair_queue::FairQueue, idempotency_key,
+};
+use crate::write_path::{
+    clock::{LeaderClock, Leading, monitor},
+    request::{SubmitError, Work},
+};
+
+/// Longest sleep of an idle sequencer.
+const IDLE: Duration = Duration::from_secs(3600);
+
+/// Between two ticks, at least: what comes due in between happens together, late by half of it on average.
+const TICK_PAUSE: Duration = Duration::from_millis(3);
+
+/// An entry that consensus refused, for it could not know whether it still leads, is proposed again after this
+/// long.
+const REFUSED_PAUSE: Duration = Duration::from_millis(10);
+
+/// How often a new leader looks whether it has heard enough clocks.
+const CLOCKS_LOOK: Duration = Duration::from_millis(10);
+
+/// A leadership that does not stamp yet, because clocks of others are to be heard first.
+#[derive(Clone, Copy)]
+struct Beginning {
+    term: u64,
+    /// Then it goes by what there is.
+    until: Instant,
+}
+
+/// What a leadership stamps with.
+pub(super) struct Stamp {
+    term: u64,
+    next_id: EventId,
+    clock: LeaderClock,
+}
+
+impl Stamp {
+    /// Later than all before it, unless the clock was moved by somebody else.
+    pub(super) fn time_ms(&mut self) -> u64 {
+        self.clock.stamp()
+    }
+
+    /// The first of `count` ids that nobody else gets.
+    pub(super) fn take_ids(&mut self, count: u64) -> EventId {
+        let first = self.next_id;
+        self.next_id = first.checked_add(count).unwrap_or(EventId::MAX);
+        first
+    }
+}
+
+enum Cargo {
+    Appends(Vec<QueuedSave>),
+    Command(Box<Submission<Single>>),
+    Tick,
+}
+
+impl Cargo {
+    fn saves(&self) -> usize {
+        match self {
+            Self::Appends(submissions) => submissions.len(),
+            Self::Command(_) | Self::Tick => 0,
+        }
+    }
+}
+
+struct Landed {
+    term: u64,
+    cargo: Cargo,
+    result: Result<(LogId, Outcome), ProposeError>,
+}
+
+/// What the task has in common with the handles.
+pub(super) struct Shared {
+    pub(super) options: Arc<Options>,
+    pub(super) stats: Arc<SequencerStats>,
+    /// Contexts that are being checked.
+    pub(super) checks: Arc<AtomicUsize>,
+    /// Where leaderships are announced.
+    pub(super) leading: watch::Sender<Option<Leading>>,
+}
+
+pub(super) struct Run {
+    raft: Handle,
+    environment: Environment,
+    options: Arc<Options>,
+    stats: Arc<SequencerStats>,
+    checks: Arc<AtomicUsize>,
+    leadership: watch::Receiver<Leadership>,
+    inbox: mpsc::Receiver<Submission<Work>>,
+    appends: FairQueue<QueuedSave>,
+    commands: FairQueue<Submission<Single>>,
+    /// For every idempotency key that is queued or in flight: its repeats, which wait for that attempt.
+    repeats: HashMap<IdempotencyKey, Vec<QueuedSave>>,
+    in_flight: FuturesUnordered<BoxFuture<'static, Landed>>,
+    /// In all of those entries together.
+    saves_in_flight: usize,
+    /// Present while this node leads and may stamp.
+    stamp: Option<Stamp>,
+    /// Present while it leads and waits for clocks.
+    beginning: Option<Beginning>,
+    leading: watch::Sender<Option<Leading>>,
+    pause_until: Option<Instant>,
+    /// When the oldest queued append came, for `batch_delay`.
+    oldest: Option<Instant>,
+    /// How far this replica is.
+    progress: watch::Receiver<Progress>,
+    /// There is no tick before.
+    next_tick: Instant,
+    /// A tick is on its way that makes so many events due that nothing may be proposed beside it.
+    flooding: bool,
+    /// Nothing of this leadership is applied yet. Until then, the time that leases run by stands still.
+    is_fresh: bool,
+    quorum: Quorum,
+}
+
+impl Run {
+    pub(super) fn new(
+        raft: Handle,
+        environment: Environment,
+        shared: Shared,
+        inbox: mpsc::Receiver<Submission<Work>>,
+    ) -> Self {
+        let Shared { options, stats, checks, leading } = shared;
+        Self {
+            leadership: raft.leadership(),
+            progress: raft.progress(),
+            next_tick: Instant::now(),
+            flooding: false,
+            is_fresh: false,
+            quorum: Quorum::new(raft.clone()),
+            raft,
+            environment,
+            options,
+            stats,
+            checks,
+            inbox,
+            appends: FairQueue::new(),
+            commands: FairQueue::new(),
+            repeats: HashMap::new(),
+            in_flight: FuturesUnordered::new(),
+            saves_in_flight: 0,
+            stamp: None,
+            beginning: None,
+            leading,
+            pause_until: None,
+            oldest: None,
+        }
+    }
+
+    pub(super) async fn run(mut self) {
+        self.follow_leadership();
+        let mut received = Vec::new();
+        loop {
+            self.begin();
+            if self.quorum.is_missing() {
+                self.turn_away(&SubmitError::NoQuorum);
+            }
+            self.propose_what_fits().await;
+            self.quorum.look(!self.in_flight.is_empty() || self.queued() > 0);
+            let queued = self.queued();
+            self.stats.queued.store(queued, Relaxed);
+            let room = self.options.queue_requests.saturating_sub(queued);
+            let wake = self.next_wake();
+            tokio::select! {
+                Some(landed) = self.in_flight.next() => self.arrived(landed),
+                count = self.inbox.recv_many(&mut received, room.max(1)), if room > 0 => {
+                    if count == 0 {
+                        return;
+                    }
+                    received.drain(..).for_each(|submission| self.enqueue(submission));
+                }
+                changed = self.leadership.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                    self.follow_leadership();
+                }
+                () = self.quorum.answered() => {}
+                () = tokio::time::sleep_until(wake) => {}
+            }
+            // Everything that landed meanwhile makes room for larger batches.
+            while let Some(Some(landed)) = futures::FutureExt::now_or_never(self.in_flight.next()) {
+                self.arrived(landed);
+            }
+            self.drop_expired();
+        }
+    }
+
+    fn queued(&self) -> usize {
+        self.appends.len() + self.commands.len()
+    }
+
+    fn next_wake(&self) -> Instant {
+        // With nothing queued there is nothing to expire: sleep until something happens.
+        let idle = if self.queued() == 0 { IDLE } else { QUEUE_ANSWERS_WITHIN / 2 };
+        let idle = Instant::now() + idle;
+        let delayed = self.oldest.filter(|_| !self.options.batch_delay.is_zero());
+        let wakes = [
+            self.pause_until,
+            self.beginning.map(|_| Instant::now() + CLOCKS_LOOK),
+            delayed.map(|oldest| oldest + self.options.batch_delay),
+            self.waits_for_checks_until(),
+            self.next_moment(),
+            self.quorum.next_look(),
+        ];
+        wakes.into_iter().flatten().fold(idle, Instant::min)
+    }
+
+    /// When the clock has to move although nothing else moves it.
+    fn next_moment(&self) -> Option<Instant> {
+        let stamp = self.stamp.as_ref().filter(|_| !self.quorum.is_missing())?;
+        let moment_ms = self.progress.borrow().next.any_ms?;
+        // The first stamp of a leadership is due at once: what leases have left runs from then on.
+        let is_due = self.is_fresh && !seeded!(LeaseTimeSleeps);
+        // An entry on its way takes the clock there.
+        let is_coming = !self.in_flight.is_empty() && (is_due || stamp.clock.last_stamp() >= moment_ms);
+        let left = if is_due { Duration::ZERO } else { stamp.clock.until(moment_ms) };
+        let moment = (Instant::now() + left).max(self.next_tick);
+        (!is_coming).then_some(self.pause_until.map_or(moment, |until| until.max(moment)))
+    }
+
+    /// Moves the clock, and does nothing else.
+    async fn tick(&mut self) {
+        let Some(mut stamp) = self.stamp.take() else { return };
+        if let Some(moment_ms) = self.progress.borrow().next.any_ms {
+            let late = Duration::from_millis(stamp.clock.now_ms().saturating_sub(moment_ms));
+            self.stats.tick_lateness_seconds.observe(late.as_secs_f64());
+        }
+        let command = Command::Tick(Tick { time_ms: stamp.clock.stamp() });
+        self.next_tick = Instant::now() + TICK_PAUSE;
+        self.propose(&stamp, Entry::of(&command, self.raft.group_id()), Cargo::Tick).await;
+        self.stamp = Some(stamp);
+    }
+
+    /// Whether the next stamp makes more events due than a tail check should look at. They get a tick of their own, and
+    /// contexts are checked again behind it.
+    async fn makes_flood(&mut self) -> bool {
+        let Some(stamp) = &self.stamp else { return false };
+        let progress = *self.progress.borrow();
+        let has_come = |due_ms| stamp.clock.until(due_ms).is_zero();
+        if !progress.next.due_ms.is_some_and(has_come) {
+            return false;
+        }
+        let (db, until_ms) = (self.raft.database(), stamp.clock.now_ms());
+        let counting = move || schedule::due_between(&*db, progress.clock_ms, until_ms);
+        // What cannot be read stops the node where it is applied.
+        self.environment.blocking(counting).await.is_ok_and(|count| count >= Passed::COUNTED_MAX)
+    }
+
+    fn follow_leadership(&mut self) {
+        let leadership = *self.leadership.borrow_and_update();
+        match leadership {
+            Leadership::Ready { term } => {
+                let stamps = self.stamp.as_ref().is_some_and(|stamp| stamp.term == term);
+                if !stamps && self.beginning.is_none_or(|beginning| beginning.term != term) {
+                    self.retire();
+                    let until = Instant::now() + self.options.clock.patience;
+                    self.beginning = Some(Beginning { term, until });
+                }
+            }
+            Leadership::Preparing => self.retire(),
+            Leadership::Following { .. } | Leadership::Unknown => {
+                self.retire();
+                self.turn_away(&SubmitError::NotLeader);
+            }
+        }
+    }
+
+    /// Stamps nothing any more.
+    fn retire(&mut self) {
+        (self.stamp, self.beginning) = (None, None);
+        self.quorum.forget();
+        self.leading.send_if_modified(|leading| leading.take().is_some());
+    }
+
+    /// Begins to stamp as soon as the clocks of a majority say whether this node's own one is right, or that takes too long.
+    fn begin(&mut self) {
+        let Some(Beginning { term, until }) = self.beginning else { return };
+        let (clocks, options) = (self.raft.clocks(), &self.options.clock);
+        if !clocks.agree(options.offset_max_ms()) && Instant::now() < until {
+            return;
+        }
+        // The blank entry of this term is applied: nothing of earlier leaders can come after it.
+        let progress = *self.progress.borrow();
+        let last_id = EventId::new(progress.last_event_id).unwrap_or(EventId::MAX);
+        let mut next_id = last_id.checked_add(1).unwrap_or(EventId::MAX);
+        if seeded!(IdsBehind) {
+            next_id = EventId::new(last_id.get().saturating_sub(2).max(1)).unwrap_or(EventId::MAX);
+        }
+        let clock =
+            LeaderClock::start(Arc::clone(&self.environment.clock), progress.clock_ms, &clocks, options);
+        let may_remove = monitor::is_plausible(clock.last_stamp(), progress.clock_ms)
+            || clocks.is_alone() && options.is_trusted_alone;
+        if !may_remove {
+            let last_entry_ms = progress.clock_ms;
+            let advice = if clocks.is_alone() { "; if the clock is right, set raft.trust_clock" } else { "" };
+            tracing::warn!(
+                now_ms = clock.last_stamp(),
+                last_entry_ms,
+                "more than an hour has passed since the last entry: what has expired is hidden but not removed until \
+                 others confirm the time{advice}"
+            );
+        }
+        tracing::info!(term, next_event_id = next_id.get(), "leading");
+        self.leading.send_replace(Some(Leading { term, clock: clock.clone(), may_remove }));
+        self.stamp = Some(Stamp { term, next_id, clock });
+        (self.beginning, self.pause_until) = (None, None);
+        self.is_fresh = true;
+    }
+
+    fn turn_away(&mut self, why: &SubmitError) {
+        while let Some(submission) = self.appends.pop() {
+            self.release(&submission.work);
+            submission.reply.send(Err(why.clone()));
+        }
+        while let Some(submission) = self.commands.pop() {
+            submission.reply.send(Err(why.clone()));
+        }
+        self.oldest = None;
+    }
+
+    fn enqueue(&mut self, submission: Submission<Work>) {
+        let leads = !matches!(*self.leadership.borrow(), Leadership::Following { .. } | Leadership::Unknown);
+        if !leads {
+            submission.reply.send(Err(SubmitError::NotLeader));
+            return;
+        }
+        let Submission { work, bytes, deadline, queued_at, reply, _permit } = submission;
+        match work {
+            Work::Append(work) => {
+                self.enqueue_append(Submission { work, bytes, deadline, queued_at, reply, _permit });
+            }
+            Work::Single(work) => {
+                self.commands.push_back(0, Submission { work, bytes, deadline, queued_at, reply, _permit });
+            }
+        }
+    }
+
+    fn enqueue_append(&mut self, submission: QueuedSave) {
+        let needed = submission.work.feature_level();
+        if needed > self.progress.borrow().feature_level {
+            // Here, for it would take the whole entry that it gets into with it.
+            submission.reply.send(Err(self.member_outdated(needed)));
+            return;
+        }
+        if let Some(key) = idempotency_key(&submission.work)
+            && !seeded!(RepeatsOverlap)
+        {
+            if let Some(waiting) = self.repeats.get_mut(&key) {
+                waiting.push(submission);
+                return;
+            }
+            self.repeats.insert(key, Vec::new());
+        }
+        self.oldest.get_or_insert_with(Instant::now);
+        self.appends.push_back(submission.work.boundary.0, submission);
+    }
+
+    /// An attempt is over: its repeats take their turn, and apply tells them what it wrote.
+    fn release(&mut self, work: &AppendRequest) {
+        let Some(key) = idempotency_key(work) else { return };
+        for repeat in self.repeats.remove(&key).unwrap_or_default() {
+            self.enqueue_append(repeat);
+        }
+    }
+
+    fn drop_expired(&mut self) {
+        let now = Instant::now();
+        // The oldest request is in front of its lane; deadlines differ little, so looking at fronts suffices to
+        // answer all of them within a turn of the queue.
+        while self.appends.peek().is_some_and(|front| front.deadline <= now || front.reply.is_closed()) {
+            let submission = self.appends.pop().expect("it was just looked at");
+            self.release(&submission.work);
+            submission.reply.send(Err(SubmitError::Expired));
+        }
+        while self.commands.peek().is_some_and(|front| front.deadline <= now || front.reply.is_closed()) {
+            let submission = self.commands.pop().expect("it was just looked at");
+            submission.reply.send(Err(SubmitError::Expired));
+        }
+        if self.appends.is_empty() {
+            self.oldest = None;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,233 @@
+//! What is queued becomes entries.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use tidemark_raft::Progress;
+use tidemark_state_machine::{
+    CheckedHistory, Command,
+    command::{AppendBatch, AppendRequest, FireOrDrop, feature_level},
+};
+use tokio::time::Instant;
+
+use super::{Cargo, Landed, ProposeError, Run, Stamp};
+use crate::write_path::{
+    request::SubmitError,
+    sequencer::{QueuedSave, Single, feature_levels},
+};
+
+/// A save whose context was checked so many events ago is checked again before it is proposed: apply looks at
+/// everything since then. What is in flight comes on top, so the bound counts only what can be looked at outside.
+const TAIL_EVENTS_MAX: u64 = 4_096;
+
+/// So many saves in flight hold no further entry up.
+const FEW_SAVES: usize = 8;
+
+/// So long a save waits for others whose contexts are being checked.
+const CHECKS_PATIENCE: Duration = Duration::from_millis(1);
+
+/// A command as it goes into the log.
+pub(super) struct Entry {
+    /// What the members must have agreed on before.
+    feature_level: u32,
+    encoded: Bytes,
+}
+
+impl Entry {
+    pub(super) fn of(command: &Command, group_id: u32) -> Self {
+        let feature_level = match command {
+            // The agreement itself has been made before it is written down.
+            Command::RaiseFeatureLevel(_) => 0,
+            _ => command.feature_level(),
+        };
+        Self { feature_level, encoded: command.encode(group_id) }
+    }
+}
+
+impl Run {
+    pub(super) async fn propose_what_fits(&mut self) {
+        if self.flooding || self.pause_until.is_some_and(|until| until > Instant::now()) {
+            return;
+        }
+        self.pause_until = None;
+        if self.quorum.is_missing() {
+            return;
+        }
+        // Whatever is queued may have a context.
+        if self.queued() > 0 && self.makes_flood().await {
+            self.flooding = true;
+            self.tick().await;
+            return;
+        }
+        // Consensus may refuse the first of them.
+        while self.pause_until.is_none()
+            && self.in_flight.len() < self.options.entries_in_flight
+            && self.is_worth_an_entry()
+        {
+            let Some(mut stamp) = self.stamp.take() else { return };
+            let proposed = match self.next_entry(&mut stamp) {
+                Some((entry, cargo)) => {
+                    self.propose(&stamp, entry, cargo).await;
+                    true
+                }
+                None => false,
+            };
+            self.stamp = Some(stamp);
+            if !proposed {
+                break;
+            }
+        }
+        if self.next_moment().is_some_and(|moment| moment <= Instant::now()) {
+            self.tick().await;
+        }
+    }
+
+    /// An entry costs every node the same, however few saves it has. So another one goes beside those in flight only if it has
+    /// as many as they have together, unless they are few: then there is time enough.
+    fn is_worth_an_entry(&self) -> bool {
+        !self.commands.is_empty()
+            || self.waits_for_checks_until().is_none()
+                && (self.saves_in_flight <= FEW_SAVES || self.appends.len() >= self.saves_in_flight)
+    }
+
+    /// Saves come out of their checks one after another: while more are being checked than are queued, those wait a moment
+    /// for the others, and none longer.
+    pub(super) fn waits_for_checks_until(&self) -> Option<Instant> {
+        let until = self.oldest? + CHECKS_PATIENCE;
+        let is_worth_it = self.checks.load(Ordering::Relaxed) > self.appends.len();
+        (is_worth_it && until > Instant::now()).then_some(until)
+    }
+
+    fn next_entry(&mut self, stamp: &mut Stamp) -> Option<(Entry, Cargo)> {
+        while let Some(submission) = self.commands.pop() {
+            if let Single::Group(work) = &submission.work
+                && work.term().is_some_and(|term| term != stamp.term)
+            {
+                submission.reply.send(Err(SubmitError::NotLeader));
+                continue;
+            }
+            if let Single::Resolve(resolutions) = &submission.work
+                && resolutions.iter().any(|resolution| match &resolution.verdict {
+                    FireOrDrop::Fire(checked) => has_long_tail(checked, &self.progress.borrow()),
+                    FireOrDrop::Drop { .. } => false,
+                })
+            {
+                submission.reply.send(Err(SubmitError::TailTooLong));
+                continue;
+            }
+            let entry = Entry::of(&submission.work.command(stamp), self.raft.group_id());
+            return Some((entry, Cargo::Command(Box::new(submission))));
+        }
+        let waits = self.options.batch_delay;
+        let full = self.appends.len() >= self.options.entry_requests;
+        if !full && self.oldest.is_some_and(|oldest| oldest.elapsed() < waits) {
+            return None;
+        }
+        let (requests, submissions) = self.next_batch()?;
+        let events = requests.iter().map(|request| request.events.len() as u64).sum();
+        self.stats.requests.fetch_add(requests.len() as u64, Ordering::Relaxed);
+        self.stats.events.fetch_add(events, Ordering::Relaxed);
+        self.stats.entry_saves.observe(requests.len() as f64);
+        if let Some(oldest) = submissions.iter().map(|submission| submission.queued_at).min() {
+            self.stats.queue_seconds.observe(oldest.elapsed().as_secs_f64());
+        }
+        let time_ms = stamp.time_ms();
+        let entry = Entry {
+            feature_level: feature_level(&requests),
+            encoded: AppendBatch::encode_from(
+                time_ms,
+                stamp.take_ids(events),
+                &requests,
+                self.raft.group_id(),
+            ),
+        };
+        Some((entry, Cargo::Appends(submissions)))
+    }
+
+    fn next_batch(&mut self) -> Option<(Vec<Arc<AppendRequest>>, Vec<QueuedSave>)> {
+        let now = Instant::now();
+        let progress = *self.progress.borrow();
+        let (mut requests, mut submissions, mut events, mut bytes) = (Vec::new(), Vec::new(), 0, 0);
+        while let Some(next) = self.appends.peek() {
+            let dead = next.deadline <= now || next.reply.is_closed();
+            let is_outdated =
+                next.work.checked.as_ref().is_some_and(|checked| has_long_tail(checked, &progress));
+            let over = events + next.work.events.len() > self.options.entry_events
+                || bytes + next.bytes > self.options.entry_bytes;
+            // A request that is larger than an entry may be has one of its own.
+            let stays_out = dead || is_outdated;
+            if !stays_out && !requests.is_empty() && (over || requests.len() >= self.options.entry_requests) {
+                break;
+            }
+            let submission = self.appends.pop().expect("it was just looked at");
+            if stays_out {
+                self.release(&submission.work);
+                let error = if dead { SubmitError::Expired } else { SubmitError::TailTooLong };
+                submission.reply.send(Err(error));
+                continue;
+            }
+            events += submission.work.events.len();
+            bytes += submission.bytes;
+            requests.push(Arc::clone(&submission.work));
+            submissions.push(submission);
+        }
+        if self.appends.is_empty() {
+            self.oldest = None;
+        }
+        (!requests.is_empty()).then_some((requests, submissions))
+    }
+
+    /// Who would stop at a command of the level `needed`.
+    pub(super) fn member_outdated(&self, needed: u32) -> SubmitError {
+        let (node_id, level) = feature_levels::outdated(&self.raft, needed);
+        SubmitError::MemberOutdated { node_id, level, needed }
+    }
+
+    pub(super) async fn propose(&mut self, stamp: &Stamp, entry: Entry, cargo: Cargo) {
+        let Entry { feature_level, encoded } = entry;
+        if feature_level > self.progress.borrow().feature_level {
+            let error = self.member_outdated(feature_level);
+            self.refuse(cargo, &error);
+            return;
+        }
+        self.stats.entries.fetch_add(1, Ordering::Relaxed);
+        let term = stamp.term;
+        let (maximum, actual) = (self.options.max_entry_bytes, encoded.len() as u64);
+        if actual > maximum {
+            // The log would refuse it, and a log that fails stops the node.
+            self.refuse(cargo, &SubmitError::TooLarge { limit: "max_entry_bytes", maximum, actual });
+            return;
+        }
+        match self.raft.propose(encoded, term).await {
+            Ok(proposal) => {
+                let (limit, stats) = (self.options.flush_timeout, Arc::clone(&self.stats));
+                let (proposed_at, alone) = (Instant::now(), self.quorum.missing());
+                self.saves_in_flight += cargo.saves();
+                self.in_flight.push(Box::pin(async move {
+                    let result = tokio::select! {
+                        biased;
+                        result = tokio::time::timeout(limit, proposal) => {
+                            result.unwrap_or(Err(ProposeError::Unknown))
+                        }
+                        () = alone => Err(ProposeError::Unknown),
+                    };
+                    if result.is_ok() {
+                        stats.entry_seconds.observe(proposed_at.elapsed().as_secs_f64());
+                    }
+                    Landed { term, cargo, result }
+                }));
+            }
+            Err(error) => self.land(Landed { term, cargo, result: Err(error) }),
+        }
+    }
+}
+
+/// Whether apply would have to look at too much since a context was checked.
+fn has_long_tail(checked: &CheckedHistory, progress: &Progress) -> bool {
+    let checked_id = checked.frontier.prepare_position as u64;
+    progress.last_event_id.saturating_sub(checked_id) > TAIL_EVENTS_MAX
+        || checked.clock_ms < progress.flooded_at_ms
+}

@@ -1,0 +1,162 @@
+//! Work that takes an entry of its own: how it enters the log, and what its outcome answers.
+
+use prost::Message;
+use tidemark_raft::types::LogId;
+use tidemark_state_machine::{
+    Command, Outcome,
+    command::{
+        AcquireLease, Bootstrap, ChangeScheduled, CommitPositions, CreateIndex, Digest, DropIndex,
+        EraseBoundary, GiveNodeIds, ImportRows, RaiseFeatureLevel, ReleaseLease, RenewLeases, Resolution,
+        ResolveConditional, Sweep,
+    },
+};
+use tidemark_storage::EventId;
+
+use super::run::Stamp;
+use crate::write_path::{
+    group_request::{GroupAnswer, GroupWork},
+    request::Answer,
+};
+
+/// Work that takes an entry of its own: everything but saves. Commands get their time, and the ids that they need, when they
+/// enter the log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Single {
+    /// The beginning of the catalog. Only a leader asks itself for it.
+    Bootstrap,
+    /// The removal of the next rows that time has made useless. Only a leader asks itself for it.
+    Sweep,
+    /// What is to become of conditional events whose time has come. Only a leader asks itself for it.
+    Resolve(Vec<Resolution>),
+    /// The cancelling or moving of an event that has not happened.
+    ChangeScheduled(ChangeScheduled),
+    /// The removal of the next rows of a deleted boundary.
+    EraseBoundary(EraseBoundary),
+    /// A digest of every replica, under this id.
+    Digest(u64),
+    /// The creation of an index.
+    CreateIndex(CreateIndex),
+    /// The dropping of an index.
+    DropIndex(DropIndex),
+    /// The acquisition of a lease.
+    AcquireLease(AcquireLease),
+    /// The renewal of leases.
+    RenewLeases(RenewLeases),
+    /// The end of a lease.
+    ReleaseLease(ReleaseLease),
+    /// How far readers have come.
+    CommitPositions(CommitPositions),
+    /// A change of consumer groups.
+    Group(GroupWork),
+    /// Ids for nodes that join. Only a leader asks itself for them.
+    GiveNodeIds(GiveNodeIds),
+    /// The agreement of all members on a feature level. Only a leader asks itself for it.
+    RaiseFeatureLevel(u32),
+    /// Rows of another cluster.
+    ImportRows(ImportRows),
+}
+
+impl Single {
+    /// The command, with the time and the ids that it takes from `stamp`.
+    pub(super) fn command(&self, stamp: &mut Stamp) -> Command {
+        match self {
+            Self::Digest(digest_id) => Command::Digest(Digest { digest_id: *digest_id }),
+            Self::Bootstrap => {
+                Command::Bootstrap(Bootstrap { time_ms: stamp.time_ms(), event_id: stamp.take_ids(1) })
+            }
+            Self::Sweep => Command::Sweep(Sweep { time_ms: stamp.time_ms() }),
+            Self::Resolve(resolutions) => {
+                let (time_ms, resolutions) = (stamp.time_ms(), resolutions.clone());
+                let resolve = ResolveConditional { time_ms, first_event_id: EventId::ZERO, resolutions };
+                let first_event_id = stamp.take_ids(resolve.event_count());
+                Command::ResolveConditional(ResolveConditional { first_event_id, ..resolve })
+            }
+            Self::ChangeScheduled(change) => {
+                Command::ChangeScheduled(ChangeScheduled { time_ms: stamp.time_ms(), ..*change })
+            }
+            Self::EraseBoundary(erase) => {
+                Command::EraseBoundary(EraseBoundary { time_ms: stamp.time_ms(), ..erase.clone() })
+            }
+            Self::CreateIndex(create) => Command::CreateIndex(CreateIndex {
+                time_ms: stamp.time_ms(),
+                event_id: stamp.take_ids(1),
+                ..create.clone()
+            }),
+            Self::DropIndex(drop) => {
+                Command::DropIndex(DropIndex { time_ms: stamp.time_ms(), ..drop.clone() })
+            }
+            Self::AcquireLease(acquire) => Command::AcquireLease(AcquireLease {
+                time_ms: stamp.time_ms(),
+                event_id: stamp.take_ids(1),
+                ..acquire.clone()
+            }),
+            Self::RenewLeases(renew) => {
+                Command::RenewLeases(RenewLeases { time_ms: stamp.time_ms(), ..renew.clone() })
+            }
+            Self::ReleaseLease(release) => {
+                Command::ReleaseLease(ReleaseLease { time_ms: stamp.time_ms(), ..release.clone() })
+            }
+            Self::CommitPositions(commit) => Command::CommitPositions(CommitPositions {
+                time_ms: stamp.time_ms(),
+                commits: commit.commits.clone(),
+            }),
+            Self::Group(work) => {
+                let time_ms = stamp.time_ms();
+                work.command(time_ms, || stamp.take_ids(1))
+            }
+            Self::GiveNodeIds(give) => Command::GiveNodeIds(*give),
+            Self::ImportRows(import) => {
+                Command::ImportRows(ImportRows { time_ms: stamp.time_ms(), ..import.clone() })
+            }
+            Self::RaiseFeatureLevel(level) => Command::RaiseFeatureLevel(RaiseFeatureLevel { level: *level }),
+        }
+    }
+
+    /// About how many bytes it takes while it waits.
+    pub(super) fn size(&self) -> usize {
+        match self {
+            Self::Resolve(resolutions) => {
+                resolutions.iter().map(|resolution| resolution.to_record().encoded_len()).sum()
+            }
+            Self::Digest(_)
+            | Self::Bootstrap
+            | Self::Sweep
+            | Self::GiveNodeIds(_)
+            | Self::RaiseFeatureLevel(_) => 16,
+            Self::ImportRows(import) => {
+                import.rows.iter().map(|(key, value)| key.len() + value.len() + 16).sum::<usize>() + 64
+            }
+            Self::ChangeScheduled(_) => 64,
+            Self::EraseBoundary(_) => 128,
+            Self::CreateIndex(create) => create.to_record().encoded_len(),
+            Self::DropIndex(drop) => drop.name.len() + 64,
+            Self::AcquireLease(acquire) => acquire.lease.name().len() + 128,
+            Self::RenewLeases(renew) => renew.leases.iter().map(|fence| fence.lease.name().len() + 48).sum(),
+            Self::ReleaseLease(release) => release.lease.lease.name().len() + 128,
+            Self::CommitPositions(commit) => commit.to_record().encoded_len(),
+            Self::Group(work) => work.size(),
+        }
+    }
+
+    /// What `outcome` of the entry `log_id` answers; nothing if it is of no such command.
+    pub(super) fn answer(log_id: LogId, outcome: Outcome) -> Option<Answer> {
+        Some(match outcome {
+            Outcome::Bootstrapped => Answer::Bootstrapped,
+            Outcome::Swept { more } => Answer::Swept { more },
+            Outcome::ResolveConditional(outcomes) => Answer::Resolved(outcomes),
+            Outcome::ChangeScheduled(outcome) => Answer::ChangeScheduled(outcome),
+            Outcome::EraseBoundary(outcome) => Answer::EraseBoundary(outcome),
+            Outcome::CreateIndex(outcome) => Answer::CreateIndex(outcome),
+            Outcome::DropIndex(outcome) => Answer::DropIndex(outcome),
+            Outcome::AcquireLease(outcome) => Answer::AcquireLease(outcome),
+            Outcome::RenewLeases(renewed) => Answer::RenewLeases(renewed),
+            Outcome::ReleaseLease(released) => Answer::ReleaseLease(released),
+            Outcome::CommitPositions(outcomes) => Answer::CommitPositions(outcomes),
+            Outcome::Digest { .. } => Answer::Digest(log_id),
+            Outcome::GaveNodeIds { last_id } => Answer::GaveNodeIds { last_id },
+            Outcome::RaisedFeatureLevel { level } => Answer::RaisedFeatureLevel(level),
+            Outcome::Import(outcome) => Answer::Import(outcome),
+            outcome => Answer::Group(GroupAnswer::from_outcome(outcome)?),
+        })
+    }
+}
