@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tidemark_proto::v1;
 use tokio::sync::Notify;
 
-use crate::consumer::Delivery;
+use crate::delivery::Delivery;
 use crate::error::Error;
 
 /// The most credit that a consumer has at a time, and so the most events that it holds for the application.

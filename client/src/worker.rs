@@ -1,4 +1,6 @@
-//! A worker: a handler for the events of a consumer group, and what its users see of it. The work is done in `shift.rs`.
+//! A worker: a handler for the events of a consumer group, and what its users see of it. The work is done in `worker/run.rs`.
+
+mod run;
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -9,11 +11,11 @@ use tidemark_proto::v1::settle_request::Verdict;
 use tidemark_proto::{ApiError, v1};
 use tokio::time::Instant;
 
+use self::run::Shift;
 use crate::client::Client;
-use crate::consumer::{nack, park};
+use crate::delivery::{nack, park};
 use crate::error::Error;
 use crate::inbox::CREDIT_MAX;
-use crate::shift::Shift;
 
 const CONCURRENCY: u32 = 16;
 const GRACE: Duration = Duration::from_secs(20);

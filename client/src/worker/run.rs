@@ -15,7 +15,8 @@ use tidemark_proto::v1::settle_request::Verdict;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::consumer::{Consumer, Delivery, SettleError, Settled, nack};
+use crate::consumer::Consumer;
+use crate::delivery::{Delivery, SettleError, Settled, nack};
 use crate::error::Error;
 use crate::worker::{NotDone, Summary, Work};
 
