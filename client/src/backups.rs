@@ -22,9 +22,9 @@ impl Client {
         request: v1::TakeBackupRequest,
     ) -> Result<impl Stream<Item = Result<v1::TakeBackupResponse, Error>> + Send + Unpin + 'static, Error>
     {
-        let patience = self.patience();
-        let mut attempts = Attempts::until(Instant::now() + patience.call);
-        while let Some(until) = attempts.next_deadline(patience.attempt) {
+        let timeouts = self.timeouts();
+        let mut attempts = Attempts::until(Instant::now() + timeouts.call);
+        while let Some(until) = attempts.next_deadline(timeouts.attempt) {
             let node = self.topology().preferred();
             let mut service = BackupsClient::new(node.channel());
             // The node is given no deadline: a backup takes as long as it takes.
@@ -54,7 +54,7 @@ impl Client {
     pub async fn begin_import(&self, definition: v1::BoundaryDefinition) -> Result<v1::Boundary, Error> {
         let request = v1::BeginImportRequest { definition: Some(definition) };
         let answer = self
-            .call(self.patience(), &request, |channel, request| async move {
+            .call(self.timeouts(), &request, |channel, request| async move {
                 BackupsClient::new(channel).begin_import(request).await
             })
             .await?;
@@ -66,7 +66,7 @@ impl Client {
     /// # Errors
     /// As [`get_events`](Self::get_events).
     pub async fn import_rows(&self, request: v1::ImportRowsRequest) -> Result<(), Error> {
-        self.call(self.patience(), &request, |channel, request| async move {
+        self.call(self.timeouts(), &request, |channel, request| async move {
             BackupsClient::new(channel).import_rows(request).await
         })
         .await
@@ -81,7 +81,7 @@ impl Client {
         &self,
         request: v1::FinishImportRequest,
     ) -> Result<v1::FinishImportResponse, Error> {
-        self.call(self.patience(), &request, |channel, request| async move {
+        self.call(self.timeouts(), &request, |channel, request| async move {
             BackupsClient::new(channel).finish_import(request).await
         })
         .await

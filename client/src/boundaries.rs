@@ -18,7 +18,7 @@ impl Client {
     pub async fn create_boundary(&self, definition: v1::BoundaryDefinition) -> Result<v1::Boundary, Error> {
         let request = v1::CreateBoundaryRequest { definition: Some(definition), ..Default::default() };
         let answer = self
-            .call(self.patience(), &request, |channel, request| async move {
+            .call(self.timeouts(), &request, |channel, request| async move {
                 BoundariesClient::new(channel).create_boundary(request).await
             })
             .await?;
@@ -31,7 +31,7 @@ impl Client {
     /// As [`get_events`](Self::get_events).
     pub async fn get_boundary(&self, name: impl Into<String>) -> Result<v1::GetBoundaryResponse, Error> {
         let request = v1::GetBoundaryRequest { name: name.into() };
-        self.call(self.patience(), &request, |channel, request| async move {
+        self.call(self.timeouts(), &request, |channel, request| async move {
             BoundariesClient::new(channel).get_boundary(request).await
         })
         .await
@@ -45,9 +45,9 @@ impl Client {
     /// this call can have deleted it.
     pub async fn delete_boundary(&self, name: impl Into<String>) -> Result<(), Error> {
         let request = v1::DeleteBoundaryRequest { name: name.into() };
-        let patience = self.patience();
-        let mut attempts = Attempts::until(Instant::now() + patience.call);
-        let deleted = self.repeat(&mut attempts, patience.attempt, &request, |channel, request| async move {
+        let timeouts = self.timeouts();
+        let mut attempts = Attempts::until(Instant::now() + timeouts.call);
+        let deleted = self.repeat(&mut attempts, timeouts.attempt, &request, |channel, request| async move {
             BoundariesClient::new(channel).delete_boundary(request).await
         });
         match deleted.await {
@@ -64,7 +64,7 @@ impl Client {
     pub async fn retry_boundary(&self, name: impl Into<String>) -> Result<v1::Boundary, Error> {
         let request = v1::RetryBoundaryRequest { name: name.into(), ..Default::default() };
         let answer = self
-            .call(self.patience(), &request, |channel, request| async move {
+            .call(self.timeouts(), &request, |channel, request| async move {
                 BoundariesClient::new(channel).retry_boundary(request).await
             })
             .await?;
@@ -78,7 +78,7 @@ impl Client {
     pub async fn list_boundaries(&self) -> Result<Vec<v1::Boundary>, Error> {
         let limit = self.options().max_message_bytes;
         let ask = |request| async move {
-            self.call(self.patience(), &request, move |channel, request| async move {
+            self.call(self.timeouts(), &request, move |channel, request| async move {
                 BoundariesClient::new(channel).max_decoding_message_size(limit).list_boundaries(request).await
             })
             .await

@@ -135,7 +135,7 @@ impl Client {
     /// # Errors
     /// As [`get_events`](Self::get_events).
     pub async fn cluster_info(&self) -> Result<v1::GetClusterInfoResponse, Error> {
-        self.call(self.patience(), &v1::GetClusterInfoRequest {}, |channel, request| async move {
+        self.call(self.timeouts(), &v1::GetClusterInfoRequest {}, |channel, request| async move {
             ClusterClient::new(channel).get_cluster_info(request).await
         })
         .await
@@ -147,9 +147,9 @@ impl Client {
     /// As [`get_events`](Self::get_events).
     pub async fn compare_replicas(&self, timeout: Duration) -> Result<v1::CompareReplicasResponse, Error> {
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1);
-        let patience = Patience { call: timeout + COMPARE_GRACE, attempt: timeout + COMPARE_GRACE };
+        let timeouts = Timeouts { call: timeout + COMPARE_GRACE, attempt: timeout + COMPARE_GRACE };
         let request = v1::CompareReplicasRequest { timeout_ms };
-        self.call(patience, &request, |channel, request| async move {
+        self.call(timeouts, &request, |channel, request| async move {
             ClusterClient::new(channel).compare_replicas(request).await
         })
         .await
@@ -166,7 +166,7 @@ impl Client {
         change: v1::change_members_request::Change,
     ) -> Result<v1::ChangeMembersResponse, Error> {
         let request = v1::ChangeMembersRequest { change: Some(change) };
-        let changed = self.call(self.patience(), &request, |channel, request| async move {
+        let changed = self.call(self.timeouts(), &request, |channel, request| async move {
             ClusterClient::new(channel).change_members(request).await
         });
         let changed = changed.await?;
@@ -207,7 +207,7 @@ impl Client {
         F: Future<Output = Result<Response<T>, Status>>,
     {
         let limit = self.inner.options.max_message_bytes;
-        self.call(self.patience(), &request, |channel, request| {
+        self.call(self.timeouts(), &request, |channel, request| {
             call(EventStoreClient::new(channel).max_decoding_message_size(limit), request)
         })
         .await
@@ -221,15 +221,15 @@ impl Client {
         &self.inner.topology
     }
 
-    pub(crate) fn patience(&self) -> Patience {
+    pub(crate) fn timeouts(&self) -> Timeouts {
         let options = self.options();
-        Patience { call: options.request_timeout, attempt: options.attempt_timeout }
+        Timeouts { call: options.request_timeout, attempt: options.attempt_timeout }
     }
 
     /// One call that may be repeated freely, on one node after the other.
     pub(crate) async fn call<M, T, F>(
         &self,
-        patience: Patience,
+        timeouts: Timeouts,
         message: &M,
         call: impl Fn(Channel, Request<M>) -> F,
     ) -> Result<T, Error>
@@ -237,8 +237,8 @@ impl Client {
         M: Clone,
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let mut attempts = Attempts::until(Instant::now() + patience.call);
-        self.repeat(&mut attempts, patience.attempt, message, call).await
+        let mut attempts = Attempts::until(Instant::now() + timeouts.call);
+        self.repeat(&mut attempts, timeouts.attempt, message, call).await
     }
 
     /// As [`call`](Self::call), for a caller who wants to know of the attempts.
@@ -279,7 +279,7 @@ impl Client {
 
 /// How long a call and each of its attempts may take.
 #[derive(Clone, Copy)]
-pub(crate) struct Patience {
+pub(crate) struct Timeouts {
     pub(crate) call: Duration,
     pub(crate) attempt: Duration,
 }

@@ -62,12 +62,12 @@ pub struct Consumer {
     client: Client,
     open: v1::ConsumeOpen,
     inbox: Arc<Inbox>,
-    running: Option<Running>,
+    running: Option<AbortOnDrop>,
 }
 
-struct Running(AbortHandle);
+struct AbortOnDrop(AbortHandle);
 
-impl Drop for Running {
+impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         self.0.abort();
     }
@@ -101,13 +101,13 @@ impl Consumer {
     /// [`Options::request_timeout`](crate::Options::request_timeout).
     pub async fn next(&mut self) -> Result<Delivery, Error> {
         if self.running.is_none() {
-            let keeping = Keeping {
+            let task = StreamTask {
                 client: self.client.clone(),
                 open: self.open.clone(),
                 inbox: self.inbox.clone(),
                 attempts: None,
             };
-            self.running = Some(Running(tokio::spawn(keeping.run()).abort_handle()));
+            self.running = Some(AbortOnDrop(tokio::spawn(task.run()).abort_handle()));
         }
         let taken = self.inbox.take().await;
         if taken.is_err() {
@@ -138,7 +138,7 @@ impl Consumer {
 }
 
 /// Keeps a stream open for a consumer.
-struct Keeping {
+struct StreamTask {
     client: Client,
     open: v1::ConsumeOpen,
     inbox: Arc<Inbox>,
@@ -147,31 +147,31 @@ struct Keeping {
 }
 
 /// However a stream ends, also when its task is aborted, nobody waits for it any longer.
-struct Ending(Arc<ConsumeStream>);
+struct EndOnDrop(Arc<ConsumeStream>);
 
-impl Drop for Ending {
+impl Drop for EndOnDrop {
     fn drop(&mut self) {
         self.0.end();
     }
 }
 
-impl Keeping {
+impl StreamTask {
     async fn run(mut self) {
         let error = self.until_it_fails().await;
         self.inbox.fail(error);
     }
 
     async fn until_it_fails(&mut self) -> Error {
-        let patience = self.client.patience();
+        let timeouts = self.client.timeouts();
         loop {
             let node = self.client.topology().preferred();
-            let failure = self.receive(&node, patience.attempt).await;
+            let failure = self.receive(&node, timeouts.attempt).await;
             self.inbox.forget();
             tracing::debug!(address = node.address(), error = %failure.error(), "consumer stream ended");
             self.client.topology().learn_from(&node, &failure);
             // The time counts from when something was wrong: a stream may last for as long as it likes.
             let mut attempts =
-                self.attempts.take().unwrap_or_else(|| Attempts::until(Instant::now() + patience.call));
+                self.attempts.take().unwrap_or_else(|| Attempts::until(Instant::now() + timeouts.call));
             if let Err(error) = attempts.pause_after(failure).await {
                 return error.into();
             }
@@ -194,7 +194,7 @@ impl Keeping {
             open.create = None;
         }
         let (stream, requests) = ConsumeStream::new(open, self.inbox.clone());
-        let ending = Ending(stream);
+        let ending = EndOnDrop(stream);
         let limit = self.client.options().max_message_bytes;
         let mut service = GroupsClient::new(node.channel()).max_decoding_message_size(limit);
         // The node is given no deadline: it would end the whole stream.

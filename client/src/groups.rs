@@ -18,7 +18,7 @@ impl Client {
     /// As [`get_events`](Self::get_events), also if the name is taken by another definition.
     pub async fn create_group(&self, request: v1::CreateGroupRequest) -> Result<v1::Group, Error> {
         let answer = self
-            .call(self.patience(), &request, |channel, request| async move {
+            .call(self.timeouts(), &request, |channel, request| async move {
                 GroupsClient::new(channel)
                     .max_decoding_message_size(self.options().max_message_bytes)
                     .create_group(request)
@@ -39,9 +39,9 @@ impl Client {
         name: impl Into<String>,
     ) -> Result<(), Error> {
         let request = v1::DeleteGroupRequest { boundary: boundary.into(), name: name.into() };
-        let patience = self.patience();
-        let mut attempts = Attempts::until(Instant::now() + patience.call);
-        let deleted = self.repeat(&mut attempts, patience.attempt, &request, |channel, request| async move {
+        let timeouts = self.timeouts();
+        let mut attempts = Attempts::until(Instant::now() + timeouts.call);
+        let deleted = self.repeat(&mut attempts, timeouts.attempt, &request, |channel, request| async move {
             GroupsClient::new(channel).delete_group(request).await
         });
         match deleted.await {
@@ -63,7 +63,7 @@ impl Client {
     ) -> Result<v1::Group, Error> {
         let request = v1::GetGroupRequest { boundary: boundary.into(), name: name.into() };
         let answer = self
-            .call(self.patience(), &request, |channel, request| async move {
+            .call(self.timeouts(), &request, |channel, request| async move {
                 GroupsClient::new(channel)
                     .max_decoding_message_size(self.options().max_message_bytes)
                     .get_group(request)
@@ -84,7 +84,7 @@ impl Client {
         let mut groups = Vec::new();
         loop {
             let answer = self
-                .call(self.patience(), &request, move |channel, request| async move {
+                .call(self.timeouts(), &request, move |channel, request| async move {
                     let mut client = GroupsClient::new(channel).max_decoding_message_size(limit);
                     client.list_groups(request).await
                 })
@@ -103,7 +103,7 @@ impl Client {
     /// As [`get_group`](Self::get_group).
     pub async fn list_parked(&self, request: v1::ListParkedRequest) -> Result<v1::ListParkedResponse, Error> {
         let limit = self.options().max_message_bytes;
-        self.call(self.patience(), &request, move |channel, request| async move {
+        self.call(self.timeouts(), &request, move |channel, request| async move {
             let mut client = GroupsClient::new(channel).max_decoding_message_size(limit);
             client.list_parked(request).await
         })
@@ -119,7 +119,7 @@ impl Client {
         &self,
         request: v1::ReplayParkedRequest,
     ) -> Result<v1::ReplayParkedResponse, Error> {
-        self.call(self.patience(), &request, |channel, request| async move {
+        self.call(self.timeouts(), &request, |channel, request| async move {
             GroupsClient::new(channel).replay_parked(request).await
         })
         .await
@@ -131,7 +131,7 @@ impl Client {
     /// As [`get_group`](Self::get_group).
     pub async fn purge_parked(&self, request: v1::PurgeParkedRequest) -> Result<u64, Error> {
         let answer = self
-            .call(self.patience(), &request, |channel, request| async move {
+            .call(self.timeouts(), &request, |channel, request| async move {
                 GroupsClient::new(channel).purge_parked(request).await
             })
             .await?;

@@ -27,7 +27,7 @@ struct State {
     /// Events that the application still wants.
     credit: u32,
     /// The part of it that the node has not been told of.
-    untold: u32,
+    unsent_credit: u32,
     taken: Option<v1::Position>,
     was_started: bool,
 }
@@ -39,7 +39,7 @@ impl Inbox {
             events: VecDeque::new(),
             failure: None,
             credit,
-            untold: 0,
+            unsent_credit: 0,
             taken: None,
             was_started: false,
         };
@@ -50,7 +50,7 @@ impl Inbox {
         let mut state = self.state.lock();
         let more = credit.min(CREDIT_MAX - state.credit);
         state.credit += more;
-        state.untold += more;
+        state.unsent_credit += more;
         drop(state);
         self.granted.notify_one();
     }
@@ -63,7 +63,7 @@ impl Inbox {
     pub(crate) fn start_anew(&self) -> (u32, Option<v1::Position>) {
         let mut state = self.state.lock();
         state.events.clear();
-        state.untold = 0;
+        state.unsent_credit = 0;
         (state.credit, state.taken)
     }
 
@@ -79,9 +79,9 @@ impl Inbox {
     /// Waits for credit that the node is to be told of.
     pub(crate) async fn more_credit(&self) -> u32 {
         loop {
-            let untold = std::mem::take(&mut self.state.lock().untold);
-            if untold > 0 {
-                return untold;
+            let unsent_credit = std::mem::take(&mut self.state.lock().unsent_credit);
+            if unsent_credit > 0 {
+                return unsent_credit;
             }
             self.granted.notified().await;
         }
@@ -90,7 +90,7 @@ impl Inbox {
     /// Takes events in; none of them if there is not enough credit.
     pub(crate) fn put(&self, events: Vec<Delivery>) -> Result<(), TooMany> {
         let mut state = self.state.lock();
-        if state.events.len() + events.len() > (state.credit - state.untold) as usize {
+        if state.events.len() + events.len() > (state.credit - state.unsent_credit) as usize {
             return Err(TooMany);
         }
         state.events.extend(events);

@@ -22,7 +22,7 @@ impl Client {
     ) -> Result<v1::Index, Error> {
         let request = v1::CreateIndexRequest { boundary: boundary.into(), definition: Some(definition) };
         let answer = self
-            .call(self.patience(), &request, |channel, request| async move {
+            .call(self.timeouts(), &request, |channel, request| async move {
                 IndexesClient::new(channel)
                     .max_decoding_message_size(self.options().max_message_bytes)
                     .create_index(request)
@@ -43,9 +43,9 @@ impl Client {
         name: impl Into<String>,
     ) -> Result<(), Error> {
         let request = v1::DropIndexRequest { boundary: boundary.into(), name: name.into() };
-        let patience = self.patience();
-        let mut attempts = Attempts::until(Instant::now() + patience.call);
-        let dropped = self.repeat(&mut attempts, patience.attempt, &request, |channel, request| async move {
+        let timeouts = self.timeouts();
+        let mut attempts = Attempts::until(Instant::now() + timeouts.call);
+        let dropped = self.repeat(&mut attempts, timeouts.attempt, &request, |channel, request| async move {
             IndexesClient::new(channel).drop_index(request).await
         });
         match dropped.await {
@@ -67,7 +67,7 @@ impl Client {
     ) -> Result<v1::Index, Error> {
         let request = v1::GetIndexRequest { boundary: boundary.into(), name: name.into() };
         let answer = self
-            .call(self.patience(), &request, |channel, request| async move {
+            .call(self.timeouts(), &request, |channel, request| async move {
                 IndexesClient::new(channel)
                     .max_decoding_message_size(self.options().max_message_bytes)
                     .get_index(request)
@@ -85,7 +85,7 @@ impl Client {
     pub async fn list_indexes(&self, request: v1::ListIndexesRequest) -> Result<Vec<v1::Index>, Error> {
         let limit = self.options().max_message_bytes;
         let ask = |request| async move {
-            self.call(self.patience(), &request, move |channel, request| async move {
+            self.call(self.timeouts(), &request, move |channel, request| async move {
                 IndexesClient::new(channel).max_decoding_message_size(limit).list_indexes(request).await
             })
             .await

@@ -14,7 +14,7 @@ impl Client {
     pub async fn list_leases(&self) -> Result<Vec<v1::Lease>, Error> {
         let limit = self.options().max_message_bytes;
         let ask = |request| async move {
-            self.call(self.patience(), &request, move |channel, request| async move {
+            self.call(self.timeouts(), &request, move |channel, request| async move {
                 LeasesClient::new(channel).max_decoding_message_size(limit).list_leases(request).await
             })
             .await

@@ -144,9 +144,9 @@ impl Reader {
 
     /// Receives until there is progress, over as many streams as that takes.
     async fn go_on(&mut self) -> Result<(), Error> {
-        let patience = self.client.patience();
-        let mut attempts = Attempts::until(Instant::now() + patience.call);
-        while let Some(until) = attempts.next_deadline(patience.attempt) {
+        let timeouts = self.client.timeouts();
+        let mut attempts = Attempts::until(Instant::now() + timeouts.call);
+        while let Some(until) = attempts.next_deadline(timeouts.attempt) {
             // The node before the call: it may be another one afterwards.
             let node = match &self.stream {
                 Some(open) => open.node.clone(),

@@ -18,7 +18,7 @@ impl Client {
         request: v1::ListScheduledRequest,
     ) -> Result<v1::ListScheduledResponse, Error> {
         let limit = self.options().max_message_bytes;
-        let page = self.call(self.patience(), &request, move |channel, request| async move {
+        let page = self.call(self.timeouts(), &request, move |channel, request| async move {
             let mut client = SchedulesClient::new(channel).max_decoding_message_size(limit);
             client.list_scheduled(request).await
         });
@@ -69,10 +69,10 @@ impl Client {
     }
 
     async fn cancel(&self, request: v1::CancelScheduledRequest) -> Result<(), Error> {
-        let patience = self.patience();
-        let mut attempts = Attempts::until(Instant::now() + patience.call);
+        let timeouts = self.timeouts();
+        let mut attempts = Attempts::until(Instant::now() + timeouts.call);
         let cancelled =
-            self.repeat(&mut attempts, patience.attempt, &request, |channel, request| async move {
+            self.repeat(&mut attempts, timeouts.attempt, &request, |channel, request| async move {
                 SchedulesClient::new(channel).cancel_scheduled(request).await
             });
         match cancelled.await {
@@ -123,7 +123,7 @@ impl Client {
         &self,
         request: v1::RescheduleScheduledRequest,
     ) -> Result<v1::RescheduleScheduledResponse, Error> {
-        self.call(self.patience(), &request, |channel, request| async move {
+        self.call(self.timeouts(), &request, |channel, request| async move {
             SchedulesClient::new(channel).reschedule_scheduled(request).await
         })
         .await
@@ -140,7 +140,7 @@ impl Client {
         handle: u64,
     ) -> Result<v1::GetScheduledOutcomeResponse, Error> {
         let request = v1::GetScheduledOutcomeRequest { boundary: boundary.into(), handle, consistency: None };
-        self.call(self.patience(), &request, |channel, request| async move {
+        self.call(self.timeouts(), &request, |channel, request| async move {
             SchedulesClient::new(channel).get_scheduled_outcome(request).await
         })
         .await

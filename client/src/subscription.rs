@@ -160,7 +160,7 @@ impl Client {
     ) -> Result<v1::Position, Error> {
         let request = v1::CommitPositionRequest { boundary, subscriber_name, position: Some(position) };
         let answer = self
-            .call(self.patience(), &request, |channel, request| async move {
+            .call(self.timeouts(), &request, |channel, request| async move {
                 SubscriptionsClient::new(channel).commit_position(within(incarnation, request)).await
             })
             .await?;
@@ -178,7 +178,7 @@ impl Client {
         let limit = self.options().max_message_bytes;
         let request = v1::ListSubscriptionsRequest { boundary: boundary.into(), ..Default::default() };
         let ask = |request| async move {
-            self.call(self.patience(), &request, move |channel, request| async move {
+            self.call(self.timeouts(), &request, move |channel, request| async move {
                 SubscriptionsClient::new(channel)
                     .max_decoding_message_size(limit)
                     .list_subscriptions(request)
@@ -263,13 +263,13 @@ impl Subscription {
 
     /// Receives a message, over as many streams as that takes.
     async fn go_on(&mut self) -> Result<Item, Error> {
-        let patience = self.client.patience();
+        let timeouts = self.client.timeouts();
         loop {
             let node = match &self.stream {
                 Some(open) => open.node.clone(),
                 None => self.client.topology().preferred(),
             };
-            let failure = match self.receive(&node, patience.attempt).await {
+            let failure = match self.receive(&node, timeouts.attempt).await {
                 Ok(item) => {
                     node.succeeded();
                     if !matches!(item, Item::Started(_)) {
@@ -283,7 +283,7 @@ impl Subscription {
             self.client.topology().learn_from(&node, &failure);
             // The time counts from when something was wrong: a subscription may be silent for as long as it likes.
             let mut attempts =
-                self.attempts.take().unwrap_or_else(|| Attempts::until(Instant::now() + patience.call));
+                self.attempts.take().unwrap_or_else(|| Attempts::until(Instant::now() + timeouts.call));
             if !attempts.is_time_left() {
                 return Err(attempts.out_of_time());
             }

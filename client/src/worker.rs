@@ -11,7 +11,7 @@ use tidemark_proto::v1::settle_request::Verdict;
 use tidemark_proto::{ApiError, v1};
 use tokio::time::Instant;
 
-use self::run::Shift;
+use self::run::WorkerLoop;
 use crate::client::Client;
 use crate::delivery::{nack, park};
 use crate::error::Error;
@@ -220,9 +220,9 @@ impl Worker {
         }
         self.open.credit = u32::try_from(self.limit).unwrap_or(u32::MAX).min(self.concurrency);
         let consumer = self.client.consume(self.open);
-        let mut shift = Shift::new(consumer, handler, self.concurrency as usize, self.limit);
-        let ended = shift.work(self.stop).await;
-        let summary = shift.finish(Instant::now() + self.grace).await;
+        let mut worker_loop = WorkerLoop::new(consumer, handler, self.concurrency as usize, self.limit);
+        let ended = worker_loop.work(self.stop).await;
+        let summary = worker_loop.finish(Instant::now() + self.grace).await;
         ended.map(|()| summary)
     }
 }

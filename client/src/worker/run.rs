@@ -35,7 +35,7 @@ const GIVE_BACK_TIMEOUT: Duration = Duration::from_secs(5);
 /// An event, whichever delivery brought it: the life of its group, and its position.
 type Key = ((u64, u64), v1::Position);
 
-struct InHand {
+struct EventInProgress {
     /// The latest one.
     delivery: Delivery,
     /// When the time for it began.
@@ -68,7 +68,7 @@ enum Taking {
 }
 
 /// A worker at work.
-pub(crate) struct Shift<F> {
+pub(crate) struct WorkerLoop<F> {
     consumer: Consumer,
     handler: Arc<F>,
     concurrency: usize,
@@ -77,7 +77,7 @@ pub(crate) struct Shift<F> {
     taking: Taking,
     handlers: JoinSet<(Key, Result<(), NotDone>)>,
     /// One for each handler.
-    in_hand: HashMap<Key, InHand>,
+    in_progress: HashMap<Key, EventInProgress>,
     /// When to see whose time runs out.
     look_at: Instant,
     settling: FuturesUnordered<BoxFuture<'static, Outcome>>,
@@ -86,7 +86,7 @@ pub(crate) struct Shift<F> {
     summary: Summary,
 }
 
-impl<F, H> Shift<F>
+impl<F, H> WorkerLoop<F>
 where
     F: Fn(Work) -> H + Send + Sync + 'static,
     H: Future<Output = Result<(), NotDone>> + Send + 'static,
@@ -99,7 +99,7 @@ where
             left: limit,
             taking: Taking::Handles,
             handlers: JoinSet::new(),
-            in_hand: HashMap::new(),
+            in_progress: HashMap::new(),
             look_at: Instant::now(),
             settling: FuturesUnordered::new(),
             done: VecDeque::new(),
@@ -109,7 +109,7 @@ where
 
     /// Handles events until it is to stop, has begun and finished as many as it may, or the consumer fails for good.
     pub(crate) async fn work(&mut self, mut stop: BoxFuture<'static, ()>) -> Result<(), Error> {
-        while self.taking == Taking::Handles && (self.left > 0 || !self.in_hand.is_empty()) {
+        while self.taking == Taking::Handles && (self.left > 0 || !self.in_progress.is_empty()) {
             self.ask_for_more();
             tokio::select! {
                 biased;
@@ -124,7 +124,7 @@ where
     pub(crate) async fn finish(mut self, until: Instant) -> Summary {
         self.stop_taking();
         let finishing = async {
-            while !self.in_hand.is_empty() || !self.settling.is_empty() {
+            while !self.in_progress.is_empty() || !self.settling.is_empty() {
                 // Without a consumer nothing more can be settled, and handlers are finished all the same.
                 let _ = self.step().await;
             }
@@ -136,7 +136,7 @@ where
             self.settle(finished);
         }
         self.handlers.abort_all();
-        for (key, InHand { delivery, .. }) in std::mem::take(&mut self.in_hand) {
+        for (key, EventInProgress { delivery, .. }) in std::mem::take(&mut self.in_progress) {
             self.give_back(key, delivery);
         }
         let confirming = async {
@@ -165,7 +165,7 @@ where
         if self.settling.len() >= SETTLING_MAX {
             return;
         }
-        let idle = self.concurrency.saturating_sub(self.in_hand.len());
+        let idle = self.concurrency.saturating_sub(self.in_progress.len());
         let wanted =
             u32::try_from(self.left).unwrap_or(u32::MAX).min(u32::try_from(idle).unwrap_or(u32::MAX));
         let credit = self.consumer.credit();
@@ -178,7 +178,7 @@ where
     async fn step(&mut self) -> Result<(), Error> {
         tokio::select! {
             biased;
-            () = sleep_until(self.look_at), if !self.in_hand.is_empty() => self.extend(),
+            () = sleep_until(self.look_at), if !self.in_progress.is_empty() => self.extend(),
             Some(finished) = self.handlers.join_next() => self.settle(finished),
             Some(outcome) = self.settling.next() => self.count(outcome),
             taken = self.consumer.next(), if self.taking != Taking::Over => match taken {
@@ -201,18 +201,18 @@ where
         if self.done.contains(&key) {
             // Its acknowledgement was lost with a stream, or came too late.
             self.send(key, About::Success, delivery, Verdict::Ack(v1::Ack {}));
-        } else if let Some(in_hand) = self.in_hand.get_mut(&key) {
+        } else if let Some(in_progress) = self.in_progress.get_mut(&key) {
             // The handler of an earlier delivery still runs: what it comes to goes for this one.
-            *in_hand = InHand { delivery, since };
+            *in_progress = EventInProgress { delivery, since };
         } else if self.taking == Taking::GivesBack {
             self.give_back(key, delivery);
         } else {
-            if self.in_hand.is_empty() {
+            if self.in_progress.is_empty() {
                 self.look_at = since + time_between_looks(&delivery);
             }
             self.left -= 1;
             let work = Work { event: delivery.event.clone(), attempt: delivery.attempt };
-            self.in_hand.insert(key, InHand { delivery, since });
+            self.in_progress.insert(key, EventInProgress { delivery, since });
             let handler = self.handler.clone();
             self.handlers.spawn(async move {
                 // Within the task, because the handler may panic before it returns a future.
@@ -225,7 +225,7 @@ where
     fn settle(&mut self, finished: Result<(Key, Result<(), NotDone>), tokio::task::JoinError>) {
         // A task that was aborted has its event given back by whoever aborted it.
         let Ok((key, handled)) = finished else { return };
-        let Some(InHand { delivery, .. }) = self.in_hand.remove(&key) else { return };
+        let Some(EventInProgress { delivery, .. }) = self.in_progress.remove(&key) else { return };
         match handled {
             Ok(()) => {
                 self.done.push_back(key);
@@ -262,12 +262,12 @@ where
         let now = Instant::now();
         let mut next_look = None;
         let mut late = Vec::new();
-        for (key, in_hand) in &mut self.in_hand {
-            let pause = time_between_looks(&in_hand.delivery);
+        for (key, in_progress) in &mut self.in_progress {
+            let pause = time_between_looks(&in_progress.delivery);
             next_look = Some(now + pause);
-            if now >= in_hand.since + pause {
-                in_hand.since = now;
-                late.push((*key, in_hand.delivery.clone()));
+            if now >= in_progress.since + pause {
+                in_progress.since = now;
+                late.push((*key, in_progress.delivery.clone()));
             }
         }
         for (key, delivery) in late {
