@@ -11,12 +11,11 @@ use tidemark_proto::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::{
+use crate::{
     api::Api,
+    arguments::{position::shown, time::parse_duration},
     exit::CliError,
     output::{Form, Output, Table, Tone, duration_ms, grouped, waiting},
-    position::shown,
-    time::parse_duration,
 };
 
 const POLL: Duration = Duration::from_millis(50);

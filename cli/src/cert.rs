@@ -11,12 +11,12 @@ use std::{
 
 use clap::Args;
 use serde_json::json;
+use tidemark_server::certificates::Authority;
 
-use super::{
+use crate::{
     exit::CliError,
     output::{Form, Output},
 };
-use tidemark_server::certificates::Authority;
 
 /// Makes certificates that nodes show each other
 ///

@@ -5,7 +5,7 @@ use std::io::Write;
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
 
-use super::{Cli, exit::CliError};
+use crate::{Cli, exit::CliError};
 
 /// Prints a completion script for a shell
 ///

@@ -22,11 +22,10 @@ use tokio::{
     time::timeout,
 };
 
-use super::{
+use crate::{
     exit::CliError,
     group::Name,
-    output::{Form, Output, counted},
-    read::ndjson,
+    output::{Form, Output, counted, event_lines::ndjson},
     signals::interrupted,
 };
 

@@ -5,10 +5,10 @@ use serde_json::json;
 use tidemark_client::Client;
 use tidemark_proto::v1::{GetWriteContextRequest, Observation};
 
-use super::{
+use crate::{
+    arguments::query::{expectation_text, observed_text, query_text},
     exit::CliError,
     output::{Form, Output},
-    query::{expectation_text, observed_text, query_text},
 };
 
 /// Shows the facts that a save depended on, as append --expect takes them

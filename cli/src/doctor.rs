@@ -8,14 +8,14 @@ use tidemark_raft::{
     Identity,
     examination::{Database, Examination, Log},
 };
+use tidemark_server::node;
 
-use super::{
+use crate::{
+    arguments::time::moment,
     cluster::hex,
     exit::CliError,
     output::{Form, Output, Tone, counted, grouped, waiting},
-    time::moment,
 };
-use tidemark_server::node;
 
 /// Examines the data directory of a stopped node
 ///

@@ -3,9 +3,10 @@
 use std::{path::PathBuf, process::ExitCode};
 
 use tidemark_client::Error;
-
-use super::{api::may_succeed_later, processes::ProcessError};
+use tidemark_local_cluster::ProcessError;
 use tidemark_server::{certificates::CertificateError, config::ConfigError, node::RestoreError};
+
+use crate::api::may_succeed_later;
 
 /// What `tidemark --help` says about exit codes.
 pub const EXIT_CODES: &str = "\

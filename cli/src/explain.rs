@@ -5,10 +5,10 @@ use serde_json::json;
 use tidemark_client::Client;
 use tidemark_proto::v1::ExplainQueryRequest;
 
-use super::{
+use crate::{
+    arguments::query::{self, QueryText, criterion_text, observed_text},
     exit::CliError,
     output::{Form, Output, Table, Tone, grouped},
-    query::{self, QueryText, criterion_text, observed_text},
 };
 
 /// Shows which indexes a query uses, what it costs, and what to index

@@ -13,13 +13,14 @@ use tidemark_proto::{
     },
 };
 
-use super::{
+use crate::{
+    arguments::{
+        position::{PositionText, shown},
+        query::{self, QueryText, query_text},
+        time::{parse_duration, timestamp},
+    },
     exit::CliError,
-    output::{Form, Output, Table, Tone, counted, duration_ms, grouped, or_dash},
-    position::{PositionText, shown},
-    query::{self, QueryText, query_text},
-    read::ndjson,
-    time::{parse_duration, timestamp},
+    output::{Form, Output, Table, Tone, counted, duration_ms, event_lines::ndjson, grouped, or_dash},
 };
 
 /// Consumer groups: consumers that share the events of a boundary. `consume` takes events of a group.

@@ -14,10 +14,10 @@ use tidemark_proto::{
 };
 use tokio::time::sleep;
 
-use super::{
+use crate::{
+    arguments::query::{QueryText, query_text},
     exit::CliError,
     output::{self, Form, Output, Table, Tone, counted, grouped},
-    query::{QueryText, query_text},
 };
 
 const POLL: Duration = Duration::from_millis(200);

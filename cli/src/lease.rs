@@ -5,10 +5,10 @@ use serde_json::json;
 use tidemark_client::Client;
 use tidemark_proto::v1::{Lease, LeaseKind, RelayMode, RelayState, RelayStatus};
 
-use super::{
+use crate::{
+    arguments::position::shown,
     exit::CliError,
     output::{Form, Output, Table, duration_ms, grouped, or_dash},
-    position::shown,
 };
 
 /// Leases: duties that one node has at a time.

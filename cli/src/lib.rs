@@ -5,6 +5,7 @@
 
 mod api;
 mod append;
+mod arguments;
 mod backup;
 pub mod bench;
 mod boundary;
@@ -21,8 +22,6 @@ mod group;
 mod index;
 mod lease;
 mod output;
-mod position;
-mod query;
 mod read;
 mod restore;
 mod schedule;
@@ -30,7 +29,6 @@ mod server;
 mod signals;
 mod subscribe;
 mod subscription;
-mod time;
 mod tracking;
 mod transfer;
 mod verify;
@@ -39,7 +37,6 @@ use std::{process::ExitCode, time::Duration};
 
 use clap::{Args, Parser, Subcommand};
 use tidemark_client::{Client, Discovery, Options};
-use tidemark_local_cluster as processes;
 
 use self::{
     exit::{CliError, EXIT_CODES},

@@ -1,25 +1,26 @@
 //! `tidemark read`: the events of a boundary.
 
-use std::str::FromStr;
-
-use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::{Args, ValueEnum};
-use serde_json::{json, value::RawValue};
+use serde_json::json;
 use tidemark_client::Client;
 use tidemark_proto::v1::{
     CatchUpSubscribeToEventsRequest, Direction, Event, GetEventsRequest, GetLatestByCriteriaRequest,
-    GetLatestByCriteriaResponse, Linearizable, Local, Position, Query, ReadConsistency, attribute,
-    read_consistency,
+    GetLatestByCriteriaResponse, Position, Query, ReadConsistency,
 };
 
-use super::{
+use crate::{
     api::Api,
+    arguments::{
+        consistency::Consistency,
+        position::{PositionText, shown},
+        query::{self, QueryText, observed_text},
+    },
     exit::CliError,
-    output::{Form, Output, Table},
-    position::{PositionError, PositionText, shown},
-    query::{self, QueryText, expectation_text, observed_text},
+    output::{
+        Form, Output, Table,
+        event_lines::{date, ndjson, payload},
+    },
     subscribe,
-    time::timestamp,
 };
 
 /// Events asked for at once; a page ends earlier when it is large.
@@ -66,36 +67,6 @@ enum Format {
     Ndjson,
     /// For people.
     Table,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Consistency {
-    Linearizable,
-    Local,
-    AtLeast(PositionText),
-}
-
-impl FromStr for Consistency {
-    type Err = PositionError;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        match text {
-            "linearizable" => Ok(Self::Linearizable),
-            "local" => Ok(Self::Local),
-            _ => text.parse().map(Self::AtLeast),
-        }
-    }
-}
-
-impl From<Consistency> for ReadConsistency {
-    fn from(consistency: Consistency) -> Self {
-        let level = match consistency {
-            Consistency::Linearizable => read_consistency::Level::Linearizable(Linearizable {}),
-            Consistency::Local => read_consistency::Level::Local(Local {}),
-            Consistency::AtLeast(position) => read_consistency::Level::AtLeast(position.into()),
-        };
-        Self { level: Some(level) }
-    }
 }
 
 /// Runs it.
@@ -219,79 +190,6 @@ impl Pages {
     }
 }
 
-/// The event as one line: what `tidemark append` takes, and what the store set.
-pub(super) fn ndjson(event: &Event) -> Result<String, CliError> {
-    let failed = |error: serde_json::Error| CliError::Output(error.into());
-    let attributes: serde_json::Map<String, serde_json::Value> = event
-        .attributes
-        .iter()
-        .map(|attribute| {
-            let value = match &attribute.value {
-                Some(attribute::Value::Text(text)) => json!(text),
-                Some(attribute::Value::Integer(number)) => json!(number),
-                None => serde_json::Value::Null,
-            };
-            (attribute.key.clone(), value)
-        })
-        .collect();
-    let text = |value: &str| serde_json::to_string(value).map_err(failed);
-    let mut line = format!(
-        "{{\"position\":{},\"event_id\":{},\"event_type\":{}{}",
-        text(&shown(event.position.as_ref()))?,
-        text(&event.event_id)?,
-        text(&event.event_type)?,
-        data_fields(event)?,
-    );
-    if !event.metadata.is_empty() {
-        line.push_str(&format!(",\"metadata\":{}", payload(&event.metadata)?));
-    }
-    if !attributes.is_empty() {
-        line.push_str(&format!(",\"attributes\":{}", serde_json::Value::Object(attributes)));
-    }
-    if let (Some(created), Some(expires)) = (&event.date_created, &event.expires_at) {
-        let ms =
-            |at: &prost_types::Timestamp| i128::from(at.seconds) * 1_000 + i128::from(at.nanos / 1_000_000);
-        let ttl_ms = ms(expires) - ms(created);
-        line.push_str(&format!(",\"ttl_ms\":{ttl_ms},\"expires_at\":{}", text(&timestamp(expires))?));
-    }
-    if let Some(condition) = &event.condition {
-        let fire_if: Vec<_> = condition.fire_if.iter().map(expectation_text).collect();
-        line.push_str(&format!(",\"handle\":{},\"fire_if\":{}", condition.handle, json!(fire_if)));
-    }
-    line.push_str(&format!(",\"write_id\":{},\"date\":{}}}", text(&event.write_id)?, text(&date(event))?));
-    Ok(line)
-}
-
-/// The fields that hold the data, each after a comma. Other content types than JSON keep every byte in `data_base64`, and have
-/// `data` too if they are text.
-fn data_fields(event: &Event) -> Result<String, CliError> {
-    let is_json = matches!(event.content_type.as_str(), "" | "application/json");
-    let mut fields = String::new();
-    if is_json || str::from_utf8(&event.data).is_ok() {
-        fields = format!(",\"data\":{}", payload(&event.data)?);
-    }
-    if !is_json {
-        let (content_type, encoded) = (json!(event.content_type), BASE64_STANDARD.encode(&event.data));
-        fields.push_str(&format!(",\"content_type\":{content_type},\"data_base64\":\"{encoded}\""));
-    }
-    Ok(fields)
-}
-
-/// JSON on one line with its numbers as they are stored; payloads of other content types as a text.
-fn payload(data: &[u8]) -> Result<String, CliError> {
-    match serde_json::from_slice::<&RawValue>(data) {
-        // Line breaks in JSON can stand between tokens only, where a blank means the same.
-        Ok(raw) => Ok(raw.get().replace(['\n', '\r'], " ")),
-        Err(_) => serde_json::to_string(&String::from_utf8_lossy(data))
-            .map_err(|error| CliError::Output(error.into())),
-    }
-}
-
-/// When the event happens.
-pub(super) fn date(event: &Event) -> String {
-    event.date_created.as_ref().map_or_else(String::new, timestamp)
-}
-
 fn print_table(events: &[Event], with_headings: bool, output: Output) -> Result<(), CliError> {
     let mut table = Table::new(["position", "date", "type", "event id", "data"]);
     for event in events {
@@ -305,47 +203,4 @@ fn print_table(events: &[Event], with_headings: bool, output: Output) -> Result<
     }
     let skipped = usize::from(!with_headings);
     table.lines().iter().skip(skipped).try_for_each(|line| output.line(line))
-}
-
-#[cfg(test)]
-mod tests {
-    use tidemark_proto::v1::Attribute;
-
-    use super::*;
-
-    fn event() -> Event {
-        Event {
-            position: Some(Position { commit_position: 3, prepare_position: 7 }),
-            event_id: "e\"1".to_owned(),
-            event_type: "T".to_owned(),
-            data: (&b"{\"b\":1.50,\n\"a\":1e3}"[..]).into(),
-            attributes: vec![Attribute { key: "n".to_owned(), value: Some(attribute::Value::Integer(-7)) }],
-            write_id: "w".to_owned(),
-            date_created: Some(prost_types::Timestamp { seconds: 1_356_998_400, nanos: 5_000_000 }),
-            ..Event::default()
-        }
-    }
-
-    #[test]
-    fn a_line_has_position_write_id_and_date_and_keeps_numbers() {
-        let expected = r#"{"position":"3/7","event_id":"e\"1","event_type":"T","data":{"b":1.50, "a":1e3},"attributes":{"n":-7},"write_id":"w","date":"2013-01-01T00:00:00.005Z"}"#;
-        assert_eq!(ndjson(&event()).unwrap(), expected);
-    }
-
-    #[test]
-    fn opaque_data_is_shown_as_text() {
-        let opaque = Event { data: (&b"\xff\x00x"[..]).into(), ..event() };
-        assert!(
-            ndjson(&opaque).unwrap().contains(r#""data":"\ufffd"#)
-                || ndjson(&opaque).unwrap().contains("\u{fffd}")
-        );
-    }
-
-    #[test]
-    fn consistency_is_a_level_or_a_position() {
-        assert_eq!("local".parse(), Ok(Consistency::Local));
-        assert_eq!("linearizable".parse(), Ok(Consistency::Linearizable));
-        assert!(matches!("1/2".parse(), Ok(Consistency::AtLeast(_))));
-        assert!("fresh".parse::<Consistency>().is_err());
-    }
 }

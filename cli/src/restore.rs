@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::json;
+use tidemark_server::node;
 
-use super::{
+use crate::{
     Connection, backup,
     cluster::hex,
     exit::CliError,
@@ -13,7 +14,6 @@ use super::{
     server::KeyFlags,
     transfer,
 };
-use tidemark_server::node;
 
 /// Makes the data directory of a new cluster's node out of a backup
 ///

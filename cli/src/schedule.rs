@@ -10,13 +10,17 @@ use tidemark_proto::v1::{
     get_scheduled_outcome_response::Outcome,
 };
 
-use super::{
+use crate::{
+    arguments::{
+        position::{ScheduledText, shown},
+        query::{expectation_text, observed_text},
+        time::{parse_duration, parse_moment, timestamp},
+    },
     exit::CliError,
-    output::{Form, Output, Table, Tone, counted, duration_ms},
-    position::{ScheduledText, shown},
-    query::{expectation_text, observed_text},
-    read::{date, ndjson},
-    time::{parse_duration, parse_moment, timestamp},
+    output::{
+        Form, Output, Table, Tone, counted, duration_ms,
+        event_lines::{date, ndjson},
+    },
 };
 
 /// Events that are still to happen. `append` schedules them: its lines may have a delay_ms or a deliver_at_ms.

@@ -3,19 +3,20 @@
 use std::{io::Read, path::PathBuf, time::Duration};
 
 use clap::{Arg, ArgMatches, Args, FromArgMatches};
-#[cfg(feature = "seeded-faults")]
-use tidemark_state_machine::seeded_faults::SeededFault;
-
-use super::{
-    exit::CliError,
-    output::{Form, Output},
-    signals,
-};
 use tidemark_server::{
     config::{Config, ConfigError, Effective, KEYS, Key, Sources, reference},
     node::{Node, StartError, StopReason, raise_descriptor_limit, start_runtime},
     telemetry::logging,
 };
+
+use crate::{
+    exit::CliError,
+    output::{Form, Output},
+    signals,
+};
+
+#[cfg(feature = "seeded-faults")]
+use tidemark_state_machine::seeded_faults::SeededFault;
 
 /// For tasks that are left after the node has stopped.
 const LEFTOVERS_TIMEOUT: Duration = Duration::from_millis(500);

@@ -7,12 +7,14 @@ use tidemark_client::{Client, Received, Subscription};
 use tidemark_proto::v1::{CatchUpSubscribeToEventsRequest, Position};
 use tokio::time::{Instant, sleep_until};
 
-use super::{
+use crate::{
+    arguments::{
+        consistency::Consistency,
+        position::PositionText,
+        query::{self, QueryText},
+    },
     exit::CliError,
-    output::Output,
-    position::PositionText,
-    query::{self, QueryText},
-    read::{Consistency, ndjson},
+    output::{Output, event_lines::ndjson},
     signals::interrupted,
 };
 

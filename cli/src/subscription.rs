@@ -5,11 +5,10 @@ use serde_json::json;
 use tidemark_client::Client;
 use tidemark_proto::v1::{ListSubscriptionsResponse, Subscription};
 
-use super::{
+use crate::{
+    arguments::{position::shown, query::query_text},
     exit::CliError,
     output::{Form, Output, Table, Tone, duration_ms, grouped, or_dash},
-    position::shown,
-    query::query_text,
 };
 
 /// Subscriptions: who gets events as they come.

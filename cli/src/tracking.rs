@@ -5,7 +5,7 @@ use serde_json::json;
 use tidemark_client::Client;
 use tidemark_proto::v1::GetTrackingRequest;
 
-use super::{
+use crate::{
     exit::CliError,
     output::{Form, Output},
 };

@@ -6,11 +6,11 @@ use clap::Args;
 use serde_json::json;
 use tidemark_raft::backup::ReadError;
 
-use super::{
+use crate::{
+    arguments::time::moment,
     backup::{self, Contents},
     exit::CliError,
     output::{Form, Output, Tone, bytes, counted},
-    time::moment,
 };
 
 /// Checks a backup without a server

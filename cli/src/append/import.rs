@@ -21,7 +21,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use super::{pace::Pace, source::Batch};
+use super::{rate_limit::RateLimit, source::Batch};
 use crate::{
     api::{Api, may_succeed_later},
     exit::CliError,
@@ -116,9 +116,9 @@ pub async fn import(
         Order::Kept => 1,
         Order::Free { in_flight } => in_flight.get(),
     };
-    let pace = options.rate.map(|rate| Pace::new(rate, Instant::now()));
+    let rate_limit = options.rate.map(|rate| RateLimit::new(rate, Instant::now()));
     // `buffered` yields in the order of the input, so what was acknowledged is always a prefix of it.
-    let mut saved = stream::unfold((batches, pace), paced)
+    let mut saved = stream::unfold((batches, rate_limit), paced)
         .map(|batch| async { save(api, batch?, options).await })
         .buffered(in_flight)
         .boxed();
@@ -139,13 +139,13 @@ pub async fn import(
 type Incoming = Result<Batch, CliError>;
 
 async fn paced(
-    (mut batches, mut pace): (mpsc::Receiver<Incoming>, Option<Pace>),
-) -> Option<(Incoming, (mpsc::Receiver<Incoming>, Option<Pace>))> {
+    (mut batches, mut rate_limit): (mpsc::Receiver<Incoming>, Option<RateLimit>),
+) -> Option<(Incoming, (mpsc::Receiver<Incoming>, Option<RateLimit>))> {
     let batch = batches.recv().await?;
-    if let (Ok(batch), Some(pace)) = (&batch, &mut pace) {
-        sleep_until(pace.next(batch.events.len(), Instant::now())).await;
+    if let (Ok(batch), Some(rate_limit)) = (&batch, &mut rate_limit) {
+        sleep_until(rate_limit.next(batch.events.len(), Instant::now())).await;
     }
-    Some((batch, (batches, pace)))
+    Some((batch, (batches, rate_limit)))
 }
 
 struct Saved {

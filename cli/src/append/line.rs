@@ -8,7 +8,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{error::Category, value::RawValue};
 use tidemark_proto::v1::{Attribute, EventToSave, attribute, event_to_save::Delivery};
 
-use crate::query::{Expectation, TextError};
+use crate::arguments::query::{Expectation, TextError};
 
 /// Why a line is no event.
 #[derive(Debug, thiserror::Error)]
@@ -250,7 +250,7 @@ mod tests {
     fn an_event_may_depend_on_facts_of_later() {
         let line = br#"{"event_type":"T","delay_ms":5,"fire_if":["none: a=1","3/7: @type=Paid"]}"#;
         let fire_if = parse(line).unwrap().fire_if;
-        let told: Vec<_> = fire_if.iter().map(crate::query::expectation_text).collect();
+        let told: Vec<_> = fire_if.iter().map(crate::arguments::query::expectation_text).collect();
         assert_eq!(told, ["none: a=1", "3/7: @type=Paid"]);
         let error = parse(br#"{"event_type":"T","delay_ms":5,"fire_if":["a=1"]}"#).unwrap_err();
         assert!(error.to_string().starts_with("fire_if: \"a=1\" does not begin with a position"), "{error}");
@@ -273,7 +273,7 @@ mod tests {
                 expires_at: at(7, 0),
                 ..Default::default()
             };
-            let copy = parse(crate::read::ndjson(&event).unwrap().as_bytes()).unwrap();
+            let copy = parse(crate::output::event_lines::ndjson(&event).unwrap().as_bytes()).unwrap();
             assert_eq!(
                 (copy.data, copy.content_type, copy.ttl_ms),
                 (event.data, event.content_type, Some(1_100))

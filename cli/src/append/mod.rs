@@ -2,8 +2,8 @@
 
 mod import;
 mod line;
-mod pace;
 mod progress;
+mod rate_limit;
 mod source;
 
 use std::{
@@ -17,19 +17,19 @@ use indicatif::ProgressBar;
 use tidemark_proto::v1::WriteResult;
 use tokio::sync::mpsc;
 
+use self::progress::Progress;
+use crate::{
+    api::Api,
+    arguments::query::Expectation,
+    exit::CliError,
+    output::{self, Form, Output},
+    signals,
+};
+
 pub use import::{ImportOptions, Observer, Order, Tally, import};
 pub use line::LineError;
 pub use progress::Mismatch;
 pub use source::{Batch, Batching, Invalid, Source, batches, prefix};
-
-use self::progress::Progress;
-use super::{
-    api::Api,
-    exit::CliError,
-    output::{self, Form, Output},
-    query::Expectation,
-    signals,
-};
 
 /// How often the progress file is written at most: each write is a sync.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);

@@ -8,10 +8,10 @@ use tidemark_state_machine::{Boundary, BoundaryState, StateDigest, read};
 use tidemark_storage::{BoundaryHash, Bucket, EventKey, Overlay, tables};
 
 use crate::{
+    arguments::time::moment,
     cluster::hex,
     exit::CliError,
     output::{Output, Table, grouped},
-    time::moment,
 };
 
 /// Bytes that are read at once.

@@ -10,13 +10,14 @@ use futures::StreamExt;
 use tidemark_client::Client;
 use tidemark_proto::v1::{Local, ReadConsistency, TakeBackupRequest, read_consistency::Level};
 
-pub use self::contents::{Contents, open};
-pub use self::file::PartFile;
-use super::{
+use crate::{
     exit::CliError,
     output::{Form, Output, bytes, counted, progress},
     signals,
 };
+
+pub use self::contents::{Contents, open};
+pub use self::file::PartFile;
 
 /// Writes everything that a cluster stores into one file
 ///

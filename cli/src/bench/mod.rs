@@ -13,19 +13,19 @@ use std::{
 };
 
 use clap::Args;
+use load::{Freshness, Work};
 use serde::Serialize;
 use tidemark_client::{Client, Options};
+use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
 use tidemark_proto::v1::{self, BoundaryDefinition};
+use tidemark_server::config::{Engine, UnknownEngine};
 
-use super::{
+use crate::{
     boundary::create_and_wait,
     exit::CliError,
     output::{Form, Output, grouped},
-    processes::{Cluster, ClusterOptions, Keep, Scratch},
     signals,
 };
-use load::{Freshness, Work};
-use tidemark_server::config::{Engine, UnknownEngine};
 
 /// How long nodes may take to start and to elect a leader.
 const START_PATIENCE: Duration = Duration::from_secs(60);

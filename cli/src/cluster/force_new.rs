@@ -5,15 +5,15 @@ use std::{path::PathBuf, str::FromStr};
 use clap::Args;
 use serde_json::json;
 use tidemark_raft::SKIPPED_EVENT_IDS;
+use tidemark_server::{
+    config::{Config, Engine},
+    node,
+};
 
 use super::hex;
 use crate::{
     exit::CliError,
     output::{Form, Output, Tone, grouped},
-};
-use tidemark_server::{
-    config::{Config, Engine},
-    node,
 };
 
 /// What is at stake, for whoever has not said --yes.

@@ -10,13 +10,13 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use tidemark_proto::v1::{CompareReplicasResponse, GetClusterInfoResponse, MemberInfo, Role};
 
-pub use verdict::{Health, LAG_ENTRIES, Verdict, verdict};
-
-use super::{
+use crate::{
     api::Api,
     exit::CliError,
     output::{Form, Output, Table, Tone, bytes, duration_ms, grouped},
 };
+
+pub use verdict::{Health, LAG_ENTRIES, Verdict, verdict};
 
 /// The cluster's members.
 #[derive(Subcommand, Debug)]

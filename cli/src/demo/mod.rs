@@ -16,7 +16,9 @@ use std::{
 use clap::Args;
 use indicatif::ProgressBar;
 use tidemark_client::{Client, Options};
+use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
 use tidemark_proto::v1::{BoundaryDefinition, Event};
+use tidemark_server::config::{Engine, UnknownEngine};
 use tokio::{
     sync::watch,
     time::{Instant, sleep},
@@ -29,18 +31,16 @@ use self::{
     ledger::{Ledger, Record},
     relay::Nats,
 };
-use super::{
+use crate::{
     append::{Batching, ImportOptions, Invalid, Order, Source, Tally, batches, import, prefix},
     bench::current_program,
     boundary::create_and_wait,
     cluster::{Health, LAG_ENTRIES, verdict},
     exit::CliError,
     output::{self, Output, counted, grouped},
-    processes::{Cluster, ClusterOptions, Keep, Scratch},
     read::Pages,
     signals,
 };
-use tidemark_server::config::{Engine, UnknownEngine};
 
 const BOUNDARY: &str = "flights";
 const NODES: u64 = 3;

@@ -16,8 +16,8 @@ use tidemark_storage::{BoundaryHash, EventKey, Position, tables};
 
 use super::{Batch, Head, Part};
 use crate::{
+    arguments::position::{PositionText, shown},
     cluster::hex,
-    position::{PositionText, shown},
 };
 
 /// Version of the lines.

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use prost::Message;
 use tidemark_proto::{record, v1};
 use tidemark_raft::backup::{Damage, ReadError, Reader};
+use tidemark_server::api::index_to_message;
 use tidemark_state_machine::{
     Boundary, BoundaryState, Event, Fault, command::Retention, conditional::is_pending,
     digest::DigestBuilder, index::CreatedIndex, positions::is_of_subscriber,
@@ -16,7 +17,6 @@ use tidemark_storage::{
 };
 
 use super::{Batch, Head, Part};
-use tidemark_server::api::index_to_message;
 
 /// Why a boundary cannot be taken out of a backup.
 #[derive(Debug, thiserror::Error)]

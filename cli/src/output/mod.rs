@@ -2,12 +2,14 @@
 //!
 //! Results go to standard output, everything else to standard error. Colours and bars appear on terminals only.
 
+pub mod event_lines;
+
 use std::io::{self, IsTerminal, Write};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde::Serialize;
 
-use super::exit::CliError;
+use crate::exit::CliError;
 
 /// Whether results are for people or for programs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

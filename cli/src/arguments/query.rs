@@ -12,9 +12,9 @@ use tidemark_proto::{
     v1,
 };
 
-pub use tidemark_proto::query_text::{criterion_text, query_text};
-
 use super::position::{PositionText, shown};
+
+pub use tidemark_proto::query_text::{criterion_text, query_text};
 
 /// For the help of flags that take a query.
 pub const EXAMPLE: &str = "origin=JFK and distance>=1000 or @type=FlightCancelled";

@@ -10,12 +10,12 @@ const CATCH_UP: Duration = Duration::from_millis(200);
 
 /// Tells when the next events are due.
 #[derive(Debug)]
-pub struct Pace {
+pub struct RateLimit {
     per_second: NonZeroU32,
     due: Instant,
 }
 
-impl Pace {
+impl RateLimit {
     /// Begins at `now`.
     pub fn new(per_second: NonZeroU32, now: Instant) -> Self {
         Self { per_second, due: now }
@@ -36,18 +36,18 @@ mod tests {
     #[test]
     fn events_are_spread_evenly() {
         let start = Instant::now();
-        let mut pace = Pace::new(NonZeroU32::new(1000).unwrap(), start);
-        let due: Vec<u128> = (0..4).map(|_| (pace.next(100, start) - start).as_millis()).collect();
+        let mut rate_limit = RateLimit::new(NonZeroU32::new(1000).unwrap(), start);
+        let due: Vec<u128> = (0..4).map(|_| (rate_limit.next(100, start) - start).as_millis()).collect();
         assert_eq!(due, [0, 100, 200, 300]);
     }
 
     #[test]
     fn a_long_delay_is_not_followed_by_a_long_burst() {
         let start = Instant::now();
-        let mut pace = Pace::new(NonZeroU32::new(1000).unwrap(), start);
-        pace.next(100, start);
+        let mut rate_limit = RateLimit::new(NonZeroU32::new(1000).unwrap(), start);
+        rate_limit.next(100, start);
         let late = start + Duration::from_secs(5);
-        let immediate = (0..100).take_while(|_| pace.next(100, late) <= late).count();
+        let immediate = (0..100).take_while(|_| rate_limit.next(100, late) <= late).count();
         assert_eq!(immediate, 3, "200 ms are made up for at 100 events per 100 ms, and one batch is due now");
     }
 }

@@ -1,0 +1,6 @@
+//! Parses and prints the values that several commands take as arguments.
+
+pub mod consistency;
+pub mod position;
+pub mod query;
+pub mod time;
