@@ -5,8 +5,6 @@
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-#[cfg(feature = "seeded-faults")]
-use tidemark_state_machine::seeded_faults::SeededFault;
 
 use crate::{
     processes::{
@@ -56,14 +54,6 @@ enum Command {
     Groups(groups::Args),
     /// Replaces the program of a cluster under load, node by node, forward and back.
     Upgrade(upgrade::Args),
-}
-
-#[cfg(feature = "seeded-faults")]
-pub(crate) fn fault(name: &str) -> Result<SeededFault, String> {
-    SeededFault::named(name).ok_or_else(|| {
-        let known: Vec<&str> = SeededFault::ALL.iter().map(|(name, _)| *name).collect();
-        format!("there are {}", known.join(", "))
-    })
 }
 
 /// Parses the command line, runs the command, and gives the exit code.

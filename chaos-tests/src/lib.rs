@@ -9,5 +9,7 @@ pub mod history;
 pub mod invariants;
 pub mod linearizability;
 pub mod processes;
+#[cfg(feature = "seeded-faults")]
+mod seeded_fault;
 pub mod simulation;
 pub mod workloads;

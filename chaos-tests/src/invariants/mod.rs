@@ -1,54 +1,38 @@
 //! What must hold whatever breaks: one file per invariant, each a pure function of the history.
 
-use std::{collections::BTreeMap, fmt};
-
-use crate::history::{History, SeenEvent};
-
-pub mod acknowledged_once;
-pub mod all_settled;
-pub mod applied_never_changes;
-pub mod at_least_reads;
-pub mod attempts_counted;
-pub mod balances_continue;
-pub mod cancelled_never_happen;
-pub mod catalog_in_order;
-pub mod caught_up_is_fresh;
-pub mod clock_stays_right;
-pub mod conflicts_true;
-pub mod contexts_held;
-pub mod election_safety;
-pub mod expired_unseen;
-pub mod fenced_effects;
-pub mod idempotent_repeats;
-pub mod keys_in_order;
-pub mod latest_linearizable;
-pub mod lease_linearizable;
-pub mod leases_run_their_time;
-pub mod linearizable_reads;
-pub mod lives_apart;
-pub mod log_matching;
-pub mod money_conserved;
-pub mod nothing_unasked;
-pub mod one_attempt_per_entry;
-pub mod one_consumer_per_key;
-pub mod one_holder;
-pub mod one_registration;
-pub mod one_subscriber;
-pub mod one_winner;
-pub mod positions_are_kept;
-pub mod positions_increase;
-pub mod reads_are_prefixes;
-pub mod real_time_order;
-pub mod rejected_absent;
-pub mod replicas_equal;
-pub mod scheduled_happen_once;
-pub mod settled_for_good;
-pub mod subscriptions_complete;
-pub mod unknown_at_most_once;
+mod catalog;
+mod consensus;
+mod consumer_groups;
+mod contexts;
+mod leases;
+mod reads;
+mod saves;
+mod subscriptions;
+mod time;
 
 mod evaluator;
 #[cfg(test)]
 mod fixture;
+
+use std::{collections::BTreeMap, fmt};
+
+pub use self::{
+    catalog::{catalog_in_order, lives_apart},
+    consensus::{applied_never_changes, election_safety, log_matching, replicas_equal},
+    consumer_groups::{all_settled, attempts_counted, keys_in_order, one_consumer_per_key, settled_for_good},
+    contexts::{
+        balances_continue, conflicts_true, contexts_held, money_conserved, one_registration, one_winner,
+    },
+    leases::{fenced_effects, lease_linearizable, leases_run_their_time, one_holder},
+    reads::{at_least_reads, latest_linearizable, linearizable_reads, reads_are_prefixes},
+    saves::{
+        acknowledged_once, idempotent_repeats, nothing_unasked, one_attempt_per_entry, positions_increase,
+        real_time_order, rejected_absent, unknown_at_most_once,
+    },
+    subscriptions::{caught_up_is_fresh, one_subscriber, positions_are_kept, subscriptions_complete},
+    time::{cancelled_never_happen, clock_stays_right, expired_unseen, scheduled_happen_once},
+};
+use crate::history::{History, SeenEvent};
 
 /// An invariant that did not hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -145,14 +129,16 @@ mod tests {
     #[test]
     fn an_invariant_is_named_like_its_file() {
         let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/invariants");
-        for (name, _) in ALL {
-            assert!(directory.join(format!("{name}.rs")).is_file(), "{name}");
-        }
-        let files = std::fs::read_dir(directory).unwrap().count();
-        assert_eq!(
-            files,
-            ALL.len() + 3,
-            "besides the invariants there are mod.rs, evaluator.rs and fixture.rs"
-        );
+        let entries = |folder| std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+        let mut files: Vec<String> = entries(directory)
+            .filter(|path| path.is_dir())
+            .flat_map(entries)
+            .map(|path| path.file_stem().unwrap().to_string_lossy().into_owned())
+            .filter(|name| name != "mod")
+            .collect();
+        let mut names: Vec<&str> = ALL.iter().map(|(name, _)| *name).collect();
+        files.sort_unstable();
+        names.sort_unstable();
+        assert_eq!(files, names);
     }
 }

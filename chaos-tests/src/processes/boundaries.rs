@@ -13,14 +13,13 @@ use std::{
 
 use futures::future::{join_all, try_join_all};
 use tidemark_client::{Client, Discovery, EventToSave, Options, SaveRequest, v1};
-use tidemark_node::cli::processes::{Cluster, ClusterOptions, Keep, Scratch};
+use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
 use tokio::time::{Instant, sleep};
 
 use self::measures::{Figures, Measures};
 use super::{
-    Error,
-    parts::{mebibytes, say},
-    program,
+    Error, program,
+    servers::{mebibytes, say},
 };
 
 /// Nodes of the cluster.

@@ -14,7 +14,7 @@ use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_client::{
     ApiError, Client, Discovery, Error as ClientError, EventToSave, Options, SaveRequest, v1,
 };
-use tidemark_node::cli::processes::{Cluster, ClusterOptions, Keep, Scratch};
+use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
 use tokio::time::{Instant, sleep};
 
 use self::{
@@ -23,11 +23,11 @@ use self::{
 };
 use super::{
     Error,
-    load::Load,
-    probe,
+    measure::probe,
     process::{self, LookError, Signal},
     program,
     verify::verify,
+    writers::load::Load,
 };
 use crate::history::History;
 

@@ -15,8 +15,8 @@ use tidemark_client::{Client, EventToSave, SaveRequest, v1};
 
 use super::{
     Error,
-    filling::fill,
-    parts::{self, Servers, say},
+    servers::{self, Servers, say},
+    writers::filling::fill,
 };
 
 /// The boundary of all groups.
@@ -72,7 +72,7 @@ impl Part {
 pub fn main(args: Args) -> ExitCode {
     let seed = args.seed.unwrap_or_else(rand::random);
     let drawn = if args.seed.is_none() { format!(" --seed {seed}") } else { String::new() };
-    parts::judge("groups", &args.servers, &drawn, run(&args, seed))
+    servers::judge("groups", &args.servers, &drawn, run(&args, seed))
 }
 
 async fn run(args: &Args, seed: u64) -> Result<Vec<String>, Error> {

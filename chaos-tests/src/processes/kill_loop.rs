@@ -1,20 +1,25 @@
 //! Kills one node after the other with SIGKILL, under load, and measures how long it takes until all is well again.
 
+mod report;
+
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_client::{Client, Options, v1};
-use tidemark_node::cli::processes::{Cluster, ClusterOptions, Keep, Scratch};
+use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
 use tokio::time::Instant;
 
+use self::report::{Report, Role, Round};
 use super::{
     Error,
-    load::Load,
-    parts::TimeLimits,
-    probe::{self, Saved},
+    measure::{
+        probe::{self, Saved},
+        times::{Times, millis},
+    },
     program,
-    report::{Report, Role, Round, Times, millis},
+    servers::TimeLimits,
     verify::verify,
+    writers::load::Load,
 };
 use crate::history::{Append, History, Outcome};
 

@@ -1,33 +1,25 @@
 //! Real processes on loopback, under load, that are killed and started again.
 
-mod appends;
 pub mod boundaries;
 pub mod catalog;
-mod command;
-mod disks;
-mod filling;
 pub mod groups;
 pub mod kill_loop;
-mod latencies;
-mod load;
-mod memory;
+mod machine;
+mod measure;
 mod nodes;
-mod other_clock;
-mod paced;
-pub mod parts;
 pub mod power;
-mod probe;
 pub mod process;
 pub mod racers;
 pub mod recovery;
 pub mod relay;
-mod report;
 pub mod run;
 pub mod schedules;
+pub mod servers;
 pub mod subscriptions;
 pub mod syscalls;
 pub mod upgrade;
 mod verify;
+mod writers;
 
 use std::{
     path::{Path, PathBuf},
@@ -35,8 +27,10 @@ use std::{
     time::Duration,
 };
 
-use tidemark_node::cli::processes::ProcessError;
+use tidemark_local_cluster::ProcessError;
 
+#[doc(hidden)]
+pub use self::servers as parts;
 use crate::disk::MountError;
 
 /// Why a loop could not be run to its end.

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures::StreamExt;
 use parking_lot::RwLock;
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 use tidemark_proto::{
     ApiError,
     v1::{self, groups_client::GroupsClient, subscriptions_client::SubscriptionsClient},

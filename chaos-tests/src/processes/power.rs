@@ -4,15 +4,15 @@ use std::{process::ExitCode, time::Duration};
 
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_client::Client;
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 use tokio::time::{Instant, sleep};
 
 use super::{
     Error,
-    disks::{Disks, SMALL},
-    load::Load,
-    parts::{self, PATIENCE, client_of_all, say},
+    machine::disks::{Disks, SMALL},
+    servers::{self, PATIENCE, client_of_all, say},
     verify::verify,
+    writers::load::Load,
 };
 use crate::history::History;
 
@@ -22,7 +22,7 @@ const BOUNDARY: &str = "powered";
 #[derive(clap::Args, Debug, Clone)]
 pub struct Args {
     #[command(flatten)]
-    servers: parts::Servers,
+    servers: servers::Servers,
     /// How many power cuts, one after another.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
     rounds: u64,
@@ -59,7 +59,7 @@ pub fn main(args: Args) -> ExitCode {
     let seed = args.seed.unwrap_or_else(rand::random);
     let drawn = if args.seed.is_some() { String::new() } else { format!(" --seed {seed}") };
     let servers = args.servers.clone();
-    parts::judge("power", &servers, &drawn, run(args, seed))
+    servers::judge("power", &servers, &drawn, run(args, seed))
 }
 
 async fn run(args: Args, seed: u64) -> Result<Vec<String>, Error> {
@@ -77,7 +77,7 @@ async fn cut_power(
     cluster: &mut Cluster,
     disks: &mut Disks,
 ) -> Result<Vec<String>, Error> {
-    parts::start(cluster, &[BOUNDARY]).await?;
+    servers::start(cluster, &[BOUNDARY]).await?;
     let client = client_of_all(cluster).await?;
     let load = Load::start(&client, BOUNDARY, args.writers, Instant::now());
     let mut problems = Vec::new();

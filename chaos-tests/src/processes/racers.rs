@@ -11,7 +11,7 @@ use tidemark_client::{
     ApiError, Client, Error as ClientError, EventToSave, NOTHING, Options, Query, SaveRequest, event_type,
     tag, v1,
 };
-use tidemark_node::cli::processes::{Cluster, ClusterOptions, Keep, Scratch};
+use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
 use tokio::time::Duration;
 
 use super::{Error, program};

@@ -11,14 +11,14 @@ mod snapshot;
 use std::{process::ExitCode, time::Duration};
 
 use tidemark_client::{Client, EventToSave, SaveRequest, v1::MemberInfo};
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 use tokio::time::{Instant, sleep};
 
 use super::{
     Error,
-    filling::fill,
-    parts::{self, PATIENCE, Servers, TimeLimits, say},
+    servers::{self, PATIENCE, Servers, TimeLimits, say},
     verify,
+    writers::filling::fill,
 };
 
 /// The boundary that is filled before anything happens.
@@ -84,7 +84,7 @@ impl Part {
 
 /// Runs the parts, prints what they find, and gives the exit code.
 pub fn main(args: Args) -> ExitCode {
-    parts::judge("recovery", &args.servers, "", run(&args))
+    servers::judge("recovery", &args.servers, "", run(&args))
 }
 
 async fn run(args: &Args) -> Result<Vec<String>, Error> {

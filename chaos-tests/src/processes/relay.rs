@@ -12,7 +12,7 @@ use std::{path::PathBuf, process::ExitCode, time::Duration};
 use futures::TryStreamExt;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_client::{Client, Options, v1};
-use tidemark_node::cli::processes::{Cluster, ClusterOptions, Keep, Scratch};
+use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
 use tokio::time::{Instant, sleep};
 
 use self::{
@@ -22,10 +22,10 @@ use self::{
 };
 use super::{
     Error,
-    load::Load,
-    parts::say,
     process::{self, LookError, Signal},
     program,
+    servers::say,
+    writers::load::Load,
 };
 
 /// Nodes of the cluster.

@@ -1,30 +1,33 @@
 //! Workloads on real processes while nemeses break them, in rounds: things break, everything is repaired, all clients come
 //! to an end, and what they saw is judged by the invariants of the simulation.
 
+mod fault_injector;
 mod hosts;
 mod members;
 mod nemesis;
 mod page;
 mod report;
 mod round;
-mod tormentor;
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use serde::Serialize;
 use tidemark_client::Client;
-use tidemark_node::cli::processes::{Cluster, Scratch};
+use tidemark_local_cluster::{Cluster, Scratch};
 use tokio::time::Instant;
 
-pub use self::hosts::HostsError;
-use self::{hosts::Hosts, nemesis::Nemesis, report::Report, round::Round, tormentor::Tormentor};
+use self::{fault_injector::Tormentor, hosts::Hosts, nemesis::Nemesis, report::Report, round::Round};
 use super::{
     Error,
-    disks::{Disks, SMALL},
-    other_clock::OtherClock,
-    parts::{self, PATIENCE, client_of_all, say},
+    machine::{
+        disks::{Disks, SMALL},
+        other_clock::OtherClock,
+    },
+    servers::{self, PATIENCE, client_of_all, say},
 };
+
+pub use self::hosts::HostsError;
 
 /// While a majority is up and connected, saves are acknowledged again within this time.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
@@ -53,7 +56,7 @@ enum Workload {
 #[derive(clap::Args, Debug, Clone)]
 pub struct Args {
     #[command(flatten)]
-    servers: parts::Servers,
+    servers: servers::Servers,
     /// What clients do; several at once, separated by commas. All of it if not given.
     #[arg(long, value_enum, value_delimiter = ',')]
     workload: Vec<Workload>,
@@ -67,8 +70,8 @@ pub struct Args {
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(3..=9))]
     nodes: u64,
     /// Whether a slow return of writes is a problem. On a machine that does other work at the same time it says nothing.
-    #[arg(long, value_enum, default_value_t = parts::TimeLimits::Enforce)]
-    time_limits: parts::TimeLimits,
+    #[arg(long, value_enum, default_value_t = servers::TimeLimits::Enforce)]
+    time_limits: servers::TimeLimits,
     /// Chooses what clients do and what breaks when; drawn if not given.
     #[arg(long)]
     seed: Option<u64>,
@@ -82,7 +85,7 @@ pub fn main(args: Args) -> ExitCode {
     let seed = args.seed.unwrap_or_else(rand::random);
     let drawn = if args.seed.is_some() { String::new() } else { format!(" --seed {seed}") };
     let servers = args.servers.clone();
-    parts::judge("run", &servers, &drawn, run(args, seed))
+    servers::judge("run", &servers, &drawn, run(args, seed))
 }
 
 async fn run(mut args: Args, seed: u64) -> Result<Vec<String>, Error> {

@@ -17,8 +17,8 @@ use tidemark_client::{Client, SaveRequest, v1};
 
 use super::{
     Error,
-    filling::fill,
-    parts::{self, START, Servers},
+    servers::{self, START, Servers},
+    writers::filling::fill,
 };
 
 /// The boundary of events that are scheduled or expire.
@@ -74,7 +74,7 @@ impl Part {
 
 /// Runs the parts, prints what they find, and gives the exit code.
 pub fn main(args: Args) -> ExitCode {
-    parts::judge("schedules", &args.servers, "", run(&args))
+    servers::judge("schedules", &args.servers, "", run(&args))
 }
 
 async fn run(args: &Args) -> Result<Vec<String>, Error> {
@@ -143,6 +143,6 @@ async fn fill_for_a_moment(
         let what = format!("saving {events} events, which took {:.1} s,", took.as_secs_f64());
         return Err(Error::Late { what, patience: expected - rest });
     }
-    parts::say(&format!("saved {events} events in {:.1} s", took.as_secs_f64()));
+    servers::say(&format!("saved {events} events in {:.1} s", took.as_secs_f64()));
     Ok(moment_ms)
 }

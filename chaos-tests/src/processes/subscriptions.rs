@@ -11,7 +11,7 @@ use tidemark_client::v1;
 
 use super::{
     Error,
-    parts::{self, START, Servers},
+    servers::{self, START, Servers},
 };
 
 /// The boundary of all parts.
@@ -67,7 +67,7 @@ impl Part {
 
 /// Runs the parts, prints what they find, and gives the exit code.
 pub fn main(args: Args) -> ExitCode {
-    parts::judge("subscriptions", &args.servers, "", run(&args))
+    servers::judge("subscriptions", &args.servers, "", run(&args))
 }
 
 async fn run(args: &Args) -> Result<Vec<String>, Error> {

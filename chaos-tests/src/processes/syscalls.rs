@@ -12,7 +12,7 @@ use futures::{StreamExt, stream};
 
 use super::{
     Error,
-    parts::{self, say},
+    servers::{self, say},
 };
 use crate::disk::calls::{Action, Call, Failure};
 
@@ -23,7 +23,7 @@ const SYNCS_MAX: u64 = 4;
 #[derive(clap::Args, Debug, Clone)]
 pub struct Args {
     #[command(flatten)]
-    servers: parts::Servers,
+    servers: servers::Servers,
     /// Only a few cases, which take seconds.
     #[arg(long)]
     short: bool,
@@ -77,7 +77,7 @@ const ERRORS: [(Errno, &str); 3] = [(Errno::EIO, "EIO"), (Errno::ENOSPC, "ENOSPC
 
 /// Runs all cases, reports, and gives the exit code.
 pub fn main(args: Args) -> ExitCode {
-    parts::judge("syscalls", &args.servers, "", run(&args))
+    servers::judge("syscalls", &args.servers, "", run(&args))
 }
 
 async fn run(args: &Args) -> Result<Vec<String>, Error> {

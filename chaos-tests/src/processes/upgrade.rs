@@ -6,15 +6,16 @@ use std::{ops::Range, path::PathBuf, process::ExitCode, time::Duration};
 use clap::ValueEnum;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_client::{Client, Options, v1};
-use tidemark_node::cli::processes::{Cluster, ClusterOptions, Keep, Scratch};
+use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
 use tidemark_state_machine::command::{FEATURE_LEVEL, FEATURE_LEVEL_COMMON};
 use tokio::time::Instant;
 
 use super::{
     Error,
-    load::{Load, longest_silence},
-    probe, program,
+    measure::probe,
+    program,
     verify::verify,
+    writers::load::{Load, longest_silence},
 };
 use crate::history::{History, Outcome};
 

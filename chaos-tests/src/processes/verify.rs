@@ -6,7 +6,7 @@ use futures::TryStreamExt;
 use tidemark_client::{Client, Error, v1};
 use tokio::time::{Instant, sleep};
 
-use super::probe;
+use super::measure::probe;
 use crate::{
     history::{self, FinalState, History},
     invariants,

@@ -16,9 +16,9 @@ use tokio::{
 };
 
 use super::{
+    environment::SimulatedClock,
     network::Network,
     node::{Node, Profile, Running},
-    outside::SimulatedClock,
     trace::Trace,
 };
 use crate::{

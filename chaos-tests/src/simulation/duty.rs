@@ -9,7 +9,7 @@ use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_node::{
     catalog::Catalog,
     leader::{Answer, Router, Work},
-    lease_holder::{HeldLease, LeaseHolder},
+    lease_holder::{self, HeldLease, LeaseHolder},
 };
 use tidemark_proto::{ApiError, record::StoredEvent};
 use tidemark_raft::environment::Executor;
@@ -22,13 +22,16 @@ use tokio::time::Instant;
 
 use super::{
     executor::SimulatedExecutor,
-    node::LEASES,
     trace::{Trace, What},
 };
 use crate::history::{EPOCH_KEY, Held};
 
 /// The boundary that the duty writes to.
 pub const DUTIES: &str = "duties";
+
+/// Short, so that a phase of faults sees many of them end.
+pub(super) const LEASES: lease_holder::Options =
+    lease_holder::Options { duration: Duration::from_secs(3), renew_every: Duration::from_secs(1) };
 
 /// Between two things that the duty does.
 const PAUSE: std::ops::Range<Duration> = Duration::from_millis(100)..Duration::from_millis(700);

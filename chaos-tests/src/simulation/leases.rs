@@ -12,14 +12,10 @@ use tidemark_state_machine::lease;
 use tokio::time::Instant;
 
 use self::trouble::Victims;
-pub use self::{
-    command::{Args, main},
-    trouble::Trouble,
-};
 use super::{
     cluster::{Cluster, NODES},
-    duty::{self, DUTIES},
-    node::{LEASES, Running},
+    duty::{self, DUTIES, LEASES},
+    node::Running,
     run::{
         BOUNDARY, Failure, Run, converge, create_boundary, final_states, in_simulated_time, local_events,
         profile, take_from_trace,
@@ -30,6 +26,11 @@ use crate::{
     history::{Held, History, LeaseChange},
     invariants,
     workloads::{Messages, Nodes},
+};
+
+pub use self::{
+    command::{Args, main},
+    trouble::Trouble,
 };
 
 /// Everything that has to happen does within this much simulated time.

@@ -17,7 +17,7 @@ use tidemark_node::{
     api::{Api, Parts, Readiness, limits::Limits},
     catalog,
     leader::{Checker, CheckerOptions, ClockOptions, Router, Sequencer, SequencerOptions, accept, janitor},
-    lease_holder::{self, LeaseHolder},
+    lease_holder::LeaseHolder,
 };
 use tidemark_proto::peer;
 use tidemark_raft::{
@@ -32,10 +32,10 @@ use tokio::sync::watch;
 
 use super::{
     consumer,
-    duty::Duty,
+    duty::{Duty, LEASES},
+    environment::{SimulatedClock, SimulatedRandom},
     executor::SimulatedExecutor,
     network::{Network, Sender},
-    outside::{SimulatedClock, SimulatedRandom},
     trace::{Trace, What},
 };
 use crate::history::{AppliedEntry, Election};
@@ -44,10 +44,6 @@ const DATA_DIR: &str = "/data";
 
 /// A process whose disk is full needs this long to end.
 const LAST_MOMENTS: Duration = Duration::from_millis(100);
-
-/// Short, so that a phase of faults sees many of them end.
-pub(super) const LEASES: lease_holder::Options =
-    lease_holder::Options { duration: Duration::from_secs(3), renew_every: Duration::from_secs(1) };
 
 /// As by default.
 pub(crate) const CLOCKS: ClockOptions = ClockOptions {

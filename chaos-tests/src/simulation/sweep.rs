@@ -36,7 +36,7 @@ pub struct Args {
     jobs: Option<NonZeroUsize>,
     /// A rule to break first, by its name; may be given several times.
     #[cfg(feature = "seeded-faults")]
-    #[arg(long = "fault", value_name = "NAME", value_parser = crate::cli::fault)]
+    #[arg(long = "fault", value_name = "NAME", value_parser = crate::seeded_fault::parse)]
     faults: Vec<SeededFault>,
 }
 

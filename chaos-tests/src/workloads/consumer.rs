@@ -20,8 +20,11 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{ATTEMPT, Nodes, groups::ACK_TIMEOUT};
+use super::{ATTEMPT, Nodes};
 use crate::history::{self, Answer, Delivered, Handled, History, Said, Word};
+
+/// How long a consumer can have an event.
+pub(super) const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Every event whose id ends with this digit fails, whoever tries.
 const FAILS: char = '7';

@@ -9,7 +9,10 @@ use tidemark_proto::v1;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{ATTEMPT, Nodes, consumer::Consumer};
+use super::{
+    ATTEMPT, Nodes,
+    consumer::{ACK_TIMEOUT, Consumer},
+};
 use crate::history::{Consumed, History};
 
 /// The field that orders one of the groups. Some events have none.
@@ -17,9 +20,6 @@ const CUSTOMER_KEY: &str = "customer";
 
 /// Its values: few, so that events wait for each other.
 const CUSTOMERS: u64 = 3;
-
-/// How long a consumer can have an event.
-pub(super) const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Deliveries of one event.
 const MAX_ATTEMPTS: u32 = 3;

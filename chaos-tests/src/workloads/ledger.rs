@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tokio::time::Instant;
 
-use super::{Nodes, attempts::Caller, looks::Newest, saves::Save};
+use super::{Nodes, attempts::Caller, newest_seen::Newest, saves::Save};
 use crate::history::{History, Query, SeenEvent, Tag};
 
 /// Few, so that transfers meet.

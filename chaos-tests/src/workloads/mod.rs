@@ -9,7 +9,7 @@ mod consumer;
 pub mod decisions;
 pub mod groups;
 pub mod ledger;
-mod looks;
+mod newest_seen;
 mod reads;
 pub mod registration;
 mod requests;

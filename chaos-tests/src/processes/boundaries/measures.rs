@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 
 use super::{Error, NODES};
 use crate::processes::process::{self, LookError};

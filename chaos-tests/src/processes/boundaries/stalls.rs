@@ -6,7 +6,7 @@ use tidemark_client::{ApiError, Client, Error as ClientError, EventToSave, SaveR
 use tokio::time::{Instant, sleep};
 
 use super::{Error, PATIENCE, say};
-use crate::processes::latencies::{milliseconds, saves_during};
+use crate::processes::measure::latencies::{milliseconds, saves_during};
 
 /// The boundary that is removed.
 const LARGE: &str = "large";

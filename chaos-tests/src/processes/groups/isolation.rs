@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidemark_client::{Client, v1};
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep},
@@ -11,9 +11,9 @@ use tokio::{
 
 use super::{Args, BOUNDARY, Error, consumers::take, create_group, open, raw::Raw, tags};
 use crate::processes::{
-    latencies::{Latencies, milliseconds},
-    paced,
-    parts::{PATIENCE, client_of_all, say},
+    measure::latencies::{Latencies, milliseconds},
+    servers::{PATIENCE, client_of_all, say},
+    writers::paced,
 };
 
 /// Events per second.

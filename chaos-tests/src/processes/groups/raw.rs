@@ -8,7 +8,7 @@ use tidemark_proto::v1::{consume_request, consume_response, groups_client::Group
 use tokio::time::timeout;
 
 use super::Error;
-use crate::processes::parts::PATIENCE;
+use crate::processes::servers::PATIENCE;
 
 pub(super) const ACK: settle_request::Verdict = settle_request::Verdict::Ack(v1::Ack {});
 

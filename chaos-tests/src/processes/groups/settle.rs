@@ -13,7 +13,7 @@ use std::{
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_client::{Client, Delivery, v1};
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep},
@@ -26,7 +26,7 @@ use super::{
     ledger::{Fate, Ledger},
     open,
 };
-use crate::processes::parts::{PATIENCE, START, client_of, client_of_all, say};
+use crate::processes::servers::{PATIENCE, START, client_of, client_of_all, say};
 
 /// Nodes of the cluster.
 const NODES: u64 = 3;

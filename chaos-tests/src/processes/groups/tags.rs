@@ -10,7 +10,7 @@ use super::{
     BOUNDARY, Error, create_group, open,
     raw::{ACK, Raw},
 };
-use crate::processes::parts::START;
+use crate::processes::servers::START;
 
 /// After so long an event is taken from a consumer that does not settle it.
 const ACK_TIMEOUT_MS: u64 = 200;

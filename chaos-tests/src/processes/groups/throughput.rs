@@ -15,7 +15,7 @@ use tokio::{
 };
 
 use super::{Args, BOUNDARY, Error, consumers::take, create_group, fill_numbered, open};
-use crate::processes::parts::{PATIENCE, START, client_of_all, say};
+use crate::processes::servers::{PATIENCE, START, client_of_all, say};
 
 /// Nodes, and events per second, at least.
 const RATES_MIN: [(u64, f64); 2] = [(1, 20_000.0), (3, 10_000.0)];

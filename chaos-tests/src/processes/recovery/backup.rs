@@ -9,8 +9,8 @@ use tokio::time::Instant;
 
 use super::{Args, Error, SMALL_LOG, STEADY, STORED, compare, store};
 use crate::processes::{
-    load::Load,
-    parts::{PATIENCE, client_of_all, follower, say},
+    servers::{PATIENCE, client_of_all, follower, say},
+    writers::load::Load,
 };
 
 /// Writers meanwhile.

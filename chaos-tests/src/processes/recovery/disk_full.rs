@@ -6,7 +6,7 @@ use tidemark_client::{
     Client, SaveRequest,
     v1::{TransferLeadership, change_members_request::Change},
 };
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 use tokio::time::Instant;
 
 use super::{
@@ -16,10 +16,12 @@ use super::{
 use crate::{
     history::History,
     processes::{
-        filling::fill,
-        load::{Load, longest_silence},
-        parts::{self, PATIENCE, client_of_all, say},
+        servers::{self, PATIENCE, client_of_all, say},
         verify::verify,
+        writers::{
+            filling::fill,
+            load::{Load, longest_silence},
+        },
     },
 };
 
@@ -41,7 +43,7 @@ const FAULT: i32 = 4;
 pub(super) async fn measure(args: &Args) -> Result<Vec<String>, Error> {
     let (mut cluster, _scratch) = args.servers.prepare(3, &SMALL_LOG)?;
     let disk = SmallDisk::mount(cluster.data_dir(NODE), DISK_MEBIBYTES).await?;
-    parts::start(&mut cluster, &[STORED, STEADY]).await?;
+    servers::start(&mut cluster, &[STORED, STEADY]).await?;
     let client = client_of_all(&cluster).await?;
     let start = Instant::now();
     let load = Load::start(&client, STEADY, WRITERS, start);

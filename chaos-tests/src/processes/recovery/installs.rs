@@ -8,13 +8,13 @@ use std::{
 
 use serde_json::Value;
 use tidemark_client::{Client, SaveRequest, v1::MemberInfo};
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 use tokio::time::{Instant, sleep};
 
 use super::{Args, Error, SMALL_LOG, STORED, compare, event, store, until_member};
 use crate::processes::{
-    filling::fill,
-    parts::{PATIENCE, client_of_all, follower, say},
+    servers::{PATIENCE, client_of_all, follower, say},
+    writers::filling::fill,
 };
 
 /// Between two looks at the files of the node: some of these moments are short.

@@ -9,17 +9,17 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tidemark_node::cli::processes::{Cluster, Host};
+use tidemark_local_cluster::{Cluster, Host};
 use tokio::{task::JoinSet, time::Instant};
 
 use super::{Args, Error, SILENCE_MAX, SMALL_LOG, STEADY, STORED, has_installed_snapshot, store};
 use crate::{
     history::History,
     processes::{
-        load::{Load, longest_silence},
         nodes::Processes,
-        parts::{PATIENCE, client_of_all, say},
+        servers::{PATIENCE, client_of_all, say},
         verify::verify,
+        writers::load::{Load, longest_silence},
     },
     workloads::{Nodes, decisions},
 };

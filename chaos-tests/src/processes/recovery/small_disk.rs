@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::processes::{Error, command};
+use crate::processes::{Error, machine::command};
 
 /// Where it is mounted. It goes when this is dropped.
 pub(super) struct SmallDisk {

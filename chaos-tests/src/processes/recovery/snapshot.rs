@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use tidemark_node::cli::processes::Host;
+use tidemark_local_cluster::Host;
 use tokio::time::{Instant, sleep};
 
 use super::{
     Args, Error, SMALL_LOG, STEADY, STORED, compare, has_installed_snapshot, store, until, until_member,
 };
 use crate::processes::{
-    appends::Appends,
-    memory::Memory,
-    parts::{PATIENCE, TimeLimits, client_of_all, mebibytes, say},
+    measure::memory::Memory,
     process::LookError,
+    servers::{PATIENCE, TimeLimits, client_of_all, mebibytes, say},
+    writers::appends::Appends,
 };
 
 /// Clients keep this part of their throughput meanwhile.

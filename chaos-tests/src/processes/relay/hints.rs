@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use rand::{RngExt, rngs::SmallRng};
-use tidemark_node::cli::processes::{Keep, Scratch};
+use tidemark_local_cluster::{Keep, Scratch};
 use tokio::{
     sync::watch,
     time::{Instant, sleep},

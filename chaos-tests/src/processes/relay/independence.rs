@@ -2,7 +2,7 @@
 
 use std::{process::Stdio, time::Duration};
 
-use tidemark_node::cli::processes::{Cluster, ClusterOptions, Keep, Scratch};
+use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
 use tokio::process::Command;
 
 use super::{

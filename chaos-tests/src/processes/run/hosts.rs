@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, io, net::Ipv4Addr, process::Stdio};
 
-use tidemark_node::cli::processes::Host;
+use tidemark_local_cluster::Host;
 
 /// Why hosts could not be made, or messages not be dropped.
 #[derive(Debug, thiserror::Error)]

@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, time::Duration};
 
 use tidemark_client::{Client, v1};
-use tidemark_node::cli::processes::{Cluster, Host};
+use tidemark_local_cluster::{Cluster, Host};
 use tidemark_proto::v1::change_members_request::Change;
 use tokio::time::{Instant, sleep, timeout_at};
 

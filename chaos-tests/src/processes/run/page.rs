@@ -6,7 +6,7 @@ use super::{nemesis::Fault, report::Summary, round::Round};
 use crate::{
     history::Append,
     invariants,
-    processes::latencies::{Latencies, milliseconds},
+    processes::measure::latencies::{Latencies, milliseconds},
 };
 
 /// Saves are counted in steps of this.

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     history::{Append, Handled, Outcome, Said},
-    processes::report::{Times, millis},
+    processes::measure::times::{Times, millis},
 };
 
 /// All rounds.

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, ops::Range, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_client::{Client, v1};
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 use tokio::{
     task::JoinSet,
     time::{Instant, timeout_at},
@@ -13,17 +13,17 @@ use tokio::{
 
 use super::{
     Workload,
+    fault_injector::Tormentor,
     nemesis::{Fault, Nemesis},
-    tormentor::Tormentor,
 };
 use crate::{
     history::{Append, History},
     processes::{
         Error,
         boundaries::wait_active,
-        load::{self, Load},
         nodes::Processes,
         verify::verify,
+        writers::load::{self, Load},
     },
     workloads::{
         Nodes, catalog, churn::Churn, decisions, groups::Groups, ledger::Teller, registration::Registrant,

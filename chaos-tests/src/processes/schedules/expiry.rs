@@ -10,8 +10,8 @@ use tokio::{
 
 use super::{Args, Error, SCHEDULED, STEADY, date_ms, fill_for_a_moment, now_ms, until};
 use crate::processes::{
-    latencies::{milliseconds, saves_during},
-    parts::{PATIENCE, client_of, client_of_all, say},
+    measure::latencies::{milliseconds, saves_during},
+    servers::{PATIENCE, client_of, client_of_all, say},
 };
 
 /// Removal holds up the save of another event for no longer than this.

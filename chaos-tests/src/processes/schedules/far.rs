@@ -3,16 +3,18 @@
 use std::time::Duration;
 
 use tidemark_client::{Client, EventToSave, SaveRequest};
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 use tokio::time::{Instant, sleep};
 
 use super::{Args, Error, SCHEDULED};
 use crate::processes::{
-    filling::fill,
-    latencies::{Latencies, milliseconds},
-    parts::{client_of, client_of_all, follower, mebibytes, say},
-    probe,
+    measure::{
+        latencies::{Latencies, milliseconds},
+        probe,
+    },
     process::{self, LookError},
+    servers::{client_of, client_of_all, follower, mebibytes, say},
+    writers::filling::fill,
 };
 
 /// So far ahead.

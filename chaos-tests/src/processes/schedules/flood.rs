@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidemark_client::{EventToSave, Received, SaveRequest};
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 use tidemark_raft::{
     log::{Kind, inspect},
     vfs::RealVfs,
@@ -12,9 +12,8 @@ use tokio::time::{Instant, sleep};
 
 use super::{Args, Error, SCHEDULED, STEADY, everything, fill_for_a_moment, until};
 use crate::processes::{
-    appends::Appends,
-    filling::take,
-    parts::{PATIENCE, client_of_all, mebibytes, say},
+    servers::{PATIENCE, client_of_all, mebibytes, say},
+    writers::{appends::Appends, filling::take},
 };
 
 /// A subscriber has all of them after less than this.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tidemark_client::{Client, EventToSave, Received, SaveRequest};
-use tidemark_node::cli::processes::{Keep, Scratch};
+use tidemark_local_cluster::{Keep, Scratch};
 use tokio::{
     task::JoinSet,
     time::{Instant, MissedTickBehavior, interval, sleep_until, timeout_at},
@@ -16,9 +16,9 @@ use tokio::{
 
 use super::{Args, Error, SCHEDULED, clocks::Offset, date_ms, everything, now_ms};
 use crate::processes::{
-    latencies::{Latencies, milliseconds},
-    other_clock::OtherClock,
-    parts::{self, PATIENCE, client_of, client_of_all, follower, say},
+    machine::other_clock::OtherClock,
+    measure::latencies::{Latencies, milliseconds},
+    servers::{self, PATIENCE, client_of, client_of_all, follower, say},
 };
 
 /// The median is below this.
@@ -106,7 +106,7 @@ async fn run(
             cluster.set_variables(node, clock.variables(ahead_ms));
         }
     }
-    parts::start(&mut cluster, &[SCHEDULED]).await?;
+    servers::start(&mut cluster, &[SCHEDULED]).await?;
     let leader = cluster.wait_leader(PATIENCE).await?;
     let reader = client_of([cluster.client_address(follower(&cluster).await?)]).await?;
     let saves = usize::try_from(time.as_millis() / SAVE_EVERY.as_millis()).unwrap_or(usize::MAX);

@@ -11,7 +11,7 @@ use tidemark_client::{ApiError, Client, Error as ClientError, EventToSave, Recei
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{Args, Error, SCHEDULED, everything};
-use crate::processes::parts::{client_of, client_of_all, follower, say};
+use crate::processes::servers::{client_of, client_of_all, follower, say};
 
 /// Races at the same time.
 const RACERS: u64 = 64;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::TryStreamExt;
 use tidemark_client::{Client, Received, v1};
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
@@ -12,8 +12,8 @@ use tokio::{
 
 use super::{Args, BOUNDARY, Error, everything};
 use crate::processes::{
-    load::Load,
-    parts::{PATIENCE, client_of, client_of_all, say},
+    servers::{PATIENCE, client_of, client_of_all, say},
+    writers::load::Load,
 };
 
 /// Writers of the load.

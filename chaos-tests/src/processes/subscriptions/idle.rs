@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use tidemark_client::{Client, EventToSave, Received, SaveRequest, Subscription};
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 use tokio::time::sleep;
 
 use super::{Args, BOUNDARY, Error, everything};
 use crate::processes::{
-    parts::{client_of, say},
     process::{self, LookError},
+    servers::{client_of, say},
 };
 
 /// All of them together take less than this part of one core.

@@ -8,9 +8,9 @@ use tokio::time::Instant;
 
 use super::{Args, BOUNDARY, Error, everything};
 use crate::processes::{
-    latencies::{Latencies, milliseconds},
-    paced,
-    parts::{PATIENCE, client_of, follower, say},
+    measure::latencies::{Latencies, milliseconds},
+    servers::{PATIENCE, client_of, follower, say},
+    writers::paced,
 };
 
 /// At this load the median is below this.

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use tidemark_client::{Client, EventToSave, SaveRequest};
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 use tokio::time::{Instant, sleep};
 
 use super::{Args, BOUNDARY, Error, everything};
 use crate::processes::{
-    filling::{fill, take},
-    memory::Memory,
-    parts::{client_of, mebibytes, say},
+    measure::memory::Memory,
     process::LookError,
+    servers::{client_of, mebibytes, say},
+    writers::filling::{fill, take},
 };
 
 /// Events per second, at least.

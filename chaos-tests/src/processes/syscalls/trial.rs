@@ -5,7 +5,7 @@ use std::{fs, time::Duration};
 use fuser::Errno;
 use futures::TryStreamExt;
 use tidemark_client::{ApiError, Client, EventToSave, SaveRequest, v1};
-use tidemark_node::cli::processes::{Cluster, Host, ProcessError};
+use tidemark_local_cluster::{Cluster, Host, ProcessError};
 use tokio::time::{Instant, sleep};
 
 use super::{Args, Case, Phase};
@@ -16,8 +16,8 @@ use crate::{
     },
     processes::{
         Error,
-        disks::SMALL,
-        parts::{PATIENCE, client_of},
+        machine::disks::SMALL,
+        servers::{PATIENCE, client_of},
     },
 };
 

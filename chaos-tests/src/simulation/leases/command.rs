@@ -2,8 +2,8 @@
 
 use std::{process::ExitCode, time::Duration};
 
-use super::{super::run::Failure, Trouble, holder_in_trouble, takeovers};
-use crate::simulation::What;
+use super::{Trouble, holder_in_trouble, takeovers};
+use crate::simulation::{What, run::Failure};
 
 /// What to do to holders of leases, and how often.
 #[derive(clap::Args, Debug, Clone)]
@@ -19,7 +19,7 @@ pub struct Args {
     seed: Option<u64>,
     /// A rule to break first, by its name; may be given several times.
     #[cfg(feature = "seeded-faults")]
-    #[arg(long = "fault", value_name = "NAME", value_parser = crate::cli::fault)]
+    #[arg(long = "fault", value_name = "NAME", value_parser = crate::seeded_fault::parse)]
     faults: Vec<tidemark_state_machine::seeded_faults::SeededFault>,
 }
 

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use rand::{RngExt, rngs::SmallRng};
 
-use super::super::{
+use crate::simulation::{
     cluster::{Cluster, NODES},
-    node::LEASES,
+    duty::LEASES,
     trace::What,
 };
 

@@ -1,0 +1,101 @@
+//! The holders of leases, and the answers to lease requests.
+
+use std::time::Duration;
+
+/// A field of what a duty writes: the epoch of its lease.
+pub const EPOCH_KEY: &str = "epoch";
+
+/// A node believed that it held a lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Held {
+    /// The node.
+    pub node: u64,
+    /// The epoch of the grant.
+    pub epoch: u64,
+}
+
+/// Something that decides until when the lease of the duty runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeaseStep {
+    /// When it was seen.
+    pub at: Duration,
+    /// What it was.
+    pub change: LeaseChange,
+}
+
+/// What it was.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaseChange {
+    /// A leadership began. Before its first entry, the time that leases run by stands still.
+    Led,
+    /// How fast the time runs that a node stamps; only that of a leader counts.
+    Paced {
+        /// Which node.
+        node: u64,
+        /// In percent: 100 unless the node corrects the replicated clock.
+        percent: u32,
+    },
+    /// A replica has the lease like this: granted, or renewed.
+    Runs {
+        /// Whose it is.
+        node: u64,
+        /// Of the grant.
+        epoch: u64,
+        /// How long it runs from each renewal.
+        duration: Duration,
+        /// Lease time at which it ends, milliseconds: a renewal moves it.
+        expires_at_ms: u64,
+    },
+    /// It was given back before it ended.
+    GivenBack {
+        /// Of the grant.
+        epoch: u64,
+    },
+}
+
+/// What somebody who contends for a lease did, and was told.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Contended {
+    /// Who.
+    pub holder: u64,
+    /// How long the lease runs.
+    pub duration: Duration,
+    /// When it was asked for.
+    pub began: Duration,
+    /// When the answer was there; nothing: there was none, and nobody knows whether it was done.
+    pub ended: Option<Duration>,
+    /// That.
+    pub answer: LeaseAnswer,
+}
+
+/// What became of a request about a lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaseAnswer {
+    /// It is granted under this epoch.
+    Granted {
+        /// A later grant has a larger one.
+        epoch: u64,
+    },
+    /// It is granted, unless somebody else has it: there was no answer.
+    MayBeGranted,
+    /// Somebody else has it.
+    Held {
+        /// Of that grant.
+        epoch: u64,
+    },
+    /// It runs anew.
+    Renewed {
+        /// Of the grant.
+        epoch: u64,
+    },
+    /// It was given back.
+    Released {
+        /// Of the grant.
+        epoch: u64,
+    },
+    /// It was to be renewed or given back, and was not held any more.
+    Lost {
+        /// Of the grant.
+        epoch: u64,
+    },
+}

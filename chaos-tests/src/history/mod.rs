@@ -1,0 +1,73 @@
+//! What clients did and saw: the material of every invariant.
+//!
+//! Times are since the start of the run, on one clock that all clients share.
+
+mod catalog;
+mod consumer_groups;
+mod events;
+mod leases;
+mod replicas;
+mod requests;
+mod schedules;
+mod subscriptions;
+
+pub use self::{
+    catalog::{CatalogEntry, ChurnStep, Churned, catalog_entry},
+    consumer_groups::{Answer, Consumed, Delivered, Handled, Said, Word},
+    events::{Facts, Observation, PADDING, Query, SeenEvent, TYPE_KEY, Tag, position, seen},
+    leases::{Contended, EPOCH_KEY, Held, LeaseAnswer, LeaseChange, LeaseStep},
+    replicas::{AppliedEntry, ClockSeen, Election, FinalState, LogView, LoggedEntry},
+    requests::{Append, Level, Lookup, Outcome, Read},
+    schedules::{Planned, Shown},
+    subscriptions::{Subscribed, Told},
+};
+
+/// Everything there is to check about one run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct History {
+    /// In the order in which they ended.
+    pub appends: Vec<Append>,
+    /// In the order in which they ended.
+    pub reads: Vec<Read>,
+    /// In the order in which they ended.
+    pub lookups: Vec<Lookup>,
+    /// In the order in which they were observed.
+    pub elections: Vec<Election>,
+    /// In the order in which they were applied.
+    pub applied: Vec<AppliedEntry>,
+    /// The logs of all nodes, taken now and then at one moment.
+    pub logs: Vec<Vec<LogView>>,
+    /// One for each node.
+    pub finals: Vec<FinalState>,
+    /// Who believed to hold the lease of the duty, in the order of time.
+    pub held: Vec<Held>,
+    /// What became of the lease of the duty, in the order of time; in a run that watches it.
+    pub lease: Vec<LeaseStep>,
+    /// What became of another lease, which has no duty, in the order in which it ended.
+    pub contended: Vec<Contended>,
+    /// Everything that the duty has written, at the end.
+    pub duties: Vec<SeenEvent>,
+    /// In the order in which it happened, for each boundary.
+    pub churn: Vec<ChurnStep>,
+    /// In the order in which it happened.
+    pub planned: Vec<Planned>,
+    /// Events that were acknowledged in the boundary whose groups are consumed.
+    pub jobs: Vec<String>,
+    /// Its groups.
+    pub consumed: Vec<Consumed>,
+    /// The catalog at the end.
+    pub catalog: Vec<CatalogEntry>,
+    /// All subscribers.
+    pub subscribers: Vec<Subscribed>,
+    /// Which node served the one subscriber that has a name, under which epoch, in the order of time.
+    pub served: Vec<Held>,
+    /// How right the replicated clock was, in the order of time; in a run in which most clocks are.
+    pub clocks: Vec<ClockSeen>,
+}
+
+impl History {
+    /// The final log; all replicas are to have the same.
+    pub fn final_events(&self) -> &[SeenEvent] {
+        self.finals.first().map_or(&[], |state| &state.events)
+    }
+}

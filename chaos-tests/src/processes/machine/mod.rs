@@ -1,0 +1,5 @@
+//! What the harness takes from the machine: disks, shifted clocks and other programs.
+
+pub(super) mod command;
+pub(super) mod disks;
+pub(super) mod other_clock;

@@ -1,0 +1,281 @@
+//! Breaks things while clients work, one or two at a time.
+
+mod full_disks;
+mod repair;
+
+use std::time::Duration;
+
+use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::IndexedRandom};
+use tidemark_client::{Client, v1};
+use tidemark_local_cluster::Cluster;
+use tidemark_proto::v1::change_members_request::Change;
+use tokio::time::{Instant, sleep, timeout};
+
+use self::repair::{Holds, Open};
+use super::{
+    hosts::Hosts,
+    members::{self, Replacement},
+    nemesis::{Fault, Nemesis},
+};
+use crate::{
+    processes::{
+        Error,
+        machine::{disks::Disks, other_clock::OtherClock},
+        nodes::Processes,
+        process::{Signal, signal},
+        recovery::has_caught_up,
+        writers::load::Load,
+    },
+    workloads::Nodes,
+};
+
+/// How long a node may take to answer after everything is repaired.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// A cluster in which nothing is broken takes saves again after this long, or is broken further all the same.
+const WELL_WITHIN: Duration = Duration::from_secs(10);
+
+/// A cluster says how it is within this time, or is not well.
+const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
+
+/// What other faults stand in the way of is left for later after this time.
+const CHANGES_WITHIN: Duration = Duration::from_secs(5);
+
+/// The clock of a node goes wrong by at most so much.
+const CLOCK_MS_MAX: i64 = 600_000;
+
+/// Breaks things as a seed says.
+pub(super) struct Tormentor {
+    nemeses: Vec<Nemesis>,
+    random: SmallRng,
+    hosts: Option<Hosts>,
+    disks: Option<Disks>,
+    clock: Option<OtherClock>,
+    client: Client,
+    open: Vec<Open>,
+    faults: Vec<Fault>,
+}
+
+impl Tormentor {
+    pub(super) fn new(
+        nemeses: Vec<Nemesis>,
+        seed: u64,
+        hosts: Option<Hosts>,
+        disks: Option<Disks>,
+        clock: Option<OtherClock>,
+        client: Client,
+    ) -> Self {
+        let random = SmallRng::seed_from_u64(seed);
+        Self { nemeses, random, hosts, disks, clock, client, open: Vec::new(), faults: Vec::new() }
+    }
+
+    /// Works until `until`, then repairs everything and waits until all nodes answer. Gives what was broken meanwhile.
+    ///
+    /// Where nothing is broken, the next fault waits until a save of `load` goes through: how long saves stand still is then due
+    /// to one fault, and not to one after another.
+    pub(super) async fn run(
+        &mut self,
+        cluster: &mut Cluster,
+        processes: &Processes,
+        load: &Load,
+        until: Instant,
+    ) -> Result<Vec<Fault>, Error> {
+        // With several kinds they overlap.
+        let most = self.nemeses.len().clamp(1, 2);
+        while Instant::now() < until {
+            let pause = self.random.random_range(Duration::from_millis(300)..Duration::from_secs(3));
+            sleep(pause.min(until.saturating_duration_since(Instant::now()))).await;
+            // To set a clock right takes another restart.
+            if self.open.iter().all(|open| open.holds.clock.is_some()) {
+                load.acknowledged(WELL_WITHIN).await;
+            }
+            if self.open.len() < most && (self.open.is_empty() || self.random.random_bool(0.5)) {
+                self.strike(cluster, processes).await?;
+            } else {
+                self.repair(cluster, processes).await?;
+            }
+        }
+        while !self.open.is_empty() {
+            self.repair(cluster, processes).await?;
+        }
+        for id in cluster.ids() {
+            cluster.wait_ready(id, PATIENCE).await?;
+        }
+        cluster.wait_leader(PATIENCE).await?;
+        Ok(std::mem::take(&mut self.faults))
+    }
+
+    fn any_node(&mut self, cluster: &Cluster) -> u64 {
+        *cluster.ids().choose(&mut self.random).expect("a cluster has nodes")
+    }
+
+    /// The leader half of the time.
+    async fn victim(&mut self, cluster: &Cluster) -> u64 {
+        let leader = cluster.wait_leader(Duration::from_secs(1)).await.ok();
+        let any = self.any_node(cluster);
+        leader.filter(|_| self.random.random_bool(0.5)).unwrap_or(any)
+    }
+
+    /// Whether every node could take another one's place at once. One that waits for a snapshot cannot, and a fault of another one
+    /// then stops the cluster until it has that.
+    async fn is_whole(&self) -> bool {
+        let info = timeout(ANSWERS_WITHIN, self.client.cluster_info()).await;
+        info.is_ok_and(|info| info.is_ok_and(|info| info.members.iter().all(has_caught_up)))
+    }
+
+    async fn strike(&mut self, cluster: &mut Cluster, processes: &Processes) -> Result<(), Error> {
+        let nemesis = *self.nemeses.choose(&mut self.random).expect("the command line asks for one");
+        let victim = self.victim(cluster).await;
+        let others_than =
+            |victim: u64| -> Vec<u64> { cluster.ids().into_iter().filter(|id| *id != victim).collect() };
+        let others = others_than(victim);
+        let is_alone = self.open.is_empty() && self.is_whole().await;
+        let began = processes.now();
+        let mut holds = Holds::default();
+        let what = match nemesis {
+            Nemesis::None => return Ok(()),
+            Nemesis::Kill => {
+                holds.down = vec![victim];
+                cluster.kill(victim).await?;
+                format!("node {victim} killed")
+            }
+            Nemesis::KillAll => {
+                holds.down = cluster.ids();
+                cluster.kill_all().await?;
+                "all nodes killed".to_owned()
+            }
+            Nemesis::Pause => {
+                holds.paused = Some(victim);
+                if let Some(pid) = cluster.pid(victim) {
+                    signal(pid, Signal::Stop).await?;
+                }
+                format!("node {victim} paused")
+            }
+            Nemesis::Storm => {
+                let restarts = self.random.random_range(5..15);
+                for _ in 0..restarts {
+                    let node = self.any_node(cluster);
+                    cluster.kill(node).await?;
+                    self.start(cluster, node).await?;
+                    sleep(self.random.random_range(Duration::ZERO..Duration::from_millis(250))).await;
+                }
+                format!("{restarts} restarts")
+            }
+            Nemesis::Halves => {
+                let (some, rest) = others.split_at(cluster.ids().len() / 2 - 1);
+                let some: Vec<u64> = some.iter().copied().chain([victim]).collect();
+                holds.cuts = some.iter().flat_map(|one| both_ways(*one, rest)).collect();
+                format!("nodes {some:?} cut off")
+            }
+            Nemesis::OneWay => {
+                let hears = self.random.random_bool(0.5);
+                let way = |other: &u64| if hears { (victim, *other) } else { (*other, victim) };
+                holds.cuts = others.iter().map(way).collect();
+                if hears {
+                    format!("nobody hears node {victim}")
+                } else {
+                    format!("node {victim} hears nobody")
+                }
+            }
+            Nemesis::Bridge => {
+                holds.cuts = both_ways(victim, &others[..1]);
+                format!("nodes {victim} and {} cut off from each other", others[0])
+            }
+            Nemesis::Flapping => {
+                let (times, cuts) = (self.random.random_range(3..10), both_ways(victim, &others));
+                for _ in 0..times {
+                    self.cut(&cuts)?;
+                    sleep(self.random.random_range(Duration::ZERO..Duration::from_millis(300))).await;
+                    self.mend(&cuts)?;
+                    sleep(self.random.random_range(Duration::ZERO..Duration::from_millis(300))).await;
+                }
+                format!("node {victim} cut off {times} times")
+            }
+            Nemesis::LeaderAlone => {
+                let leader = cluster.wait_leader(Duration::from_secs(1)).await.unwrap_or(victim);
+                holds.cuts = both_ways(leader, &others_than(leader));
+                format!("leader {leader} cut off")
+            }
+            Nemesis::Clock => {
+                let ahead_ms = self.random.random_range(-CLOCK_MS_MAX..=CLOCK_MS_MAX);
+                holds.clock = Some((victim, ahead_ms));
+                self.set_clock(cluster, victim, Some(ahead_ms)).await?;
+                format!("the clock of node {victim} is off by {ahead_ms} ms")
+            }
+            Nemesis::DiskFull => {
+                // Those that joined later have none of their own.
+                let with_disks = self.disks().among(&cluster.ids());
+                let any = with_disks.choose(&mut self.random).copied();
+                let Some(victim) = Some(victim).filter(|id| with_disks.contains(id)).or(any) else {
+                    return Ok(());
+                };
+                holds.full = Some(victim);
+                self.disks().of(victim).disk().fill();
+                format!("the disk of node {victim} full")
+            }
+            Nemesis::AllDisksFull => {
+                holds.nearly_full = self.fill_all_disks(cluster, is_alone).await?;
+                "all disks nearly full".to_owned()
+            }
+            Nemesis::Power => {
+                holds.down = cluster.ids();
+                self.disks().cut_power(cluster).await?;
+                "power cut".to_owned()
+            }
+            Nemesis::Membership => {
+                self.change_members(victim, &mut holds.replacement, cluster, processes).await?
+            }
+        };
+        self.cut(&holds.cuts)?;
+        self.open.iter_mut().for_each(|open| open.is_alone = false);
+        if holds == Holds::default() {
+            self.faults.push(Fault { nemesis, what, began, ended: processes.now(), is_alone });
+        } else {
+            self.open.push(Open { nemesis, what, began, is_alone, holds });
+        }
+        Ok(())
+    }
+
+    /// Hands leadership over, or lets somebody take the place of `victim`, the rest of which is a replacement to come.
+    async fn change_members(
+        &mut self,
+        victim: u64,
+        rest: &mut Option<Replacement>,
+        cluster: &mut Cluster,
+        processes: &Processes,
+    ) -> Result<String, Error> {
+        let give_up = Instant::now() + CHANGES_WITHIN;
+        let is_changing = self.open.iter().any(|open| open.holds.replacement.is_some());
+        if is_changing || self.random.random_bool(0.3) {
+            let transfer = Change::Transfer(v1::TransferLeadership { node_id: 0 });
+            let is_done = members::change(&self.client, transfer, give_up).await;
+            return Ok(if is_done { "leadership handed over" } else { "leadership stays" }.to_owned());
+        }
+        let order =
+            if self.random.random_bool(0.5) { Replacement::join_first } else { Replacement::leave_first };
+        let rest = rest.insert(order(victim));
+        let step = rest.step(&self.client, cluster, processes, self.hosts.as_mut(), give_up).await?;
+        Ok(step.unwrap_or_else(|| format!("node {victim} is to be removed")))
+    }
+
+    fn hosts(&self) -> &Hosts {
+        self.hosts.as_ref().expect("they are made when a nemesis needs them")
+    }
+
+    fn disks(&mut self) -> &mut Disks {
+        self.disks.as_mut().expect("they are mounted when a nemesis needs them")
+    }
+
+    fn cut(&self, cuts: &[(u64, u64)]) -> Result<(), Error> {
+        cuts.iter().try_for_each(|(from, to)| self.hosts().cut(*from, *to)).map_err(Error::from)
+    }
+
+    fn mend(&self, cuts: &[(u64, u64)]) -> Result<(), Error> {
+        cuts.iter().try_for_each(|(from, to)| self.hosts().mend(*from, *to)).map_err(Error::from)
+    }
+}
+
+/// Between one node and others.
+fn both_ways(one: u64, others: &[u64]) -> Vec<(u64, u64)> {
+    others.iter().flat_map(|other| [(one, *other), (*other, one)]).collect()
+}
