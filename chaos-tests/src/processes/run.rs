@@ -17,7 +17,7 @@ use tidemark_client::Client;
 use tidemark_local_cluster::{Cluster, Scratch};
 use tokio::time::Instant;
 
-use self::{fault_injector::Tormentor, hosts::Hosts, nemesis::Nemesis, report::Report, round::Round};
+use self::{fault_injector::FaultInjector, hosts::Hosts, nemesis::Nemesis, report::Report, round::Round};
 use super::{
     Error,
     machine::{
@@ -110,8 +110,8 @@ async fn run(mut args: Args, seed: u64) -> Result<Vec<String>, Error> {
     cluster.start_all(PATIENCE).await?;
     let client = client_of_all(&cluster).await?;
     let (nemeses, seed_of_faults) = (args.nemesis.clone(), random.random());
-    let mut tormentor = Tormentor::new(nemeses, seed_of_faults, hosts, disks, clock, client.clone());
-    let rounds = rounds(&args, random, &mut cluster, &client, &mut tormentor).await;
+    let mut injector = FaultInjector::new(nemeses, seed_of_faults, hosts, disks, clock, client.clone());
+    let rounds = rounds(&args, random, &mut cluster, &client, &mut injector).await;
     cluster.kill_all().await?;
     let report = rounds.map(|rounds| Report::new(&args, seed, rounds));
     if let Some(directory) = &args.report {
@@ -137,12 +137,12 @@ async fn rounds(
     mut random: SmallRng,
     cluster: &mut Cluster,
     client: &Client,
-    tormentor: &mut Tormentor,
+    injector: &mut FaultInjector,
 ) -> Result<Vec<Round>, Error> {
     let (until, mut rounds) = (Instant::now() + Duration::from_secs(args.time), Vec::new());
     while rounds.is_empty() || Instant::now() < until {
         let number = rounds.len() + 1;
-        let round = Round::run(number, &args.workload, random.random(), cluster, client, tormentor).await?;
+        let round = Round::run(number, &args.workload, random.random(), cluster, client, injector).await?;
         say(&format!("round {number}: {}", round.shown()));
         let is_good = round.problems.is_empty();
         rounds.push(round);

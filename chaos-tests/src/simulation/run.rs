@@ -32,8 +32,8 @@ use crate::{
         churn::Churn,
         decisions::Client,
         groups::Groups,
-        ledger::{Entry, Kind, Teller},
-        registration::{Claim, Registrant},
+        ledger::{Entry, Kind, LedgerClient},
+        registration::{Claim, RegistrationClient},
         schedules::Scheduler,
         subscriber::Subscriber,
     },
@@ -306,10 +306,10 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
     for id in (1..=3).filter(|_| (seed + 1).is_multiple_of(GROUPS_EVERY)) {
         let shared = || (cluster.clone(), Arc::clone(&history));
         let (cluster, history) = shared();
-        let teller = Teller::new(100 + id, random.random(), cluster, BOUNDARY, history);
+        let teller = LedgerClient::new(100 + id, random.random(), cluster, BOUNDARY, history);
         books.push(tokio::spawn(teller.run(until, pause_max.min(TELLER_PAUSE_MAX))));
         let (cluster, history) = shared();
-        let registrant = Registrant::new(200 + id, random.random(), cluster, BOUNDARY, history);
+        let registrant = RegistrationClient::new(200 + id, random.random(), cluster, BOUNDARY, history);
         books.push(tokio::spawn(registrant.run(until)));
         let (cluster, history) = shared();
         let contender = Contender::new(300 + id, random.random(), cluster, history);

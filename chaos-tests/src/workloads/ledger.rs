@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tokio::time::Instant;
 
-use super::{Nodes, attempts::Caller, newest_seen::Newest, saves::Save};
+use super::{Nodes, attempts::Caller, newest_seen::NewestSeen, saves::Save};
 use crate::history::{History, Query, SeenEvent, Tag};
 
 /// Few, so that transfers meet.
@@ -81,7 +81,7 @@ impl Entry {
 }
 
 /// A client that moves money.
-pub struct Teller<N> {
+pub struct LedgerClient<N> {
     id: u64,
     boundary: String,
     random: SmallRng,
@@ -89,7 +89,10 @@ pub struct Teller<N> {
     transfers: u64,
 }
 
-impl<N: Nodes> Teller<N> {
+#[doc(hidden)]
+pub use LedgerClient as Teller;
+
+impl<N: Nodes> LedgerClient<N> {
     /// A client that writes what it sees into `history`. Its id is nobody else's.
     pub fn new(id: u64, seed: u64, nodes: N, boundary: &str, history: Arc<Mutex<History>>) -> Self {
         let mut random = SmallRng::seed_from_u64(seed);
@@ -128,7 +131,7 @@ impl<N: Nodes> Teller<N> {
     }
 
     /// Saves entries, each with the amount, the balance before it, and what that was read from.
-    async fn save(&mut self, entries: Vec<(Kind, String, i64, i64, Newest)>) {
+    async fn save(&mut self, entries: Vec<(Kind, String, i64, i64, NewestSeen)>) {
         self.transfers += 1;
         let transfer = format!("transfer-{}-{}", self.id, self.transfers);
         let (mut events, mut context) = (Vec::new(), Vec::new());

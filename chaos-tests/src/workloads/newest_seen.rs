@@ -17,7 +17,7 @@ use crate::history::{Level, Lookup, Observation, Query, SeenEvent};
 const DECIDES_WITHIN: Duration = Duration::from_millis(20);
 
 /// What a client has seen.
-pub(super) struct Newest {
+pub(super) struct NewestSeen {
     /// Where that is.
     pub(super) observation: Observation,
     /// Nothing: there is none.
@@ -26,7 +26,7 @@ pub(super) struct Newest {
 
 impl<N: Nodes> Caller<N> {
     /// The newest match of a query, fresh or as old as a node happens to be. Nothing if there is no answer.
-    pub(super) async fn newest(&mut self, boundary: &str, query: Query) -> Option<Newest> {
+    pub(super) async fn newest(&mut self, boundary: &str, query: Query) -> Option<NewestSeen> {
         let node = self.random.random_range(1..=self.nodes.count());
         let (level, wire) = if self.random.random_bool(0.8) {
             (Level::Linearizable, v1::read_consistency::Level::Linearizable(v1::Linearizable {}))
@@ -41,6 +41,6 @@ impl<N: Nodes> Caller<N> {
         let (ended, (position, event)) = (self.nodes.now(), newest?);
         self.history.lock().lookups.push(Lookup { query: query.clone(), level, began, ended, position });
         tokio::time::sleep(self.random.random_range(Duration::ZERO..=DECIDES_WITHIN)).await;
-        Some(Newest { observation: Observation { query, position }, event })
+        Some(NewestSeen { observation: Observation { query, position }, event })
     }
 }

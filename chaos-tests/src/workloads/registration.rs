@@ -51,7 +51,7 @@ impl Claim {
 }
 
 /// A client that wants names.
-pub struct Registrant<N> {
+pub struct RegistrationClient<N> {
     /// What it calls itself.
     owner: String,
     nodes: N,
@@ -61,7 +61,10 @@ pub struct Registrant<N> {
     claims: u64,
 }
 
-impl<N: Nodes> Registrant<N> {
+#[doc(hidden)]
+pub use RegistrationClient as Registrant;
+
+impl<N: Nodes> RegistrationClient<N> {
     /// A client that writes what it sees into `history`. Its id is nobody else's.
     pub fn new(id: u64, seed: u64, nodes: N, boundary: &str, history: Arc<Mutex<History>>) -> Self {
         let mut random = SmallRng::seed_from_u64(seed);

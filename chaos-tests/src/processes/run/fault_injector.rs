@@ -45,7 +45,7 @@ const CHANGES_WITHIN: Duration = Duration::from_secs(5);
 const CLOCK_MS_MAX: i64 = 600_000;
 
 /// Breaks things as a seed says.
-pub(super) struct Tormentor {
+pub(super) struct FaultInjector {
     nemeses: Vec<Nemesis>,
     random: SmallRng,
     hosts: Option<Hosts>,
@@ -56,7 +56,7 @@ pub(super) struct Tormentor {
     faults: Vec<Fault>,
 }
 
-impl Tormentor {
+impl FaultInjector {
     pub(super) fn new(
         nemeses: Vec<Nemesis>,
         seed: u64,

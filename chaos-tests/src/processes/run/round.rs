@@ -13,7 +13,7 @@ use tokio::{
 
 use super::{
     Workload,
-    fault_injector::Tormentor,
+    fault_injector::FaultInjector,
     nemesis::{Fault, Nemesis},
 };
 use crate::{
@@ -26,8 +26,8 @@ use crate::{
         writers::load::{self, Load},
     },
     workloads::{
-        Nodes, catalog, churn::Churn, decisions, groups::Groups, ledger::Teller, registration::Registrant,
-        schedules::Scheduler, subscriber::Subscriber,
+        Nodes, catalog, churn::Churn, decisions, groups::Groups, ledger::LedgerClient,
+        registration::RegistrationClient, schedules::Scheduler, subscriber::Subscriber,
     },
 };
 
@@ -68,7 +68,7 @@ impl Round {
         seed: u64,
         cluster: &mut Cluster,
         client: &Client,
-        tormentor: &mut Tormentor,
+        injector: &mut FaultInjector,
     ) -> Result<Self, Error> {
         let mut random = SmallRng::seed_from_u64(seed);
         let name = |kind: &str| format!("round_{number}_{kind}");
@@ -90,7 +90,7 @@ impl Round {
         let clients =
             start(workloads, &mut random, &processes, [&decided, &planned, &jobs], number, &history, until);
         let load = Load::start(client, &steady, WRITERS, processes.start());
-        let faults = tormentor.run(cluster, &processes, &load, until).await?;
+        let faults = injector.run(cluster, &processes, &load, until).await?;
         let mut problems = clients.end().await;
         let closed = load.pause().await;
         let length = processes.now();
@@ -197,14 +197,15 @@ fn start(
             Workload::Ledger => {
                 for id in 101..=104 {
                     let (processes, history) = shared();
-                    let teller = Teller::new(id, random.random(), processes, decided, history);
+                    let teller = LedgerClient::new(id, random.random(), processes, decided, history);
                     clients.add(format!("teller {id}"), teller.run(until, TRANSFER_PAUSE_MAX));
                 }
             }
             Workload::Registration => {
                 for id in 201..=206 {
                     let (processes, history) = shared();
-                    let registrant = Registrant::new(id, random.random(), processes, decided, history);
+                    let registrant =
+                        RegistrationClient::new(id, random.random(), processes, decided, history);
                     clients.add(format!("registrant {id}"), registrant.run(until));
                 }
             }

@@ -6,7 +6,7 @@ use tidemark_client::{EventToSave, SaveRequest, v1};
 use tidemark_local_cluster::Cluster;
 use tokio::time::{Instant, sleep};
 
-use super::{PATIENCE, Tormentor, WELL_WITHIN};
+use super::{FaultInjector, PATIENCE, WELL_WITHIN};
 use crate::processes::Error;
 
 /// Far less than the nodes keep free, and enough for the saves that are on their way.
@@ -15,7 +15,7 @@ const LEFT_BYTES: u64 = 32 << 20;
 /// The boundary of the saves that ask whether there is room.
 const PROBED: &str = "full_disks";
 
-impl Tormentor {
+impl FaultInjector {
     /// Gives the nodes whose disks it has filled. If nothing else is broken, saves must be refused and a node must start.
     pub(super) async fn fill_all_disks(
         &mut self,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidemark_local_cluster::Cluster;
 use tokio::time::{Instant, sleep};
 
-use super::{CHANGES_WITHIN, PATIENCE, Tormentor};
+use super::{CHANGES_WITHIN, FaultInjector, PATIENCE};
 use crate::{
     processes::{
         Error,
@@ -51,7 +51,7 @@ pub(super) struct Holds {
     pub(super) replacement: Option<Replacement>,
 }
 
-impl Tormentor {
+impl FaultInjector {
     /// Undoes what was done first, and nothing that another fault does.
     pub(super) async fn repair(&mut self, cluster: &mut Cluster, processes: &Processes) -> Result<(), Error> {
         if self.open.is_empty() {
