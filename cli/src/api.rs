@@ -1,4 +1,4 @@
-//! What the commands ask of a cluster, so that they can be tested without one.
+//! The requests that commands send to a cluster, as a trait, so that tests need no cluster.
 
 use std::time::Duration;
 
@@ -97,7 +97,7 @@ impl Api for Client {
     }
 }
 
-/// Whether the same request may succeed later. The client has repeated it already until its own time was up.
+/// Whether the same request may succeed later. The client has already retried it until its own timeout.
 pub fn may_succeed_later(error: &Error) -> bool {
     match error {
         Error::OutcomeUnknown { .. } | Error::Unavailable { .. } => true,

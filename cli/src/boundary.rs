@@ -1,4 +1,4 @@
-//! `tidemark boundary`: namespaces, each with one ordered log.
+//! `tidemark boundary`: creates, lists, shows and deletes boundaries.
 
 use std::time::Duration;
 
@@ -20,25 +20,25 @@ use crate::{
 
 const POLL: Duration = Duration::from_millis(50);
 
-/// Boundaries: namespaces, each with one ordered log.
+/// Manages boundaries: namespaces, each with one ordered log.
 #[derive(Subcommand, Debug)]
 pub enum BoundaryCommand {
-    /// Creates a boundary and waits until it takes events. The same name and definition again is no error.
+    /// Creates a boundary and waits until it accepts events. Succeeds if it already exists with the same definition.
     Create(CreateArgs),
     /// Lists all boundaries.
     List,
-    /// Shows one boundary and how much it holds.
+    /// Shows one boundary and its size.
     Show {
-        /// Its name.
+        /// Name of the boundary.
         name: String,
     },
     /// Deletes a boundary with everything in it and waits until its data is removed. This cannot be undone.
     Delete(DeleteArgs),
-    /// Provisions a boundary again that could not be prepared, and waits until it takes events.
+    /// Provisions a failed boundary again and waits until it accepts events.
     Retry {
-        /// Its name.
+        /// Name of the boundary.
         name: String,
-        /// How long to wait until it takes events.
+        /// How long to wait until the boundary accepts events.
         #[arg(long, default_value_t = 30, value_name = "SECONDS")]
         wait: u64,
     },
@@ -47,12 +47,12 @@ pub enum BoundaryCommand {
 /// What to delete.
 #[derive(Args, Debug)]
 pub struct DeleteArgs {
-    /// Its name.
+    /// Name of the boundary.
     name: String,
-    /// The name again, so that nothing is deleted by a slip.
+    /// The name again, to prevent deleting by mistake.
     #[arg(long, value_name = "NAME")]
     confirm: String,
-    /// How long to wait until its data is removed; 0: not at all.
+    /// How long to wait until the data is removed; 0 does not wait.
     #[arg(long, default_value_t = 600, value_name = "SECONDS")]
     wait: u64,
 }
@@ -60,9 +60,9 @@ pub struct DeleteArgs {
 /// The definition of a new boundary.
 #[derive(Args, Debug)]
 pub struct CreateArgs {
-    /// Letters, digits and underscores, at most 63, not beginning with a digit.
+    /// The name: at most 63 letters, digits and underscores, not starting with a digit.
     name: String,
-    /// What it is for.
+    /// A description of the boundary.
     #[arg(long, default_value = "")]
     description: String,
     /// Width of the time buckets of positions; cannot be changed later.
@@ -71,12 +71,12 @@ pub struct CreateArgs {
     /// How long idempotency keys are kept, for example 12h or 30m.
     #[arg(long, default_value = "24h", value_name = "DURATION", value_parser = parse_duration)]
     idempotency_retention: Duration,
-    /// How long to wait until it takes events.
+    /// How long to wait until the boundary accepts events.
     #[arg(long, default_value_t = 30, value_name = "SECONDS")]
     wait: u64,
 }
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(api: &dyn Api, command: BoundaryCommand, output: Output) -> Result<(), CliError> {
     match command {
         BoundaryCommand::Create(args) => create(api, args, output).await,

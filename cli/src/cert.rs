@@ -1,4 +1,4 @@
-//! `tidemark cert`: a small authority and certificates for the nodes of a cluster.
+//! `tidemark cert`: creates a certificate authority and certificates for the nodes of a cluster.
 
 use std::{
     fs::OpenOptions,
@@ -18,17 +18,18 @@ use crate::{
     output::{Form, Output},
 };
 
-/// Makes certificates that nodes show each other
+/// Creates TLS certificates for the connections between nodes
 ///
-/// The first run makes an authority, ca.pem and ca.key, and later ones use it again. Each node needs ca.pem and its own
-/// certificate and key; ca.key makes new members, so keep it elsewhere. Files are never overwritten.
+/// The first run creates a certificate authority (ca.pem and ca.key); later runs reuse it. Each node needs ca.pem and
+/// its own certificate and key. ca.key can sign certificates for new members, so keep it off the servers. Existing
+/// files are never overwritten.
 #[derive(Args, Debug)]
 pub struct CertArgs {
-    /// For each node the names and IP addresses that the others reach it by, separated by commas; its files are called like the
-    /// first one.
+    /// One argument per node: the host names and IP addresses at which other nodes reach it, separated by commas. The
+    /// node's files are named after the first.
     #[arg(required = true, value_name = "HOST,…")]
     nodes: Vec<String>,
-    /// Where the files are put.
+    /// The directory for the files.
     #[arg(long, default_value = "certificates", value_name = "DIR")]
     dir: PathBuf,
     /// How long the certificates are valid.
@@ -50,7 +51,7 @@ impl Files {
         let is_name = |host: &str| !host.is_empty() && !host.starts_with('.') && host.bytes().all(fits);
         if !hosts.iter().all(|host| is_name(host) || host.parse::<IpAddr>().is_ok()) {
             return Err(CliError::Usage(
-                "a node is given by names and IP addresses, without ports: db1,10.0.0.1",
+                "give each node as host names and IP addresses, without ports, for example db1,10.0.0.1",
             ));
         }
         let name = &hosts[0];
@@ -64,7 +65,7 @@ impl Files {
     }
 }
 
-/// Runs it.
+/// Runs the command.
 pub fn run(args: &CertArgs, output: Output) -> Result<(), CliError> {
     let lifetime = Duration::from_secs(u64::from(args.days) * 86_400);
     let nodes = args.nodes.iter().map(|node| Files::of(&args.dir, node));
@@ -100,7 +101,10 @@ pub fn run(args: &CertArgs, output: Output) -> Result<(), CliError> {
                     node.key.display()
                 ))?;
             }
-            output.line(format!("{} makes new members: keep it away from the servers", ca_key.display()))
+            output.line(format!(
+                "{} can sign certificates for new members: keep it away from the servers",
+                ca_key.display()
+            ))
         }
     }
 }
@@ -114,12 +118,12 @@ const CERTIFICATE_MODE: u32 = 0o644;
 fn authority(certificate: &Path, key: &Path, lifetime: Duration) -> Result<Authority, CliError> {
     if key.exists() {
         let pem = std::fs::read_to_string(key).map_err(file_error("read", key))?;
-        // Without its certificate nobody could trust what it signs.
+        // Nodes need the authority's certificate to trust what its key signs.
         std::fs::metadata(certificate).map_err(file_error("read", certificate))?;
         return Authority::from_key(&pem).map_err(CliError::Certificate);
     }
     let authority = Authority::new().map_err(CliError::Certificate)?;
-    // First: if there is one already, its key is elsewhere, and the new one must not pass for it.
+    // Write the certificate first: if one exists, its key is kept elsewhere, and a new key must not appear beside it.
     write_new(
         certificate,
         &authority.certificate(lifetime).map_err(CliError::Certificate)?,

@@ -1,4 +1,4 @@
-//! `tidemark consume`: events of a consumer group, printed or given to a command.
+//! `tidemark consume`: prints the events of a consumer group or passes them to a command.
 
 use std::{
     process::Stdio,
@@ -35,10 +35,10 @@ const PRINTED_AHEAD: u32 = 256;
 /// What was printed is acknowledged within this time after the end, or comes again.
 const ACK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The end of what a command has said, in which its last line is looked for.
+/// Bytes kept from the end of a command's standard error, to find its last line.
 const TAIL_BYTES: usize = 4096;
 
-/// What a command leaves running may hold its standard error open; it is read for so long after the command has ended.
+/// How long to read standard error after a command has exited: its background processes may hold the pipe open.
 const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// At a second Ctrl-C commands are ended within this time.
@@ -47,37 +47,39 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 /// A shell ends with these if it cannot execute a command, or cannot find it (POSIX, Shell Command Language, 2.8.2).
 const NOT_STARTED: [i32; 2] = [126, 127];
 
-/// Takes events of a consumer group: prints each as one JSON object per line, and acknowledges it. An event that was
-/// printed right before a failure may come again.
+/// Consumes the events of a consumer group
 ///
-/// With --exec a command handles each event instead. The first Ctrl-C lets the commands that run finish; the second one
-/// ends at once.
+/// Prints each event as one line of JSON and acknowledges it. An event printed just before a failure may be delivered
+/// again.
+///
+/// With --exec, a command handles each event instead. The first Ctrl-C lets running commands finish; the second exits
+/// at once.
 #[derive(Args, Debug)]
 pub struct ConsumeArgs {
     /// The boundary.
     #[arg(long, short)]
     boundary: String,
-    /// The group; `tidemark group create` makes one.
+    /// The consumer group; create one with `tidemark group create`.
     #[arg(long, short)]
     group: String,
-    /// Runs this in a shell for each event, with the event as JSON on its standard input. Exit code 0 acknowledges the
-    /// event. After any other one it is delivered again later, and parked after the last attempt with the last line of
-    /// standard error as the reason. Exit codes 126 and 127 say that the command cannot be started: the consumer gives its
-    /// events back without using up their attempts, and ends with exit code 1.
+    /// Runs this shell command for each event, with the event as JSON on standard input. Exit code 0 acknowledges the
+    /// event. After any other code the event is redelivered later; after the last attempt it is parked, with the last
+    /// line of standard error as the reason. Codes 126 and 127 mean that the command cannot start: the consumer returns
+    /// its events without using up their attempts and exits with code 1.
     #[arg(long, value_name = "COMMAND")]
     exec: Option<String>,
-    /// So many commands run at the same time. With 1 the events are handled in the order in which they come.
+    /// Number of commands that run concurrently. With 1, events are handled in delivery order.
     #[arg(long, default_value_t = 1, requires = "exec", value_name = "COMMANDS", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     concurrency: u32,
-    /// Ends after so many events.
+    /// Exits after this many events.
     #[arg(long, value_name = "EVENTS")]
     limit: Option<u64>,
-    /// What `group show` shows this consumer under.
+    /// The name of this consumer in `group show`.
     #[arg(long, default_value = "tidemark consume", value_name = "NAME")]
     name: String,
 }
 
-/// Runs it until it is interrupted.
+/// Runs the command until it is interrupted.
 ///
 /// # Errors
 /// There is no such group, the server refuses it, or cannot be reached.
@@ -207,7 +209,7 @@ impl Printing {
             printed += 1;
             settling.push(async move { delivery.ack().await });
         };
-        // What was printed is done with, however this ends.
+        // Acknowledge the printed events, even after an error.
         let confirmed = timeout(ACK_TIMEOUT, async {
             while let Some(settled) = settling.next().await {
                 count(settled);
@@ -285,7 +287,7 @@ async fn execute(command: String, work: Work, not_started: &OnceLock<String>) ->
     }
 }
 
-/// Whatever a shell has started, ended with it if nobody waits for it any more.
+/// The processes that a shell started. Dropping this value kills them and the shell.
 struct ProcessGroup(Option<Pid>);
 
 impl ProcessGroup {
@@ -308,12 +310,12 @@ impl Drop for ProcessGroup {
     }
 }
 
-/// Passes on what a command says, and keeps the end of it.
+/// Forwards a command's standard error and keeps its end.
 async fn copy_stderr(mut from: impl AsyncRead + Unpin, tail: &mut Vec<u8>) {
     let mut buffer = [0; TAIL_BYTES];
     let mut own = tokio::io::stderr();
     while let Ok(read @ 1..) = from.read(&mut buffer).await {
-        // Whether anybody reads it makes no difference to the event.
+        // A closed standard error does not affect the event.
         let _ = own.write_all(&buffer[..read]).await;
         tail.extend_from_slice(&buffer[..read]);
         tail.drain(..tail.len().saturating_sub(TAIL_BYTES));
@@ -352,7 +354,7 @@ mod tests {
     async fn a_command_that_is_not_waited_for_ends_with_everything_it_started() {
         let directory = tempfile::tempdir().unwrap();
         let fifo = directory.path().join("fifo");
-        // The shell's child opens the pipe for writing: whoever reads it gets its end when that child has ended.
+        // The shell's child opens the pipe for writing, so the reader sees end of file when that child exits.
         let command = format!("mkfifo {0}; sleep 600 > {0}; true", fifo.display());
         let handling = tokio::spawn(handle(command, work()));
         let reading = async {

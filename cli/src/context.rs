@@ -1,4 +1,4 @@
-//! `tidemark context`: why a save was allowed.
+//! `tidemark context`: shows the facts that a save depended on.
 
 use clap::Args;
 use serde_json::json;
@@ -11,17 +11,17 @@ use crate::{
     output::{Form, Output},
 };
 
-/// Shows the facts that a save depended on, as append --expect takes them
+/// Shows the facts that a save depended on, in the format of append --expect
 #[derive(Args, Debug)]
 pub struct ContextArgs {
     /// The boundary.
     #[arg(long, short)]
     boundary: String,
-    /// The write id of the save, as read shows it with each event.
+    /// The write id of the save; `tidemark read` prints it with each event.
     write_id: String,
 }
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(client: &Client, args: ContextArgs, output: Output) -> Result<(), CliError> {
     let request = GetWriteContextRequest {
         boundary: args.boundary,

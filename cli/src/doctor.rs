@@ -1,4 +1,4 @@
-//! `tidemark doctor`: what is in the data directory of a stopped node, and what is wrong with it.
+//! `tidemark doctor`: examines the data directory of a stopped node.
 
 use std::path::PathBuf;
 
@@ -19,8 +19,8 @@ use crate::{
 
 /// Examines the data directory of a stopped node
 ///
-/// Reads everything in it: whose it is, every record of the log, the whole database, and whether they fit together. Says
-/// which file is damaged, and what to do. Changes nothing.
+/// Reads the node's identity, every log record and the whole database, and checks that they are consistent. Reports
+/// which file is damaged and what to do. Changes nothing.
 #[derive(Args, Debug)]
 pub struct DoctorArgs {
     /// The data directory.
@@ -28,7 +28,7 @@ pub struct DoctorArgs {
     dir: PathBuf,
 }
 
-/// Runs it.
+/// Runs the command.
 pub fn run(args: &DoctorArgs, output: Output) -> Result<(), CliError> {
     let bar = waiting("reading log and database");
     let examined = node::examine(&args.dir).map_err(|error| CliError::Start(Box::new(error)));

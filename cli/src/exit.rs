@@ -1,4 +1,4 @@
-//! How the command ends: its errors and its exit codes.
+//! The errors and exit codes of the command.
 
 use std::{path::PathBuf, process::ExitCode};
 
@@ -29,7 +29,7 @@ pub enum CliError {
     /// The configuration is not accepted.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// A flag or argument makes no sense.
+    /// A flag or argument is invalid.
     #[error("{0}")]
     Usage(&'static str),
     /// Reading or writing a file failed.
@@ -39,14 +39,14 @@ pub enum CliError {
         what: &'static str,
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: std::io::Error,
     },
     /// Standard output failed.
     #[error("cannot write to standard output: {0}")]
     Output(#[source] std::io::Error),
-    /// A line of the input is no event.
+    /// A line of the input is not a valid event.
     #[error("{place}: {reason}")]
     Line {
         /// `file:line`.
@@ -59,7 +59,7 @@ pub enum CliError {
     EventRefused {
         /// `file:line`.
         place: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: Error,
     },
@@ -87,7 +87,7 @@ pub enum CliError {
     /// A child process could not be run.
     #[error(transparent)]
     Process(#[from] ProcessError),
-    /// A backup is damaged, or none.
+    /// The file is damaged or is not a backup.
     #[error("{}: {source}", path.display())]
     Backup {
         /// The file.
@@ -101,7 +101,7 @@ pub enum CliError {
     Export {
         /// The boundary.
         boundary: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: super::transfer::PartsError,
     },
@@ -136,8 +136,8 @@ pub enum CliError {
         /// How many.
         events: u64,
     },
-    /// Something that was waited for did not happen.
-    #[error("{what} did not happen within {seconds} s")]
+    /// A wait timed out.
+    #[error("{what} did not finish within {seconds} s")]
     TimedOut {
         /// What was waited for.
         what: &'static str,
@@ -167,7 +167,7 @@ pub enum CliError {
     System {
         /// What was being done.
         what: &'static str,
-        /// Why.
+        /// The cause.
         #[source]
         source: std::io::Error,
     },

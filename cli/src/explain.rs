@@ -1,4 +1,4 @@
-//! `tidemark explain`: how a query would be answered.
+//! `tidemark explain`: shows how a node answers a query.
 
 use clap::Args;
 use serde_json::json;
@@ -23,7 +23,7 @@ pub struct ExplainArgs {
     query: QueryText,
 }
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(client: &Client, args: ExplainArgs, output: Output) -> Result<(), CliError> {
     let QueryText(query) = args.query;
     let request = ExplainQueryRequest {

@@ -1,4 +1,4 @@
-//! `tidemark group`: consumers that share the events of a boundary, and what they could not handle.
+//! `tidemark group`: manages consumer groups and their parked events.
 
 use std::time::Duration;
 
@@ -23,40 +23,40 @@ use crate::{
     output::{Form, Output, Table, Tone, counted, duration_ms, event_lines::ndjson, grouped, or_dash},
 };
 
-/// Consumer groups: consumers that share the events of a boundary. `consume` takes events of a group.
+/// Manages consumer groups: consumers that share the events of a boundary. `consume` receives a group's events.
 #[derive(Subcommand, Debug)]
 pub enum GroupCommand {
-    /// Creates a group, which collects events from then on. The same name and definition again is no error.
+    /// Creates a group, which starts collecting events. Succeeds if it already exists with the same definition.
     Create(Box<CreateArgs>),
-    /// Lists the groups of a boundary and how far behind they are.
+    /// Lists the groups of a boundary and their backlogs.
     List {
         /// The boundary.
         #[arg(long, short)]
         boundary: String,
     },
-    /// Shows one group: definition, progress, and who is connected.
+    /// Shows a group's definition, progress and connected consumers.
     Show(Name),
-    /// Deletes a group and what it knows: its progress, and which events are parked. The events themselves stay.
+    /// Deletes a group with its progress and its list of parked events. The events stay in the boundary.
     Delete(Name),
     /// Lists the events that failed too often, or that a consumer has parked, with the reasons.
     Parked {
         #[command(flatten)]
         name: Name,
-        /// The position to begin at, included [default: the first one].
+        /// The position to start at, inclusive [default: the first parked event].
         #[arg(long, value_name = "COMMIT/PREPARE")]
         from: Option<PositionText>,
-        /// At most so many.
+        /// Maximum number of events.
         #[arg(long, default_value_t = 100, value_name = "EVENTS", value_parser = clap::value_parser!(u32).range(1..=10_000))]
         limit: u32,
     },
-    /// Delivers parked events again, as if for the first time: all of them, unless told which.
+    /// Redelivers parked events with a fresh count of attempts: all of them, unless you give positions.
     Replay {
         #[command(flatten)]
         name: Name,
         #[command(flatten)]
         which: Which,
     },
-    /// Forgets parked events: they are delivered no more, and stay in the boundary.
+    /// Removes events from the parked list. They stay in the boundary and are not delivered again.
     Purge(PurgeArgs),
 }
 
@@ -78,25 +78,25 @@ pub struct CreateArgs {
     name: Name,
     #[arg(long, short, value_name = "QUERY", help = format!("Only events that match, for example {:?}", query::EXAMPLE))]
     query: Option<QueryText>,
-    /// Begins behind this position [default: with what is still to come].
+    /// Starts after this position [default: new events only].
     #[arg(long, value_name = "COMMIT/PREPARE")]
     after: Option<PositionText>,
-    /// Begins at the oldest event.
+    /// Starts at the oldest event.
     #[arg(long)]
     all: bool,
-    /// How long a consumer can have an event before it is delivered to another.
+    /// How long a consumer has to settle an event before it is redelivered.
     #[arg(long, default_value = "30s", value_name = "DURATION", value_parser = parse_duration)]
     ack_timeout: Duration,
-    /// After so many deliveries without success an event is parked.
+    /// An event is parked after this many failed deliveries.
     #[arg(long, default_value_t = 10, value_name = "DELIVERIES", value_parser = clap::value_parser!(u32).range(1..))]
     max_attempts: u32,
-    /// The pause after the first delivery that failed; doubled after each further one.
+    /// The delay after the first failed delivery; it doubles after each further failure.
     #[arg(long, default_value = "1s", value_name = "DURATION", value_parser = parse_duration)]
     shortest_backoff: Duration,
-    /// The pause is never longer.
+    /// The maximum delay between deliveries.
     #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = parse_duration)]
     longest_backoff: Duration,
-    /// Events that are delivered and not settled, or wait for another delivery.
+    /// Maximum number of events that are delivered but not settled, or wait for redelivery.
     #[arg(long, default_value_t = 1_000, value_name = "EVENTS", value_parser = clap::value_parser!(u32).range(1..))]
     max_in_flight: u32,
     /// Events with the same value of this field are delivered one at a time and in order.
@@ -128,7 +128,7 @@ impl Which {
     }
 }
 
-/// What to forget.
+/// The parked events to purge.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("which").args(["position", "from", "to", "all"]).required(true).multiple(true)))]
 pub struct PurgeArgs {
@@ -136,7 +136,7 @@ pub struct PurgeArgs {
     name: Name,
     #[command(flatten)]
     which: Which,
-    /// All of them.
+    /// Purges all parked events.
     #[arg(long, conflicts_with_all = ["position", "from", "to"])]
     all: bool,
 }
@@ -209,7 +209,7 @@ impl Name {
         Self { boundary: boundary.to_owned(), name: name.to_owned() }
     }
 
-    /// Says how to get a group that is not there.
+    /// Adds to "not found" how to create the group.
     pub fn explain(&self, error: Error) -> CliError {
         match error {
             Error::Api(ApiError::NotFound { .. }) => {
@@ -220,12 +220,12 @@ impl Name {
     }
 }
 
-/// A field that no event has orders nothing, and nobody notices. Events may have a field of any name, so it is not refused.
+/// Ordering by a field that no event has silently does nothing. Any field name is valid, so this only warns.
 #[expect(clippy::print_stderr, reason = "a warning is no result")]
 fn warn_of_unlikely_field(field: &str) {
     if !tidemark_proto::query_text::parse_field(field).is_ok_and(|(name, _)| field.starts_with(&name)) {
         eprintln!(
-            "tidemark: warning: --ordered-by takes {field:?} as it stands, for a root field of data or an attribute; \
+            "tidemark: warning: --ordered-by takes {field:?} literally, as the name of a root field of data or an attribute; \
              events without it come in any order"
         );
     }

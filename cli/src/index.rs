@@ -1,4 +1,4 @@
-//! `tidemark index`: what makes queries faster.
+//! `tidemark index`: creates, lists, shows and drops indexes.
 
 use std::{str::FromStr, time::Duration};
 
@@ -33,26 +33,26 @@ const TYPES: [(&str, IndexValueType); 7] = [
     ("time", IndexValueType::Timestamptz),
 ];
 
-/// Indexes: they make queries faster and never change their answers.
+/// Manages indexes: they make queries faster and never change their results.
 #[derive(Subcommand, Debug)]
 pub enum IndexCommand {
-    /// Creates an index. The history is indexed in the background; the same index again is no error.
+    /// Creates an index; existing events are indexed in the background. Succeeds if the same index already exists.
     Create(CreateArgs),
     /// Lists the indexes of a boundary.
     List {
         /// The boundary.
         #[arg(long, short)]
         boundary: String,
-        /// Also those that the store made by itself, on the event type and on attributes.
+        /// Includes the built-in indexes on the event type and on attributes.
         #[arg(long)]
         all: bool,
     },
-    /// Shows one index and how far it is built on the node that answers.
+    /// Shows one index and its build progress on the node that answers.
     Get {
         /// The boundary.
         #[arg(long, short)]
         boundary: String,
-        /// Its name.
+        /// Name of the index.
         name: String,
     },
     /// Drops an index. Queries give the same answers without it, only slower.
@@ -60,7 +60,7 @@ pub enum IndexCommand {
         /// The boundary.
         #[arg(long, short)]
         boundary: String,
-        /// Its name.
+        /// Name of the index.
         name: String,
     },
 }
@@ -71,16 +71,16 @@ pub struct CreateArgs {
     /// The boundary.
     #[arg(long, short)]
     boundary: String,
-    /// Letters, digits and underscores, at most 63, not beginning with a digit.
+    /// The name: at most 63 letters, digits and underscores, not starting with a digit.
     name: String,
-    /// A root field of data or an attribute, the most significant one first. Types: any (the default), text,
-    /// number, boolean, time.
+    /// A root field of data or an attribute. Repeat the flag for more fields, the most significant first. Types: any
+    /// (the default), text, number, boolean, time.
     #[arg(long = "field", required = true, value_name = "NAME[:TYPE]")]
     fields: Vec<FieldText>,
-    /// Indexes only events that match: tags joined by and, or single tags joined by or.
+    /// Indexes only matching events. Join tags with `and` or with `or`, not both.
     #[arg(long = "where", value_name = "QUERY")]
     condition: Option<QueryText>,
-    /// Waits until the history is indexed on the node that answers.
+    /// Waits until existing events are indexed on the node that answers.
     #[arg(long)]
     wait: bool,
 }
@@ -92,15 +92,15 @@ struct FieldText {
     value_type: IndexValueType,
 }
 
-/// The text is no field of an index.
+/// The text is not a valid index field.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 enum FieldError {
     /// The name.
     #[error(transparent)]
     Name(#[from] QueryTextError),
-    /// What stands behind the last colon.
+    /// The type after the last colon is unknown.
     #[error(
-        "{0:?} is no type; there are any, text, number, boolean and time. A name with a colon needs quotes: '\"a:b\"'"
+        "{0:?} is not a type; use any, text, number, boolean or time. A name with a colon needs quotes: '\"a:b\"'"
     )]
     Type(String),
 }
@@ -121,7 +121,7 @@ impl FromStr for FieldText {
     }
 }
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(client: &Client, command: IndexCommand, output: Output) -> Result<(), CliError> {
     match command {
         IndexCommand::Create(args) => create(client, args, output).await,
@@ -170,7 +170,7 @@ fn conditions(query: Query) -> Result<(Vec<Tag>, ConditionCombinator), CliError>
     let single = query.criteria.len() == 1;
     if !single && query.criteria.iter().any(|criterion| criterion.tags.len() > 1) {
         return Err(CliError::Usage(
-            "--where takes tags joined by and, or single tags joined by or, not both: create one index for each part",
+            "--where takes tags joined by `and` or single tags joined by `or`, not both: create one index for each part",
         ));
     }
     let combinator = if single { ConditionCombinator::And } else { ConditionCombinator::Or };

@@ -1,4 +1,4 @@
-//! `tidemark lease`: who does what only one node may do.
+//! `tidemark lease`: lists leases and their holders.
 
 use clap::Subcommand;
 use serde_json::json;
@@ -11,10 +11,10 @@ use crate::{
     output::{Form, Output, Table, duration_ms, grouped, or_dash},
 };
 
-/// Leases: duties that one node has at a time.
+/// Shows leases: each gives one node at a time the right to run a duty.
 #[derive(Subcommand, Debug)]
 pub enum LeaseCommand {
-    /// Shows every lease: what it is for, who holds it, and for how long.
+    /// Lists every lease with its purpose, holder and remaining time.
     List,
 }
 

@@ -1,7 +1,8 @@
-//! The `tidemark` command: one file per subcommand.
+//! The `tidemark` command: one file or folder per subcommand.
 //!
-//! Commands talk to a cluster through the client that users have too, so what they can do, users can do. `server` is a node,
-//! and `restore`, `verify` and `doctor` work on files.
+//! Commands reach a cluster through the public client, so an application can do all that they do. `server` runs a node;
+//! `restore`, `verify` and `doctor` work on files. The commands share `arguments`, `output`, `exit`, `signals` and
+//! `api`.
 
 mod api;
 mod append;
@@ -176,7 +177,7 @@ enum Command {
 /// How a running cluster is reached.
 #[derive(Args, Debug, Clone)]
 struct Connection {
-    /// Addresses of nodes for clients; one is enough, the others are found.
+    /// Client addresses of nodes. One is enough; the others are discovered.
     #[arg(
         long,
         global = true,
@@ -186,7 +187,7 @@ struct Connection {
         value_name = "HOST:PORT,…"
     )]
     url: Vec<String>,
-    /// How long one request may take, all its attempts together.
+    /// Timeout of one request, including retries.
     #[arg(long, global = true, default_value_t = 15, value_name = "SECONDS")]
     timeout: u64,
 }
@@ -205,7 +206,7 @@ impl Connection {
     fn options(&self) -> Options {
         Options {
             request_timeout: Duration::from_secs(self.timeout.max(1)),
-            // The command shows whatever a node was configured to take.
+            // Accept any message size that a node is configured for.
             max_message_bytes: usize::MAX,
             ..Options::new(self.url.iter().cloned())
         }
@@ -283,7 +284,7 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
         Command::Tracking { connection, args } => {
             tracking::run(&connection.client().await?, args, output).await
         }
-        // No cluster answers: it is about what is left of one.
+        // Works on a stopped node, so it does not connect.
         Command::Cluster { command: cluster::ClusterCommand::ForceNew(args), .. } => {
             cluster::force_new::run(args, output).await
         }

@@ -1,4 +1,4 @@
-//! `tidemark read`: the events of a boundary.
+//! `tidemark read`: prints the events of a boundary.
 
 use clap::{Args, ValueEnum};
 use serde_json::json;
@@ -37,23 +37,23 @@ pub struct ReadArgs {
     /// Only the latest match of each criterion of the query.
     #[arg(long, requires = "query", conflicts_with_all = ["from", "limit", "descending"])]
     latest: bool,
-    /// Prints, instead of events, the position of the latest match: what append --expect takes.
+    /// Prints the position of the latest match instead of events, for use with append --expect.
     #[arg(long, requires = "query", conflicts_with_all = ["from", "limit", "descending", "latest", "format"])]
     context: bool,
-    /// The position to begin at, included [default: the oldest event; the newest with --descending].
+    /// The position to start at, inclusive [default: the oldest event; the newest with --descending].
     #[arg(long, value_name = "COMMIT/PREPARE")]
     from: Option<PositionText>,
-    /// At most so many events.
+    /// Maximum number of events.
     #[arg(long, value_name = "EVENTS")]
     limit: Option<u64>,
     /// Newest first.
     #[arg(long)]
     descending: bool,
-    /// Goes on with what is still to come, as one JSON object per line.
+    /// Keeps running and prints new events, one JSON object per line.
     #[arg(long, conflicts_with_all = ["descending", "latest", "context", "format"])]
     follow: bool,
-    /// How fresh: linearizable (everything acknowledged before), local (whatever the node has), or a position that
-    /// the node must have.
+    /// Read consistency: linearizable (includes every acknowledged save), local (the node's current state), or a
+    /// position that the node must have reached.
     #[arg(long, default_value = "linearizable", value_name = "LEVEL")]
     consistency: Consistency,
     /// How events are printed.
@@ -65,11 +65,11 @@ pub struct ReadArgs {
 enum Format {
     /// One JSON object per line.
     Ndjson,
-    /// For people.
+    /// A table for people to read.
     Table,
 }
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(client: &Client, args: ReadArgs, output: Output) -> Result<(), CliError> {
     match &args.query {
         Some(query) if args.latest || args.context => {

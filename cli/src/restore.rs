@@ -1,4 +1,4 @@
-//! `tidemark restore`: a backup becomes the data directory of a node that begins a new cluster.
+//! `tidemark restore`: creates the data directory of a new cluster's node from a backup.
 
 use std::path::PathBuf;
 
@@ -15,21 +15,21 @@ use crate::{
     transfer,
 };
 
-/// Makes the data directory of a new cluster's node out of a backup
+/// Restores a backup into the data directory of a new cluster's node
 ///
 /// Takes the configuration that the node will be started with: file, environment and flags, as `tidemark server` does.
 /// Restore the same file for every initial member, then start them all. Positions, ids, write contexts, indexes, groups
-/// and schedules are as they were; leases and members of the old cluster are not kept.
+/// and schedules are preserved; leases and members of the old cluster are not.
 ///
-/// With --boundary one boundary is put into the running cluster at --url instead.
+/// With --boundary, restores one boundary into the running cluster at --url instead.
 #[derive(Args, Debug)]
 pub struct RestoreArgs {
-    /// The backup.
+    /// The backup file.
     file: PathBuf,
-    /// Restores only this boundary, into a cluster that runs and has none of this name.
+    /// Restores only this boundary, into a running cluster that has no boundary of this name.
     #[arg(long, value_name = "NAME")]
     boundary: Option<String>,
-    /// The name of that boundary in the cluster [default: the one that it had].
+    /// A new name for the restored boundary [default: its original name].
     #[arg(long = "as", value_name = "NAME", requires = "boundary")]
     name: Option<String>,
     #[command(flatten)]
@@ -50,12 +50,12 @@ impl RestoreArgs {
 
 /// Puts one boundary of the backup into a running cluster.
 pub async fn one_boundary(args: RestoreArgs, output: Output) -> Result<(), CliError> {
-    let boundary = args.boundary.expect("the caller has looked");
+    let boundary = args.boundary.expect("the caller checked that --boundary is given");
     let client = args.connection.client().await?;
     transfer::import::restore(&client, &args.file, &boundary, args.name, output).await
 }
 
-/// Runs it.
+/// Runs the command.
 pub fn run(args: RestoreArgs, output: Output) -> Result<(), CliError> {
     let config = args.keys.load(args.config)?.config;
     let unusable = |source| CliError::Backup { path: args.file.clone(), source };

@@ -1,4 +1,4 @@
-//! `tidemark schedule`: events that have not happened.
+//! `tidemark schedule`: lists, cancels and moves scheduled events.
 
 use std::time::Duration;
 
@@ -23,22 +23,22 @@ use crate::{
     },
 };
 
-/// Events that are still to happen. `append` schedules them: its lines may have a delay_ms or a deliver_at_ms.
+/// Manages scheduled events. To schedule one, give `append` a line with delay_ms or deliver_at_ms.
 ///
-/// One that also has a fire_if, such as ["none: flightId=TM-2 and @type=FlightDeparted"], happens only if that holds then.
-/// It has a handle in place of a position.
+/// A conditional event also has a fire_if, such as ["none: flightId=TM-2 and @type=FlightDeparted"], and happens only
+/// if that holds when it is due. It has a handle instead of a position.
 #[derive(Subcommand, Debug)]
 pub enum ScheduleCommand {
-    /// Lists what is still to happen, the next event first.
+    /// Lists scheduled events, the earliest first.
     List {
         /// The boundary.
         #[arg(long, short)]
         boundary: String,
-        /// At most so many.
+        /// Maximum number of events.
         #[arg(long, default_value_t = 100, value_name = "EVENTS", value_parser = clap::value_parser!(u32).range(1..=10_000))]
         limit: u32,
     },
-    /// Takes an event back. One that has happened cannot be taken back.
+    /// Cancels a scheduled event. Fails if the event has already happened.
     Cancel {
         /// The boundary.
         #[arg(long, short)]
@@ -46,15 +46,15 @@ pub enum ScheduleCommand {
         /// Position or handle of the event, as `list` shows it.
         event: ScheduledText,
     },
-    /// Tells what became of an event that happens only if facts hold.
+    /// Shows the outcome of a conditional event.
     Outcome {
         /// The boundary.
         #[arg(long, short)]
         boundary: String,
-        /// Its handle, as `list` showed it.
+        /// Handle of the event, as `list` shows it.
         handle: u64,
     },
-    /// Lets an event happen at another time, and prints its new position.
+    /// Reschedules an event and prints its new position.
     Move(MoveArgs),
 }
 
@@ -73,10 +73,10 @@ pub struct MoveArgs {
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
 struct When {
-    /// At this moment, for example 2026-12-24T18:00:00Z.
+    /// The new time, for example 2026-12-24T18:00:00Z.
     #[arg(long, value_name = "DATE", value_parser = parse_moment)]
     at: Option<i64>,
-    /// So long from now, for example 90s or 2d.
+    /// The new delay from now, for example 90s or 2d.
     #[arg(long = "in", value_name = "DURATION", value_parser = parse_duration)]
     after: Option<Duration>,
 }

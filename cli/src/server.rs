@@ -1,4 +1,4 @@
-//! `tidemark server`: one node in this process.
+//! `tidemark server`: runs one node in this process.
 
 use std::{io::Read, path::PathBuf, time::Duration};
 
@@ -32,20 +32,20 @@ pub struct ServerArgs {
     /// The configuration file (TOML).
     #[arg(long, env = "TIDEMARK_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Prints the effective configuration, and where each value comes from, and ends.
+    /// Prints the effective configuration and the source of each value, then exits.
     #[arg(long)]
     print_config: bool,
-    /// Prints docs/configuration.md and ends.
+    /// Prints docs/configuration.md and exits.
     #[arg(long, hide = true)]
     config_reference: bool,
-    /// Stops when standard input closes: for a parent process that must not leave a server behind.
+    /// Stops when standard input closes, so that the server cannot outlive its parent process.
     #[arg(long, hide = true)]
     stop_with_stdin: bool,
-    /// Sets this node's wall clock ahead by so many milliseconds, or behind, to see that its cluster bears it.
+    /// Adds this many milliseconds (may be negative) to the node's wall clock, to test that the cluster tolerates it.
     #[cfg(feature = "seeded-faults")]
     #[arg(long, allow_negative_numbers = true, default_value_t = 0, value_name = "MS")]
     clock_offset_ms: i64,
-    /// A rule to break, by its name, to see that somebody notices; may be given several times.
+    /// Breaks the named rule on purpose, to test that the checks detect it; may be repeated.
     #[cfg(feature = "seeded-faults")]
     #[arg(long = "fault", value_name = "NAME", value_parser = fault)]
     faults: Vec<SeededFault>,
@@ -116,7 +116,7 @@ fn flag(key: &'static Key) -> Arg {
     }
 }
 
-/// Runs it.
+/// Runs the command.
 pub fn run(args: ServerArgs, output: Output) -> Result<(), CliError> {
     if args.config_reference {
         return output.line(reference().trim_end());
@@ -210,7 +210,7 @@ async fn stdin_closed() {
         while matches!(stdin.read(&mut buffer), Ok(1..)) {}
         let _ = closed.send(());
     });
-    // Without the thread nobody would ever answer: that is the same as a closed input.
+    // If the thread is gone, treat the input as closed.
     let _ = wait.await;
 }
 

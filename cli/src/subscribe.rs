@@ -1,4 +1,4 @@
-//! `tidemark subscribe`: events as they come.
+//! `tidemark subscribe`: prints events as they happen.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use crate::{
 /// Positions are committed at most this often.
 const COMMIT_EVERY: Duration = Duration::from_millis(500);
 
-/// Prints events as they come, one JSON object per line: the latest match and what follows, unless told where to begin.
+/// Prints events as they happen, one JSON object per line. Starts at the latest match by default.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("start").args(["after", "all"])))]
 pub struct SubscribeArgs {
@@ -30,32 +30,31 @@ pub struct SubscribeArgs {
     boundary: String,
     #[arg(long, short, value_name = "QUERY", help = format!("Only events that match, for example {:?}", query::EXAMPLE))]
     query: Option<QueryText>,
-    /// Begins behind this position.
+    /// Starts after this position.
     #[arg(long, value_name = "COMMIT/PREPARE")]
     after: Option<PositionText>,
-    /// Begins at the oldest event.
+    /// Starts at the oldest event.
     #[arg(long)]
     all: bool,
-    /// Nobody else in the cluster is subscribed to the boundary under this name meanwhile.
+    /// An exclusive name: only one subscriber of the boundary can use it at a time, across the cluster.
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Begins behind the position that the store keeps for the name, if it keeps one, and lets it keep how far this
-    /// command has printed.
+    /// Starts after the position stored for --name, if there is one, and stores the position as events are printed.
     #[arg(long, requires = "name")]
     resume: bool,
-    /// Ends after so many events.
+    /// Exits after this many events.
     #[arg(long, value_name = "EVENTS")]
     limit: Option<u64>,
-    /// Ends once everything has been printed that had happened before.
+    /// Exits after printing all events that have already happened.
     #[arg(long)]
     until_caught_up: bool,
-    /// How fresh the first look is: linearizable (everything acknowledged before), local (whatever the node has), or a
-    /// position that the node must have.
+    /// Consistency of the first read: linearizable (includes every acknowledged save), local (the node's current
+    /// state), or a position that the node must have reached.
     #[arg(long, default_value = "linearizable", value_name = "LEVEL")]
     consistency: Consistency,
 }
 
-/// Runs it until it is interrupted.
+/// Runs the command until it is interrupted.
 ///
 /// # Errors
 /// The server refuses it, ends it, or cannot be reached.
@@ -77,7 +76,7 @@ pub async fn run(client: &Client, args: SubscribeArgs, output: Output) -> Result
         printed = printing.run(args.until_caught_up) => printed,
         () = interrupted() => Err(CliError::Interrupted),
     };
-    // What was printed is done with, however this ends.
+    // Commit the position of the printed events, even after an error.
     printing.commit().await.and(printed)
 }
 
@@ -102,7 +101,7 @@ pub async fn follow(
 
 struct Printing {
     subscription: Subscription,
-    /// The store keeps how far it has come.
+    /// Whether to commit positions to the store.
     commits: bool,
     uncommitted_since: Option<Instant>,
     left: u64,

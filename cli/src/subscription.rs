@@ -1,4 +1,4 @@
-//! `tidemark subscription`: who is subscribed, and how far behind.
+//! `tidemark subscription`: lists subscriptions and their lag.
 
 use clap::Subcommand;
 use serde_json::json;
@@ -11,12 +11,12 @@ use crate::{
     output::{Form, Output, Table, Tone, duration_ms, grouped, or_dash},
 };
 
-/// Subscriptions: who gets events as they come.
+/// Shows running subscriptions and stored positions.
 #[derive(Subcommand, Debug)]
 pub enum SubscriptionCommand {
-    /// Shows every subscription at every node, how far behind it is, and what the store keeps for its name.
+    /// Lists the subscriptions on all nodes, with their lag and the position stored for each name.
     List {
-        /// Only of this boundary.
+        /// Only the subscriptions of this boundary.
         #[arg(long, short)]
         boundary: Option<String>,
     },

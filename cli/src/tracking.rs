@@ -1,4 +1,4 @@
-//! `tidemark tracking`: how far another log was taken over.
+//! `tidemark tracking`: shows how far an external log has been imported.
 
 use clap::Args;
 use serde_json::json;
@@ -10,17 +10,17 @@ use crate::{
     output::{Form, Output},
 };
 
-/// Shows how far a source was taken over into a boundary
+/// Shows how far an external source has been imported into a boundary
 #[derive(Args, Debug)]
 pub struct TrackingArgs {
     /// The boundary.
     #[arg(long, short)]
     boundary: String,
-    /// The source, as its saves name it.
+    /// Name of the source, as given in the tracking of its saves.
     source: String,
 }
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(client: &Client, args: TrackingArgs, output: Output) -> Result<(), CliError> {
     let request =
         GetTrackingRequest { boundary: args.boundary, source: args.source.clone(), consistency: None };

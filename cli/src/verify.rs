@@ -1,4 +1,4 @@
-//! `tidemark verify`: whether a backup is whole, and what is in it.
+//! `tidemark verify`: checks a backup and shows its contents.
 
 use std::path::PathBuf;
 
@@ -15,14 +15,14 @@ use crate::{
 
 /// Checks a backup without a server
 ///
-/// Reads the whole file: every checksum, the order of the rows, their digest, the end.
+/// Reads the whole file and checks every checksum, the order of the rows, their digest, and that the file is complete.
 #[derive(Args, Debug)]
 pub struct VerifyArgs {
-    /// The backup.
+    /// The backup file.
     file: PathBuf,
 }
 
-/// Runs it.
+/// Runs the command.
 pub fn run(args: &VerifyArgs, output: Output) -> Result<(), CliError> {
     let checked = backup::check(&args.file);
     match (&checked, output.form()) {

@@ -1,4 +1,4 @@
-//! Saves batches one after another, through failovers, and counts what became of them.
+//! Saves batches one after another, through failovers, and counts the results.
 //!
 //! **Order.** With [`Order::Kept`] the next batch is sent only after the one before was acknowledged. That is what
 //! keeps the input's order across a failover: of several saves in flight, a later one can reach the new leader
@@ -49,7 +49,7 @@ pub struct ImportOptions {
     pub boundary: String,
     /// Name of the source, part of every idempotency key.
     pub source: String,
-    /// What stands before line numbers in messages.
+    /// The name of the input in messages, before the line number.
     pub label: String,
     /// What every save depends on.
     pub observations: Vec<Observation>,
@@ -61,7 +61,7 @@ pub struct ImportOptions {
     pub patience: Duration,
 }
 
-/// What became of the batches.
+/// The counts of an import.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Tally {
     /// Events acknowledged, earlier ones included.
@@ -76,12 +76,12 @@ pub struct Tally {
     pub retries: u64,
 }
 
-/// Is told of every acknowledged batch, in the order of the input.
+/// Receives every acknowledged batch, in the order of the input.
 pub trait Observer: Send {
     /// The batch is committed.
     ///
     /// # Errors
-    /// End the import.
+    /// An error ends the import.
     fn acknowledged(&mut self, batch: &Batch, written: &WriteResult, tally: &Tally) -> Result<(), CliError>;
 }
 
@@ -103,7 +103,7 @@ pub fn idempotency_key(options: &ImportOptions, batch: &Batch) -> String {
 /// Imports until the batches end or something goes wrong; `tally` and `observer` then hold what was acknowledged.
 ///
 /// # Errors
-/// A line that is no event, an event that the server refuses, a cluster that does not answer for longer than
+/// A line that is not an event, an event that the server refuses, a cluster that does not answer for longer than
 /// `patience`, an error of the observer.
 pub async fn import(
     api: &dyn Api,

@@ -1,4 +1,4 @@
-//! One line of NDJSON as an event.
+//! Parses one line of NDJSON into an event.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use tidemark_proto::v1::{Attribute, EventToSave, attribute, event_to_save::Deliv
 
 use crate::arguments::query::{Expectation, TextError};
 
-/// Why a line is no event.
+/// Why a line is not a valid event.
 #[derive(Debug, thiserror::Error)]
 pub enum LineError {
     /// It is not JSON.
@@ -20,7 +20,7 @@ pub enum LineError {
         column: usize,
         /// What the parser says.
         expected: String,
-        /// What stands there.
+        /// The text found there.
         found: String,
     },
     /// A missing or unknown field, or a field of the wrong type.
@@ -40,13 +40,13 @@ pub enum LineError {
     /// The bytes cannot be read.
     #[error("data_base64 is not base64 with padding: {0}")]
     Base64(#[from] base64::DecodeError),
-    /// One of the two was changed.
+    /// `data` and `data_base64` differ.
     #[error("data and data_base64 differ: give only one of them")]
     TwoPayloads,
     /// An event cannot happen at two times.
     #[error("delay_ms and deliver_at_ms exclude each other")]
     TwoTimes,
-    /// What it depends on cannot be read.
+    /// A condition in `fire_if` cannot be parsed.
     #[error("fire_if: {0}")]
     FireIf(#[from] TextError),
     /// The line is too long to be an event.
@@ -72,11 +72,11 @@ struct Line<'a> {
     metadata: Option<&'a RawValue>,
     #[serde(default)]
     attributes: BTreeMap<String, Value>,
-    /// The event happens so much later than it is appended.
+    /// The event happens this many milliseconds after it is appended.
     delay_ms: Option<u64>,
     /// It happens then, in milliseconds since 1970.
     deliver_at_ms: Option<i64>,
-    /// It is visible so long.
+    /// The event expires this many milliseconds after it happens.
     ttl_ms: Option<u64>,
     /// It happens only if all of these hold when its time has come; as `--expect` takes them.
     #[serde(default)]
@@ -100,7 +100,7 @@ enum Value {
     Text(String),
 }
 
-/// What editors on Windows put in front of UTF-8.
+/// Editors on Windows start UTF-8 files with these bytes.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// The first line of an input without its byte order mark.

@@ -1,4 +1,4 @@
-//! `tidemark append`: events from NDJSON into a boundary.
+//! `tidemark append`: appends events from NDJSON to a boundary.
 
 mod import;
 mod line;
@@ -36,49 +36,55 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 type Batches = mpsc::Receiver<Result<Batch, CliError>>;
 
-/// Appends events from NDJSON, in order and without doubles
+/// Appends events from NDJSON, in order and without duplicates
 ///
-/// One event per line:
+/// The input has one event per line and may be compressed with gzip. Only event_type is required:
+///
 /// {"event_id":"…","event_type":"…","data":{…},"metadata":{…},"attributes":{"key":"text or integer"}}
-/// Only event_type is required. delay_ms or deliver_at_ms let an event happen later, and fire_if only if facts hold then:
+///
+/// delay_ms or deliver_at_ms schedules an event for later. With fire_if, it happens only if the conditions hold at that
+/// time:
+///
 /// {"event_type":"…","delay_ms":600000,"fire_if":["none: orderId=o-1 and @type=Paid"]}
-/// Data that is not JSON has a content_type, and its bytes in data_base64 or its text in data. An event expires ttl_ms after
-/// it happens. What `tidemark read` prints can be appended: each copy happens anew, and its ttl_ms counts from then.
-/// Input may be compressed with gzip. Batches are sent one after another, so that the
-/// events of the boundary have the order of the input also when the leader changes in the middle.
+///
+/// For data that is not JSON, set content_type and put the bytes in data_base64 or the text in data. An event expires
+/// ttl_ms after it happens. You can append the output of `tidemark read`: each copy is a new event, and its ttl_ms
+/// starts again.
+///
+/// Batches are sent one after another, so the events keep the order of the input even if the leader changes.
 ///
 /// Running the same import again writes nothing twice: each batch has an idempotency key made of the boundary, the
-/// source's name, its first line's number and its content. The boundary keeps keys for its idempotency retention
-/// (24 hours by default). Use the same --batch again, for other batches have other keys. Standard input without
-/// --source is a new source each time.
+/// source's name, its first line's number and its content. The boundary keeps keys for its idempotency retention (24
+/// hours by default). Use the same --batch again, because batches of another size have other keys. Standard input
+/// without --source is a new source each time.
 #[derive(Args, Debug)]
 pub struct AppendArgs {
-    /// The boundary that gets the events.
+    /// The boundary to append to.
     #[arg(long, short)]
     boundary: String,
-    /// NDJSON, or - for standard input.
+    /// The NDJSON file, or - for standard input.
     #[arg(default_value = "-", value_name = "FILE")]
     file: PathBuf,
     /// Events per save.
     #[arg(long, default_value = "100", value_name = "EVENTS")]
     batch: NonZeroUsize,
-    /// Faster, but batches may end up in another order. The order within a batch holds.
+    /// Sends several batches at once. Faster, but batches may be reordered; the order within a batch is kept.
     #[arg(long)]
     unordered: bool,
-    /// Saves in flight.
+    /// Maximum number of concurrent saves with --unordered.
     #[arg(long, default_value = "16", value_name = "SAVES", requires = "unordered")]
     in_flight: NonZeroUsize,
     /// Name of the source in idempotency keys [default: the file's name without directories].
     #[arg(long, value_name = "NAME")]
     source: Option<String>,
-    /// Goes on where the last run with --resume stopped, and notes how far this one gets in FILE.BOUNDARY.progress.
+    /// Continues where the last run with --resume stopped, and records the progress in FILE.BOUNDARY.progress.
     #[arg(long)]
     resume: bool,
-    /// The file for --resume; implies it.
+    /// The progress file; implies --resume.
     #[arg(long, value_name = "FILE")]
     progress: Option<PathBuf>,
-    /// Appends only if the latest event that matches the query is the one at this position, or if nothing matches for
-    /// none: then all events are one save. Can be given several times; all must hold. The position comes from
+    /// Appends only if the latest event that matches the query is at this position; none means that no event may match.
+    /// All events then go into one save. Repeat the flag for several conditions; all must hold. Get the position with
     /// read --query QUERY --context.
     #[arg(
         long = "expect",
@@ -86,18 +92,18 @@ pub struct AppendArgs {
         conflicts_with_all = ["batch", "unordered", "resume", "progress", "rate", "skip_invalid"],
     )]
     expectations: Vec<Expectation>,
-    /// At most so many events per second.
+    /// Maximum number of events per second.
     #[arg(long, value_name = "EVENTS")]
     rate: Option<NonZeroU32>,
-    /// Leaves out lines that are no events, and counts them, instead of stopping.
+    /// Skips and counts invalid lines instead of stopping.
     #[arg(long)]
     skip_invalid: bool,
-    /// How long a batch is repeated while no node answers.
+    /// How long to retry a batch while no node answers.
     #[arg(long, default_value = "60", value_name = "SECONDS")]
     patience: u64,
 }
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(api: &dyn Api, args: AppendArgs, output: Output) -> Result<(), CliError> {
     let source = Source::new(&args.file);
     let name = source_name(&args, &source);
@@ -119,10 +125,10 @@ pub async fn run(api: &dyn Api, args: AppendArgs, output: Output) -> Result<(), 
     };
     let repeat = match (&source, &args.source) {
         (Source::Stdin, None) => {
-            "a repeat from standard input doubles them, unless --source names it in every run"
+            "a repeat from standard input doubles them, unless every run gives the same --source"
         }
         (Source::Stdin, Some(_)) | (Source::File(_), _) => {
-            "run the same command again to go on, it writes nothing twice"
+            "run the same command again to continue; it writes nothing twice"
         }
     };
     let template = Progress {
@@ -167,10 +173,10 @@ async fn only(mut batches: Batches) -> Result<Batches, CliError> {
     let (sender, receiver) = mpsc::channel(1);
     if let Some(batch) = batches.recv().await {
         let batch = batch?;
-        // What follows may also be a line that is no event.
+        // The next item may also be an invalid line.
         if batches.recv().await.transpose()?.is_some() {
             return Err(CliError::Usage(
-                "with --expect all events are one save, and these are too many for one",
+                "with --expect all events are one save, and these are too many for one: split the input",
             ));
         }
         sender.send(Ok(batch)).await.expect("the receiver is here");
@@ -178,7 +184,7 @@ async fn only(mut batches: Batches) -> Result<Batches, CliError> {
     Ok(receiver)
 }
 
-/// Says with an error that ends an import how much is stored, and what a repeat does.
+/// Adds to the error that ends an import how many events are stored and what a second run does.
 fn stopped(error: CliError, tally: &Tally, repeat: &'static str) -> CliError {
     match tally.events {
         0 => error,

@@ -1,7 +1,7 @@
-//! The progress file: how far an import got, so that the next run goes on from there.
+//! The progress file records how far an import got, so that the next run continues there.
 //!
-//! It may lag behind what was saved, never run ahead of it: what it lacks is sent again under the same idempotency
-//! keys and reported as already applied.
+//! The file may record fewer lines than were saved, never more. The next run sends the missing lines again under the
+//! same idempotency keys and reports them as already applied.
 
 use std::{
     fs::{self, File},
@@ -33,19 +33,21 @@ pub struct Progress {
 /// Why an import cannot go on from a progress file.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Mismatch {
-    /// Of another boundary.
-    #[error("is about boundary {0:?}: name another file")]
+    /// The file belongs to another boundary.
+    #[error("belongs to boundary {0:?}: name another file with --progress")]
     Boundary(String),
-    /// Of another source.
-    #[error("is about source {0:?}: name another file")]
+    /// The file belongs to another source.
+    #[error("belongs to source {0:?}: name another file with --progress")]
     Source(String),
-    /// Of another batch size.
+    /// The file was written with another batch size.
     #[error(
-        "was written with --batch {0}: use the same, or events in flight when it stopped may be saved twice"
+        "was written with --batch {0}: use the same value, or the events that were in flight may be saved twice"
     )]
     Batch(usize),
     /// The lines that were saved are not the lines of the input.
-    #[error("is about an input whose first {0} lines are not the ones of this input: it changed since")]
+    #[error(
+        "records an input whose first {0} lines are not the ones of this input: use the original input, or name another file with --progress"
+    )]
     Input(u64),
 }
 

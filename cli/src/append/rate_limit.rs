@@ -1,4 +1,4 @@
-//! A steady rate of events.
+//! Limits an import to a steady number of events per second.
 
 use std::{num::NonZeroU32, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Batches of events from a file or standard input, in order.
+//! Reads batches of events from a file or standard input, in order.
 
 use std::{
     fs::File,
@@ -38,7 +38,7 @@ impl Source {
         if path == Path::new("-") { Self::Stdin } else { Self::File(path.to_owned()) }
     }
 
-    /// What stands before a line number in messages.
+    /// The name of the input in messages, before the line number.
     pub fn label(&self) -> String {
         match self {
             Self::File(path) => path.display().to_string(),
@@ -64,7 +64,7 @@ impl Source {
     }
 }
 
-/// What to do with lines that are no events.
+/// What to do with invalid lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Invalid {
     /// Stop at the first one.
@@ -110,7 +110,7 @@ pub fn batches(source: Source, batching: Batching) -> mpsc::Receiver<Result<Batc
             batcher.run(reader, |batch| sender.blocking_send(Ok(batch)).is_ok())
         });
         if let Err(error) = result {
-            // Nobody is left to tell when the receiver is gone.
+            // The send fails only if the import has already ended.
             let _ = sender.blocking_send(Err(error));
         }
     });

@@ -28,7 +28,7 @@ impl FromStr for ScheduledText {
     }
 }
 
-/// The text is no position.
+/// The text is not a position.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a position of the form commit/prepare, for example 1357000000000/42")]
 pub struct PositionError(String);

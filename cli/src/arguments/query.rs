@@ -27,7 +27,7 @@ pub struct QueryText(pub v1::Query);
 #[derive(Clone, Debug, PartialEq)]
 pub struct Expectation(pub v1::Observation);
 
-/// The text is no query, or no expectation.
+/// The text is not a valid query or expectation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TextError {
     /// The text does not begin as an expectation does.

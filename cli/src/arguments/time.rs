@@ -5,7 +5,7 @@ use std::time::Duration;
 use prost_types::Timestamp;
 use tidemark_state_machine::query::civil_date;
 
-/// The text is no duration.
+/// The text is not a duration.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("use a whole number with ms, s, m, h or d, for example 12h")]
 pub struct DurationError;
@@ -13,7 +13,7 @@ pub struct DurationError;
 /// A duration such as `12h`.
 ///
 /// # Errors
-/// The text is none.
+/// The text is not a duration.
 pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
     let split = text.find(|c: char| !c.is_ascii_digit()).ok_or(DurationError)?;
     let (number, unit) = text.split_at(split);
@@ -29,17 +29,17 @@ pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
     ms.filter(|ms| *ms > 0).map(Duration::from_millis).ok_or(DurationError)
 }
 
-/// The text is no moment.
+/// The text is not a date and time.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "use a date and time of RFC 3339 with its zone, for example 2026-12-24T18:00:00Z or 2026-12-24T19:00:00+01:00"
+    "use an RFC 3339 date and time with its zone, for example 2026-12-24T18:00:00Z or 2026-12-24T19:00:00+01:00"
 )]
 pub struct MomentError;
 
 /// A moment such as `2026-12-24T18:00:00Z`, in milliseconds since 1970. A date alone is midnight UTC, as in queries.
 ///
 /// # Errors
-/// The text is none.
+/// The text is not a date and time.
 pub fn parse_moment(text: &str) -> Result<i64, MomentError> {
     // The parser takes a time without a zone for UTC, but people mean their own.
     if text.split_once(':').is_some_and(|(_, rest)| !rest.contains(['Z', 'z', '+', '-'])) {

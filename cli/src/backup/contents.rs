@@ -19,9 +19,9 @@ const BUFFER_BYTES: usize = 1 << 20;
 
 /// A backup that is complete and as it was written.
 pub struct Contents {
-    /// What the backup says of itself.
+    /// The header of the backup.
     pub header: Header,
-    /// What its rows come to.
+    /// The digest of its rows.
     pub digest: StateDigest,
     /// Size of the file.
     pub bytes: u64,
@@ -33,7 +33,7 @@ pub struct Contents {
 #[derive(Clone, Copy, Default)]
 struct Events {
     count: u64,
-    /// Of no meaning without events, as the one below.
+    /// `first` and `last` have no meaning if there are no events.
     first: Bucket,
     last: Bucket,
 }

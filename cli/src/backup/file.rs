@@ -1,4 +1,4 @@
-//! The file of a backup while it is written: under a temporary name beside its own, which it gets when it is complete.
+//! Writes a backup under a temporary name and renames it when it is complete.
 //!
 //! So an older backup of the same name stays until the new one can replace it, and a backup that was interrupted is
 //! repeated from its beginning without anything to clean up.
@@ -39,7 +39,7 @@ impl PartFile {
                 Err(TryLockError::WouldBlock) => return Err(CliError::BackupBusy(part)),
                 Err(TryLockError::Error(error)) => return Err(failed("lock", &part)(error)),
             }
-            // Whoever had the lock may just have given this file its own name: then it is not ours to empty.
+            // The previous holder of the lock may just have renamed the file; then it must not be emptied.
             if is_at(&file, &part).map_err(failed("look at", &part))? {
                 file.set_len(0).map_err(failed("write", &part))?;
                 return Ok(Self { target: target.to_owned(), part, file, finished: false });

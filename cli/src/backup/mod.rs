@@ -1,4 +1,4 @@
-//! `tidemark backup`: the state of a running node in a file.
+//! `tidemark backup`: writes the state of a running node to a file.
 
 mod contents;
 mod file;
@@ -21,20 +21,21 @@ pub use self::file::PartFile;
 
 /// Writes everything that a cluster stores into one file
 ///
-/// The file holds the state at one moment, with positions, ids, indexes, groups and schedules, and fits every engine. The
-/// first node of --url that answers sends it, so name a follower to spare the leader. An older file of that name is
-/// replaced when the new one is complete and was read back. Interrupted? Run it again.
+/// The file holds the state at one moment, with positions, ids, indexes, groups and schedules, and can be restored with
+/// any engine. The first node in --url that answers sends it; name a follower to keep the load off the leader. An
+/// existing file is replaced only after the new one is complete and verified. If the command is interrupted, run it
+/// again.
 #[derive(Args, Debug)]
 pub struct BackupArgs {
     /// The file to write.
     #[arg(long, value_name = "FILE")]
     to: PathBuf,
-    /// Takes what the node has, even if it is behind or the cluster has no quorum.
+    /// Uses the node's local state, even if the node lags or the cluster has no quorum.
     #[arg(long)]
     local: bool,
 }
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(client: &Client, args: BackupArgs, output: Output) -> Result<(), CliError> {
     let contents = tokio::select! {
         written = write(client, &args) => written?,
@@ -64,7 +65,7 @@ async fn write(client: &Client, args: &BackupArgs) -> Result<Contents, CliError>
     }
     bar.finish_and_clear();
     file.sync()?;
-    // What cannot be read back is no backup.
+    // Read the file back before it replaces an older backup.
     let contents = check(file.path())?;
     file.finish()?;
     Ok(contents)

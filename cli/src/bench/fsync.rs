@@ -1,4 +1,4 @@
-//! What a durable write costs here: the floor under every latency that a bench reports.
+//! Measures the time of a durable write: the lower bound of every save's latency.
 
 use std::{
     fs::File,

@@ -1,4 +1,4 @@
-//! The closed loop.
+//! Generates load in a closed loop: each client waits for an answer before it sends the next request.
 
 use std::{
     sync::{Arc, LazyLock, Mutex, PoisonError},
@@ -59,7 +59,7 @@ pub struct Load {
     pub measured: Duration,
 }
 
-/// What came of it.
+/// The results of a run.
 #[derive(Debug)]
 pub struct Measured {
     /// Saves that were acknowledged, or reads that were answered, while it was measured.
@@ -110,7 +110,7 @@ pub async fn run(client: &Client, load: &Load, position: v1::Position) -> Measur
     let from = Instant::now() + load.warm_up;
     let window = Window { from, until: from + load.measured };
     let mut clients = JoinSet::new();
-    // One for all, because a histogram is larger than what a processor keeps at hand.
+    // All clients share one histogram, because it is larger than a processor's cache.
     let total = Arc::new(Mutex::new(Measured::new()));
     for number in 0..load.clients {
         clients.spawn(one_client(client.clone(), load.clone(), number, window, position, Arc::clone(&total)));

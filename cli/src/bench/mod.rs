@@ -32,24 +32,23 @@ const START_PATIENCE: Duration = Duration::from_secs(60);
 
 /// Measures saves or reads per second and their latency, and prints one line.
 ///
-/// Starts its own nodes on loopback and removes them at the end; with --nodes 0 it loads a running cluster. Prints
+/// Starts its own nodes on loopback and removes them at the end; with --nodes 0 it uses a running cluster. Prints
 /// events_per_second, p50_ms and p99_ms of acknowledged saves, errors, and fsync_p50_ms: the time of a 4 KiB append
-/// with fdatasync on the file system of the data directories, measured just before. A save cannot be faster than
-/// that.
+/// with fdatasync on the file system of the data directories, measured just before. A save cannot be faster than that.
 #[derive(Args, Debug)]
 pub struct BenchArgs {
     /// Storage engine of the nodes that are started.
     #[arg(long, default_value_t, value_parser = parse_engine)]
     engine: Engine,
-    /// Nodes to start; 0 loads the cluster at --url.
+    /// Number of nodes to start; 0 uses the cluster at --url.
     #[arg(long, default_value_t = 3)]
     nodes: u64,
-    /// What each client does: save; indexed, saves with an indexed field; conditional, the same, observing that field;
-    /// unindexed, conditional without the index; read, the ten events of an account through an index, linearizable;
-    /// read-at-least, the same from whatever the node has.
+    /// The workload. save: plain saves. indexed: saves with an indexed field. conditional: indexed saves that observe
+    /// that field. unindexed: conditional saves without the index. read: linearizable reads of an account's ten events
+    /// through an index. read-at-least: the same reads from the node's local state.
     #[arg(long, value_enum, default_value_t)]
     work: WorkName,
-    /// Requests in flight.
+    /// Number of concurrent clients, each with one request in flight.
     #[arg(long, default_value = "64")]
     clients: NonZeroUsize,
     /// Events per save, 256 bytes of data each.
@@ -58,7 +57,7 @@ pub struct BenchArgs {
     /// How long to measure, after the warm-up.
     #[arg(long, default_value_t = 10)]
     seconds: u64,
-    /// Warm-up before.
+    /// How long to run before measuring.
     #[arg(long, default_value_t = 2, value_name = "SECONDS")]
     warm_up: u64,
     /// Where the data directories of the nodes go [default: the system's temporary directory].
@@ -116,7 +115,7 @@ struct Report {
     operations: u64,
 }
 
-/// Runs it. The nodes are gone afterwards, whatever happens.
+/// Runs the command. Always stops the nodes that it started.
 pub async fn run(url: &[String], args: BenchArgs, output: Output) -> Result<(), CliError> {
     let scratch = Scratch::new(args.directory.as_deref(), "bench", Keep::Remove)?;
     let mut cluster = None;
@@ -207,7 +206,7 @@ async fn measure(
     })
 }
 
-/// The index that contexts and reads go by, complete on the node asked.
+/// Creates the index that contexts and reads use, and waits until it is complete on the node that answers.
 async fn create_index(client: &Client, boundary: &str) -> Result<(), CliError> {
     let field = v1::IndexField { json_key: "account".to_owned(), value_type: v1::IndexValueType::Any.into() };
     let name = "bench_by_account".to_owned();
@@ -223,7 +222,7 @@ async fn create_index(client: &Client, boundary: &str) -> Result<(), CliError> {
     Ok(())
 }
 
-/// The binary that runs, to start more of it.
+/// The path of the running binary, for starting servers.
 pub fn current_program() -> Result<PathBuf, CliError> {
     std::env::current_exe()
         .map_err(|source| CliError::System { what: "find this program's own file", source })

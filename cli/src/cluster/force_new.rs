@@ -1,4 +1,4 @@
-//! `tidemark cluster force-new`: goes on with one stopped node when the majority of its cluster is lost for good.
+//! `tidemark cluster force-new`: makes a new cluster from one stopped node after the majority is permanently lost.
 
 use std::{path::PathBuf, str::FromStr};
 
@@ -16,31 +16,31 @@ use crate::{
     output::{Form, Output, Tone, grouped},
 };
 
-/// What is at stake, for whoever has not said --yes.
+/// The warning that the command prints without --yes.
 const WARNING: &str = "\
 This makes a new cluster out of this one node. Do it only if most of the other nodes are lost for good.
 
- * What only the others held is lost, also if it was acknowledged.
- * The old cluster must never run again: both would take writes, and nobody could bring them together.
- * The other nodes, if any are left, start anew: empty data directories, and --join.
+ * Saves that only the other nodes held are lost, even if they were acknowledged.
+ * The old cluster must never run again: both would take writes, and they could never be merged.
+ * Any remaining nodes must start again with empty data directories and --join.
 
 Nothing was changed. To do it, stop the node, copy its data directory, and add --yes.";
 
-/// Which node goes on.
+/// The node that becomes the new cluster.
 #[derive(Args, Debug)]
 pub struct ForceNewArgs {
     /// The data directory of the stopped node.
     #[arg(long, value_name = "PATH")]
     data_dir: PathBuf,
-    /// The engine of the node.
+    /// The node's storage engine.
     #[arg(long, default_value_t, value_parser = Engine::from_str)]
     engine: Engine,
-    /// Says that the rest of the cluster is lost.
+    /// Confirms that the rest of the cluster is permanently lost.
     #[arg(long)]
     yes: bool,
 }
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(args: ForceNewArgs, output: Output) -> Result<(), CliError> {
     if !args.yes {
         return Err(CliError::Usage(WARNING));

@@ -1,4 +1,4 @@
-//! `tidemark cluster add`, `promote`, `remove`, `replace` and `transfer`: who belongs to the cluster, and who leads it.
+//! `tidemark cluster add`, `promote`, `remove`, `replace` and `transfer`: change the members and the leader.
 
 use std::time::Duration;
 
@@ -22,56 +22,56 @@ use crate::{
     output::{Form, Output, grouped, waiting},
 };
 
-/// How often the cluster is asked how far a member is.
+/// How often to ask for a member's progress.
 const POLL: Duration = Duration::from_millis(200);
 
 /// A node that has just joined hears of the members within this time, unless it gets a large snapshot first.
 const HEARD_WITHIN: Duration = Duration::from_secs(30);
 
-/// A node that is to come.
+/// The node to add.
 #[derive(Args, Debug)]
 pub struct AddArgs {
-    /// Where the other nodes will reach it: its `peer_listen`.
+    /// The address at which other nodes will reach the new node: its `peer_listen`.
     #[arg(value_name = "HOST:PORT")]
     peer_address: String,
-    /// It stays without a vote until it is promoted.
+    /// Keeps the node a learner, without a vote, until it is promoted.
     #[arg(long)]
     learner: bool,
 }
 
-/// A member that is to vote.
+/// The learner to promote.
 #[derive(Args, Debug)]
 pub struct PromoteArgs {
-    /// Its id.
+    /// Id of the learner.
     node_id: u64,
-    /// How long it may take to catch up; 0 does not wait.
+    /// How long to wait for the learner to catch up; 0 does not wait.
     #[arg(long, default_value_t = 600, value_name = "SECONDS")]
     wait: u64,
 }
 
-/// A member that leaves for good.
+/// The member to remove.
 #[derive(Args, Debug)]
 pub struct RemoveArgs {
-    /// Its id.
+    /// Id of the member.
     node_id: u64,
 }
 
 /// A member that takes the place of another one.
 #[derive(Args, Debug)]
 pub struct ReplaceArgs {
-    /// Who leaves for good.
+    /// Id of the member to remove permanently.
     node_id: u64,
-    /// Who votes instead: a node that has joined.
+    /// Id of the node that votes in its place; it must have joined already.
     successor_id: u64,
     /// How long the successor may take to catch up.
     #[arg(long, default_value_t = 600, value_name = "SECONDS")]
     wait: u64,
 }
 
-/// Who is to lead.
+/// The next leader.
 #[derive(Args, Debug)]
 pub struct TransferArgs {
-    /// Its id; without one the voter whose log reaches furthest.
+    /// Id of the next leader [default: the voter with the most recent log].
     node_id: Option<u64>,
 }
 
@@ -146,7 +146,7 @@ async fn member(api: &dyn Api, node_id: u64) -> Result<MemberInfo, CliError> {
     found.ok_or_else(|| CliError::Client(ApiError::NotFound { what: format!("node {node_id}") }.into()))
 }
 
-/// Every member, as soon as the node that is asked knows itself as one: until then it has yet to hear of the others, too.
+/// Returns all members once the node that answers lists itself; before that it does not know the others either.
 async fn members_known_to(
     node: impl AsyncFn() -> Result<GetClusterInfoResponse, Error>,
 ) -> Result<Vec<MemberInfo>, Error> {
@@ -176,7 +176,7 @@ async fn until(
                 return Ok(());
             }
             if Instant::now() >= give_up {
-                return Err(CliError::TimedOut { what: "the catching up of the node", seconds });
+                return Err(CliError::TimedOut { what: "the node's catch-up", seconds });
             }
             tell(&progress, &member);
             sleep(POLL).await;
@@ -190,7 +190,7 @@ async fn until(
 fn tell(progress: &ProgressBar, member: &MemberInfo) {
     let node_id = member.node_id;
     progress.set_message(if member.reachable {
-        format!("node {node_id} is {} entries behind", grouped(member.lag_entries))
+        format!("node {node_id} lags by {} entries", grouped(member.lag_entries))
     } else {
         format!("node {node_id} does not answer yet: {}", member.problem)
     });

@@ -1,4 +1,4 @@
-//! `tidemark cluster`: who the members are and how they fare.
+//! `tidemark cluster`: shows, verifies and changes the members of a cluster.
 
 pub mod force_new;
 mod members;
@@ -18,24 +18,24 @@ use crate::{
 
 pub use verdict::{Health, LAG_ENTRIES, Verdict, verdict};
 
-/// The cluster's members.
+/// Shows and changes the members of the cluster.
 #[derive(Subcommand, Debug)]
 pub enum ClusterCommand {
-    /// One table of all members, and in words who is behind and why.
+    /// Shows all members, and explains which of them lag and why.
     Status,
     /// Compares the digests of all replicas at one entry of the log.
     Verify(VerifyArgs),
-    /// Keeps an id for a node that will be started with `--join`.
+    /// Reserves an id for a node that will start with `--join`.
     Add(members::AddArgs),
-    /// Lets a learner vote as soon as it has caught up.
+    /// Makes a learner a voter as soon as it has caught up.
     Promote(members::PromoteArgs),
-    /// Removes a member for good; a leader hands leadership over first.
+    /// Removes a member permanently; a leader transfers leadership first.
     Remove(members::RemoveArgs),
-    /// Puts a node that has joined in the place of another one.
+    /// Replaces a member with a node that has joined.
     Replace(members::ReplaceArgs),
-    /// Hands leadership over.
+    /// Transfers leadership to another voter.
     Transfer(members::TransferArgs),
-    /// Makes a cluster of its own out of one stopped node, when most of the others are lost for good.
+    /// Makes a new cluster from one stopped node, when the majority is permanently lost.
     ForceNew(force_new::ForceNewArgs),
 }
 
@@ -47,7 +47,7 @@ pub struct VerifyArgs {
     patience: u32,
 }
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(api: &dyn Api, command: ClusterCommand, output: Output) -> Result<(), CliError> {
     match command {
         ClusterCommand::Status => status(&api.cluster_info().await?, output),

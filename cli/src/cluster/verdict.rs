@@ -1,4 +1,4 @@
-//! The state of a cluster in one sentence: who is behind, and why.
+//! Summarises the health of a cluster in one sentence: which members lag, and why.
 
 use tidemark_proto::{
     peer::DiskSpace,
@@ -7,16 +7,16 @@ use tidemark_proto::{
 
 use crate::output::{bytes, duration_ms, grouped};
 
-/// Entries that a healthy follower may be behind: what is on its way under full load.
+/// A healthy follower may lag by this many entries: those in flight under full load.
 pub const LAG_ENTRIES: u64 = 64;
 
 /// A disk this much slower than the leader's is worth naming as the reason.
 const SLOW_DISK_FACTOR: u64 = 3;
 
-/// Below this a slow disk is no reason for anything.
+/// A sync faster than this is never named as the reason.
 const SLOW_DISK_US: u64 = 5_000;
 
-/// How the cluster fares.
+/// The health of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Health {
     /// All members are up to date.
@@ -38,10 +38,10 @@ impl Health {
     }
 }
 
-/// The sentence and what it amounts to.
+/// The health of the cluster and its explanation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// How the cluster fares.
+    /// The health of the cluster.
     pub health: Health,
     /// In words.
     pub text: String,

@@ -86,7 +86,7 @@ pub struct Report {
     pub election: Duration,
     /// The longest time without an acknowledged save.
     pub longest_gap: Duration,
-    /// From the restart of the killed node until it was no further behind than a healthy one.
+    /// Time from the restart of the killed node until it lagged no more than a healthy one.
     pub caught_up_in: Duration,
     /// What the comparison found.
     pub findings: Findings,
@@ -96,7 +96,7 @@ pub struct Report {
     pub followed_at: usize,
     /// What the comparison with the relay's stream found, or why it cannot be read; nothing without NATS.
     pub relayed: Option<Result<Findings, String>>,
-    /// What became of commands that contradict each other.
+    /// The results of the contradicting commands.
     pub contest: Contest,
     /// Replicas compared.
     pub replicas: u64,

@@ -53,7 +53,7 @@ pub struct Dispatched {
     conflicts: u64,
 }
 
-/// What became of commands of which only one can be right.
+/// The results of pairs of commands of which only one may succeed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Contest {
     /// Pairs of commands.

@@ -1,4 +1,4 @@
-//! A live subscription beside the import: it must have every event once and in order, whichever node served it.
+//! A live subscription during the import. It must receive every event once and in order, across a change of nodes.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -7,7 +7,7 @@ use tokio::{sync::watch, task::JoinHandle, time::timeout};
 
 use super::{BOUNDARY, ledger::Record};
 
-/// What came.
+/// What the subscription received.
 #[derive(Clone, Debug, Default)]
 pub struct Followed {
     /// Events in the order in which they came.
@@ -53,7 +53,7 @@ impl Follower {
         Self { followed, task }
     }
 
-    /// Waits until that many events have come, at most for `patience`, and gives all that did.
+    /// Waits at most `patience` for the given number of events, and returns all that arrived.
     pub async fn finish(mut self, count: usize, patience: Duration) -> Followed {
         let all = self.followed.wait_for(|followed| followed.records.len() >= count);
         // One that lacks some is judged by what it has.

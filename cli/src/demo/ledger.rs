@@ -1,4 +1,4 @@
-//! What the demo was promised: every acknowledged event, and when answers stayed away.
+//! Records every acknowledged event of the demo, and the longest gap between acknowledgements.
 
 use std::time::Duration;
 

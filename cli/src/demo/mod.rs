@@ -1,5 +1,4 @@
-//! `tidemark demo`: three real server processes, a real event log, a leader killed in the middle, and a check of
-//! everything that was promised.
+//! `tidemark demo`: imports events into three servers, kills the leader halfway, and checks the guarantees.
 
 mod checks;
 mod departures;
@@ -45,7 +44,7 @@ use crate::{
 const BOUNDARY: &str = "flights";
 const NODES: u64 = 3;
 
-/// Of each aircraft. Each has a connection of its own.
+/// Dispatchers per aircraft, each with its own connection.
 const DISPATCHERS: usize = 2;
 
 /// For each step that waits for the cluster.
@@ -54,13 +53,13 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(50);
 const PAGE: u32 = 1_000;
 
-/// Shows a failover of three real processes, and checks it
+/// Demonstrates and checks a failover of three server processes
 ///
 /// Starts three server processes in a temporary directory, imports a log of real flights, kills the leader in the
 /// middle, restarts it, and then compares what is readable with what was acknowledged, and the replicas with each
 /// other. Meanwhile pairs of dispatchers give aircraft commands that contradict each other, a live subscription follows
-/// the import, and where there is a nats-server, a relay publishes it. Ends with 0 only if nothing was lost, doubled,
-/// reordered or changed, and exactly one of each pair of commands won.
+/// the import, and if nats-server is installed, a relay publishes it. Exits with 0 only if nothing was lost,
+/// duplicated, reordered or changed, and exactly one of each pair of commands won.
 #[derive(Args, Debug)]
 pub struct DemoArgs {
     /// Storage engine.
@@ -69,7 +68,7 @@ pub struct DemoArgs {
     /// Events to import, as for `tidemark append`.
     #[arg(long, default_value = "examples/flights/flights.ndjson.gz", value_name = "FILE")]
     flights: PathBuf,
-    /// Events per second, so that the failover happens in the middle of something.
+    /// Events per second; limited so that the failover happens during the import.
     #[arg(long, default_value = "4000", value_name = "EVENTS")]
     rate: NonZeroU32,
     /// Events per save.
@@ -84,7 +83,7 @@ fn parse_engine(text: &str) -> Result<Engine, UnknownEngine> {
     text.parse()
 }
 
-/// Runs it. The processes are gone afterwards, whatever happens.
+/// Runs the command. Always stops the processes that it started.
 pub async fn run(args: DemoArgs, output: Output) -> Result<(), CliError> {
     let keep = if args.keep { Keep::Keep } else { Keep::Remove };
     let scratch = Scratch::new(None, "demo", keep)?;
@@ -257,8 +256,7 @@ async fn fail_over(
     Ok(Failover { killed, acknowledged_at_kill, new_leader, election, caught_up_in })
 }
 
-/// Waits until a restarted node is no further behind than a healthy one under load, and gives the time since its
-/// restart.
+/// Waits until a restarted node lags no more than a healthy one under load, and returns the time since its restart.
 async fn wait_caught_up(
     cluster: &Cluster,
     leader: u64,

@@ -1,4 +1,4 @@
-//! A relay beside the import, where there is a `nats-server`: its stream must have every event once and in order.
+//! A relay during the import, if `nats-server` is installed. Its stream must hold every event once and in order.
 
 use std::{path::Path, process::Stdio, time::Duration};
 
@@ -10,7 +10,7 @@ use tokio::{
 
 use super::{BOUNDARY, ledger::Record};
 
-/// Where Debian puts it, which is not everybody's path.
+/// Debian installs it in a directory that is not in every user's `PATH`.
 const PROGRAMS: [&str; 2] = ["nats-server", "/usr/sbin/nats-server"];
 
 /// How long the server may take to start.

@@ -1,4 +1,4 @@
-//! `tidemark export`: one boundary as lines of JSON, with positions and ids.
+//! `tidemark export`: writes one boundary as lines of JSON, with positions and ids.
 
 use std::{
     io::{self, Read, Write},
@@ -28,14 +28,14 @@ use crate::{
 /// Messages that are read ahead of the one that is being written.
 const READ_AHEAD: usize = 4;
 
-/// Compressed bytes are written when there are so many.
+/// Compressed output is written in chunks of this many bytes.
 const BUFFER_BYTES: usize = 1 << 18;
 
 /// Writes one boundary as lines of JSON, with positions and ids
 ///
-/// What `tidemark import` makes of it in another cluster is the same boundary: its events, also those that are still to
-/// happen, write contexts, indexes, consumer groups, tracked sources and positions of subscribers. The boundary goes on
-/// meanwhile; the file has it as it was at one moment.
+/// `tidemark import` recreates the boundary in another cluster, with its events (including scheduled ones), write
+/// contexts, indexes, consumer groups, tracked sources and subscriber positions. The boundary stays in use during the
+/// export; the file holds its state at one moment.
 #[derive(Args, Debug)]
 pub struct ExportArgs {
     /// The boundary.
@@ -45,12 +45,12 @@ pub struct ExportArgs {
     /// [default: standard output].
     #[arg(long, value_name = "FILE")]
     to: Option<PathBuf>,
-    /// Takes what the node has, even if it is behind or the cluster has no quorum.
+    /// Uses the node's local state, even if the node lags or the cluster has no quorum.
     #[arg(long)]
     local: bool,
 }
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(client: &Client, args: ExportArgs, output: Output) -> Result<(), CliError> {
     let exported = tokio::select! {
         exported = export(client, &args) => exported?,
@@ -96,7 +96,7 @@ async fn export(client: &Client, args: &ExportArgs) -> Result<Exported, CliError
             Ok(message) => {
                 bar.set_length(message.events_total);
                 bar.set_position(message.events);
-                // If nobody takes it, the writer says why.
+                // If the writer has stopped, its result says why.
                 if sender.send(message.data).await.is_err() {
                     break;
                 }
@@ -138,7 +138,7 @@ fn write(received: mpsc::Receiver<Bytes>, boundary: &str, to: Option<&Path>) -> 
     Ok(exported.expect("a boundary that was read to its end has one"))
 }
 
-/// Bytes as they arrive. It ends when nobody sends any more, which the reader of a backup tells from its end.
+/// Reads bytes from a channel until the sender is dropped. The backup reader detects an early end.
 struct Arriving {
     received: mpsc::Receiver<Bytes>,
     rest: Bytes,

@@ -1,4 +1,4 @@
-//! `tidemark import`, and `tidemark restore --boundary`: a boundary of another cluster, as it was there.
+//! `tidemark import` and `tidemark restore --boundary`: recreate a boundary of another cluster.
 
 use std::{
     io::{BufRead, Read},
@@ -38,40 +38,40 @@ const IN_FLIGHT: usize = 4;
 /// Parts that are read ahead.
 const READ_AHEAD: usize = 8;
 
-/// Longer lines are of no export.
+/// No line of an export is longer than this.
 const LINE_BYTES_MAX: u64 = 256 << 20;
 
-/// Between two looks at the clock, or at the boundary, at most.
+/// The longest pause between two polls of the clock or the boundary.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
 /// How long an imported boundary may take until it takes requests.
 const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// New event ids begin so far behind those of a backup, because its cluster may have given out some after it that somebody
-/// remembers.
+/// New event ids skip this many after those of a backup: the old cluster may have assigned later ids that clients still
+/// hold.
 const EVENT_IDS_LEFT_OUT: u64 = 1 << 20;
 
-/// Makes the same boundary of what `tidemark export` wrote, with positions and ids
+/// Recreates a boundary from the output of `tidemark export`, with the same positions and ids
 ///
-/// The boundary must not exist. It takes requests when everything is in it and the clock of this cluster has reached that of
-/// the other one. Interrupted? Run it again: it goes on with the same boundary. `tidemark boundary delete` gives it up.
-/// For events of other origin there is `tidemark append`.
+/// The boundary must not exist. It accepts requests once the import is complete and this cluster's clock has reached
+/// the source cluster's. If the command is interrupted, run it again to continue, or abandon the import with `tidemark
+/// boundary delete`. For events from other sources, use `tidemark append`.
 #[derive(Args, Debug)]
 pub struct ImportArgs {
     /// The file, compressed with gzip or not; - for standard input.
     file: PathBuf,
-    /// The name of the boundary in this cluster [default: the one that it had].
+    /// A new name for the boundary [default: its original name].
     #[arg(long = "as", value_name = "NAME")]
     name: Option<String>,
 }
 
-/// Runs it.
+/// Runs the command.
 pub async fn run(client: &Client, args: ImportArgs, output: Output) -> Result<(), CliError> {
     let (sender, parts) = mpsc::channel(READ_AHEAD);
     let source = Source::new(&args.file);
     tokio::task::spawn_blocking(move || {
         if let Err(error) = read_lines(&source, &sender) {
-            // Nobody is left to tell when the receiver is gone.
+            // The send fails only if the import has already ended.
             let _ = sender.blocking_send(Err(error));
         }
     });
@@ -135,7 +135,7 @@ fn read_backup(path: &Path, boundary: &str, parts: &Parts) -> Result<(), CliErro
     })
 }
 
-/// What became of it.
+/// The result of an import.
 struct Imported {
     name: String,
     rows: u64,
@@ -182,7 +182,7 @@ async fn fill(
     ids_left_out: u64,
 ) -> Result<Imported, CliError> {
     let Some(Part::Head(mut head)) = parts.recv().await.transpose()? else {
-        return Err(CliError::Usage("the input has no boundary"));
+        return Err(CliError::Usage("the input has no boundary: give a file written by tidemark export"));
     };
     let renamed = name.filter(|name| *name != head.definition.name);
     if let Some(name) = &renamed {
@@ -199,7 +199,9 @@ async fn fill(
     let (mut in_flight, mut indexes, mut end) = (JoinSet::new(), Vec::new(), None);
     while let Some(part) = parts.recv().await.transpose()? {
         match part {
-            Part::Head(_) => return Err(CliError::Usage("the input has two boundaries")),
+            Part::Head(_) => {
+                return Err(CliError::Usage("the input has two boundaries: import one export at a time"));
+            }
             Part::Index(index) => indexes.push(index),
             Part::End { digest, left_out } => end = Some((digest.rows, left_out)),
             Part::Rows(rows) => {
@@ -221,8 +223,9 @@ async fn fill(
     }
     bar.finish_and_clear();
     // Its reader has seen that nothing is missing.
-    let (rows, left_out) = end.ok_or(CliError::Usage("the input has no end"))?;
-    // Before anybody can ask for what they make cheap.
+    let (rows, left_out) =
+        end.ok_or(CliError::Usage("the input is incomplete: export the boundary again"))?;
+    // Create the indexes before clients can send the queries that need them.
     for index in &indexes {
         client.create_index(head.definition.name.clone(), index.clone()).await?;
     }
@@ -260,7 +263,7 @@ async fn finish(client: &Client, head: &Head, incarnation: u64) -> Result<(), Cl
         clock_ms: head.clock_ms,
         removed_to: head.removed_to,
     };
-    let bar = waiting("waiting for the clock to be where it was in the other cluster");
+    let bar = waiting("waiting for this cluster's clock to reach that of the source cluster");
     loop {
         let answer = client.finish_import(request.clone()).await?;
         if answer.wait_ms == 0 {

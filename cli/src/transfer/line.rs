@@ -1,7 +1,7 @@
-//! One line of an exported boundary. Each is an object with one field, which says what it is.
+//! Encodes and decodes the lines of an export. Each line is an object with one field, which names its kind.
 //!
-//! What JSON cannot hold byte for byte stands in hexadecimal digits. **Invariant**: a line gives back exactly the row that it
-//! was made of; the last line has the digest of all of them.
+//! Bytes that JSON cannot hold exactly are written in hexadecimal. **Invariant**: a line decodes to exactly the row
+//! that it was made from; the last line has the digest of all rows.
 
 use bytes::Bytes;
 use prost::Message;
@@ -27,32 +27,32 @@ const FORMAT: u32 = 1;
 #[derive(Debug, thiserror::Error)]
 pub enum LineError {
     /// It is not JSON, or not of this form.
-    #[error("it is no line of an export: {0}")]
+    #[error("this is not a line of an export: {0}")]
     Malformed(#[from] serde_json::Error),
     /// Another release wrote it.
     #[error("the export has format {0}, this release reads format {FORMAT}: use the release that wrote it")]
     Format(u32),
     /// The first line is missing, or stands there twice.
-    #[error("an export begins with one line that describes the boundary")]
+    #[error("an export must begin with exactly one line that describes the boundary")]
     Head,
-    /// A text is not what it stands for.
-    #[error("{0} makes no sense")]
+    /// The named field cannot be decoded.
+    #[error("{0} in this line is invalid: export the boundary again")]
     Text(&'static str),
     /// The rows are not those that were exported.
     #[error(
-        "the events and rows in front of it are not those that were exported ({found}, expected {wanted})"
+        "the events and rows before this line are not those that were exported ({found}, expected {wanted})"
     )]
     Digest {
-        /// That of the lines.
+        /// The digest of the lines that were read.
         found: StateDigest,
-        /// That of the export.
+        /// The digest that the export records.
         wanted: StateDigest,
     },
     /// The last line is missing.
     #[error("the export is not complete: its last line is missing")]
     CutOff,
-    /// Something stands behind the last line.
-    #[error("the export ended in the line before")]
+    /// More input follows the last line.
+    #[error("the export ended in the previous line: remove what follows it")]
     Trailing,
 }
 
@@ -128,7 +128,7 @@ enum AttributeValue {
 #[serde(deny_unknown_fields)]
 struct Row {
     table: String,
-    /// Behind the boundary.
+    /// The part of the key after the boundary hash.
     key: String,
     value: String,
 }

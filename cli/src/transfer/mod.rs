@@ -1,4 +1,4 @@
-//! One boundary on its way between clusters: as lines of JSON, or out of a backup.
+//! Moves one boundary between clusters, as lines of JSON or from a backup.
 //!
 //! ```text
 //! running node ══ backup of the boundary ══► parts ──► lines ──► file      tidemark export
@@ -27,7 +27,7 @@ enum Part {
     Head(Head),
     /// Some of its rows: physical keys and values.
     Rows(Vec<(Bytes, Bytes)>),
-    /// An index that somebody created.
+    /// An index that a user created.
     Index(v1::IndexDefinition),
     /// It is complete, and as it was written.
     End {
@@ -38,7 +38,7 @@ enum Part {
     },
 }
 
-/// What a boundary is, and what the cluster was at when its rows were read.
+/// The definition of a boundary, and the state of its cluster when the rows were read.
 #[derive(Clone, Debug, PartialEq)]
 struct Head {
     definition: v1::BoundaryDefinition,

@@ -1,4 +1,4 @@
-//! The parts of one boundary, as a backup has them.
+//! Extracts the parts of one boundary from a backup.
 
 use std::{collections::BTreeSet, io::Read};
 
@@ -90,7 +90,7 @@ impl Sorting<'_> {
             tables::INDEXES => return indexes(&key, value),
             tables::EVENTS => {
                 let event = Event::decode(tables::parse_event_key(&key)?, value.clone())?;
-                // Nobody sees one that has expired.
+                // Expired events are invisible, so they are left out.
                 event.stored.expires_at_ms.is_none_or(|expires_at_ms| expires_at_ms > self.clock_ms)
             }
             tables::CONSUMER_GROUPS => self.is_of_group(&key, &value)?,
@@ -101,7 +101,7 @@ impl Sorting<'_> {
                 self.left_out += u64::from(is_pending(&key, &value)?);
                 false
             }
-            // Counters are derived, and keys of repeated saves belong to those who repeat them there.
+            // Counters are derived, and idempotency keys serve only the clients of the source cluster.
             _ => false,
         };
         if !is_wanted {
@@ -152,7 +152,7 @@ impl Sorting<'_> {
     }
 }
 
-/// The indexes that somebody created.
+/// The indexes that users created.
 fn indexes(key: &Bytes, value: Bytes) -> Result<Vec<Part>, Fault> {
     let corrupt = || Fault::CorruptRow { table: "indexes", key: key.to_vec(), source: None };
     let row = record::IndexesRow::decode(value).map_err(|source| Fault::Undecodable { source })?;
