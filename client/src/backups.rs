@@ -1,4 +1,4 @@
-//! The calls of a [`Client`] that are about backups.
+//! The [`Client`] calls for backups and imports.
 
 use futures::{Stream, StreamExt};
 use tidemark_proto::v1::{self, backups_client::BackupsClient};
@@ -12,8 +12,8 @@ use crate::node::attempt;
 use crate::retry::Attempts;
 
 impl Client {
-    /// Takes a backup of the node that answers: the data of all messages, one behind the other, is the file. Only a stream
-    /// that ends without an error was complete; a broken one is taken anew from its beginning.
+    /// Takes a backup of the node that answers. The file is the data of all messages, concatenated. It is complete only
+    /// if the stream ends without an error; otherwise take the backup again from the start.
     ///
     /// # Errors
     /// As [`get_events`](Self::get_events), until the first message; an error of the stream is its last item.
@@ -50,7 +50,7 @@ impl Client {
     /// Creates a boundary for rows of another cluster, or finds it if its import was begun before.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn begin_import(&self, definition: v1::BoundaryDefinition) -> Result<v1::Boundary, Error> {
         let request = v1::BeginImportRequest { definition: Some(definition) };
         let answer = self
@@ -64,7 +64,7 @@ impl Client {
     /// Puts rows into a boundary that is being imported. Rows that are there already do no harm.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn import_rows(&self, request: v1::ImportRowsRequest) -> Result<(), Error> {
         self.call(self.timeouts(), &request, |channel, request| async move {
             BackupsClient::new(channel).import_rows(request).await
@@ -73,10 +73,10 @@ impl Client {
         .map(|_| ())
     }
 
-    /// Lets an imported boundary take requests, or says when to ask again.
+    /// Activates an imported boundary, or returns how long to wait before calling again.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn finish_import(
         &self,
         request: v1::FinishImportRequest,

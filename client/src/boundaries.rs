@@ -1,4 +1,4 @@
-//! The calls of a [`Client`] that are about boundaries.
+//! The [`Client`] calls for boundaries.
 
 use tidemark_proto::v1::boundaries_client::BoundariesClient;
 use tidemark_proto::{ApiError, v1};
@@ -10,11 +10,11 @@ use crate::pages::all_pages;
 use crate::retry::Attempts;
 
 impl Client {
-    /// Creates a boundary and waits until it takes requests or cannot be prepared, which its state says; other states mean
-    /// that an attempt's time was up before. The same name with the same definition again is no error.
+    /// Creates a boundary and waits until it is active or has failed; check the returned state. Any other state means
+    /// that the attempt timed out first. Succeeds if the boundary already exists with the same definition.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn create_boundary(&self, definition: v1::BoundaryDefinition) -> Result<v1::Boundary, Error> {
         let request = v1::CreateBoundaryRequest { definition: Some(definition), ..Default::default() };
         let answer = self
@@ -25,10 +25,10 @@ impl Client {
         Ok(answer.boundary.unwrap_or_default())
     }
 
-    /// One boundary, whatever its state, and how much it holds.
+    /// Returns one boundary, in any state, with its size.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn get_boundary(&self, name: impl Into<String>) -> Result<v1::GetBoundaryResponse, Error> {
         let request = v1::GetBoundaryRequest { name: name.into() };
         self.call(self.timeouts(), &request, |channel, request| async move {
@@ -57,10 +57,10 @@ impl Client {
         }
     }
 
-    /// Provisions a boundary again that could not be prepared, and waits as [`create_boundary`](Self::create_boundary) does.
+    /// Provisions a failed boundary again, and waits as [`create_boundary`](Self::create_boundary) does.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn retry_boundary(&self, name: impl Into<String>) -> Result<v1::Boundary, Error> {
         let request = v1::RetryBoundaryRequest { name: name.into(), ..Default::default() };
         let answer = self
@@ -74,7 +74,7 @@ impl Client {
     /// All boundaries, ascending by name.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn list_boundaries(&self) -> Result<Vec<v1::Boundary>, Error> {
         let limit = self.options().max_message_bytes;
         let ask = |request| async move {

@@ -1,4 +1,4 @@
-//! The client: one call at a time, over whatever nodes there are.
+//! The [`Client`]: connects, saves, and retries each call on one node after another.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -21,14 +21,14 @@ use crate::retry::Attempts;
 use crate::topology::{Refreshed, Topology};
 use crate::types::SaveRequest;
 
-/// What a comparison of replicas gets on top of its own time, to come back.
+/// Extra time for the answer of a replica comparison to arrive.
 const COMPARE_GRACE: Duration = Duration::from_secs(5);
-/// Between two looks for a node that answers, while connecting.
+/// The pause between two attempts to find a node while connecting.
 const CONNECT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A client of one cluster. Clones are cheap and share connections, streams and what is known of the cluster.
 ///
-/// Dropping the future of a call gives the call up; a save given up may still be written.
+/// Dropping the future of a call abandons the call; an abandoned save may still be written.
 #[derive(Clone)]
 pub struct Client {
     inner: Arc<Inner>,
@@ -73,7 +73,7 @@ impl Client {
         if reached.await.is_err() { Err(Error::Unavailable { last }) } else { Ok(client) }
     }
 
-    /// Connects with the first call. Must be called within a tokio runtime.
+    /// Creates a client that connects on its first call. Must be called within a tokio runtime.
     ///
     /// # Errors
     /// Bad options.
@@ -94,11 +94,10 @@ impl Client {
         self.inner.topology.preferred().address().to_owned()
     }
 
-    /// Appends events, all or none. Repeats by itself what is safe to repeat, always with the same idempotency
-    /// key, until the time is up.
+    /// Appends events, all or none. Retries with the same idempotency key until the timeout, whenever a retry is safe.
     ///
     /// # Errors
-    /// [`Error::Api`] if a node refused the save for good, [`Error::Unavailable`] if it was not written in time, and
+    /// [`Error::Api`] if a node refused the save permanently, [`Error::Unavailable`] if it was not written in time, and
     /// [`Error::OutcomeUnknown`] if it may have been.
     pub async fn save(&self, request: SaveRequest) -> Result<v1::WriteResult, Error> {
         let inner = &*self.inner;
@@ -119,7 +118,7 @@ impl Client {
                     return Ok(written);
                 }
                 Err(failure) => {
-                    // An impatient caller is no sign of a bad node.
+                    // A short timeout of the caller does not count against the node.
                     if attempts.is_time_left() {
                         inner.topology.learn_from(&node, &failure);
                     }
@@ -130,10 +129,10 @@ impl Client {
         Err(attempts.save_out_of_time(message.idempotency_key))
     }
 
-    /// What one node knows of every member.
+    /// Returns the state of every member, as one node sees it.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn cluster_info(&self) -> Result<v1::GetClusterInfoResponse, Error> {
         self.call(self.timeouts(), &v1::GetClusterInfoRequest {}, |channel, request| async move {
             ClusterClient::new(channel).get_cluster_info(request).await
@@ -141,10 +140,10 @@ impl Client {
         .await
     }
 
-    /// Compares the digests of all replicas at one log entry; `timeout` is what the members get to compute them.
+    /// Compares the digests of all replicas at one log entry. The members have `timeout` to compute them.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn compare_replicas(&self, timeout: Duration) -> Result<v1::CompareReplicasResponse, Error> {
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1);
         let timeouts = Timeouts { call: timeout + COMPARE_GRACE, attempt: timeout + COMPARE_GRACE };
@@ -159,8 +158,8 @@ impl Client {
     /// harm.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events); [`ApiError::MembersUnchanged`](tidemark_proto::ApiError::MembersUnchanged) says
-    /// what stands against it.
+    /// As [`get_events`](Self::get_events); [`ApiError::MembersUnchanged`](tidemark_proto::ApiError::MembersUnchanged)
+    /// says why the change was refused.
     pub async fn change_members(
         &self,
         change: v1::change_members_request::Change,
@@ -175,10 +174,10 @@ impl Client {
         Ok(changed)
     }
 
-    /// The way to a node and back; returns the payload as it came back.
+    /// Sends the payload to a node and returns the node's echo.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn ping(&self, payload: impl Into<Bytes>) -> Result<Bytes, Error> {
         let request = v1::PingRequest { payload: payload.into() };
         let answer = self
@@ -190,7 +189,7 @@ impl Client {
     /// Version, identity and limits of the node that answers.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn server_info(&self) -> Result<v1::GetServerInfoResponse, Error> {
         let request = v1::GetServerInfoRequest {};
         self.event_store(request, |mut client, request| async move { client.get_server_info(request).await })

@@ -1,4 +1,4 @@
-//! One `Consume` stream to one node: what it sends, and who waits for which answer.
+//! One `Consume` stream to one node: sends credit and settlements, and routes the answers to their callers.
 //!
 //! The transport takes messages from [`Requests`] when it has room; whatever waits to be settled by then goes in one
 //! message. A delivery can be settled only over the stream that brought it, so everything here ends with the stream.
@@ -19,7 +19,7 @@ use crate::inbox::Inbox;
 /// Deliveries that one message settles, at most.
 const SETTLED_AT_ONCE_MAX: usize = 256;
 
-/// Settlements that wait to be sent; whoever wants to settle more waits.
+/// Maximum number of queued settlements; further callers wait.
 const SETTLEMENTS_QUEUED_MAX: usize = 4096;
 
 struct Settlement {
@@ -31,7 +31,7 @@ struct Settlement {
 /// The half that deliveries settle themselves with.
 pub(crate) struct ConsumeStream {
     queue: mpsc::Sender<Settlement>,
-    /// For each request who waits for its results, in their order.
+    /// For each request, the callers that wait for its results, in order.
     sent: Mutex<HashMap<u64, Vec<oneshot::Sender<v1::SettleResult>>>>,
     started: OnceLock<v1::ConsumeStarted>,
     is_fan_out: bool,
@@ -71,11 +71,11 @@ impl ConsumeStream {
     }
 
     pub(crate) fn start(&self, started: v1::ConsumeStarted) {
-        // A node says it once; if it said it again, the first word would count.
+        // A node sends this once; a second message is ignored.
         let _ = self.started.set(started);
     }
 
-    /// Everybody who waits for something from this stream gets nothing.
+    /// Ends the stream; every waiting caller gets `None`.
     pub(crate) fn end(&self) {
         let _ = self.ended.set(());
     }
@@ -96,12 +96,12 @@ impl ConsumeStream {
         }
     }
 
-    /// Hands the results of a request out. Results of nothing that was asked are none.
+    /// Passes the results of a request to its callers. Ignores results of unknown requests.
     pub(crate) fn answer(&self, response: v1::SettleResponse) {
         let waiting = self.sent.lock().remove(&response.request_id).unwrap_or_default();
-        // Whoever has no result because there are too few learns so when its sender is dropped.
+        // If results are missing, the remaining callers see their senders dropped.
         for (answer, result) in waiting.into_iter().zip(response.results()) {
-            // Fails if nobody waits any more.
+            // Fails only if the caller has stopped waiting.
             let _ = answer.send(result);
         }
     }

@@ -1,4 +1,4 @@
-//! A consumer of a group that survives its node.
+//! A consumer of a group that reconnects to another node when its node fails.
 //!
 //! A task of its own keeps a stream open and hands the answers out, so that settlements are confirmed whether or not the
 //! application asks for the next event meanwhile.
@@ -22,22 +22,21 @@ use crate::node::{Node, attempt, failure_of};
 use crate::retry::{Attempts, Failure};
 use crate::save_stream::no_answer;
 
-/// A node gives a sign of life every ten seconds; a stream that was silent for three times as long is given up.
+/// A node sends a heartbeat every ten seconds; the consumer abandons a stream after three missed heartbeats.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
-/// Takes events of a consumer group, to be settled one by one. Made by [`Client::consume`]. Whoever only wants to handle
-/// events is better served by a [`Worker`](crate::Worker).
+/// Receives the events of a consumer group; the application settles each one. Created by [`Client::consume`]. To simply
+/// run a handler for each event, use a [`Worker`](crate::Worker).
 ///
 /// # Credit
 /// A node sends as many events as the consumer has credit for. Each event that [`next`](Self::next) returns uses one
-/// up, and settling it gives none back: [`add_credit`](Self::add_credit) does. At most 10,000 at a time; more is cut
-/// off.
+/// credit. Settling does not restore it; call [`add_credit`](Self::add_credit). Credit is capped at 10,000.
 ///
 /// # Broken streams
-/// When its node dies, stops or is cut off, the consumer goes on at another one. Whatever was not settled by then comes
-/// again, to this consumer or another, and a [`Delivery`] from before cannot be settled any more.
+/// When its node dies, stops or is cut off, the consumer continues on another node. Unsettled events are redelivered,
+/// to this consumer or another, and an earlier [`Delivery`] can no longer be settled.
 ///
-/// Dropping the consumer gives back what it has.
+/// Dropping the consumer returns its unsettled events to the group.
 ///
 /// ```no_run
 /// # async fn bill(client: tidemark_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -80,11 +79,11 @@ impl std::fmt::Debug for Consumer {
 }
 
 impl Client {
-    /// Joins the consumers of a group, or with an empty name gets every event that is still to come for itself alone.
-    /// Nothing is sent before the first event is asked for.
+    /// Joins a consumer group. With an empty group name, the consumer receives every new event itself. The stream opens
+    /// on the first call of [`Consumer::next`].
     ///
-    /// Without a group nobody remembers what a consumer has had: at another node it goes on behind the last event that it
-    /// took, and before it has taken one, at `after_position` or with what is still to come.
+    /// Without a group the cluster stores no progress. On another node the consumer continues after the last event that
+    /// it returned; if there is none yet, it starts at `after_position` or with new events.
     pub fn consume(&self, open: v1::ConsumeOpen) -> Consumer {
         let inbox = Arc::new(Inbox::new(open.credit));
         Consumer { client: self.clone(), open, inbox, running: None }
@@ -92,12 +91,12 @@ impl Client {
 }
 
 impl Consumer {
-    /// The next event, as soon as there is one. Waits for ever without credit. Dropping the future loses nothing, and
-    /// after an error another call tries again.
+    /// Waits for the next event; without credit it waits forever. Dropping the future loses nothing, and a call after
+    /// an error tries again.
     ///
     /// # Errors
-    /// [`Error::Api`] if a node refused the consumer for good or ended it, for example because the group was deleted;
-    /// [`Error::Unavailable`] if no node took it over for
+    /// [`Error::Api`] if a node refused the consumer permanently or ended it, for example because the group was
+    /// deleted; [`Error::Unavailable`] if no node accepted it within
     /// [`Options::request_timeout`](crate::Options::request_timeout).
     pub async fn next(&mut self) -> Result<Delivery, Error> {
         if self.running.is_none() {
@@ -116,17 +115,17 @@ impl Consumer {
         taken
     }
 
-    /// So many more events may be sent.
+    /// Allows the node to send `events` more events.
     pub fn add_credit(&self, events: u32) {
         self.inbox.grant(events);
     }
 
-    /// A node has taken the consumer on.
+    /// Whether a node has accepted the consumer.
     pub(crate) fn was_started(&self) -> bool {
         self.inbox.was_started()
     }
 
-    /// Gives back what it has, until the next event is asked for.
+    /// Closes the stream, which returns the unsettled events. The next call of `next` opens a new one.
     pub(crate) fn close(&mut self) {
         self.running = None;
     }
@@ -142,11 +141,11 @@ struct StreamTask {
     client: Client,
     open: v1::ConsumeOpen,
     inbox: Arc<Inbox>,
-    /// Since something went wrong, unless it has gone well since.
+    /// The attempts since the stream failed; none while it works.
     attempts: Option<Attempts>,
 }
 
-/// However a stream ends, also when its task is aborted, nobody waits for it any longer.
+/// Releases the callers that wait on a stream when it ends, even if its task is aborted.
 struct EndOnDrop(Arc<ConsumeStream>);
 
 impl Drop for EndOnDrop {
@@ -169,7 +168,7 @@ impl StreamTask {
             self.inbox.forget();
             tracing::debug!(address = node.address(), error = %failure.error(), "consumer stream ended");
             self.client.topology().learn_from(&node, &failure);
-            // The time counts from when something was wrong: a stream may last for as long as it likes.
+            // The timeout counts from the first failure: a healthy stream has no time limit.
             let mut attempts =
                 self.attempts.take().unwrap_or_else(|| Attempts::until(Instant::now() + timeouts.call));
             if let Err(error) = attempts.pause_after(failure).await {
@@ -190,7 +189,7 @@ impl StreamTask {
             open.after_position = taken.or(open.after_position);
         }
         if self.inbox.was_started() {
-            // The group was there. If it is gone, somebody has deleted it, and it must not come back by itself.
+            // The group existed. If it is gone, a user deleted it, and a reconnect must not create it again.
             open.create = None;
         }
         let (stream, requests) = ConsumeStream::new(open, self.inbox.clone());
@@ -245,7 +244,8 @@ impl StreamTask {
 }
 
 async fn next(messages: &mut Streaming<v1::ConsumeResponse>) -> Result<Item, Failure> {
-    let ended = || Failure::Lost(broken(Code::Unavailable, "the node ended the stream without a word"));
+    let ended =
+        || Failure::Lost(broken(Code::Unavailable, "the node closed the stream without giving a reason"));
     match timeout(SILENCE_MAX, messages.message()).await {
         Ok(Ok(Some(message))) => message.item.ok_or_else(ended),
         Ok(Ok(None)) => Err(ended()),

@@ -1,4 +1,4 @@
-//! What an attempt at a decision knows.
+//! The events that one attempt at a decision has read.
 
 use tidemark_proto::v1;
 
@@ -10,7 +10,7 @@ pub struct Context {
     found: Vec<Found>,
 }
 
-/// What one of the facts came to.
+/// The result of reading one of the facts.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Found {
     events: Vec<v1::Event>,
@@ -37,8 +37,8 @@ impl Context {
         self.attempt
     }
 
-    /// All events that were read: those of the first facts, then those of the next ones. An event that several of them
-    /// match comes several times.
+    /// All events that were read, in the order in which the facts were added. An event that matches several facts
+    /// appears once for each.
     pub fn events(&self) -> impl Iterator<Item = &v1::Event> {
         self.found.iter().flat_map(|found| &found.events)
     }
@@ -48,7 +48,7 @@ impl Context {
         self.events().next().is_none()
     }
 
-    /// What each of the facts came to, in the order in which they were given to the decision.
+    /// The result for each of the facts, in the order in which they were added.
     pub fn found(&self) -> &[Found] {
         &self.found
     }
@@ -71,8 +71,8 @@ impl Found {
         Self { events, latest, position }
     }
 
-    /// The events: all that match, ascending; or of [`Facts::latest`](crate::Facts::latest) those that there are, in
-    /// the order of the criteria.
+    /// All matching events in ascending order. For [`Facts::latest`](crate::Facts::latest): the latest match of each
+    /// criterion that has one, in the order of the criteria.
     pub fn events(&self) -> &[v1::Event] {
         &self.events
     }

@@ -12,17 +12,17 @@ use crate::error::Error;
 use crate::query::{Criterion, Query};
 use crate::types::{EventToSave, NOTHING, SaveRequest};
 
-/// Unless [`Decide::attempts_max`] says otherwise.
+/// The default of [`Decide::attempts_max`].
 const ATTEMPTS_MAX: u32 = 10;
-/// Unless [`Decide::events_max`] says otherwise.
+/// The default of [`Decide::events_max`].
 const EVENTS_MAX: usize = 100_000;
 
 /// The longest pause after the first conflict; after each further one it is twice as long.
 const PAUSE_FIRST: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
-/// What a decision is based on: a query, and how much of what it matches is read. Observed is the whole query either
-/// way.
+/// What a decision is based on: a query, and whether to read all its matches or only the latest. The save observes the
+/// whole query in both cases.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Facts {
     query: v1::Query,
@@ -41,7 +41,7 @@ impl Facts {
         Self { query: query.into(), depth: Depth::All }
     }
 
-    /// The latest match of each criterion only: for facts of which the last one says everything, like a balance.
+    /// Only the latest match of each criterion. Use it when the last event holds the whole state, such as a balance.
     pub fn latest(query: impl Into<v1::Query>) -> Self {
         Self { query: query.into(), depth: Depth::Latest }
     }
@@ -92,7 +92,7 @@ impl Decision {
         Self { events: vec![event] }
     }
 
-    /// Save these events, all or none; no events are [`nothing`](Self::nothing).
+    /// Save these events, all or none. An empty list is the same as [`nothing`](Self::nothing).
     pub fn events(events: impl IntoIterator<Item = EventToSave>) -> Self {
         Self { events: events.into_iter().collect() }
     }
@@ -104,7 +104,7 @@ impl From<EventToSave> for Decision {
     }
 }
 
-/// How a decision ended that nothing refused.
+/// The result of a successful decision.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Decided {
     /// The result of the save; absent if there was nothing to save.
@@ -113,13 +113,13 @@ pub struct Decided {
     pub attempts: u32,
 }
 
-/// Why a decision led to no save, or not surely to one. `E` is what the decision itself refuses with.
+/// Why a decision was not saved, or may not have been. `E` is the error of the deciding function.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum DecideError<E> {
     /// The decision refused; nothing was written.
     #[error("{0}")]
     Refused(E),
-    /// Each attempt was overtaken by another save; nothing was written.
+    /// Every attempt conflicted with another save; nothing was written.
     #[error("the facts changed during each of {attempts} attempts: {last}")]
     Contended {
         /// How often the decision was made.
@@ -128,12 +128,14 @@ pub enum DecideError<E> {
         last: ApiError,
     },
     /// More events match than [`Decide::events_max`] allows; nothing was written.
-    #[error("more than {events_max} events match: read less, or only the latest ones")]
+    #[error(
+        "more than {events_max} events match: narrow the query, read only the latest matches, or raise `events_max`"
+    )]
     TooManyEvents {
         /// The limit.
         events_max: usize,
     },
-    /// A read failed, and nothing was written; or the save did, see [`Client::save`].
+    /// A read failed and nothing was written, or the save failed as described at [`Client::save`].
     #[error(transparent)]
     Client(#[from] Error),
 }
@@ -194,7 +196,7 @@ impl Client {
 }
 
 impl Decide {
-    /// The decision needs these facts, too. They are found in the context in the order in which they were added.
+    /// Adds more facts. The context lists the facts in the order in which they were added.
     pub fn and(mut self, facts: impl Into<Facts>) -> Self {
         self.facts.push(facts.into());
         self
@@ -207,7 +209,7 @@ impl Decide {
         self
     }
 
-    /// How often to read and decide, at most, when other saves change the facts meanwhile. Default 10; 0 is as 1.
+    /// The maximum number of attempts when other saves change the facts. Default 10; 0 counts as 1.
     pub fn attempts_max(mut self, attempts_max: u32) -> Self {
         self.attempts_max = attempts_max.max(1);
         self
@@ -219,15 +221,14 @@ impl Decide {
         self
     }
 
-    /// Reads the facts, makes the decision, and saves what it says if the facts still hold. If they do not, all of it
-    /// is done again after a pause, so `decide` must do nothing but decide.
+    /// Reads the facts, calls `decide`, and saves its events if the facts still hold. After a conflict it pauses and
+    /// starts again, so `decide` must have no side effects.
     ///
-    /// Every attempt is one save with an idempotency key of its own, which its repeats share: a save whose answer was
-    /// lost is settled, and never decided a second time. Each read and each save may take as long as any other call
-    /// of the client.
+    /// Every attempt is one save with its own idempotency key. If the answer is lost, the client retries that save with
+    /// the same key and does not decide again. Each read and each save has the client's full request timeout.
     ///
     /// # Errors
-    /// [`DecideError`]. An outcome that could not be settled within
+    /// [`DecideError`]. An outcome that is still unknown after
     /// [`Options::request_timeout`](crate::Options::request_timeout) is [`Error::OutcomeUnknown`] in
     /// [`DecideError::Client`].
     pub async fn run<E>(
@@ -316,7 +317,7 @@ fn linearizable() -> Option<v1::ReadConsistency> {
     Some(v1::ReadConsistency { level: Some(Level::Linearizable(v1::Linearizable {})) })
 }
 
-/// Anything up to the longest pause, so that those who ran into each other do not do so again.
+/// A random pause up to the maximum, so that conflicting clients do not collide again.
 fn pause(conflicts: u32) -> Duration {
     let longest = PAUSE_FIRST.saturating_mul(1 << (conflicts - 1).min(10)).min(PAUSE_MAX);
     longest.mul_f64(rand::random_range(0.0..=1.0))

@@ -8,24 +8,25 @@ use tidemark_proto::v1::settle_request::Verdict;
 
 use crate::consume_stream::ConsumeStream;
 
-/// Of a group that does not say otherwise.
+/// The default acknowledgement timeout of a group.
 const ACK_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A node keeps so much of a reason.
+/// A node stores at most this many bytes of a reason.
 const REASON_BYTES_MAX: usize = 512;
 
-/// An event that a consumer got, to be settled with one of the methods here before the time for that is over; see
-/// [`ack_timeout`](Self::ack_timeout). Dropping it settles nothing: the event comes again after that time.
+/// An event delivered to a consumer. Settle it within [`ack_timeout`](Self::ack_timeout). Dropping it settles nothing:
+/// the event is redelivered after that timeout.
 ///
 /// # Settling
-/// Nothing is sent before the future is awaited, and it completes when the verdict is durable. Dropping it then does
-/// not take the verdict back. Of a consumer without a group nothing is to be settled, and all of this does nothing.
+/// Each method sends its verdict when the future is first polled, and completes when the verdict is durable. Dropping
+/// the future after that first poll does not withdraw the verdict. For a consumer without a group these methods do
+/// nothing.
 ///
 /// # Errors
-/// [`SettleError`], each time. None of them is worth a repeat.
+/// Each method can fail with a [`SettleError`]. Retrying does not help.
 #[derive(Clone)]
 pub struct Delivery {
-    /// What happened.
+    /// The event.
     pub event: v1::Event,
     /// How often the event was delivered, this time included.
     pub attempt: u32,
@@ -49,18 +50,18 @@ impl Delivery {
         Self { event: event.unwrap_or_default(), attempt, tag, stream: stream.clone() }
     }
 
-    /// The event is done with.
+    /// Acknowledges the event: it was handled.
     pub async fn ack(&self) -> Result<Settled, SettleError> {
         self.settle(Verdict::Ack(v1::Ack {})).await
     }
 
-    /// The event could not be handled: it comes again after the group's pause, or is parked after its last attempt. The
-    /// first 512 bytes of the reason are kept with a parked event.
+    /// Reports a failure. The event is redelivered after the group's backoff, or parked after its last attempt. A
+    /// parked event keeps the first 512 bytes of the reason.
     pub async fn nack(&self, reason: impl Into<String>) -> Result<Settled, SettleError> {
         self.settle(nack(None, reason)).await
     }
 
-    /// As [`nack`](Self::nack), with another pause; whole milliseconds, none for at once.
+    /// Like [`nack`](Self::nack), but redelivers after `delay`, in whole milliseconds; zero means at once.
     pub async fn nack_after(
         &self,
         delay: Duration,
@@ -69,18 +70,18 @@ impl Delivery {
         self.settle(nack(Some(delay), reason)).await
     }
 
-    /// The event is still being handled: the time for it begins anew.
+    /// Restarts the acknowledgement timeout of an event that is still being handled.
     pub async fn extend(&self) -> Result<Settled, SettleError> {
         self.settle(Verdict::Extend(v1::Extend {})).await
     }
 
-    /// The event is not to be delivered again until somebody has looked at it: see
+    /// Parks the event: the group does not deliver it again until it is replayed. See
     /// [`Client::list_parked`](crate::Client::list_parked).
     pub async fn park(&self, reason: impl Into<String>) -> Result<Settled, SettleError> {
         self.settle(park(reason)).await
     }
 
-    /// How long after it was sent the event goes to another consumer, if it is neither settled nor extended.
+    /// The time from sending until the event is redelivered, unless it is settled or extended.
     pub fn ack_timeout(&self) -> Duration {
         let definition = self.group().and_then(|group| group.definition.as_ref());
         match definition.map_or(0, |definition| definition.ack_timeout_ms) {
@@ -137,26 +138,26 @@ fn cut(mut reason: String) -> String {
 /// A verdict that is durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Settled {
-    /// As it was asked for, now or before.
+    /// The verdict was applied, by this call or an earlier one.
     Done,
     /// The event is parked: the attempt that failed was the last one, or the verdict came after the event was parked.
     Parked,
 }
 
-/// A verdict that did not count, or perhaps not.
+/// Why a verdict was not applied, or may not have been.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum SettleError {
-    /// It took too long: the event was delivered again meanwhile, and that delivery decides.
+    /// The verdict came too late: the event was redelivered, and the new delivery decides.
     #[error("the event was delivered again meanwhile: settle or extend it earlier")]
     Stale,
     /// The node does not know of this delivery.
     #[error("the node did not deliver this event to this consumer")]
     UnknownTag,
-    /// There is nothing to settle any more.
+    /// The group was deleted.
     #[error("the consumer group was deleted")]
     GroupGone,
     /// The stream or the leader was lost before the verdict was confirmed.
-    #[error("it is not known whether the verdict counts: the event may be delivered again")]
+    #[error("it is not known whether the settlement was stored: the event may be delivered again")]
     OutcomeUnknown,
 }
 

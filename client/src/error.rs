@@ -1,11 +1,11 @@
-//! What a caller of the client can get instead of an answer.
+//! The errors of the client.
 
 use tidemark_proto::ApiError;
 
-/// An error of one call. Nothing here is worth repeating unchanged at once: the client has done that already.
+/// The error of one call. An immediate retry does not help: the client has already retried.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum Error {
-    /// A node answered, definitely and finally. For a save: nothing was written.
+    /// A node refused the request permanently. For a save: nothing was written.
     #[error(transparent)]
     Api(#[from] ApiError),
     /// The deadline passed, and the save may or may not have been written. Saving the same request again with this
@@ -18,11 +18,11 @@ pub enum Error {
     /// No node could serve the call before the deadline. For a save: nothing was written.
     #[error("no node could serve the call in time{}", Because(.last))]
     Unavailable {
-        /// What the last attempt ran into; absent if there was no time for one.
+        /// The error of the last attempt; absent if there was no time for an attempt.
         last: Option<ApiError>,
     },
     /// An address is not of the form `host:port` or `http://host:port`.
-    #[error("{address:?} is no address: give host:port")]
+    #[error("{address:?} is not a valid address: give host:port")]
     InvalidAddress {
         /// As given.
         address: String,

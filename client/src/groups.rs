@@ -1,5 +1,4 @@
-//! The calls of a [`Client`] that are about consumer groups, but for [`consume`](Client::consume) and
-//! [`worker`](Client::worker).
+//! The [`Client`] calls for consumer groups, except [`consume`](Client::consume) and [`worker`](Client::worker).
 
 use tidemark_proto::v1::groups_client::GroupsClient;
 use tidemark_proto::{ApiError, v1};
@@ -11,8 +10,8 @@ use crate::pages::FULL_PAGE;
 use crate::retry::Attempts;
 
 impl Client {
-    /// Creates a consumer group, which collects events from now on, whether or not anybody consumes them. The same name
-    /// with the same definition again is no error.
+    /// Creates a consumer group, which collects events even while it has no consumers. Succeeds if the group already
+    /// exists with the same definition.
     ///
     /// # Errors
     /// As [`get_events`](Self::get_events), also if the name is taken by another definition.
@@ -28,7 +27,8 @@ impl Client {
         Ok(answer.group.unwrap_or_default())
     }
 
-    /// Deletes a group with everything it knows, parked events included; the events themselves stay. Its consumers end.
+    /// Deletes a group with its progress and its list of parked events, and ends its consumers. The events stay in the
+    /// boundary.
     ///
     /// # Errors
     /// As [`get_events`](Self::get_events); [`ApiError::NotFound`] if there is no such group and no attempt of this call
@@ -46,7 +46,7 @@ impl Client {
         });
         match deleted.await {
             Ok(v1::DeleteGroupResponse {}) => Ok(()),
-            // Gone, most likely by an attempt whose answer was lost; either way it is as the caller wants it.
+            // An attempt whose answer was lost probably removed it. Either way it is gone, as the caller wants.
             Err(Error::Api(ApiError::NotFound { .. })) if attempts.may_have_been_done() => Ok(()),
             Err(error) => Err(error),
         }
@@ -76,7 +76,7 @@ impl Client {
     /// The groups of a boundary, ascending by name.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn list_groups(&self, boundary: impl Into<String>) -> Result<Vec<v1::Group>, Error> {
         let limit = self.options().max_message_bytes;
         let mut request =
@@ -97,7 +97,7 @@ impl Client {
         }
     }
 
-    /// A page of the events that a group delivers no more, each with the reason.
+    /// Returns a page of a group's parked events, each with its reason.
     ///
     /// # Errors
     /// As [`get_group`](Self::get_group).
@@ -110,8 +110,8 @@ impl Client {
         .await
     }
 
-    /// Lets a group deliver parked events again, as if for the first time. The answer says where to go on if there was no
-    /// room for all of them. Its count leaves out what an attempt of this call did whose answer was lost.
+    /// Redelivers parked events with a fresh count of attempts. If the group has no room for all of them, the answer
+    /// says where to continue. Its count omits events replayed by an attempt whose answer was lost.
     ///
     /// # Errors
     /// As [`get_group`](Self::get_group).
@@ -125,7 +125,8 @@ impl Client {
         .await
     }
 
-    /// Lets a group forget parked events, and returns how many; without those of an attempt whose answer was lost.
+    /// Removes events from a group's parked list and returns their number. The number omits events purged by an attempt
+    /// whose answer was lost.
     ///
     /// # Errors
     /// As [`get_group`](Self::get_group).

@@ -1,4 +1,4 @@
-//! What a consumer has received and not taken, and how much more it may be sent.
+//! A consumer's credit, and the events that have arrived but that the application has not taken yet.
 //!
 //! **Invariant**: never more events than credit. Credit is used up when the application takes an event, not when the event
 //! arrives: what had arrived over a stream that broke is forgotten, comes again, and uses no credit twice.
@@ -99,7 +99,7 @@ impl Inbox {
         Ok(())
     }
 
-    /// No more comes until somebody starts anew.
+    /// Reports a failure. No more events arrive until the consumer opens a new stream.
     pub(crate) fn fail(&self, failure: Error) {
         self.state.lock().failure = Some(failure);
         self.arrived.notify_one();

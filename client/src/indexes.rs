@@ -1,4 +1,4 @@
-//! The calls of a [`Client`] that are about indexes.
+//! The [`Client`] calls for indexes.
 
 use tidemark_proto::v1::indexes_client::IndexesClient;
 use tidemark_proto::{ApiError, v1};
@@ -10,8 +10,8 @@ use crate::pages::all_pages;
 use crate::retry::Attempts;
 
 impl Client {
-    /// Creates an index and returns at once: every node indexes the history in the background, and queries are
-    /// answered without the index until it is ready. The same name with the same definition again is no error.
+    /// Creates an index and returns at once: every node indexes the history in the background, and queries are answered
+    /// without the index until it is ready. Succeeds if the index already exists with the same definition.
     ///
     /// # Errors
     /// As [`get_events`](Self::get_events); [`ApiError::IndexExists`] if the name is taken by another definition.
@@ -50,13 +50,13 @@ impl Client {
         });
         match dropped.await {
             Ok(v1::DropIndexResponse {}) => Ok(()),
-            // Gone, most likely by an attempt whose answer was lost; either way it is as the caller wants it.
+            // An attempt whose answer was lost probably removed it. Either way it is gone, as the caller wants.
             Err(Error::Api(ApiError::NotFound { .. })) if attempts.may_have_been_done() => Ok(()),
             Err(error) => Err(error),
         }
     }
 
-    /// Definition, state and progress of an index; the latter two are of the node that answers.
+    /// Returns the definition of an index, and its state and progress on the node that answers.
     ///
     /// # Errors
     /// As [`get_events`](Self::get_events); [`ApiError::NotFound`] if there is no such index.
@@ -77,11 +77,11 @@ impl Client {
         Ok(answer.index.unwrap_or_default())
     }
 
-    /// The indexes of a boundary, ascending by name. With `include_built_in` also those that the store made by itself,
-    /// last. With a `count`, one page of them.
+    /// Returns the indexes of a boundary, ascending by name. With `include_built_in`, the built-in indexes follow. With
+    /// a `count`, returns one page.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn list_indexes(&self, request: v1::ListIndexesRequest) -> Result<Vec<v1::Index>, Error> {
         let limit = self.options().max_message_bytes;
         let ask = |request| async move {

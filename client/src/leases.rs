@@ -1,4 +1,4 @@
-//! The calls of a [`Client`] that are about leases.
+//! The [`Client`] calls for leases.
 
 use tidemark_proto::v1::{self, leases_client::LeasesClient};
 
@@ -7,10 +7,10 @@ use crate::error::Error;
 use crate::pages::all_pages;
 
 impl Client {
-    /// Every lease that has not expired: who does what only one node may do.
+    /// Returns every lease that has not expired, with its holder.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn list_leases(&self) -> Result<Vec<v1::Lease>, Error> {
         let limit = self.options().max_message_bytes;
         let ask = |request| async move {

@@ -1,9 +1,9 @@
 //! The Rust client of Tidemark.
 //!
-//! A [`Client`] is given the address of any member and finds the others and the leader by itself. It goes on when
-//! the member it was given dies, and it repeats what is safe to repeat: every save carries an idempotency key, so a
-//! repeat never writes twice. What it cannot settle before the deadline it calls [`Error::OutcomeUnknown`], never
-//! "failed".
+//! Give a [`Client`] the address of any member; it discovers the others and the leader, and keeps working if that
+//! member dies. It retries whenever that is safe: every save carries an idempotency key, so a retry never writes twice.
+//! If it cannot learn the outcome of a save before the deadline, it returns [`Error::OutcomeUnknown`]: the save may
+//! have been written.
 //!
 //! ```no_run
 //! use tidemark_client::{Client, DecideError, Decision, EventToSave, Options, event_type, tag, v1};
@@ -40,7 +40,7 @@
 //! # }
 //! ```
 //!
-//! Whoever wants to do the steps of a decision by hand observes what was read and looks at the error:
+//! To run the steps of a decision yourself, observe what you read and check the error:
 //!
 //! ```no_run
 //! use tidemark_client::{Client, Error, EventToSave, NOTHING, SaveRequest, tag};
@@ -50,7 +50,7 @@
 //! let seat = tag("flight").eq("TM1").and(tag("seat").eq("4A"));
 //! match client.save(SaveRequest::new("flights").event(booked).observe(seat, NOTHING)).await {
 //!     Ok(written) => println!("booked at {:?}", written.log_position),
-//!     Err(error) if error.is_conflict() => println!("somebody was faster"),
+//!     Err(error) if error.is_conflict() => println!("another client was faster"),
 //!     Err(Error::OutcomeUnknown { idempotency_key }) => {
 //!         println!("save again with the key {idempotency_key} to find out")
 //!     }
@@ -60,8 +60,8 @@
 //! # }
 //! ```
 //!
-//! Work that follows from events is shared by the consumers of a group. A [`Worker`] runs a handler for each event,
-//! several at a time; an event whose handler fails comes again later:
+//! The consumers of a group share the events of a boundary. A [`Worker`] runs a handler for each event, several at a
+//! time; if the handler fails, the event is redelivered later:
 //!
 //! ```no_run
 //! use tidemark_client::{Client, Error, v1};

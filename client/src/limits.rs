@@ -1,4 +1,4 @@
-//! Refuses a save that a node would refuse for its size, before it holds up the others on its stream.
+//! Rejects an oversized save in the client, before it delays other saves on the shared stream.
 
 use prost::{Message, encoding::message::encoded_len_repeated};
 use tidemark_proto::{ApiError, v1};

@@ -32,7 +32,7 @@ pub(crate) struct Node {
     channel: Channel,
     max_message_bytes: usize,
     stream: Mutex<Option<Arc<SaveStream>>>,
-    /// As the node told them last.
+    /// The limits that the node last reported.
     limits: Mutex<Option<Limits>>,
     /// The node does not offer the stream.
     unary_only: AtomicBool,

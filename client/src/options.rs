@@ -1,4 +1,4 @@
-//! How a client connects and how long it tries.
+//! The addresses, timeouts and limits of a client.
 
 use std::time::Duration;
 
@@ -9,20 +9,21 @@ pub struct Options {
     pub addresses: Vec<String>,
     /// Whether to look for the other members.
     pub discovery: Discovery,
-    /// For one TCP connection. Default 500 ms: a dead machine must not hold up a call that another one can serve.
+    /// Timeout for opening one TCP connection. Default 500 ms: a dead machine must not hold up a call that another one
+    /// can serve.
     pub connect_timeout: Duration,
-    /// For one call, all attempts together. Default 30 s.
+    /// Timeout of one call, including retries. Default 30 s.
     pub request_timeout: Duration,
-    /// For one attempt at one node; then the next node is tried. Default 10 s, the longest that a node checks the
-    /// context of one save.
+    /// Timeout of one attempt at one node; then the next node is tried. Default 10 s, the longest that a node checks
+    /// the context of one save.
     pub attempt_timeout: Duration,
     /// A connection that was silent for this long is probed. Default 500 ms.
     pub keep_alive_interval: Duration,
-    /// A probe that is not answered within this ends the connection. Default 1.5 s.
+    /// The connection closes if a probe gets no answer within this time. Default 1.5 s.
     pub keep_alive_timeout: Duration,
-    /// How often the members and the leader are asked for when nothing goes wrong. Default 5 s.
+    /// How often the client refreshes the members and the leader while nothing fails. Default 5 s.
     pub refresh_interval: Duration,
-    /// Saves on their way at the same time; further ones wait. Default 4,096, the length of a node's queue.
+    /// Maximum number of concurrent saves; further ones wait. Default 4,096, the length of a node's queue.
     pub max_in_flight: usize,
     /// Largest message taken from a node, in bytes. Default 32 MiB.
     pub max_message_bytes: usize,
@@ -33,7 +34,7 @@ pub struct Options {
 pub enum Discovery {
     /// Learn all members and follow the leader.
     Members,
-    /// Talk to the given addresses only, in the order given: for tools that look at one certain node.
+    /// Talk to the given addresses only, in the order given: for tools that inspect one specific node.
     GivenOnly,
 }
 

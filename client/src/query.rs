@@ -1,12 +1,12 @@
-//! Queries that read like the sentence they stand for, and that cannot be put together wrongly.
+//! Builds queries. The types rule out ambiguous combinations.
 //!
-//! A [`Criterion`] is what must hold of one event, all of it. A [`Query`] is any of some criteria. So `and` is offered
-//! by criteria only: what `a.or(b).and(c)` means would depend on the reader, and it does not compile.
+//! A [`Criterion`] matches an event if all its tags do. A [`Query`] matches if any of its criteria does. Only criteria
+//! offer `and`, so the ambiguous `a.or(b).and(c)` does not compile.
 
 use tidemark_proto::v1;
 
-/// A fact about an event by the name of a root field of its data, of an attribute, or of a store-owned field; one of
-/// the comparisons makes a [`Criterion`] of it. A dot in a name is part of the name.
+/// Names a root field of an event's data, an attribute, or a store-owned field. A comparison turns it into a
+/// [`Criterion`]. A dot is part of the name.
 ///
 /// ```
 /// use tidemark_client::{Query, event_type, tag, v1};
@@ -43,16 +43,16 @@ pub fn any_of<C: Into<v1::Criterion>>(criteria: impl IntoIterator<Item = C>) -> 
     v1::Query { criteria: criteria.into_iter().map(Into::into).collect() }
 }
 
-/// What a comparison is about; made by [`tag`].
+/// The field to compare; created by [`tag`].
 #[derive(Debug, Clone)]
-#[must_use = "a key without a comparison says nothing"]
+#[must_use = "a key does nothing until it is compared with a value"]
 pub struct Key(String);
 
 impl Key {
     /// The stored text has the same bytes, or the stored number the same exact decimal value, or the stored boolean
     /// is this one.
     pub fn eq(self, value: impl Into<Value>) -> Criterion {
-        // Nothing stands for `eq`; both are read alike.
+        // An empty operator means `eq`.
         self.compared("", value.into())
     }
 
@@ -92,7 +92,7 @@ impl Key {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Value(String);
 
-/// A value that others are greater or less than: a text or a number. No boolean is.
+/// A value that has an order: a text or a number, but not a boolean.
 pub trait Ordered: Into<Value> + sealed::Sealed {}
 
 mod sealed {
@@ -143,7 +143,7 @@ ordered! {
     f64 => |number: f64| format!("{number:?}"),
 }
 
-/// What must hold of one event: all of it.
+/// Tags that one event must all match.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Criterion {
     tags: Vec<v1::Tag>,
@@ -162,7 +162,7 @@ impl Criterion {
     }
 }
 
-/// What is asked for: events of which any of the criteria holds.
+/// Matches the events that match any of its criteria.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Query {
     criteria: Vec<Criterion>,

@@ -1,8 +1,8 @@
-//! One read of many events over a server stream that survives its connection.
+//! Reads many events over a server stream, and resumes when the connection breaks.
 //!
-//! A message of the stream says where a new call goes on after it, so a read resumes behind the last message that
-//! arrived whole: no event is left out and none comes twice. The next message is taken when the events of the one
-//! before are used up; what a node has sent ahead is bounded by the flow control of HTTP/2.
+//! Each message says where to continue, so a read resumes after the last complete message and neither skips nor repeats
+//! an event. The reader takes the next message when the previous one is used up; HTTP/2 flow control limits how much a
+//! node sends ahead.
 
 use std::sync::Arc;
 
@@ -25,9 +25,9 @@ use crate::types::NOTHING;
 /// [`Client::read_events`].
 ///
 /// # Broken streams
-/// When the stream breaks, the read goes on at another node from where it was, as long as some node answers within
-/// [`Options::request_timeout`](crate::Options::request_timeout) of the last progress. A reader may take as long as
-/// it likes between two events.
+/// When the stream breaks, the read resumes on another node, as long as some node answers within
+/// [`Options::request_timeout`](crate::Options::request_timeout) of the last progress. The application may pause for
+/// any time between two events.
 ///
 /// # The end
 /// The first message tells what its node had applied: an event id and a time. Ids only grow, and whatever becomes
@@ -35,13 +35,13 @@ use crate::types::NOTHING;
 ///
 /// * is answered only by a view that has at least what the first one had, whatever consistency was asked for, so no
 ///   event of the first view is missed;
-/// * leaves out every event whose id is beyond the first view, and ends with the first one if it is ascending, so
-///   nothing that was written meanwhile is returned.
+/// * omits every event whose id is beyond the first view, and an ascending read ends at the first such event, so
+///   nothing written meanwhile is returned.
 ///
 /// There is one exception: an event that had been scheduled before and came due while the stream was broken may be
 /// returned, at the end and in its order. The events are then exactly those of a slightly later view, and
-/// [`context_position`](Self::context_position) fits them. Events that expire, or fall to the boundary's retention,
-/// before the read gets to them are left out, with or without a break.
+/// [`context_position`](Self::context_position) fits them. Events that expire, or are removed by the boundary's
+/// retention, before the read gets to them are left out, with or without a break.
 ///
 /// ```no_run
 /// # async fn read(client: tidemark_client::Client) -> Result<(), tidemark_client::Error> {
@@ -63,7 +63,7 @@ use crate::types::NOTHING;
 #[must_use = "nothing is read before the first event is asked for"]
 pub struct Reader {
     client: Client,
-    /// As the next call asks for: the start moves on and the count goes down.
+    /// The request for the next stream: its start advances and its count shrinks.
     request: v1::ReadEventsRequest,
     stream: Option<Open>,
     arrived: std::vec::IntoIter<v1::Event>,
@@ -108,11 +108,11 @@ impl Reader {
         }
     }
 
-    /// The next event; none at the end. Dropping the future loses nothing, and after an error another call goes on
+    /// The next event; none at the end. Dropping the future loses nothing, and after an error another call continues
     /// from the same place.
     ///
     /// # Errors
-    /// [`Error::Api`] if a node refused the read for good, else [`Error::Unavailable`] if it made no progress for
+    /// [`Error::Api`] if a node refused the read permanently, else [`Error::Unavailable`] if it made no progress for
     /// [`Options::request_timeout`](crate::Options::request_timeout).
     pub async fn next(&mut self) -> Result<Option<v1::Event>, Error> {
         loop {
@@ -127,12 +127,12 @@ impl Reader {
     }
 
     /// The largest position among all events of the read, [`NOTHING`] if there were none; absent before the last
-    /// message has come. It is what to observe after a linearizable, ascending read from the start without a count.
+    /// message has come. Observe it after a linearizable, ascending read from the start without a count.
     pub fn context_position(&self) -> Option<v1::Position> {
         (self.progress == Progress::Finished).then_some(self.context)
     }
 
-    /// What the first node had when the read began, which fixes the end; absent before the first message.
+    /// The state of the first node when the read began, which fixes the end; absent before the first message.
     pub fn read_state(&self) -> Option<&v1::ReadState> {
         self.first_view.as_ref()
     }
@@ -237,7 +237,7 @@ impl Reader {
             self.first_view = Some(view);
             return Ok(());
         };
-        // A clock that is behind hides events that had happened already.
+        // A view with an earlier clock hides events that had already happened.
         if view.applied_event_id < first.applied_event_id || view.clock_ms < first.clock_ms {
             return Err(Failure::Refused(ApiError::NotCaughtUp {
                 applied_event_id: view.applied_event_id,

@@ -1,4 +1,4 @@
-//! The calls of a [`Client`] that read events and what belongs to them.
+//! The [`Client`] calls that read events, write contexts, tracking and query plans.
 
 use futures::Stream;
 use futures::stream::try_unfold;
@@ -9,14 +9,15 @@ use crate::error::Error;
 use crate::pages::{FULL_PAGE, Paged, all_pages};
 use crate::reader::Reader;
 
-/// Of a page in [`Client::read_all`], unless the caller says otherwise.
+/// The default page size of [`Client::read_all`].
 const PAGE_COUNT: u32 = 1_000;
 
 impl Client {
     /// One page of events.
     ///
     /// # Errors
-    /// [`Error::Api`] if a node refused the request for good, else [`Error::Unavailable`] when the time is up.
+    /// [`Error::Api`] if a node refused the request permanently; [`Error::Unavailable`] if no node served it before the
+    /// timeout.
     pub async fn get_events(&self, request: v1::GetEventsRequest) -> Result<v1::GetEventsResponse, Error> {
         self.event_store(request, |mut client, request| async move { client.get_events(request).await }).await
     }
@@ -40,7 +41,7 @@ impl Client {
                 let Some(request) = next else { return Ok(None) };
                 let answer = client.get_events(request.clone()).await?;
                 page = answer.events.into_iter();
-                // A page may be empty although there is more: a node looks at so many keys at a time.
+                // A page may be empty although more follow: a node scans a limited number of keys per page.
                 next = answer
                     .next_position
                     .filter(|_| answer.has_more)
@@ -49,14 +50,14 @@ impl Client {
         })
     }
 
-    /// All matching events up to an end that is fixed when the read begins, over a stream that goes on at another node
-    /// when it breaks. Nothing is sent before the first event is asked for.
+    /// Streams all matching events, up to an end that is fixed when the read begins. A broken stream resumes on another
+    /// node. The stream opens when you ask for the first event.
     pub fn read_events(&self, request: v1::ReadEventsRequest) -> Reader {
         Reader::new(self.clone(), request)
     }
 
-    /// The latest match of each criterion, all from one view. The answer's `context_position` is what to observe of
-    /// all criteria together, as one query. With a `count`, one page of the results.
+    /// The latest match of each criterion, all from one view. The answer's `context_position` is the position to
+    /// observe for all criteria together, as one query. With a `count`, one page of the results.
     ///
     /// # Errors
     /// As [`get_events`](Self::get_events); among them
@@ -91,7 +92,7 @@ impl Client {
         Ok(all)
     }
 
-    /// What a save observed, by the write id of its events: why they were allowed. With a `count`, one page of it.
+    /// Returns the observations of the save with this write id. With a `count`, returns one page.
     ///
     /// # Errors
     /// As [`get_events`](Self::get_events); [`ApiError::NotFound`](crate::ApiError::NotFound) if nothing in the
@@ -109,11 +110,11 @@ impl Client {
         all_pages(request, ask).await
     }
 
-    /// How far a source has been taken over into a boundary by saves with
-    /// [`SaveRequest::tracking`](crate::SaveRequest::tracking): where to go on.
+    /// Returns how far a source has been imported into a boundary by saves with
+    /// [`SaveRequest::tracking`](crate::SaveRequest::tracking), so that an importer can continue there.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events). An unknown source is no error: `tracking` is absent then.
+    /// As [`get_events`](Self::get_events). An unknown source is not an error: `tracking` is absent then.
     pub async fn get_tracking(
         &self,
         request: v1::GetTrackingRequest,
@@ -125,7 +126,7 @@ impl Client {
     /// How one node would answer a query now: which indexes it uses and what it costs. With a `count`, one page of the plans.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn explain_query(
         &self,
         request: v1::ExplainQueryRequest,

@@ -1,4 +1,4 @@
-//! When an attempt failed: whether to try again, and after what pause.
+//! Decides whether to retry a failed attempt, and after what pause.
 
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ impl Attempts {
         Self { deadline, failed: 0, may_be_written: MayBeWritten::No, last: None }
     }
 
-    /// When the next attempt ends, at most so long from now; none when the time is up.
+    /// The deadline of the next attempt, capped by that of the call; none if the call has timed out.
     pub(crate) fn next_deadline(&self, attempt_timeout: Duration) -> Option<Instant> {
         let now = Instant::now();
         (now < self.deadline).then(|| self.deadline.min(now + attempt_timeout))
@@ -85,7 +85,7 @@ impl Attempts {
                 self.may_be_written = MayBeWritten::Yes;
                 self.last = Some(error);
             }
-            // Waiting frees no space. But only a repeat can tell what became of an earlier attempt.
+            // Waiting frees no space, but only a retry can reveal the outcome of an earlier attempt.
             Failure::Refused(error) if error.is_out_of_space() && !self.may_have_been_done() => {
                 return Err(error);
             }

@@ -61,7 +61,7 @@ struct Shared {
 }
 
 impl SaveStream {
-    /// Opens a stream in the background. The number of queued saves is bounded by whoever lets them in.
+    /// Opens a stream in the background. The caller bounds the number of queued saves.
     pub(crate) fn open(channel: Channel, max_message_bytes: usize) -> Self {
         let (queue, queued) = mpsc::unbounded_channel();
         let (running, stop) = oneshot::channel();
@@ -141,7 +141,7 @@ impl Drop for Pending<'_> {
 /// What the transport sends.
 struct Requests {
     queued: mpsc::UnboundedReceiver<Queued>,
-    /// Fires when the reader ends, so that nothing waits in a queue that nobody empties.
+    /// Fires when the reader ends, so that no save stays in an abandoned queue.
     stop: oneshot::Receiver<()>,
     shared: Arc<Shared>,
 }
@@ -233,7 +233,7 @@ fn closed_by_node() -> ApiError {
 }
 
 impl Shared {
-    /// An answer to nothing that is waited for is a repeat or comes too late.
+    /// Ignores an answer that no save waits for: it is a duplicate or too late.
     fn answer(&self, answer: SaveEventsStreamResponse) {
         let result = match answer.result {
             Some(Outcome::Written(written)) => Ok(written),
@@ -246,7 +246,7 @@ impl Shared {
         };
         let mut sent = self.sent.lock();
         if let Some(waiting) = sent.remove(&answer.request_id) {
-            // Fails if nobody waits any more.
+            // Fails only if the caller has stopped waiting.
             let _ = waiting.send(result);
         }
     }

@@ -1,4 +1,4 @@
-//! The calls of a [`Client`] that are about events which have not happened.
+//! The [`Client`] calls for scheduled and conditional events.
 
 use tidemark_proto::v1::schedules_client::SchedulesClient;
 use tidemark_proto::{ApiError, v1};
@@ -9,10 +9,10 @@ use crate::error::Error;
 use crate::retry::Attempts;
 
 impl Client {
-    /// A page of the events that are still to happen, the next one first.
+    /// Returns a page of scheduled events, the earliest first.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn list_scheduled(
         &self,
         request: v1::ListScheduledRequest,
@@ -44,7 +44,7 @@ impl Client {
         Ok(page)
     }
 
-    /// Takes an event back that has not happened. It is named by its position, which the save gave.
+    /// Cancels a scheduled event, named by the position that its save returned.
     ///
     /// # Errors
     /// As [`get_events`](Self::get_events); [`ApiError::EventHappened`] if it was too late, [`ApiError::NotFound`] if there
@@ -58,8 +58,7 @@ impl Client {
         self.cancel(v1::CancelScheduledRequest { boundary, position: Some(position), handle: 0 }).await
     }
 
-    /// Takes an event back that would happen only if facts hold, and has not. It is named by its handle, which the save
-    /// gave.
+    /// Cancels a pending conditional event, named by the handle that its save returned.
     ///
     /// # Errors
     /// As [`cancel_scheduled`](Self::cancel_scheduled).
@@ -77,14 +76,14 @@ impl Client {
             });
         match cancelled.await {
             Ok(v1::CancelScheduledResponse {}) => Ok(()),
-            // Gone, most likely by an attempt whose answer was lost; either way it is as the caller wants it.
+            // An attempt whose answer was lost probably removed it. Either way it is gone, as the caller wants.
             Err(Error::Api(ApiError::NotFound { .. })) if attempts.may_have_been_done() => Ok(()),
             Err(error) => Err(error),
         }
     }
 
-    /// Lets an event happen at another time, in milliseconds since 1970, and gives its new position. A time in the past
-    /// means as soon as possible.
+    /// Moves a scheduled event to another time, in milliseconds since 1970, and returns its new position. A time in the
+    /// past means as soon as possible.
     ///
     /// # Errors
     /// As [`cancel_scheduled`](Self::cancel_scheduled). After [`ApiError::NotFound`] the event may have been moved by an
@@ -104,7 +103,7 @@ impl Client {
         Ok(self.move_event(request).await?.position.unwrap_or_default())
     }
 
-    /// As [`reschedule`](Self::reschedule), for an event that happens only if facts hold. It keeps its handle.
+    /// Like [`reschedule`](Self::reschedule), for a conditional event. The event keeps its handle.
     ///
     /// # Errors
     /// As [`cancel_scheduled`](Self::cancel_scheduled).
@@ -129,11 +128,11 @@ impl Client {
         .await
     }
 
-    /// What became of an event that happens only if facts hold when its time has come: nothing yet, its position, or why it
-    /// never happens. The boundary remembers it for as long as idempotency keys, 24 hours by default.
+    /// Returns the outcome of a conditional event: pending, its position, or why it never happens. The boundary keeps
+    /// outcomes as long as idempotency keys, 24 hours by default.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`] if no event with this handle is known, or none any more.
+    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`] if the handle is unknown or its outcome has expired.
     pub async fn scheduled_outcome(
         &self,
         boundary: impl Into<String>,

@@ -1,8 +1,8 @@
-//! A subscription that survives its node.
+//! A subscription that continues on another node when its node fails.
 //!
-//! Every message says up to where everything was sent, so a subscription whose stream breaks goes on behind that place at
-//! another node: nothing is left out, and what comes twice is only what the application had not taken before it gave its
-//! own position up.
+//! Every message carries the position up to which the node has sent everything. When the stream breaks, the
+//! subscription continues after that position, so it skips nothing. Events repeat only if the application restarts from
+//! an earlier position.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,27 +23,27 @@ use crate::pages::all_pages;
 use crate::retry::{Attempts, Failure};
 use crate::save_stream::no_answer;
 
-/// How often a node gives a sign of life, unless the request says otherwise.
+/// The default interval between a node's heartbeats.
 const HEARTBEAT: Duration = Duration::from_secs(5);
 
-/// A stream that was silent for so many heartbeats is given up.
+/// The subscription abandons a stream after this many missed heartbeats.
 const SILENT_HEARTBEATS: u32 = 3;
 
-/// However long the application was away, what has arrived meanwhile gets this long to be taken.
+/// The minimum time to read messages that arrived while the application was not polling.
 const TAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What comes from a [`Subscription`].
+/// An item of a [`Subscription`].
 #[derive(Debug, Clone, PartialEq)]
 #[expect(clippy::large_enum_variant, reason = "nearly all of them are events, which a box would make slower")]
 pub enum Received {
     /// The next event.
     Event(v1::Event),
-    /// Everything that had happened when the node looked has been received; more comes as it happens. It comes again
-    /// whenever a subscription that had fallen behind has everything again.
+    /// The subscriber has received every event up to the node's latest read; new events follow as they happen. Sent
+    /// again each time a lagging subscription catches up.
     CaughtUp {
         /// Everything up to here was received, or does not match.
         position: v1::Position,
-        /// The time of that look by the replicated clock, milliseconds since 1970.
+        /// The time of that read by the replicated clock, milliseconds since 1970.
         clock_ms: u64,
     },
     /// Nothing happened for a while.
@@ -56,16 +56,17 @@ pub enum Received {
 /// Events of one boundary as they come. Made by [`Client::subscribe`].
 ///
 /// # Broken streams
-/// When its node dies, stops or is cut off, the subscription goes on at another one, behind the last event that
-/// [`next`](Self::next) returned: no event is left out and none comes twice. An application that starts anew goes on behind
-/// the position that it kept itself, best in one transaction with what it made of the events; or behind one that it let the
-/// store keep with [`commit`](Self::commit) and asks for with `resume`.
+/// When its node dies, stops or is cut off, the subscription continues on another node, after the last event that
+/// [`next`](Self::next) returned. It neither skips nor repeats an event.
+///
+/// To continue after a restart, the application has two choices. It can store the position itself, ideally in one
+/// transaction with the results of the events. Or it can call [`commit`](Self::commit) and subscribe with `resume`.
 ///
 /// If the boundary was deleted and created again meanwhile, the subscription ends with [`ApiError::BoundaryDeleted`].
 ///
 /// # A name
-/// With a `subscriber_name` nobody else in the cluster is subscribed to the boundary under that name at the same time. A
-/// name that is taken is [`ApiError::SubscriberBusy`]; one that this subscription has had is waited for.
+/// A `subscriber_name` is exclusive per boundary, across the cluster. If another subscriber holds it, the result is
+/// [`ApiError::SubscriberBusy`]. A subscription that reconnects waits until its own name is free again.
 ///
 /// ```no_run
 /// # async fn follow(client: tidemark_client::Client) -> Result<(), tidemark_client::Error> {
@@ -89,7 +90,7 @@ pub enum Received {
 #[must_use = "nothing is received before it is asked for"]
 pub struct Subscription {
     client: Client,
-    /// As the next call asks for.
+    /// The request for the next stream.
     request: v1::CatchUpSubscribeToEventsRequest,
     stream: Option<Open>,
     arrived: std::vec::IntoIter<v1::Event>,
@@ -98,7 +99,7 @@ pub struct Subscription {
     was_started: bool,
     /// Of the boundary, as the first node named it. Nodes of earlier releases name none.
     incarnation: Option<AsciiMetadataValue>,
-    /// Since something went wrong, unless it has gone well since.
+    /// The attempts since the stream failed; none while it works.
     attempts: Option<Attempts>,
 }
 
@@ -119,8 +120,8 @@ impl std::fmt::Debug for Subscription {
 }
 
 impl Client {
-    /// Subscribes to the events of a boundary: all behind `after_position`, and then those that are still to come. Nothing
-    /// is sent before the first one is asked for.
+    /// Subscribes to a boundary: first the events after `after_position`, then new ones as they happen. The stream
+    /// opens when you ask for the first event.
     pub fn subscribe(&self, mut request: v1::CatchUpSubscribeToEventsRequest) -> Subscription {
         if request.heartbeat_ms == 0 {
             request.heartbeat_ms = u32::try_from(HEARTBEAT.as_millis()).unwrap_or(u32::MAX);
@@ -137,11 +138,10 @@ impl Client {
         }
     }
 
-    /// Lets the store keep how far a subscriber has come; never goes back. Returns what is kept now, which may be a later
-    /// position of before.
+    /// Stores a subscriber's position, unless a later one is already stored. Returns the stored position.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn commit_position(
         &self,
         boundary: impl Into<String>,
@@ -167,10 +167,10 @@ impl Client {
         Ok(answer.position.unwrap_or(position))
     }
 
-    /// Who is subscribed, at all nodes, and the positions that the store keeps; of all boundaries if `boundary` is empty.
+    /// Lists the subscriptions on all nodes and the stored positions. An empty `boundary` means all boundaries.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events).
+    /// The same as for [`get_events`](Self::get_events).
     pub async fn list_subscriptions(
         &self,
         boundary: impl Into<String>,
@@ -194,12 +194,12 @@ impl Client {
 }
 
 impl Subscription {
-    /// What comes next, as soon as it is there. Dropping the future loses nothing, and after an error another call goes on
-    /// from the same place.
+    /// Waits for the next item. Dropping the future loses nothing, and a call after an error continues from the same
+    /// position.
     ///
     /// # Errors
-    /// [`Error::Api`] if a node refused the subscription for good or ended it, for example because the boundary was
-    /// deleted; [`Error::Unavailable`] if no node took it over for
+    /// [`Error::Api`] if a node refused the subscription permanently or ended it, for example because the boundary was
+    /// deleted; [`Error::Unavailable`] if no node accepted it within
     /// [`Options::request_timeout`](crate::Options::request_timeout).
     pub async fn next(&mut self) -> Result<Received, Error> {
         loop {
@@ -222,7 +222,7 @@ impl Subscription {
         }
     }
 
-    /// Everything up to here was returned by [`next`](Self::next), or does not match; absent before anything was.
+    /// [`next`](Self::next) has returned every matching event up to this position; absent before the first item.
     pub fn position(&self) -> Option<v1::Position> {
         self.received
     }
@@ -232,7 +232,7 @@ impl Subscription {
         self.stream.as_ref().map(|open| open.node_id).filter(|node_id| *node_id != 0)
     }
 
-    /// Lets the store keep that everything which [`next`](Self::next) has returned so far is done with.
+    /// Stores the current position in the cluster: everything that [`next`](Self::next) has returned counts as handled.
     ///
     /// # Errors
     /// As [`Client::commit_position`]; [`ApiError::InvalidRequest`] without a `subscriber_name`.
@@ -281,7 +281,7 @@ impl Subscription {
             };
             self.stream = None;
             self.client.topology().learn_from(&node, &failure);
-            // The time counts from when something was wrong: a subscription may be silent for as long as it likes.
+            // The timeout counts from the first failure: a healthy subscription has no time limit.
             let mut attempts =
                 self.attempts.take().unwrap_or_else(|| Attempts::until(Instant::now() + timeouts.call));
             if !attempts.is_time_left() {
@@ -292,7 +292,7 @@ impl Subscription {
         }
     }
 
-    /// The name of a subscription that was there is free again when its last node's lease is over.
+    /// After a reconnect, the name becomes free when the lease of the previous node expires.
     fn while_it_was_there(&self, failure: Failure) -> Failure {
         match failure {
             Failure::Refused(error @ (ApiError::SubscriberBusy { .. } | ApiError::LeaseLost))
@@ -334,7 +334,7 @@ impl Subscription {
         if let Item::Started(started) = &item {
             open.node_id = started.node_id;
             self.was_started = true;
-            // Where it began stays its beginning, whatever the store keeps or what the latest event is by then.
+            // Keep the original start, even if the stored position or the latest event changes before a reconnect.
             self.received = self.received.or(started.after_position);
         }
         Ok(item)
@@ -368,6 +368,6 @@ async fn open(
 fn ended() -> ApiError {
     ApiError::Transport {
         code: Code::Unavailable,
-        message: "the node ended the subscription without a word".to_owned(),
+        message: "the node closed the subscription without giving a reason".to_owned(),
     }
 }

@@ -1,4 +1,4 @@
-//! Which nodes there are and which one to ask first.
+//! Tracks the members of the cluster and chooses the node for the next call.
 //!
 //! The preferred node is the leader as far as known. It changes at once when it fails or names another leader; a
 //! background task asks all nodes for the members, more often while something is wrong. Nodes forward, so a wrong
@@ -32,7 +32,7 @@ const NODES_MAX: usize = 64;
 
 pub(crate) struct Topology {
     options: Options,
-    /// As given; they stay, in case that members cannot be reached where they say.
+    /// The given addresses. They stay, in case members are unreachable at the addresses that they advertise.
     seeds: Vec<Arc<Node>>,
     view: ArcSwap<View>,
     /// Held while the view is replaced.
@@ -50,9 +50,9 @@ struct View {
 /// What one round of questions found.
 #[derive(Debug)]
 pub(crate) enum Refreshed {
-    /// Nobody answered, and why.
+    /// No node answered.
     Unreachable(ApiError),
-    /// Somebody answered, and no leader that can be tried is known.
+    /// A node answered, but the client knows no leader to try.
     NoLeader,
     /// The leader is preferred now.
     Leader,
@@ -92,7 +92,7 @@ impl Topology {
                     self.turn_from(node);
                 }
                 ApiError::OutcomeUnknown { cause } => match cause {
-                    // The node answers, and has been sending on what it got: the next one may be the leader that is gone.
+                    // The node answers and forwards requests. Stay with it: the next node may be the lost leader.
                     UnknownCause::LeadershipLost | UnknownCause::Deadline => self.refresh_wanted.notify_one(),
                     UnknownCause::Stopping => self.node_failed(node),
                 },
@@ -229,8 +229,8 @@ impl Topology {
 
     /// Takes over what the answers say; tells whether the leader is preferred now.
     fn adopt(&self, infos: &[(Arc<Node>, GetClusterInfoResponse)]) -> bool {
-        // The answer of the highest term knows the latest leader, and nobody knows the members better than that one: who was
-        // removed may not have heard of those that came later.
+        // The answer with the highest term names the latest leader, which knows the members best: a removed node may
+        // not know those that joined later.
         let newest = infos
             .iter()
             .map(|(_, info)| info)
@@ -299,7 +299,7 @@ impl Topology {
     }
 }
 
-/// Names each node with what became of the question.
+/// Lists each node with its error.
 fn nobody_answered(lost: &[(&str, ApiError)]) -> ApiError {
     let reasons = lost.iter().map(|(address, error)| match error {
         ApiError::Transport { message, .. } => format!("{address}: {message}"),

@@ -1,4 +1,4 @@
-//! Requests that are pleasant to build.
+//! Builders for events and saves.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ impl EventToSave {
         Ok(Self::new(event_type, serde_json::to_vec(data)?))
     }
 
-    /// A label of at most 128 bytes; without one the node makes it.
+    /// A label of at most 128 bytes; the node generates one by default.
     pub fn event_id(mut self, event_id: impl Into<String>) -> Self {
         self.message.event_id = event_id.into();
         self
@@ -77,10 +77,10 @@ impl EventToSave {
         self
     }
 
-    /// The event happens only if, when its time has come, the latest event that matches the query is the one at the
-    /// position, or if nothing matches for [`NOTHING`]. May be called several times: then all must hold. The event needs
-    /// a [`delay`](Self::delay) or a [time](Self::deliver_at_ms); the result of the save has a handle for it, and
-    /// [`scheduled_outcome`](crate::Client::scheduled_outcome) tells what became of it.
+    /// Makes the event conditional: it happens only if, when it is due, the latest match of the query is at the
+    /// position ([`NOTHING`]: no event matches). Call it again for more conditions; all must hold. The event needs a
+    /// [`delay`](Self::delay) or a [time](Self::deliver_at_ms). The save returns a handle for
+    /// [`scheduled_outcome`](crate::Client::scheduled_outcome).
     ///
     /// ```
     /// use std::time::Duration;
@@ -136,8 +136,7 @@ impl SaveRequest {
         self
     }
 
-    /// The save is accepted only if the latest event that matches the query is the one at the position, or if
-    /// nothing matches for [`NOTHING`].
+    /// The save is accepted only if the latest match of the query is at the position ([`NOTHING`]: no event matches).
     pub fn observe(mut self, query: impl Into<v1::Query>, position: v1::Position) -> Self {
         self.message
             .consistency
@@ -146,16 +145,16 @@ impl SaveRequest {
     }
 
     /// Stores how far another log has been read, together with the events that this led to. The save is accepted only
-    /// if that moves the source forward in the boundary; otherwise it is refused with
-    /// [`ApiError::TrackingNotAdvanced`](crate::ApiError::TrackingNotAdvanced), finally. `source` names the other log
-    /// within the boundary, in at most 128 bytes.
+    /// if that moves the source forward in the boundary; otherwise it is refused permanently with
+    /// [`ApiError::TrackingNotAdvanced`](crate::ApiError::TrackingNotAdvanced). `source` names the other log within the
+    /// boundary, in at most 128 bytes.
     pub fn tracking(mut self, source: impl Into<String>, position: u64) -> Self {
         self.message.tracking = Some(v1::Tracking { source: source.into(), position });
         self
     }
 
-    /// Names the save: another one with the same key and content returns the first one's result. At most 128
-    /// bytes. Without one the client makes a random key, good for its own repeats.
+    /// Sets the idempotency key, at most 128 bytes. A second save with the same key and content returns the result of
+    /// the first. By default the client generates a random key, which covers its own retries.
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
         self.message.idempotency_key = key.into();
         self

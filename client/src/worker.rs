@@ -1,4 +1,4 @@
-//! A worker: a handler for the events of a consumer group, and what its users see of it. The work is done in `worker/run.rs`.
+//! The public interface of a worker, which runs a handler for each event of a group. Its loop is in `worker/run.rs`.
 
 mod run;
 
@@ -27,16 +27,16 @@ const GRACE_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
 ///
 /// # What becomes of an event
 /// * The handler returns `Ok(())`: the event is acknowledged.
-/// * It returns an error: the event comes again after the group's pause, and is parked after its last attempt, with the
-///   error's text as the reason. `?` makes a [`NotDone`] of any error; [`NotDone::retry_after`] chooses the pause, and
-///   [`NotDone::park`] gives up at once.
-/// * It panics: as after an error. The worker goes on.
-/// * It takes long: the worker asks for more time again and again, until the handler is done.
+/// * It returns an error: the event is redelivered after the group's backoff, and is parked after its last attempt,
+///   with the error's text as the reason. `?` converts any error into a [`NotDone`]; [`NotDone::retry_after`] chooses
+///   the delay, and [`NotDone::park`] gives up at once.
+/// * It panics: the panic counts as an error, and the worker continues.
+/// * It takes long: the worker keeps extending the timeout until the handler returns.
 ///
 /// # At least once
-/// An event comes again when the worker is lost before the acknowledgement is durable, so a handler should do no harm
-/// when it runs twice. The worker itself goes on at another node when its own one dies. Events that it has in hand then
-/// are not handled twice by it: what was done is acknowledged when it comes again.
+/// An event is redelivered if the worker is lost before the acknowledgement is durable, so handlers should be
+/// idempotent. When its node dies, the worker continues on another. It does not handle the events in progress twice: it
+/// acknowledges a finished event when that is redelivered.
 ///
 /// ```no_run
 /// # async fn charge(order: &tidemark_client::v1::Event) -> Result<(), std::io::Error> { Ok(()) }
@@ -85,21 +85,21 @@ impl std::fmt::Debug for Worker {
 /// An event for a handler.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Work {
-    /// What happened.
+    /// The event.
     pub event: v1::Event,
     /// How often the event was delivered, this time included.
     pub attempt: u32,
 }
 
-/// Why a handler did not do its work, and what is to become of the event.
+/// Why a handler failed, and what should happen to the event.
 ///
-/// Made from anything that can be shown: `?` works on every error. So that it does, this is itself no
-/// [`std::error::Error`].
+/// Any `Display` value converts into it, so `?` works on every error. For that reason it cannot implement
+/// [`std::error::Error`] itself.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NotDone(pub(crate) Verdict);
 
 impl NotDone {
-    /// The event comes again after the group's pause, or is parked after its last attempt.
+    /// Redelivers the event after the group's backoff, or parks it after its last attempt.
     pub fn retry(reason: impl Into<String>) -> Self {
         Self(nack(None, reason))
     }
@@ -109,7 +109,7 @@ impl NotDone {
         Self(nack(Some(delay), reason))
     }
 
-    /// The event does not come again until somebody has looked at it.
+    /// Parks the event: the group does not deliver it again until it is replayed.
     pub fn park(reason: impl Into<String>) -> Self {
         Self(park(reason))
     }
@@ -123,7 +123,7 @@ impl NotDone {
 
 impl<E: Display> From<E> for NotDone {
     fn from(error: E) -> Self {
-        // Errors that know what they were caused by tell it in this form.
+        // In this format, errors with a chain of causes print all of it.
         Self::retry(format!("{error:#}"))
     }
 }
@@ -133,18 +133,18 @@ impl<E: Display> From<E> for NotDone {
 pub struct Summary {
     /// Events that were handled and acknowledged.
     pub acked: u64,
-    /// Times that a handler failed, and the event is to come again.
+    /// Handler failures after which the event is redelivered.
     pub failed: u64,
     /// Events that were parked, by a handler or after their last attempt.
     pub parked: u64,
     /// Events that were given back at the end without being handled.
     pub given_back: u64,
-    /// Verdicts that were not confirmed: these events may have come again, to this worker or another.
+    /// Verdicts that were not confirmed: these events may have been redelivered, to this worker or another.
     pub unconfirmed: u64,
 }
 
 impl Client {
-    /// A worker for the events of a group, which must be there unless [`Worker::or_create`] says otherwise.
+    /// Creates a worker for a group. The group must exist, unless you call [`Worker::or_create`].
     pub fn worker(&self, boundary: impl Into<String>, group: impl Into<String>) -> Worker {
         let open = v1::ConsumeOpen { boundary: boundary.into(), group: group.into(), ..Default::default() };
         Worker {
@@ -159,21 +159,21 @@ impl Client {
 }
 
 impl Worker {
-    /// How many events are handled at the same time, at most 10,000. Default 16; 0 is as 1. With 1 they are handled in
-    /// the order in which they come.
+    /// The number of events handled concurrently, at most 10,000. Default 16; 0 counts as 1. With 1, events are handled
+    /// in delivery order.
     pub fn concurrency(mut self, handlers: u32) -> Self {
         self.concurrency = handlers.clamp(1, CREDIT_MAX);
         self
     }
 
-    /// What people see this consumer under, at most 128 bytes. It need not be unique.
+    /// The display name of this consumer, at most 128 bytes. It need not be unique.
     pub fn name(mut self, consumer_name: impl Into<String>) -> Self {
         self.open.consumer_name = consumer_name.into();
         self
     }
 
-    /// Creates the group if there is none: like this, whatever name the definition has, and with the events behind
-    /// `after_position`, or with those that are still to come.
+    /// Creates the group with this definition if it does not exist; the name in the definition is ignored. The group
+    /// starts after `after_position`, or with new events if that is `None`.
     pub fn or_create(
         mut self,
         definition: v1::GroupDefinition,
@@ -184,13 +184,14 @@ impl Worker {
         self
     }
 
-    /// Ends after so many events were handled, with or without success.
+    /// Stops after handling this many events, with or without success.
     pub fn limit(mut self, events: u64) -> Self {
         self.limit = events;
         self
     }
 
-    /// Ends when this future does, for example at a signal: takes no more events, and finishes those in hand.
+    /// Stops when this future completes, for example on a signal. The worker takes no more events and finishes those in
+    /// progress.
     pub fn stop_when(mut self, stop: impl Future<Output = ()> + Send + 'static) -> Self {
         self.stop = stop.boxed();
         self
@@ -203,11 +204,11 @@ impl Worker {
         self
     }
 
-    /// Handles events until something ends it. Dropping the future gives back everything in hand at once.
+    /// Handles events until the worker stops. Dropping the future returns all events in progress to the group at once.
     ///
     /// # Errors
-    /// [`Error::Api`] if a node refuses the worker for good, for example because there is no such group or it was
-    /// deleted; what is in hand is finished first. [`Error::Unavailable`] if no node takes it on within
+    /// [`Error::Api`] if a node refuses the worker permanently, for example because there is no such group or it was
+    /// deleted; events in progress are finished first. [`Error::Unavailable`] if no node accepts it within
     /// [`Options::request_timeout`](crate::Options::request_timeout) at the beginning; later the worker waits for the
     /// cluster to come back.
     pub async fn run<F, H>(mut self, handler: F) -> Result<Summary, Error>

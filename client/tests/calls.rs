@@ -1,4 +1,4 @@
-//! Calls of a client that may be repeated freely, against nodes that do what the test says.
+//! Tests the retries of idempotent calls against mock nodes.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,4 +1,4 @@
-//! The client against nodes that do what the test says.
+//! Tests saves, retries and discovery against mock nodes.
 
 #![allow(
     clippy::unwrap_used,
@@ -33,7 +33,7 @@ fn hint(node: &Node) -> ApiError {
     ApiError::NotLeader { leader: Some(LeaderHint { node_id: node.id, address: node.address.clone() }) }
 }
 
-/// A port that nobody listens on.
+/// An address with no listener.
 fn dead_address() -> String {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     listener.local_addr().unwrap().to_string()
@@ -169,8 +169,8 @@ async fn passing_errors_are_repeated_until_the_save_is_written() {
 async fn a_save_without_an_answer_is_unknown_when_the_time_is_up_and_its_key_settles_it() {
     let node = node();
     node.on_save(|_, _| Reply::Silence);
-    // Nothing but the deadline ends the attempt: below, the clock jumps. A client that looks for members would ask for them
-    // again and again while it does, and the node ends a connection on which so much is given up.
+    // Nothing but the deadline ends the attempt: below, the clock jumps. A client that looks for members would ask for
+    // them again and again while it does, and the node ends a connection with that many cancelled calls.
     let options = Options { discovery: Discovery::GivenOnly, ..options(&node.address) };
     let client = Client::connect_lazy(options).unwrap();
     let saving = |request| {
@@ -221,7 +221,7 @@ async fn connecting_to_nobody_fails() {
     let address = dead_address();
     let options = Options { request_timeout: Duration::from_secs(1), ..options(&address) };
     let error = Client::connect(options).await.unwrap_err().to_string();
-    // Whoever mistyped an address, or asks a server that does not run, can tell from this.
+    // The message must help a user who mistyped the address or whose server is not running.
     assert!(error.contains(&address) && error.contains("refused"), "{error}");
     assert_eq!(Client::connect(Options::default()).await.err(), Some(Error::NoAddress));
 }
@@ -289,7 +289,8 @@ async fn two_nodes_that_name_each_other_do_not_make_the_client_spin() {
     assert!(began.elapsed() >= pauses, "{:?}", began.elapsed());
 }
 
-/// A follower that sent a save on to a leader that hangs by now knows the next one first.
+/// A follower forwarded a save to a leader that hung. The client then turned to the next node, which could be that
+/// leader. It must stay with the follower, which learns of the new leader first.
 #[tokio::test]
 async fn a_node_that_lost_its_leader_is_asked_again_and_not_the_next_one() {
     let (one, two) = two_nodes();
@@ -510,7 +511,8 @@ async fn a_save_above_the_limits_of_its_node_is_not_sent() {
     assert_eq!(node.state.attempts.lock().len(), 1);
 }
 
-/// The answers that were on their way to calls that had been given up counted as errors of the connection.
+/// A client that abandoned many calls at once lost its connection, and the answers of all other calls with it: late
+/// answers to the abandoned calls counted as errors of the connection.
 #[tokio::test]
 async fn thousands_of_calls_that_are_given_up_leave_the_connection_open() {
     let node = node();

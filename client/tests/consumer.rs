@@ -1,4 +1,4 @@
-//! Consumers of a group against nodes that do what the test says.
+//! Tests consumers against mock nodes.
 
 #![allow(
     clippy::unwrap_used,

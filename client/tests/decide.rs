@@ -1,4 +1,4 @@
-//! Decisions of a client against nodes that do what the test says.
+//! Tests decisions against mock nodes.
 
 #![allow(
     clippy::unwrap_used,
@@ -21,7 +21,7 @@ use tidemark_client::{
     UnknownCause, event_type, tag, v1,
 };
 
-/// Nothing but what the client can get refuses.
+/// The error type of a decision that never refuses.
 type Never = std::convert::Infallible;
 
 fn seat() -> Query {

@@ -1,4 +1,4 @@
-//! Calls of a client about consumer groups, against nodes that do what the test says.
+//! Tests the calls for consumer groups against mock nodes.
 
 #![allow(
     clippy::unwrap_used,

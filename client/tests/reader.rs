@@ -1,4 +1,4 @@
-//! Streamed reads of a client against nodes that do what the test says.
+//! Tests streamed reads against mock nodes.
 
 #![allow(
     clippy::unwrap_used,
@@ -334,7 +334,7 @@ async fn a_read_that_is_refused_for_good_is_not_repeated_by_itself() {
     assert_eq!(reader.next().await, Ok(Some(event(1))));
     assert_eq!(reader.next().await, Err(Error::Api(over)));
     assert_eq!((reader.context_position(), node.state.streamed_reads.asked().len()), (None, 1));
-    // Whoever asks again goes on from the same place.
+    // The next call continues from the same position.
     assert_eq!(all(&mut reader).await, events([2]));
     assert_eq!(starts(&node.state.streamed_reads.asked()), [None, Some(at(2))]);
 }

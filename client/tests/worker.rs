@@ -1,4 +1,4 @@
-//! Workers against nodes that do what the test says.
+//! Tests workers against mock nodes.
 
 #![allow(
     clippy::unwrap_used,

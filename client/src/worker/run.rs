@@ -1,6 +1,6 @@
-//! A worker at work: takes events, runs handlers, settles.
+//! The loop of a worker: receives events, runs handlers and settles the results.
 //!
-//! One loop owns everything. Handlers run as tasks of their own; whatever they come to is settled while others run.
+//! The loop owns all state. Each handler runs in its own task, and the loop settles its result while others run.
 
 use std::collections::{HashMap, VecDeque};
 use std::panic::AssertUnwindSafe;
@@ -20,16 +20,16 @@ use crate::delivery::{Delivery, SettleError, Settled, nack};
 use crate::error::Error;
 use crate::worker::{NotDone, Summary, Work};
 
-/// Verdicts on their way. With more no new events are taken, so that a slow cluster is not given ever more to do.
+/// With more verdicts in flight than this, the worker takes no new events, so that it does not swamp a slow cluster.
 const SETTLING_MAX: usize = 4096;
 
-/// Events that are done, as far as is remembered while their acknowledgement is not confirmed.
+/// The worker remembers at most this many handled events whose acknowledgement is not confirmed.
 const REMEMBERED_MAX: usize = 1024;
 
-/// However much time events have, and so however far away the next look would be, a clock can count to it.
+/// Caps the pause between timeout checks, so that a huge acknowledgement timeout cannot overflow the clock.
 const LOOK_PAUSE_MAX: Duration = Duration::from_secs(3600);
 
-/// What is given back at the end is confirmed within this time, or not at all.
+/// How long to wait for the confirmation of events that are returned at shutdown.
 const GIVE_BACK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An event, whichever delivery brought it: the life of its group, and its position.
@@ -38,7 +38,7 @@ type Key = ((u64, u64), v1::Position);
 struct EventInProgress {
     /// The latest one.
     delivery: Delivery,
-    /// When the time for it began.
+    /// When its acknowledgement timeout started.
     since: Instant,
 }
 
@@ -67,7 +67,7 @@ enum Taking {
     Over,
 }
 
-/// A worker at work.
+/// The state of a running worker.
 pub(crate) struct WorkerLoop<F> {
     consumer: Consumer,
     handler: Arc<F>,
@@ -78,7 +78,7 @@ pub(crate) struct WorkerLoop<F> {
     handlers: JoinSet<(Key, Result<(), NotDone>)>,
     /// One for each handler.
     in_progress: HashMap<Key, EventInProgress>,
-    /// When to see whose time runs out.
+    /// When to check for deliveries that need an extension.
     look_at: Instant,
     settling: FuturesUnordered<BoxFuture<'static, Outcome>>,
     /// Handled with success, and not known to be acknowledged; the oldest first.
@@ -107,7 +107,7 @@ where
         }
     }
 
-    /// Handles events until it is to stop, has begun and finished as many as it may, or the consumer fails for good.
+    /// Handles events until it is told to stop, reaches its limit, or the consumer fails permanently.
     pub(crate) async fn work(&mut self, mut stop: BoxFuture<'static, ()>) -> Result<(), Error> {
         while self.taking == Taking::Handles && (self.left > 0 || !self.in_progress.is_empty()) {
             self.ask_for_more();
@@ -120,7 +120,7 @@ where
         Ok(())
     }
 
-    /// Finishes what is in hand, and gives back what is not done by then.
+    /// Finishes the events in progress, and returns to the group those that miss the deadline.
     pub(crate) async fn finish(mut self, until: Instant) -> Summary {
         self.stop_taking();
         let finishing = async {
@@ -202,7 +202,7 @@ where
             // Its acknowledgement was lost with a stream, or came too late.
             self.send(key, About::Success, delivery, Verdict::Ack(v1::Ack {}));
         } else if let Some(in_progress) = self.in_progress.get_mut(&key) {
-            // The handler of an earlier delivery still runs: what it comes to goes for this one.
+            // The handler of an earlier delivery still runs; its result settles this one.
             *in_progress = EventInProgress { delivery, since };
         } else if self.taking == Taking::GivesBack {
             self.give_back(key, delivery);
@@ -223,7 +223,7 @@ where
     }
 
     fn settle(&mut self, finished: Result<(Key, Result<(), NotDone>), tokio::task::JoinError>) {
-        // A task that was aborted has its event given back by whoever aborted it.
+        // `finish` returns the events of the tasks that it aborts.
         let Ok((key, handled)) = finished else { return };
         let Some(EventInProgress { delivery, .. }) = self.in_progress.remove(&key) else { return };
         match handled {
@@ -257,7 +257,7 @@ where
         self.settling.push(settled.boxed());
     }
 
-    /// Asks for more time for whatever has had a good part of it, long before it is over.
+    /// Extends deliveries well before their acknowledgement timeout.
     fn extend(&mut self) {
         let now = Instant::now();
         let mut next_look = None;
@@ -303,7 +303,7 @@ where
     }
 }
 
-/// An event is extended at the second look after it came, at the latest: when half of its time is over.
+/// An event is extended by the second check after it arrived, when at most half of its timeout has passed.
 fn time_between_looks(delivery: &Delivery) -> Duration {
     (delivery.ack_timeout() / 4).min(LOOK_PAUSE_MAX)
 }
@@ -311,5 +311,5 @@ fn time_between_looks(delivery: &Delivery) -> Duration {
 fn panicked(panic: &(dyn std::any::Any + Send)) -> NotDone {
     let text = panic.downcast_ref::<&str>().copied();
     let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-    NotDone::retry(format!("the handler panicked: {}", text.unwrap_or("without a text")))
+    NotDone::retry(format!("the handler panicked: {}", text.unwrap_or("no message")))
 }

@@ -96,7 +96,7 @@ impl Served {
         }
     }
 
-    /// Waits until so much credit was given in all. Nothing may have to be settled before.
+    /// Waits until the total credit reaches the given number. No settlement may arrive first.
     pub async fn until_credit(&mut self, credit: u32) {
         while self.credit < credit {
             assert!(matches!(self.asked().await, Asked::Credit(_)));
@@ -104,7 +104,7 @@ impl Served {
         assert_eq!(self.credit, credit);
     }
 
-    /// Confirms the next verdicts, of so many deliveries in all. Gives them by number, in order of the numbers.
+    /// Confirms verdicts for the given number of deliveries, and returns them sorted by event number.
     pub async fn settle(&mut self, count: usize) -> Vec<(i64, Verdict)> {
         let mut settled = Vec::new();
         while settled.len() < count {

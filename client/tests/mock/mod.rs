@@ -42,7 +42,7 @@ pub enum Reply {
     WriteAndBreak,
     Refuse(ApiError),
     Silence,
-    /// So many saves are collected and then answered, the last one first.
+    /// Collects this many saves, then answers them in reverse order.
     Collect(usize),
 }
 
