@@ -25,7 +25,7 @@ pub struct ClusterOptions {
     pub program: PathBuf,
     /// Where data directories and logs go; one subdirectory per node.
     pub directory: PathBuf,
-    /// Nodes, from 1.
+    /// The number of nodes; their ids start at 1.
     pub nodes: u64,
     /// More arguments for `tidemark server`, for example `--engine sqlite`.
     pub arguments: Vec<String>,
@@ -36,8 +36,8 @@ pub struct ClusterOptions {
 pub struct Host {
     /// Where the others and clients reach it.
     pub address: IpAddr,
-    /// What starts a program there, given as its last arguments: a program and its own arguments. It must become that program,
-    /// so that signals reach it. Nothing: the program is started as it is.
+    /// A command and its arguments that start the server on this host; the server's command line is appended. The
+    /// launcher must `exec` the server, so that signals reach it. Empty: the server starts directly.
     pub launcher: Vec<String>,
 }
 
@@ -48,9 +48,9 @@ impl Default for Host {
 }
 
 struct NodeProcess {
-    /// It was not there in the beginning.
+    /// The node joins later and is not an initial member.
     joins: bool,
-    /// Another one than the others run.
+    /// Overrides the cluster's binary for this node.
     program: Option<PathBuf>,
     host: Host,
     client_port: u16,
@@ -81,7 +81,7 @@ impl NodeProcess {
 pub struct Cluster {
     options: ClusterOptions,
     nodes: BTreeMap<u64, NodeProcess>,
-    /// As every founder is told at each start, whoever has left since.
+    /// The value of `--initial-members`. It stays the same at every start, even after a founder has left.
     initial_members: Option<String>,
     last_id: u64,
 }
@@ -99,7 +99,7 @@ impl Cluster {
         Ok(Self { nodes, initial_members: None, last_id: options.nodes, options })
     }
 
-    /// Another node, which joins the others when it is started, and its id: members give ids in order.
+    /// Adds a node that joins the others when it starts, and returns its id: the cluster assigns ids in order.
     pub fn add(&mut self, host: Host) -> Result<u64, ProcessError> {
         let ports = free_ports(2).ok_or(ProcessError::NoPort)?;
         self.last_id += 1;
@@ -108,12 +108,12 @@ impl Cluster {
         Ok(self.last_id)
     }
 
-    /// Members have given ids away up to this one.
+    /// Records that the cluster has assigned all ids up to this one.
     pub fn skip_ids_to(&mut self, id: u64) {
         self.last_id = self.last_id.max(id);
     }
 
-    /// Kills a node that is no member any more, and forgets it.
+    /// Kills a node that is no longer a member, and forgets it.
     pub async fn remove(&mut self, id: u64) -> Result<(), ProcessError> {
         self.kill(id).await?;
         self.nodes.remove(&id);
@@ -130,7 +130,7 @@ impl Cluster {
         self.node_mut(id).host = host;
     }
 
-    /// The flags of a node that say where its data is, whose it is and of what kind; `tidemark restore` takes them, too.
+    /// The flags for a node's data directory, identity and engine; `tidemark restore` takes them too.
     pub fn data_flags(&mut self, id: u64) -> Vec<String> {
         let node = self.node(id);
         let mut flags = vec![format!("--data-dir={}", self.data_dir(id).display())];
@@ -273,7 +273,7 @@ impl Cluster {
         self.nodes.keys().map(|id| self.client_address(*id)).collect()
     }
 
-    /// Where a node has its data. The node makes the directory, if nobody has before.
+    /// The data directory of a node. The node creates it if it is missing.
     pub fn data_dir(&self, id: u64) -> PathBuf {
         self.options.directory.join(format!("node-{id}"))
     }

@@ -10,9 +10,9 @@ pub enum ProcessError {
     /// A directory or file could not be prepared.
     #[error("cannot prepare {}: {source}", path.display())]
     Prepare {
-        /// What.
+        /// The directory or file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -21,7 +21,7 @@ pub enum ProcessError {
     Spawn {
         /// The program.
         program: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -30,7 +30,7 @@ pub enum ProcessError {
     Stop {
         /// The node.
         id: u64,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -42,7 +42,7 @@ pub enum ProcessError {
     Ended {
         /// The node.
         id: u64,
-        /// How.
+        /// Its exit status.
         status: ExitStatus,
         /// The end of its log.
         log: String,
@@ -52,7 +52,7 @@ pub enum ProcessError {
     Silent {
         /// The node.
         id: u64,
-        /// How long it was waited for.
+        /// How long the caller waited.
         seconds: u64,
         /// The end of its log.
         log: String,
@@ -60,7 +60,7 @@ pub enum ProcessError {
     /// No leader was elected in time.
     #[error("the nodes elected no leader within {seconds} s")]
     NoLeader {
-        /// How long it was waited for.
+        /// How long the caller waited.
         seconds: u64,
     },
 }

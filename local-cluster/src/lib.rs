@@ -1,4 +1,4 @@
-//! Server processes on loopback, started, killed and restarted by their parent.
+//! Starts, kills and restarts `tidemark` servers as child processes on one machine.
 //!
 //! Used by `demo` and `bench` and by tests that break things. **Invariant**: no server outlives its parent. Each
 //! child is killed when its handle is dropped, and ends by itself when its standard input closes, which happens

@@ -12,7 +12,7 @@ use crate::error::ProcessError;
 pub enum Keep {
     /// It is removed at the end.
     Remove,
-    /// It stays for a look.
+    /// It stays for inspection.
     Keep,
 }
 

@@ -14,7 +14,7 @@ use crate::error::ProcessError;
 
 const POLL: Duration = Duration::from_millis(20);
 
-/// One question to a node that may be dead.
+/// The timeout of one request to a node that may be dead.
 const ASK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Lines of a log that an error shows.
