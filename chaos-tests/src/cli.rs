@@ -26,7 +26,7 @@ struct Cli {
 enum Command {
     /// Simulates clusters, each in one thread, once per seed.
     Sim(simulation::sweep::Args),
-    /// Gets nodes that hold leases into trouble, in simulated time: whoever takes over must be alone.
+    /// Disrupts lease holders in simulated time, and checks that a lease never has two holders.
     Leases(simulation::leases::Args),
     /// Kills real processes under load, one after another.
     KillLoop(kill_loop::Args),
@@ -38,7 +38,7 @@ enum Command {
     Run(run::Args),
     /// Lets many clients decide on the same facts at once, on real processes: exactly one may win each time.
     Racers(racers::Args),
-    /// Interrupts the node that provisions and removes boundaries, in the middle of that.
+    /// Interrupts a node while it provisions or removes a boundary.
     Catalog(catalog::Args),
     /// Creates thousands of boundaries, and measures what they cost and what the removal of a large one holds up.
     Boundaries(boundaries::Args),

@@ -1,4 +1,5 @@
-//! Whether operations that overlapped could have happened one after the other, each between its beginning and its end.
+//! Checks linearizability: whether overlapping operations could have happened one after another, each between its start
+//! and its end.
 //!
 //! The search of Wing and Gong (Testing and Verifying Concurrent Objects, 1993) with the improvement of Lowe (Testing for
 //! Linearizability, 2017): the same operations are never tried again in the same state of the object.
@@ -13,7 +14,7 @@ pub trait Object {
     /// An operation together with its answer.
     type Operation;
 
-    /// The state behind the operation; nothing: in this state there is no such answer.
+    /// The state after the operation; `None` if this answer is impossible in this state.
     fn apply(state: &Self::State, operation: &Self::Operation) -> Option<Self::State>;
 }
 
@@ -22,7 +23,7 @@ pub trait Object {
 pub struct Call<O> {
     /// It has no effect before this.
     pub began: Duration,
-    /// It has its effect by then; nothing: nobody knows, and it may have none.
+    /// It has taken effect by then; `None`: the outcome is unknown, and it may have no effect.
     pub ended: Option<Duration>,
     /// What was asked and answered.
     pub operation: O,
@@ -111,7 +112,7 @@ impl<'c, T: Object> Search<'c, T> {
                     self.flip(call);
                 }
                 self.at = self.next[self.at];
-                // Behind the last moment everything that ended would have happened.
+                // After the last moment everything that ended would have happened.
                 debug_assert!(self.at != 0, "a call that ended is still to happen");
                 Ok(())
             }
@@ -140,7 +141,7 @@ impl<'c, T: Object> Search<'c, T> {
         self.at = self.next[0];
     }
 
-    /// Goes on behind the call that happened last, as if it had not; nothing if there is none.
+    /// Undoes the call that happened last and continues after it; `None` if there is none.
     fn take_back(&mut self) -> Option<()> {
         let (place, before) = self.order.pop()?;
         let Moment::Begins(call) = self.moments[place - 1] else { unreachable!("only beginnings are taken") };
@@ -175,7 +176,7 @@ mod tests {
 
     use super::*;
 
-    /// A number that is read, written, and exchanged if it is what somebody expects.
+    /// A register with read, write and compare-and-swap.
     struct Register;
 
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -224,7 +225,7 @@ mod tests {
             let calls = [call(0, 10, Write(1)), call(5, 15, Write(2)), call(20, 30, Read(last))];
             assert_eq!(verdict(&calls), Ok(()), "{last}");
         }
-        // Nobody knows of the write, but somebody has seen it, and somebody before him has not.
+        // The write's outcome is unknown; one reader sees it, and an earlier reader does not.
         let unknown = [call(0, None, Write(1)), call(10, 20, Read(0)), call(30, 40, Read(1))];
         assert_eq!(verdict(&unknown), Ok(()));
         assert_eq!(verdict(&unknown[..2]), Ok(()), "it may never happen");

@@ -1,4 +1,4 @@
-//! The disk that loses power, as processes see it: mounted.
+//! Tests the disk that loses power through a real mount.
 
 #![expect(clippy::print_stderr, reason = "why nothing was tested")]
 

@@ -1,4 +1,4 @@
-//! The judge of streams finds a relay that goes on where it should not.
+//! The stream check detects a relay that resumes at the wrong position.
 #![cfg(feature = "seeded-faults")]
 
 use std::{path::PathBuf, time::Duration};

@@ -1,6 +1,6 @@
 //! The invariants find every rule of the write path that is broken on purpose, and say which promise it broke.
 //!
-//! What takes a context about events with a delay or a lifetime, or their removal, is shown by `seeded_faults` among the
+//! Faults that need a context about delayed or expiring events, or their removal, are covered by the `seeded_faults`
 //! tests of `state-machine`.
 #![cfg(feature = "seeded-faults")]
 

@@ -167,6 +167,8 @@ fn a_leader_with_a_wrong_clock_hands_over_as_soon_as_others_can_tell() {
     }
 }
 
+/// A leader that was cut off kept its clients waiting until the network was repaired, and the other nodes kept waiting
+/// for its answers to the saves that they had forwarded, even after it was replaced.
 #[test]
 fn a_leader_that_nobody_follows_sends_its_clients_away() {
     for seed in 0..5 {
@@ -186,6 +188,7 @@ fn a_leader_that_nobody_follows_sends_its_clients_away() {
     }
 }
 
+/// A leader whose disk was full kept its clients waiting and took ten seconds to stop.
 #[test]
 fn a_leader_whose_disk_is_full_makes_way_for_another() {
     for seed in 0..5 {
@@ -201,6 +204,8 @@ fn far_off(info: &GetClusterInfoResponse) -> Vec<u64> {
     off.map(|member| member.node_id).collect()
 }
 
+/// A node that joined or returned under load could receive snapshots forever: by the time it had installed one, the
+/// leader had purged the entries after it.
 #[test]
 fn a_snapshot_that_takes_long_is_sent_once_although_saves_go_on() {
     assert_eq!(simulation::slow_snapshot(0).unwrap(), 1);

@@ -1,10 +1,10 @@
-//! The calls that a disk gets, of which one can be made to fail.
+//! Counts the system calls that a disk receives, and makes a chosen one fail.
 
 use std::collections::BTreeMap;
 
 use fuser::Errno;
 
-/// Files that come and go have numbers of at least so many digits, which may be hexadecimal.
+/// Numbered files have at least this many digits, possibly hexadecimal.
 const NUMBER_DIGITS_MIN: usize = 6;
 
 /// What a process asks of a file or a directory.

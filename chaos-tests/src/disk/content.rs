@@ -6,7 +6,7 @@ const PAGE_BYTES: usize = 4_096;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Content {
-    /// Pages that are not here are zero. **Invariant**: so is everything behind the length.
+    /// Missing pages are zero. **Invariant**: so are all bytes after the end of the file.
     pages: BTreeMap<usize, Arc<[u8; PAGE_BYTES]>>,
     length: usize,
 }

@@ -43,7 +43,7 @@ impl Part {
         match self {
             Self::Length(length) => content.set_length(*length),
             Self::Sector { number, bytes } => {
-                // Data behind a length that did not survive cannot be reached.
+                // Data beyond the surviving length is unreachable.
                 let offset = number * SECTOR_BYTES;
                 let reachable = content.length().saturating_sub(offset).min(bytes.len());
                 content.write_within(offset, &bytes[..reachable]);
@@ -111,7 +111,7 @@ impl File {
     pub(super) fn lose_power(&mut self, random: &mut SmallRng) {
         let parts = self.parts();
         let survivors = Survivors::choose(random, parts.len());
-        // A length that is lost takes the data behind it with it, so in half of the cuts all lengths survive.
+        // Losing a length also loses the data that it added, so in half of the cuts all lengths survive.
         let keeps_lengths = random.random_bool(0.5);
         for (place, part) in parts.iter().enumerate() {
             if survivors.include(random, place) || keeps_lengths && matches!(part, Part::Length(_)) {
@@ -144,7 +144,7 @@ impl File {
         parts
     }
 
-    /// Changes one bit, as a disk does that decays. Nothing happens behind the end.
+    /// Flips one bit, as a decaying disk does. Does nothing past the end of the file.
     pub(super) fn flip_bit(&mut self, byte: usize, bit: u8) {
         for content in [&mut self.current, &mut self.durable] {
             let flipped: Vec<u8> = content.read(byte, 1).iter().map(|byte| byte ^ (1 << bit)).collect();

@@ -34,7 +34,7 @@ const DEVICE: &str = "/dev/fuse";
 /// Requests of different files do not wait for each other's syncs.
 const THREADS: usize = 4;
 
-/// How long a sync takes: with a common disk in a server, about so long.
+/// The duration of a sync, typical of a server disk.
 const SYNC_TAKES: Duration = Duration::from_millis(1);
 
 /// Why a disk could not be mounted.
@@ -48,7 +48,7 @@ pub enum MountError {
     Mount {
         /// Where.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -57,7 +57,7 @@ pub enum MountError {
     Unmount {
         /// Where.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -119,7 +119,7 @@ impl MountedDisk {
     ///
     /// When it is still in use, or cannot be mounted again.
     pub fn lose_power(&mut self) -> Result<(), MountError> {
-        // What the kernel still has of it, it may write now, in vain; and it must not remember it afterwards.
+        // Writes from the kernel's cache must fail now, and the cache must not survive the cut.
         self.disk().fail();
         if let Some(session) = self.session.take() {
             let unmounted = session.umount_and_join();

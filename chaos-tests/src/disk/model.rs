@@ -29,7 +29,7 @@ pub struct Disk {
     next: u64,
     capacity_bytes: u64,
     fails: bool,
-    /// None unless somebody watches.
+    /// None until `watch` is called.
     calls: Option<Calls>,
 }
 

@@ -1,4 +1,4 @@
-//! What directories say. A name is durable only when its directory was synced.
+//! Directory entries. A name is durable only after its directory was synced.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,4 +1,4 @@
-//! Answers what the kernel asks about a mounted disk.
+//! Serves the kernel's FUSE requests for a mounted disk.
 
 use std::{
     collections::BTreeMap,
@@ -19,7 +19,7 @@ use super::{
     model::{Attributes, Disk, Kind},
 };
 
-/// The kernel may remember names and attributes: nobody else changes them.
+/// The kernel may cache names and attributes: every change goes through it.
 const REMEMBERED: Duration = Duration::from_secs(3_600);
 
 const BLOCK_BYTES: u32 = 4_096;

@@ -28,9 +28,9 @@ pub struct Consumed {
 pub enum Handled {
     /// It got an event.
     Delivered(Delivered),
-    /// It said what became of one.
+    /// It settled an event.
     Said(Said),
-    /// It is gone, and so is what it had in hand.
+    /// It disconnected and lost its unsettled events.
     Left {
         /// Which of all streams is over.
         stream: u64,
@@ -57,14 +57,14 @@ pub struct Delivered {
 }
 
 impl Delivered {
-    /// Whether it must know of what somebody on `stream` knew at that time. A stream begins behind a read barrier, and brings
-    /// things in their order.
+    /// Whether this delivery must reflect what the consumer on `stream` knew at time `at`. A stream starts after a read
+    /// barrier and delivers in order.
     pub fn is_behind(&self, stream: u64, at: Duration) -> bool {
         self.stream == stream || self.asked > at
     }
 }
 
-/// What a consumer said of an event that it got.
+/// A settlement that a consumer sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Said {
     /// On which of all streams of the group.
@@ -77,13 +77,13 @@ pub struct Said {
     pub word: Word,
     /// When it said so.
     pub at: Duration,
-    /// What it was told; nothing: nobody knows whether it counts.
+    /// The answer; `None` if the outcome is unknown.
     pub answer: Option<Answer>,
     /// When the answer was there, or the stream over.
     pub ended: Duration,
 }
 
-/// What became of an event in the hands of a consumer.
+/// A consumer's verdict on an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Word {
     /// It is done with.
@@ -94,13 +94,13 @@ pub enum Word {
     Park,
 }
 
-/// What the group made of that.
+/// The group's answer to a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// It is as the consumer said, or was settled before.
     Done,
     /// The attempt was the last one.
     Parked,
-    /// The event is somebody else's by now, or in another attempt.
+    /// The event has moved on to another consumer or another attempt.
     Stale,
 }

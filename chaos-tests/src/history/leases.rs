@@ -23,7 +23,7 @@ pub struct LeaseStep {
     pub change: LeaseChange,
 }
 
-/// What it was.
+/// A change that affects when the lease expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseChange {
     /// A leadership began. Before its first entry, the time that leases run by stands still.
@@ -39,7 +39,7 @@ pub enum LeaseChange {
     Runs {
         /// Whose it is.
         node: u64,
-        /// Of the grant.
+        /// The epoch of the grant.
         epoch: u64,
         /// How long it runs from each renewal.
         duration: Duration,
@@ -48,27 +48,27 @@ pub enum LeaseChange {
     },
     /// It was given back before it ended.
     GivenBack {
-        /// Of the grant.
+        /// The epoch of the grant.
         epoch: u64,
     },
 }
 
-/// What somebody who contends for a lease did, and was told.
+/// One request of a contender for a lease, and its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Contended {
-    /// Who.
+    /// The contender.
     pub holder: u64,
     /// How long the lease runs.
     pub duration: Duration,
     /// When it was asked for.
     pub began: Duration,
-    /// When the answer was there; nothing: there was none, and nobody knows whether it was done.
+    /// When the answer arrived; `None` if there was none and the outcome is unknown.
     pub ended: Option<Duration>,
-    /// That.
+    /// The answer.
     pub answer: LeaseAnswer,
 }
 
-/// What became of a request about a lease.
+/// The result of a lease request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseAnswer {
     /// It is granted under this epoch.
@@ -76,26 +76,26 @@ pub enum LeaseAnswer {
         /// A later grant has a larger one.
         epoch: u64,
     },
-    /// It is granted, unless somebody else has it: there was no answer.
+    /// No answer arrived: the lease may be granted, unless another contender holds it.
     MayBeGranted,
-    /// Somebody else has it.
+    /// Another contender holds it.
     Held {
         /// Of that grant.
         epoch: u64,
     },
     /// It runs anew.
     Renewed {
-        /// Of the grant.
+        /// The epoch of the grant.
         epoch: u64,
     },
     /// It was given back.
     Released {
-        /// Of the grant.
+        /// The epoch of the grant.
         epoch: u64,
     },
     /// It was to be renewed or given back, and was not held any more.
     Lost {
-        /// Of the grant.
+        /// The epoch of the grant.
         epoch: u64,
     },
 }

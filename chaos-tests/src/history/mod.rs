@@ -1,4 +1,4 @@
-//! What clients did and saw: the material of every invariant.
+//! The record of what clients did and saw. Every invariant is checked against it.
 //!
 //! Times are since the start of the run, on one clock that all clients share.
 
@@ -41,9 +41,9 @@ pub struct History {
     pub finals: Vec<FinalState>,
     /// Who believed to hold the lease of the duty, in the order of time.
     pub held: Vec<Held>,
-    /// What became of the lease of the duty, in the order of time; in a run that watches it.
+    /// The changes of the duty's lease, in time order, if the run watches it.
     pub lease: Vec<LeaseStep>,
-    /// What became of another lease, which has no duty, in the order in which it ended.
+    /// The requests for a second lease, which has no duty, in the order in which they ended.
     pub contended: Vec<Contended>,
     /// Everything that the duty has written, at the end.
     pub duties: Vec<SeenEvent>,

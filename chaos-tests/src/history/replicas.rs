@@ -7,7 +7,7 @@ use super::events::SeenEvent;
 pub struct ClockSeen {
     /// The node.
     pub node: u64,
-    /// By how many milliseconds it was ahead of the true time; negative: behind.
+    /// Its offset from the true time in milliseconds; negative if it lagged.
     pub ahead_ms: i64,
 }
 
@@ -22,7 +22,7 @@ pub struct FinalState {
     pub digest: Vec<u8>,
 }
 
-/// A leadership that somebody observed.
+/// A leadership that the harness observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Election {
     /// The term.

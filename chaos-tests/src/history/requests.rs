@@ -16,7 +16,7 @@ pub enum Outcome {
     },
     /// It was refused: nothing of it was written.
     Rejected {
-        /// Why.
+        /// The cause.
         why: String,
     },
     /// It was refused because an observation did not hold: nothing of it was written, by no attempt.

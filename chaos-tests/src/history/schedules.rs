@@ -13,10 +13,10 @@ pub enum Planned {
         delay_ms: u64,
         /// How long it is to be visible; nothing: for ever.
         ttl_ms: Option<u64>,
-        /// Where it will be; nothing: nobody knows whether it was saved.
+        /// Its future position; `None` if the outcome of the save is unknown.
         position: Option<Position>,
     },
-    /// That it was taken back was acknowledged.
+    /// Its cancellation was acknowledged.
     Cancelled {
         /// Its label.
         event_id: String,
@@ -51,6 +51,6 @@ pub struct Shown {
     pub position: Position,
     /// When it was saved, by the replicated clock.
     pub appended_ms: u64,
-    /// From when on nobody sees it.
+    /// When it expires.
     pub expires_at_ms: Option<u64>,
 }

@@ -24,7 +24,7 @@ pub enum Told {
         asked: Duration,
         /// Its first look has everything acknowledged before that.
         is_fresh: bool,
-        /// It begins behind this; nothing: at the latest match.
+        /// It starts after this position; `None`: at the latest match.
         after: Option<Position>,
         /// That is what the store keeps for the subscriber.
         is_resumed: bool,

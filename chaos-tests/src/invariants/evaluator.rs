@@ -1,4 +1,4 @@
-//! What queries mean, written down once more: nothing here comes from the store.
+//! A second evaluator of queries, which shares no code with the store.
 
 use tidemark_storage::Position;
 

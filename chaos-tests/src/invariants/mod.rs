@@ -1,4 +1,5 @@
-//! What must hold whatever breaks: one file per invariant, each a pure function of the history.
+//! The guarantees that must hold under every fault: one folder per subject, one file per invariant, each a pure
+//! function of the history.
 
 mod catalog;
 mod consensus;

@@ -1,5 +1,5 @@
-//! Thousands of boundaries: how fast they are made, what they cost, how long a start takes with them, and what the removal
-//! of a large one holds up.
+//! `chaos boundaries`: measures how fast thousands of boundaries are created, what they cost, how long a start takes
+//! with them, and how much the removal of a large one delays saves.
 
 mod measures;
 mod stalls;
@@ -37,7 +37,7 @@ const STOP_PATIENCE: Duration = Duration::from_secs(30);
 /// Before a look at memory: threads that had to do with a start end after ten seconds, and give back what they had.
 const REST: Duration = Duration::from_secs(15);
 
-/// So long nobody does anything, and processor time is measured.
+/// How long processor time is measured on the idle cluster.
 const IDLE: Duration = Duration::from_secs(10);
 
 /// Between two looks at all boundaries.

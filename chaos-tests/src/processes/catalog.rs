@@ -1,8 +1,8 @@
-//! Interrupts the holder of the duty that provisions and removes boundaries, in the middle of that.
+//! `chaos catalog`: interrupts a node while it provisions or removes a boundary.
 //!
-//! Even rounds create a boundary, odd ones delete one that holds events. The node with the duty is killed or paused at a
-//! moment within the change. Whoever takes over must finish what was begun, once: the catalog's own history tells. A node
-//! that was paused wakes up with the belief that it still has the duty; what it sends then must have no effect.
+//! Even rounds create a boundary, odd ones delete one that holds events. The node with the duty is killed or paused at
+//! a moment within the change. The next holder must finish the change exactly once, which the catalog's events show. A
+//! node that was paused wakes up with the belief that it still has the duty; what it sends then must have no effect.
 
 mod audit;
 mod probes;
@@ -37,19 +37,19 @@ const NODES: u64 = 3;
 /// How long nodes may take to start, and everything else that must happen.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Leases run so long: a round must not wait for long until the duty is taken over.
+/// The lease duration: short, so that another node takes the duty over quickly.
 const LEASE_MS: &str = "1000";
 
-/// And are renewed so often.
+/// The interval between renewals.
 const RENEW_MS: &str = "250";
 
-/// A holder that is to be interrupted has had the lease for so long.
+/// A holder has had the lease for at least this long before it is interrupted.
 const SETTLED_MS: u64 = 300;
 
 /// The interruption comes within this time of the change.
 const MOMENT_MAX: Duration = Duration::from_millis(60);
 
-/// For so long an interrupted node is away: longer than a lease runs.
+/// How long an interrupted node is away: longer than a lease.
 const ABSENCE: Duration = Duration::from_millis(2_500);
 
 /// One attempt at one node, which may be paused.
@@ -217,7 +217,7 @@ impl CatalogLoop {
             interrupt(&mut self.cluster, held.node_id, self.args.interrupt, moment)
         );
         let (times, interrupted) = (times?, interrupted?);
-        let (next, taken_at) = taken.await.expect("it does not panic, and nobody aborts it")?;
+        let (next, taken_at) = taken.await.expect("it does not panic and is never aborted")?;
         let problems = self.judge(&name, change, times, probes).await?;
         let finished = self.finished_by(&name, held.epoch).await?;
         self.report.problems.extend(problems.into_iter().map(|problem| format!("round {round}: {problem}")));
@@ -334,7 +334,7 @@ async fn fill(client: &Client, name: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// The lease of the duty, once somebody has had it for a while.
+/// The lease of the duty, once a node has held it for a while.
 async fn holder(client: &Client) -> Result<v1::Lease, Error> {
     let began = Instant::now();
     while began.elapsed() < PATIENCE {

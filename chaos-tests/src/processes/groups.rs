@@ -1,5 +1,5 @@
-//! Consumer groups on real processes: whether every event is settled once while everything fails, how many are settled, and
-//! whether groups disturb each other.
+//! `chaos groups`: checks on real processes whether every event is settled once while everything fails, how many are
+//! settled, and whether groups disturb each other.
 
 mod consumers;
 mod isolation;
@@ -43,7 +43,7 @@ pub struct Args {
     /// Events that are settled while throughput is measured.
     #[arg(long, default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(10_000..))]
     counted: u64,
-    /// For so long the latency of a group is measured, alone and then beside others that misbehave.
+    /// Seconds to measure a group's latency, first alone and then beside groups that misbehave.
     #[arg(long, default_value_t = 20, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(5..))]
     seconds: u64,
     /// Chooses which events fail and when consumers leave; drawn if not given.
@@ -96,7 +96,7 @@ async fn fill_numbered(client: &Client, first: u64, events: u64) -> Result<(), E
     Ok(())
 }
 
-/// Creates a group that gets the events behind a position, or those that are still to come.
+/// Creates a group that starts after a position, or with new events.
 async fn create_group(
     client: &Client,
     definition: v1::GroupDefinition,

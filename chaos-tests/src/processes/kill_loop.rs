@@ -1,4 +1,4 @@
-//! Kills one node after the other with SIGKILL, under load, and measures how long it takes until all is well again.
+//! `chaos kill-loop`: kills one node after another with SIGKILL, under load, and measures the time to recover.
 
 mod report;
 
@@ -52,10 +52,10 @@ pub struct Args {
     /// Concurrent saves.
     #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u64).range(1..=4096))]
     writers: u64,
-    /// Everything is read back after so many rounds, and at the end.
+    /// Reads everything back each time this many rounds have passed, and at the end.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
     verify_every: u64,
-    /// Whether a slow return is a problem. On a machine that does other work at the same time it says nothing.
+    /// Whether a slow recovery fails the run. Times mean little on a busy machine.
     #[arg(long, value_enum, default_value_t = TimeLimits::Enforce)]
     time_limits: TimeLimits,
     /// Chooses nodes and moments; drawn if not given.

@@ -1,4 +1,7 @@
-//! Real processes on loopback, under load, that are killed and started again.
+//! Tests on real server processes: one module per command of `chaos`.
+//!
+//! The commands share `servers` (starts clusters), `nodes` (connects workloads), `process` (signals and `/proc`),
+//! `machine` (disks and clocks), `writers` (load), `measure` and `verify` (reads everything back).
 
 pub mod boundaries;
 pub mod catalog;
@@ -54,7 +57,7 @@ pub enum Error {
     /// The log of a node that was ended could not be read.
     #[error("look at a log: {0}")]
     Log(#[source] tidemark_raft::log::Error),
-    /// NATS, or what stands in front of it, could not be run.
+    /// NATS or its proxy could not be run.
     #[error("run nats-server: {0}")]
     Nats(#[source] std::io::Error),
     /// Hosts for the nodes could not be made, or messages not be dropped.
@@ -63,7 +66,7 @@ pub enum Error {
     /// Nodes cannot have disks that lose power.
     #[error(transparent)]
     Disk(#[from] MountError),
-    /// A full disk looks like something else.
+    /// A node with a full disk exited with the wrong status.
     #[error("node {id}, whose disk is full, ended with {status}")]
     FullDisk {
         /// The node.
@@ -71,7 +74,7 @@ pub enum Error {
         /// How it ended.
         status: ExitStatus,
     },
-    /// No process can have another clock.
+    /// The library that shifts a process's clock could not be compiled.
     #[error("compile what gives a process another clock: {0}")]
     Clock(#[source] std::io::Error),
     /// The report could not be written.
@@ -79,7 +82,7 @@ pub enum Error {
     Report {
         /// The directory.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: std::io::Error,
     },
@@ -91,12 +94,12 @@ pub enum Error {
         /// What it wrote to standard error, or why it could not be run.
         said: String,
     },
-    /// Something that has to come stays away.
+    /// A wait timed out.
     #[error("{what} did not happen within {} s", patience.as_secs())]
     Late {
-        /// What.
+        /// What was waited for.
         what: String,
-        /// How long it was waited for.
+        /// How long the caller waited.
         patience: Duration,
     },
 }

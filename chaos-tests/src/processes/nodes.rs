@@ -23,7 +23,7 @@ use crate::{
 /// A node that does not accept a connection within this time is down, for a client.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A connection that carries nothing for so long is gone.
+/// A connection that is silent for this long counts as broken.
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 
 /// The nodes of one cluster, by their places: members come and go. Clones are the same nodes.
@@ -51,7 +51,7 @@ impl Processes {
         self.channels.write().retain(|(node, _)| *node != id);
     }
 
-    /// Somebody else may be at the last place by now, or nobody.
+    /// Members change, so the last place may hold another node by now, or none.
     fn channel(&self, place: u64) -> Channel {
         let channels = self.channels.read();
         let place = usize::try_from(place - 1).expect("there are few nodes");

@@ -1,4 +1,5 @@
-//! Cuts the power of all nodes at once, under load, again and again. Everything acknowledged must be there afterwards.
+//! `chaos power`: cuts the power of all nodes at once, under load, again and again. Everything acknowledged must be
+//! there afterwards.
 
 use std::{process::ExitCode, time::Duration};
 
@@ -32,7 +33,7 @@ pub struct Args {
     /// Concurrent saves.
     #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u64).range(1..=4096))]
     writers: u64,
-    /// Everything is read back after so many rounds, and at the end.
+    /// Reads everything back each time this many rounds have passed, and at the end.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     verify_every: u64,
     /// Chooses moments, and what survives of unsynced writes; drawn if not given.

@@ -1,4 +1,4 @@
-//! A running server as Linux sees it: paused, continued, and measured.
+//! Pauses, resumes and measures a running server through signals and `/proc`.
 
 use std::{
     fs, io,
@@ -12,7 +12,7 @@ use tokio::process::Command;
 /// Ticks per second of the times in `/proc`; the same on every architecture that Linux runs on here.
 const TICKS_PER_SECOND: u64 = 100;
 
-/// Where the times are behind the command's name in `/proc/PID/stat`; see proc(5), fields 14 and 15.
+/// Where the times are after the command's name in `/proc/PID/stat`; see proc(5), fields 14 and 15.
 const USER_TIME: usize = 11;
 
 /// Why a process could not be paused or measured.
@@ -28,7 +28,7 @@ pub enum LookError {
         signal: &'static str,
         /// Of the process.
         pid: u32,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -47,7 +47,7 @@ pub enum LookError {
     Read {
         /// Which.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },

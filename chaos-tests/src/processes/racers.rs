@@ -1,4 +1,4 @@
-//! Many clients decide on the same facts at once: in each round exactly one of them may win.
+//! `chaos racers`: many clients decide on the same facts at once. In each round exactly one of them may win.
 //!
 //! Every round has a context of its own that nothing matches yet. All clients save at once with that observation, and
 //! each save makes it untrue for the others. So one is accepted, every other one is told of the winner's event, and
@@ -53,7 +53,7 @@ enum Kind {
     TypeOnly,
     /// Half observe the type, half the key of the same events.
     TypeAgainstKey,
-    /// They observe two queries, one of which nobody makes untrue.
+    /// They observe two queries, one of which no save changes.
     TwoObservations,
     /// One connection sends all of them at once, so that they share entries of the log.
     OneBatch,

@@ -1,5 +1,5 @@
-//! How a cluster gets well again, on real processes: nodes that need a snapshot, that are replaced, whose disk is full, and a
-//! new cluster from a backup.
+//! `chaos recovery`: measures how a cluster recovers when a node needs a snapshot, is replaced or has a full disk, and
+//! when it is restored from a backup.
 
 mod backup;
 mod disk_full;
@@ -55,8 +55,7 @@ pub struct Args {
     /// Events that are stored before, 256 bytes of data each.
     #[arg(long, default_value_t = 1_000_898, value_parser = clap::value_parser!(u64).range(50_000..))]
     events: u64,
-    /// Whether times and rates that miss their limits are problems. On a machine that does other work at the same time they
-    /// say nothing.
+    /// Whether times and rates that miss their limits fail the run. They mean little on a busy machine.
     #[arg(long, value_enum, default_value_t = TimeLimits::Enforce)]
     time_limits: TimeLimits,
     #[command(flatten)]
@@ -102,14 +101,15 @@ async fn run(args: &Args) -> Result<Vec<String>, Error> {
     Ok(problems)
 }
 
-/// An event with so many times 64 characters that occur nowhere else, and which neither engine nor snapshot can compress away.
+/// An event with the given number of unique 64-character blocks, which neither the engine nor a snapshot can compress
+/// away.
 fn event(number: u64, hashes: u64) -> EventToSave {
     let text = |part: u64| blake3::hash(&(number * hashes + part).to_le_bytes()).to_hex().to_string();
     let text: String = (0..hashes).map(text).collect();
     EventToSave::new("Stored", format!("{{\"number\":{number},\"text\":\"{text}\"}}"))
 }
 
-/// Saves events, and waits until the leader's log is cut: whoever has none of it then needs a snapshot.
+/// Saves events and waits until the leader's log is purged, so that a node with an empty log needs a snapshot.
 async fn store(client: &Client, events: u64) -> Result<(), Error> {
     let save = |numbers: std::ops::Range<u64>| {
         SaveRequest::new(STORED).events(numbers.map(|number| event(number, 3)))
@@ -125,7 +125,7 @@ async fn store(client: &Client, events: u64) -> Result<(), Error> {
     Ok(())
 }
 
-/// Waits until it is so.
+/// Waits until the condition holds.
 async fn until(what: &str, is_so: impl AsyncFn() -> Result<bool, Error>) -> Result<(), Error> {
     let give_up = Instant::now() + PATIENCE;
     while !is_so().await? {
@@ -151,7 +151,7 @@ async fn until_member(
     .await
 }
 
-/// So few entries behind, a member is up to date while clients save.
+/// Under load, a member that lags by no more than this many entries is up to date.
 const LAG_ENTRIES: u64 = 64;
 
 /// Whether a member has what the leader has, but for the last moment.

@@ -1,5 +1,5 @@
-//! Relays under load, while nodes die or stand still and NATS is stopped, slowed and cut off: the stream must hold every
-//! event once, in order.
+//! `chaos relay`: runs relays under load, while nodes die or stand still and NATS is stopped, slowed and cut off: the
+//! stream must hold every event once, in order.
 
 mod hints;
 mod independence;
@@ -39,13 +39,13 @@ const BOUNDARY: &str = "relayed";
 /// The stream of that boundary.
 const STREAM: &str = "TIDEMARK_relayed";
 
-/// Leases run so long: a round must not wait for long until a relay is taken over.
+/// The lease duration: short, so that another node takes a relay over quickly.
 const LEASE_MS: &str = "1000";
 
-/// And are renewed so often.
+/// The interval between renewals.
 const RENEW_MS: &str = "250";
 
-/// Whoever is interrupted is away for so long: longer than a lease runs.
+/// How long an interruption lasts: longer than a lease.
 const ABSENCE: Duration = Duration::from_millis(2_000);
 
 /// Load between two interruptions, at most.

@@ -1,5 +1,5 @@
-//! Workloads on real processes while nemeses break them, in rounds: things break, everything is repaired, all clients come
-//! to an end, and what they saw is judged by the invariants of the simulation.
+//! `chaos run`: runs workloads on real processes under faults. Each round injects faults, repairs them, waits for the
+//! clients, and checks their history with the invariants of the simulation.
 
 mod fault_injector;
 mod hosts;
@@ -63,13 +63,13 @@ pub struct Args {
     /// What breaks; several, separated by commas, overlap.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "kill")]
     nemesis: Vec<Nemesis>,
-    /// New rounds begin for so many seconds. One takes about 30.
+    /// Starts new rounds for this many seconds. A round takes about 30.
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..))]
     time: u64,
     /// Nodes of the cluster.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(3..=9))]
     nodes: u64,
-    /// Whether a slow return of writes is a problem. On a machine that does other work at the same time it says nothing.
+    /// Whether a slow recovery of writes fails the run. Times mean little on a busy machine.
     #[arg(long, value_enum, default_value_t = servers::TimeLimits::Enforce)]
     time_limits: servers::TimeLimits,
     /// Chooses what clients do and what breaks when; drawn if not given.

@@ -1,4 +1,5 @@
-//! Events that happen later, and events that expire, on real processes: how late they are, and what very many of them cost.
+//! `chaos schedules`: measures how late scheduled events are, and what large numbers of scheduled or expiring events
+//! cost.
 
 mod clocks;
 mod expiry;
@@ -27,7 +28,7 @@ const SCHEDULED: &str = "scheduled";
 /// The boundary that others save to meanwhile.
 const STEADY: &str = "steady";
 
-/// Of so many events one is saved for a try, to see how long all of them will take.
+/// A trial saves one in this many events, to estimate how long all of them take.
 const TRIED: u64 = 20;
 
 /// What to do.
@@ -36,7 +37,7 @@ pub struct Args {
     /// The parts to run; all if none is named.
     #[arg(long = "part", value_enum, value_name = "PART")]
     parts: Vec<Part>,
-    /// For so long lateness is measured; a third of it each time when a leader is killed.
+    /// Seconds to measure lateness; a third of that in each case that kills a leader.
     #[arg(long, default_value_t = 60, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(3..))]
     seconds: u64,
     /// Events that come due per second.
@@ -124,8 +125,9 @@ fn until(moment_ms: i64) -> Duration {
     Duration::from_millis(u64::try_from(moment_ms - now_ms()).unwrap_or(0))
 }
 
-/// Saves `events` events that are made for one moment, and gives that moment. It is `rest` behind the last save, or more:
-/// how long the saves take is judged by a few that go elsewhere. `save` is given the boundary, the numbers and the moment.
+/// Saves `events` events that are made for one moment, and gives that moment. It is `rest` after the last save, or
+/// more: how long the saves take is judged by a few that go elsewhere. `save` is given the boundary, the numbers and
+/// the moment.
 async fn fill_for_a_moment(
     client: &Client,
     events: u64,

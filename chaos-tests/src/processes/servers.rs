@@ -1,4 +1,4 @@
-//! What commands have in common that run their parts one after another, each on fresh servers, and judge them in the end.
+//! Starts fresh servers and clients for the parts of a command, and reports the command's verdict.
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
@@ -10,7 +10,7 @@ use super::{Error, machine::command, program};
 /// How long anything may take.
 pub(super) const PATIENCE: Duration = Duration::from_secs(120);
 
-/// In front of every event.
+/// The position before every event.
 pub(super) const START: v1::Position = v1::Position { commit_position: 0, prepare_position: 0 };
 
 /// Which servers are started.

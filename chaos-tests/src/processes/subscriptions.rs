@@ -1,4 +1,4 @@
-//! Subscriptions on real processes: how fast they are, what they cost, and what they miss when nodes die.
+//! `chaos subscriptions`: measures how fast subscriptions are, what they cost, and what they miss when nodes die.
 
 mod failover;
 mod idle;
@@ -29,10 +29,10 @@ pub struct Args {
     /// Replays, of which the median counts.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
     replays: u64,
-    /// For so long a subscriber stops reading.
+    /// Seconds for which a subscriber stops reading.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     stall: u64,
-    /// For so long the latency is measured.
+    /// Seconds to measure latency.
     #[arg(long, default_value_t = 30, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
     /// Events per second of that load.

@@ -1,4 +1,5 @@
-//! Lets one system call of a server fail once, for each call that the server makes on each kind of file.
+//! `chaos syscalls`: makes one system call of a server fail once, for each call that the server makes on each kind of
+//! file.
 //!
 //! The server must go on, or end and say what is true. It must end after a failed sync. Every acknowledged event must be there after
 //! a power cut, whether or not the server ran again before it.
@@ -16,7 +17,7 @@ use super::{
 };
 use crate::disk::calls::{Action, Call, Failure};
 
-/// Of the syncs of one file in one phase, so many fail in turn: different code makes them.
+/// This many syncs of one file in one phase fail in turn, because different code makes them.
 const SYNCS_MAX: u64 = 4;
 
 /// Which calls fail.

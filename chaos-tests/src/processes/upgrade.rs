@@ -1,5 +1,5 @@
-//! Upgrades a cluster under load, one node after the other: forward, back, and forward again, stopped in order or killed, until
-//! its members agree on everything that the newer program can do.
+//! `chaos upgrade`: upgrades a cluster under load, one node after the other: forward, back, and forward again, stopped
+//! in order or killed, until its members agree on everything that the newer program can do.
 
 use std::{ops::Range, path::PathBuf, process::ExitCode, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Whether everything that was acknowledged is there, once, on every node.
+//! Checks that every node holds every acknowledged event exactly once.
 
 use std::time::Duration;
 

@@ -118,7 +118,7 @@ async fn simulate(seed: u64, wrong: Wrong) -> Result<(Run, v1::GetClusterInfoRes
 /// How long all nodes are down.
 const DOWN: Duration = Duration::from_secs(60);
 
-/// What became of a leader whose clock is wrong, and whose stamps are because nobody could tell.
+/// The result of replacing a leader that stamped with a wrong clock because no majority of clocks could correct it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Replaced {
     /// By how many milliseconds the replicated clock was ahead of the time while it led.
@@ -127,8 +127,8 @@ pub struct Replaced {
     pub after_ms: i64,
 }
 
-/// All nodes are down for a while, then two come back, and the one leads whose clock is ten minutes behind. When the third is
-/// there, another one is to lead.
+/// All nodes are down for a while. Two come back, and the one whose clock lags by ten minutes leads. When the third is
+/// back, another node must lead.
 ///
 /// # Errors
 ///

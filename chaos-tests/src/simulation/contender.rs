@@ -1,4 +1,5 @@
-//! Somebody who contends for a lease by bare requests: it acquires, renews in time or too late, gives back, or forgets about it.
+//! A client that contends for a lease with raw requests: it acquires, renews in time or too late, releases, or abandons
+//! the lease.
 
 use std::{sync::Arc, time::Duration};
 
@@ -98,7 +99,7 @@ impl Contender {
     }
 }
 
-/// What an answer says to somebody whose request was to have this effect.
+/// Interprets the answer to a request that was to have this effect.
 fn told(answer: &Answer, effect: LeaseAnswer) -> LeaseAnswer {
     let is_done = match answer {
         Answer::AcquireLease(AcquireLeaseOutcome::Granted(lease)) => {
@@ -109,7 +110,7 @@ fn told(answer: &Answer, effect: LeaseAnswer) -> LeaseAnswer {
         }
         Answer::RenewLeases(renewed) => renewed == &[true],
         Answer::ReleaseLease(released) => *released,
-        other => panic!("{other:?} is no answer to somebody who contends for a lease"),
+        other => panic!("{other:?} is not an answer to a lease request"),
     };
     match effect {
         LeaseAnswer::Renewed { epoch } | LeaseAnswer::Released { epoch } if !is_done => {

@@ -20,7 +20,7 @@ const EPOCH_MS: i64 = 1_750_000_000_000;
 #[derive(Clone, Debug)]
 pub struct SimulatedClock {
     start: Instant,
-    /// How far the wall clock is ahead; negative: behind.
+    /// The offset of the wall clock; negative if it lags.
     skew_ms: Arc<AtomicI64>,
     /// How much faster than time both clocks run, in parts per million.
     drift_ppm: i32,
@@ -32,7 +32,7 @@ impl SimulatedClock {
         Self { start: Instant::now(), skew_ms: Arc::new(AtomicI64::new(skew_ms)), drift_ppm }
     }
 
-    /// Sets the wall clock so far ahead of the true time.
+    /// Sets the offset of the wall clock from the true time.
     pub fn set(&self, skew_ms: i64) {
         self.skew_ms.store(skew_ms, Ordering::Relaxed);
     }

@@ -82,8 +82,8 @@ impl SimulatedExecutor {
         poll_fn(pass).await;
     }
 
-    /// Spawns tasks that a crash does not end: they fail by themselves when their disk does. Whoever waits for the
-    /// log gets an error then, instead of no answer for ever.
+    /// Spawns tasks that a crash does not end: they fail by themselves when their disk does. A caller that waits for
+    /// the log gets an error then, instead of no answer for ever.
     pub fn surviving(&self) -> SpawnTask {
         let executor = self.clone();
         Arc::new(move |task| drop(tokio::spawn(executor.seeded(task))))

@@ -1,5 +1,5 @@
-//! Holders of leases in trouble: a node that has a duty and serves a subscriber under a name gets into it for longer than
-//! leases run. Others take both over, and it must have stopped before.
+//! Disrupts a node that runs a duty and serves a named subscriber, for longer than a lease lasts. The node must stop
+//! both before other nodes take them over.
 
 mod command;
 mod trouble;
@@ -72,7 +72,7 @@ async fn simulate(seed: u64, trouble: Trouble) -> Result<Run, Failure> {
     let early = if is_idle { None } else { Some(serve(&cluster, others()).await?) };
     until("another node has the duty", || last_holder(&trace).filter(|held| held.node != holder)).await?;
     let late = if is_idle { Some(serve(&cluster, others()).await?) } else { None };
-    // Whoever did not stop shows beside those who took over.
+    // A holder that failed to stop now overlaps with its successor.
     tokio::time::sleep(LEASES.duration).await;
     victims.relieve();
     tokio::time::sleep(LEASES.duration).await;
@@ -96,8 +96,8 @@ fn last_holder(trace: &Trace) -> Option<Held> {
     trace.steps().iter().rev().find_map(|step| held(&step.what))
 }
 
-/// How long nobody had the duty each time that another node took it over: from the last sign of the one to the first of the
-/// other.
+/// For each takeover, how long the duty had no holder: from the last sign of the old holder to the first of the new
+/// one.
 pub fn takeovers(steps: &[Step]) -> Vec<Duration> {
     let signs = steps.iter().filter_map(|step| match step.what {
         What::Holds(held) => Some((step.at, held.node)),
@@ -128,7 +128,7 @@ async fn watch_lease(running: Running, trace: Trace) {
         found.expect("the database of a simulation can be read")
     };
     let mut changes = running.raft.lease_changes();
-    // Nobody knows how long it has been like this.
+    // The age of the initial state is unknown.
     let mut known = look().0;
     while changes.changed().await.is_ok() {
         let (found, now_ms) = look();
@@ -182,7 +182,7 @@ async fn serve(cluster: &Cluster, nodes: impl Iterator<Item = u64>) -> Result<Se
         }
         tokio::time::sleep(LOOK).await;
     }
-    Err(Failure::NotConverged("nobody was served under the name".to_owned()))
+    Err(Failure::NotConverged("no subscriber was served under the name".to_owned()))
 }
 
 async fn try_serve(cluster: &Cluster, node: u64) -> Option<Messages> {

@@ -1,4 +1,5 @@
-//! Leaders that are lost while clients wait for them: one that nobody follows any more, and one whose disk is full.
+//! Scenarios in which clients wait for a lost leader: one that is cut off from its followers, and one whose disk is
+//! full.
 
 use std::time::Duration;
 
@@ -16,13 +17,13 @@ use super::{
 /// What clients got while the leader was cut off from all others, and when after that.
 #[derive(Debug)]
 pub struct Alone {
-    /// Whoever had asked the other nodes, which had sent it on to that leader.
+    /// Clients of the other nodes, which forwarded their saves to that leader.
     pub sent_on: Vec<(Result<v1::WriteResult, ApiError>, Duration)>,
-    /// Whoever asked before it noticed.
+    /// The client that asked before the leader noticed.
     pub first: (Result<v1::WriteResult, ApiError>, Duration),
-    /// Whoever asked afterwards.
+    /// The client that asked afterwards.
     pub second: (Result<v1::WriteResult, ApiError>, Duration),
-    /// Whoever went on asking when the others could be reached again; and when that got another answer than "no quorum".
+    /// The client that kept asking after the network was repaired, and when it got an answer other than "no quorum".
     pub last: (Result<v1::WriteResult, ApiError>, Duration),
 }
 

@@ -1,4 +1,4 @@
-//! What the seed breaks, and when.
+//! Injects the faults that the seed chooses.
 
 use std::time::Duration;
 
@@ -90,7 +90,7 @@ impl Nemesis {
             0 => others.map(|other| (node, other)).collect(),
             1 => others.map(|other| (other, node)).collect(),
             2 => others.take(1).flat_map(|other| [(node, other), (other, node)]).collect(),
-            // Nobody is elected, so the same leader goes on afterwards.
+            // No node can win an election, so the same leader continues afterwards.
             3 => all.clone().flat_map(|one| all.clone().map(move |other| (one, other))).collect(),
             _ => others.flat_map(|other| [(node, other), (other, node)]).collect(),
         };

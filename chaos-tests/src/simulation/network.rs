@@ -1,9 +1,9 @@
 //! The simulated network: seeded delays, loss, and partitions in one or both directions.
 //!
-//! Messages of one connection arrive in order, like those of TCP. A message that is lost takes its connection with
-//! it, and so does a partition that lasts; a short one only delays what was under way, so that old messages
-//! arrive after it is healed. Where only one way is cut, messages go the other way for a while; then the connection is
-//! broken, too, for nobody acknowledges them, and no new one can be made.
+//! Messages of one connection arrive in order, like those of TCP. A message that is lost takes its connection with it,
+//! and so does a partition that lasts; a short one only delays what was under way, so that old messages arrive after it
+//! is healed. Where only one way is cut, messages go the other way for a while; then the connection is broken, too,
+//! because no acknowledgements return, and no new one can be made.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -95,7 +95,7 @@ pub struct Network {
 }
 
 impl Network {
-    /// A good network without anybody on it.
+    /// A healthy network with no nodes yet.
     pub fn new(seed: u64, trace: Trace) -> Self {
         let state = State {
             random: SmallRng::seed_from_u64(seed),

@@ -89,7 +89,7 @@ pub struct Running {
     pub router: Arc<Router>,
     /// Its tasks.
     pub executor: SimulatedExecutor,
-    /// Subscriptions end when nobody can say any more whether the node serves.
+    /// Kept alive because subscriptions end when this sender is dropped.
     _readiness: Arc<watch::Sender<Readiness>>,
 }
 

@@ -89,7 +89,7 @@ fn open(cluster: &Cluster, node: u64, request: v1::CatchUpSubscribeToEventsReque
     Some(messages)
 }
 
-/// Notes that a node serves somebody under a name.
+/// Records that a node serves a named subscriber.
 fn serve(
     trace: &Trace,
     node: u64,

@@ -42,7 +42,7 @@ use crate::{
 /// The boundary of all workloads.
 pub(super) const BOUNDARY: &str = "simulated";
 
-/// Few seeds have tellers, who need two reads for a save: they do not rest for long.
+/// Few seeds have ledger clients, which need two reads per save, so their pauses are short.
 const TELLER_PAUSE_MAX: Duration = Duration::from_millis(60);
 
 /// The boundary whose events happen later, or expire.
@@ -54,14 +54,14 @@ const JOBS: &str = "jobs";
 /// Widths of a bucket of time. In wide ones the ids of events alone tell positions apart.
 const BUCKETS_MS: [u64; 4] = [1, 10, 1_000, 60_000];
 
-/// Seeds that are divisible by this one have consumer groups; in those before them money is moved, names are registered, and
-/// nobody's lease is contended for.
+/// Seeds divisible by this have consumer groups. The seeds before them move money, register names, and contend for a
+/// lease without a duty.
 const GROUPS_EVERY: u64 = 4;
 
 /// How long things break, in simulated time.
 const SAFETY_PHASE: Duration = Duration::from_secs(25);
 
-/// Everything must have converged so long after the last repair, in simulated time.
+/// Everything must have converged within this time after the last repair, in simulated time.
 const CONVERGES_WITHIN: Duration = Duration::from_secs(30);
 
 /// How often the logs are compared, in simulated time.
@@ -206,7 +206,7 @@ pub fn run(seed: u64) -> Result<Run, Failure> {
     run_on(NODES, seed)
 }
 
-/// Runs one seed on a cluster of so many nodes.
+/// Runs one seed on a cluster of `nodes` nodes.
 ///
 /// # Errors
 ///
@@ -247,7 +247,7 @@ pub(super) fn in_simulated_time<T>(
     }
 }
 
-/// Nobody joins most tasks: a panic in one of them must not pass unseen.
+/// Most tasks are never joined, and a panic in one of them must not pass unseen.
 async fn first_panic() -> String {
     loop {
         tokio::time::sleep(PANIC_CHECK_INTERVAL).await;

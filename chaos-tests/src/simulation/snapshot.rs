@@ -1,4 +1,5 @@
-//! A follower that was down while the log was cut behind its end catches up through a snapshot.
+//! A follower catches up through a snapshot, because the others purged their logs past its last entry while it was
+//! down.
 
 use std::{sync::Arc, time::Duration};
 
@@ -26,7 +27,7 @@ const CUT_WITHIN: Duration = Duration::from_secs(60);
 /// A snapshot takes some seconds then, and the log is cut every second.
 const SLOW_BYTES_PER_SECOND: u64 = 8 << 10;
 
-/// The follower has to catch up within so much simulated time, in which saves go on.
+/// The follower has to catch up within this much simulated time, in which saves go on.
 const CATCHES_UP_WITHIN: Duration = Duration::from_secs(20);
 
 /// Entries that a follower may lack because they are on their way.
@@ -58,7 +59,8 @@ async fn simulate(seed: u64) -> Result<(Run, u64, u64), Failure> {
     let cluster = Cluster::new(NODES, random.random(), &profile(), &trace);
     let history = Arc::new(Mutex::new(History::default()));
     let Behind { follower, reached, first } = leave_behind(&cluster, &history, &mut random).await?;
-    // The disk is slow, so that the next crash comes after the install and before the log was purged behind it.
+    // The disk is slow, so that the next crash comes after the install and before the log was purged up to the
+    // snapshot.
     cluster.start(follower, Duration::from_millis(50));
     installed(&cluster, follower, first).await?;
     cluster.nodes[&follower].crash(Crash::PowerLoss);
@@ -89,7 +91,7 @@ async fn simulate_slow(seed: u64) -> Result<u64, Failure> {
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        unreachable!("nobody lives that long")
+        unreachable!("the scenario ends before this loop does")
     };
     let snapshots = tokio::select! {
         snapshots = catches_up(&cluster, follower) => snapshots?,

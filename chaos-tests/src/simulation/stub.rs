@@ -1,4 +1,5 @@
-//! One member's way to another: calls and streams that cross the simulated network and run on the other node.
+//! The connection from one member to another: calls and streams that cross the simulated network and run on the other
+//! node.
 
 use std::sync::Arc;
 
@@ -46,7 +47,7 @@ impl Stub {
         Way { from: self.sender.node, to: self.to, kind }
     }
 
-    /// What a crashed node still does reaches nobody, and what a paused one does has to wait.
+    /// A crashed node sends nothing, and a paused node's messages wait.
     async fn alive(&self) -> Result<(), PeerError> {
         self.sender.executor.going().await;
         if self.sender.executor.has_crashed() { Err(broken()) } else { Ok(()) }

@@ -1,4 +1,4 @@
-//! Many seeds, as many at a time as there are processors: the `sim` command.
+//! `chaos sim`: runs many seeds, one per processor at a time.
 
 use std::{
     collections::BTreeMap,
@@ -71,7 +71,7 @@ impl Clean {
     }
 }
 
-/// Runs all seeds, and tells what came of each in their order.
+/// Runs all seeds and reports their results in order.
 fn sweep(args: &Args, mut tell: impl FnMut(u64, Result<Clean, Failure>)) {
     let jobs = args.jobs.or_else(|| thread::available_parallelism().ok()).map_or(1, NonZeroUsize::get);
     let next = AtomicU64::new(args.seeds.start);
@@ -89,7 +89,7 @@ fn sweep(args: &Args, mut tell: impl FnMut(u64, Result<Clean, Failure>)) {
                         return;
                     }
                     let result = run_on(args.nodes, seed).map(|run| Clean::of(&run));
-                    sender.send((seed, result)).expect("somebody listens until all threads have ended");
+                    sender.send((seed, result)).expect("the receiver lives until all threads have ended");
                 }
             });
         }

@@ -53,10 +53,10 @@ pub enum What {
     NotAcknowledged {
         /// The append's last event.
         event_id: String,
-        /// Why.
+        /// The cause.
         why: String,
     },
-    /// A client read so many events.
+    /// A client read events.
     Read {
         /// From this node.
         node: u64,

@@ -25,7 +25,7 @@ pub(crate) const ATTEMPT: Duration = Duration::from_secs(3);
 /// … and how much longer the client listens: a node may answer late.
 const LISTENS: Duration = Duration::from_millis(500);
 
-/// Whoever makes requests for a client. Several of one client work side by side.
+/// Sends the requests of a client. One client may run several callers concurrently.
 pub(super) struct Caller<N> {
     client: u64,
     pub(super) nodes: N,
@@ -38,7 +38,7 @@ impl<N: Nodes> Caller<N> {
         Self { client, nodes, history, random: SmallRng::seed_from_u64(seed) }
     }
 
-    /// Saves, and notes what came of it.
+    /// Saves and records the outcome.
     pub(super) async fn settle(&mut self, save: &Save) -> Outcome {
         let began = self.nodes.now();
         let outcome = self.attempts(save).await;

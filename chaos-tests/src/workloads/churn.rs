@@ -20,7 +20,7 @@ pub struct Churn<N> {
 }
 
 impl<N: Nodes> Churn<N> {
-    /// A client of the boundary `name`, which nobody else uses.
+    /// A client of the boundary `name`, which no other client uses.
     pub fn new(name: String, seed: u64, nodes: N, history: Arc<Mutex<History>>) -> Self {
         Self { name, nodes, history, random: SmallRng::seed_from_u64(seed), saves: 0 }
     }

@@ -1,4 +1,4 @@
-//! A consumer of a group: it takes events at any node, does with them what consumers do, and comes back at another node.
+//! A consumer of a group: it receives events at any node, settles or ignores them, and reconnects to another node.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -26,7 +26,7 @@ use crate::history::{self, Answer, Delivered, Handled, History, Said, Word};
 /// How long a consumer can have an event.
 pub(super) const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Every event whose id ends with this digit fails, whoever tries.
+/// Every event whose id ends with this digit fails in every consumer.
 const FAILS: char = '7';
 
 /// One consumer.
@@ -168,7 +168,7 @@ impl<N: Nodes> Consumer<N> {
         self.leave(connection).await;
     }
 
-    /// Goes away with whatever it has in hand, without a word or after the last answers.
+    /// Disconnects with events unsettled, either at once or after the last answers.
     async fn leave(&mut self, connection: Connection) {
         self.intended.clear();
         let Connection { requests, mut responses } = connection;
@@ -242,7 +242,9 @@ impl<N: Nodes> Consumer<N> {
             Verdict::Ack(_) => Word::Ack,
             Verdict::Nack(_) => Word::Nack,
             Verdict::Park(_) => Word::Park,
-            Verdict::Extend(_) | Verdict::Release(_) => unreachable!("nobody intends that"),
+            Verdict::Extend(_) | Verdict::Release(_) => {
+                unreachable!("this workload neither extends nor releases")
+            }
         };
         let (stream, at, ended) = (self.stream, self.nodes.now(), Duration::ZERO);
         let said = Said { stream, event_id, attempt: tag.attempt, word, at, answer: None, ended };
@@ -271,7 +273,7 @@ fn answer(result: v1::SettleResult) -> Option<Answer> {
         v1::SettleResult::Stale => Some(Answer::Stale),
         v1::SettleResult::UnknownOutcome => None,
         v1::SettleResult::Unspecified | v1::SettleResult::UnknownTag | v1::SettleResult::GroupGone => {
-            panic!("{result:?} is no answer to somebody who got the event")
+            panic!("{result:?} is not an answer to a consumer that received the event")
         }
     }
 }

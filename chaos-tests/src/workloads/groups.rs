@@ -100,7 +100,7 @@ impl<N: Nodes> Groups<N> {
         let request = v1::SaveEventsRequest { boundary: self.boundary.clone(), events, ..Default::default() };
         let (node, deadline) = (self.any_node(), Instant::now() + ATTEMPT);
         let saved = self.nodes.ask(node, request, deadline).await;
-        // Others may be there or not: whoever gets them settles them.
+        // An unacknowledged save may still be written; the consumers settle its events too.
         if let Ok(Ok(_)) = saved {
             self.history.lock().jobs.extend(event_ids);
         }

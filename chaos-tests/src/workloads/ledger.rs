@@ -1,5 +1,5 @@
-//! Double-entry transfers between few accounts. Every event carries the balance behind it, which its writer got by adding to the
-//! one before: only a context that holds keeps that true.
+//! Double-entry transfers between a few accounts. Every event carries the new balance, which its writer computed from
+//! the previous one, so balances stay right only if contexts hold.
 
 use std::{sync::Arc, time::Duration};
 
@@ -53,7 +53,7 @@ pub(crate) struct Entry {
     /// What it belongs to, together with one other entry.
     pub(crate) transfer: String,
     pub(crate) amount: i64,
-    /// Behind it.
+    /// The balance after this entry.
     pub(crate) balance: i64,
 }
 
@@ -62,7 +62,7 @@ impl Entry {
     pub(crate) fn of(event: &SeenEvent) -> Option<Self> {
         let kind = Kind::ALL.into_iter().find(|kind| kind.event_type() == event.facts.event_type)?;
         let text = |key: &str| event.facts.fields.get(key).cloned().unwrap_or_default();
-        // Nobody writes less than nothing: what cannot be read is found like a negative balance.
+        // No client writes a negative number, so an unreadable one is reported like a negative balance.
         let number = |key: &str| text(key).parse().unwrap_or(-1);
         let (holder, transfer) = (text(HOLDER_KEY), text(TRANSFER_KEY));
         Some(Self { kind, holder, transfer, amount: number(AMOUNT_KEY), balance: number(BALANCE_KEY) })
@@ -93,7 +93,7 @@ pub struct LedgerClient<N> {
 pub use LedgerClient as Teller;
 
 impl<N: Nodes> LedgerClient<N> {
-    /// A client that writes what it sees into `history`. Its id is nobody else's.
+    /// A client that records what it sees in `history`. Its id must be unique.
     pub fn new(id: u64, seed: u64, nodes: N, boundary: &str, history: Arc<Mutex<History>>) -> Self {
         let mut random = SmallRng::seed_from_u64(seed);
         let caller = Caller::new(id, random.random(), nodes, history);

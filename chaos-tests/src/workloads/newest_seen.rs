@@ -1,4 +1,4 @@
-//! The newest event about something, which a client decides on.
+//! Reads the newest match of a query, on which a client bases its decision.
 
 use std::time::Duration;
 

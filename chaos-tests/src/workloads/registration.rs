@@ -1,5 +1,5 @@
-//! Unique names: all clients try to register the same one at the same moment, and each may do so only if nobody has it. Whoever
-//! has one may give it back, and then it is contended for again.
+//! Unique names: all clients try to register the same name at the same moment, which succeeds only if it is free. The
+//! owner may release it, and then the clients contend again.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,7 +13,7 @@ use crate::history::{History, Query, SeenEvent, Tag};
 /// All clients begin to contend at multiples of this.
 const ROUND: Duration = Duration::from_millis(400);
 
-/// They do so for the same name so many times.
+/// The number of rounds in which they contend for the same name.
 const ROUNDS_OF_NAME: u128 = 5;
 
 const NAME_KEY: &str = "name";
@@ -65,7 +65,7 @@ pub struct RegistrationClient<N> {
 pub use RegistrationClient as Registrant;
 
 impl<N: Nodes> RegistrationClient<N> {
-    /// A client that writes what it sees into `history`. Its id is nobody else's.
+    /// A client that records what it sees in `history`. Its id must be unique.
     pub fn new(id: u64, seed: u64, nodes: N, boundary: &str, history: Arc<Mutex<History>>) -> Self {
         let mut random = SmallRng::seed_from_u64(seed);
         let caller = Caller::new(id, random.random(), nodes.clone(), history);

@@ -1,4 +1,4 @@
-//! Requests that workloads make, in both ways in which a node takes them: as a call and over gRPC.
+//! The requests of workloads. Each can reach a node as a direct call or over gRPC.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,4 +1,4 @@
-//! What clients save and what they ask: few types and accounts, so that decisions meet.
+//! Generates saves and queries over few types and accounts, so that decisions conflict.
 
 use std::collections::BTreeMap;
 

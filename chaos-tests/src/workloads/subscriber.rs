@@ -1,5 +1,5 @@
-//! A subscriber of the workload: it opens streams at any node, one after the other, and goes on behind what it was told, or
-//! behind what the store keeps for its name.
+//! A subscriber that opens one stream after another at any node. It resumes after the last position that it received,
+//! or after the one stored for its name.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,7 +22,7 @@ const ENDS_WITHIN: Duration = Duration::from_secs(20);
 /// One subscriber.
 pub struct Subscriber<N> {
     number: usize,
-    /// It resumes behind what the store keeps for this name.
+    /// It resumes after the position stored for this name.
     name: Option<String>,
     nodes: N,
     boundary: String,
@@ -91,8 +91,8 @@ impl<N: Nodes> Subscriber<N> {
         self.random.random_range(1..=self.nodes.count())
     }
 
-    /// Takes at most so many messages from one stream; without a bound, until it is caught up. Goes away at `until`: a boundary
-    /// that nobody writes to has only signs of life.
+    /// Receives up to the given number of messages from one stream; without a bound, until it is caught up. Disconnects
+    /// at `until`, because an idle boundary sends only heartbeats.
     async fn stream(&mut self, items: usize, until: Instant) -> Ended {
         let node = self.any_node();
         let heartbeat_ms = [100, 500, 3_000][self.random.random_range(0..3)];
@@ -167,7 +167,7 @@ impl<N: Nodes> Subscriber<N> {
         position
     }
 
-    /// Lets the store keep what it was told last, or something of before, as one that was late does.
+    /// Commits the last position received, or an earlier one, as a late subscriber would.
     async fn commit(&mut self) {
         let (Some(name), Some(received)) = (self.name.clone(), self.received) else { return };
         let position = match self.earlier.first() {

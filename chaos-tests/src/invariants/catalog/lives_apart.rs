@@ -1,5 +1,5 @@
-//! Whoever reads a boundary sees what was saved since it was created last: everything acknowledged, and nothing of an earlier
-//! life of the name.
+//! A reader sees every acknowledged event since the boundary was last created, and nothing from an earlier boundary of
+//! the same name.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -16,7 +16,7 @@ pub fn check(history: &History) -> Verdict {
             ));
         }
     }
-    // Terms grow along the log, so a committed entry of an old term behind one of a newer term was undone.
+    // Terms grow along the log, so a committed entry of an old term after one of a newer term was undone.
     let terms: Vec<_> = applied.into_iter().collect();
     match terms.windows(2).find(|pair| pair[0].1.0 > pair[1].1.0) {
         Some(pair) => Err(format!("entries {} and {} were applied with falling terms", pair[0].0, pair[1].0)),

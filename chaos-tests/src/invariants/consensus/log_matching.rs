@@ -26,7 +26,7 @@ fn matches(one: &LogView, other: &LogView) -> Verdict {
     let one_part = one.entries.iter().skip_while(|entry| entry.index < from);
     let other_part = other.entries.iter().skip_while(|entry| entry.index < from);
     let common: Vec<_> = one_part.zip(other_part).collect();
-    // Equality up to the last agreement: a difference before it is a violation, one behind it is not.
+    // Equality up to the last agreement: a difference before it is a violation, one after it is not.
     let agreed = common.iter().rposition(|(one, other)| one.term == other.term);
     let differs = common.iter().take(agreed.map_or(0, |last| last + 1)).find(|(one, other)| one != other);
     match differs {

@@ -1,6 +1,6 @@
-//! A consumer group misses nothing: in the end each event was acknowledged by somebody who had it, or is parked. One that nobody
-//! ever saw is parked when all its deliveries got lost on their way; whether there were enough of them is for
-//! [`attempts_counted`](super::attempts_counted) to say. An event whose acknowledgement was confirmed is not parked.
+//! A consumer group misses nothing: in the end each event is parked, or acknowledged by a consumer that received it. An
+//! event that no consumer saw is parked if all its deliveries were lost; [`attempts_counted`](super::attempts_counted)
+//! checks their number. An event whose acknowledgement was confirmed is not parked.
 
 use std::collections::BTreeSet;
 
@@ -45,7 +45,7 @@ fn settled(jobs: &[String], group: &Consumed) -> Verdict {
         return Err(format!("{event_id} was saved and never delivered"));
     }
     match delivered_before.iter().find(|event_id| lost(event_id)) {
-        Some(event_id) => Err(format!("nobody acknowledged {event_id}, and it is not parked")),
+        Some(event_id) => Err(format!("no consumer acknowledged {event_id}, and it is not parked")),
         None => Ok(()),
     }
 }

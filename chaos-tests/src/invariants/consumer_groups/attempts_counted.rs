@@ -1,5 +1,5 @@
-//! An attempt that failed is counted, once, whoever leads: the next delivery has a larger number, and an event is parked after
-//! exactly its last attempt, or because a consumer said so.
+//! A failed attempt is counted exactly once, across changes of the leader: the next delivery has a larger number, and
+//! an event is parked after exactly its last attempt, or because a consumer said so.
 
 use std::collections::{BTreeMap, BTreeSet};
 

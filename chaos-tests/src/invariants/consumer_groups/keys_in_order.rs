@@ -1,5 +1,5 @@
-//! In a group that is ordered by a field, an event is sent when all earlier ones of the same value are settled: none of them
-//! comes to anybody who is served behind a read barrier that began after that.
+//! In a group that is ordered by a field, an event is sent only when all earlier events with the same value are
+//! settled. None of those reaches a consumer whose read barrier began after that.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ fn in_order(group: &Consumed, field: &str) -> Verdict {
         });
         if let Some(later) = later {
             return Err(format!(
-                "{} of {value} came at {:?}, and {}, which is behind it, at {:?}",
+                "{} of {value} came at {:?}, and {}, which is after it, at {:?}",
                 delivery.event.event_id, delivery.at, later.event.event_id, later.at
             ));
         }

@@ -1,5 +1,5 @@
-//! In a group that is ordered by a field, one event of each value is with a consumer at a time, whoever leads. A consumer has an
-//! event from its arrival until it says what became of it, goes away, or its time is over.
+//! In a group that is ordered by a field, consumers hold at most one event of each value at a time, across changes of
+//! the leader. A consumer holds an event from its arrival until it settles it, disconnects or times out.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,7 +11,7 @@ use crate::{
 /// Leaders count in whole milliseconds, and their clocks run a little faster or slower than time.
 const INACCURACY: Duration = Duration::from_millis(3);
 
-/// While a leader corrects a replicated clock that is behind, what it counts by runs faster: so much, in percent.
+/// The rate of a leader's clock, in percent, while it corrects a lagging replicated clock.
 const FASTEST: u32 = 110;
 
 /// Looks for events of one value that were with consumers at the same time.

@@ -1,6 +1,6 @@
-//! An event is not sent under a read barrier that began after its settlement was confirmed. Whoever begins to consume is
-//! served behind such a barrier, so it never gets an event whose settlement was confirmed before it asked. What others get
-//! was sent soon after that at the latest.
+//! An event is not sent under a read barrier that began after its settlement was confirmed. A new consumer is served
+//! after such a barrier, so it never gets an event whose settlement was confirmed before it connected. Other consumers
+//! get it only if it was sent shortly after the confirmation at the latest.
 
 use std::{collections::BTreeMap, time::Duration};
 

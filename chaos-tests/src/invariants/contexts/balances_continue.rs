@@ -44,7 +44,7 @@ mod tests {
         assert!(with(&[debit.clone(), debit.clone()]).is_err(), "two debits began with one balance");
         assert!(with(&[entry(Kind::Credited, "b", "3", 30, 100)]).is_err());
         assert!(with(&[entry(Kind::Opened, "a", "3", 100, 100)]).is_err(), "an account is opened once");
-        assert!(with(&[entry(Kind::Credited, "c", "3", 1, 1)]).is_err(), "nobody opened it");
+        assert!(with(&[entry(Kind::Credited, "c", "3", 1, 1)]).is_err(), "the account was never opened");
     }
 
     #[test]

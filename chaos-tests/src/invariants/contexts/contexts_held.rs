@@ -1,5 +1,5 @@
-//! The context of every save that is there held at its place: of each observation, the latest match before the save is
-//! the event that was observed.
+//! The context of every stored save held at its position: for each observation, the latest match before the save is the
+//! observed event.
 
 use crate::{
     history::History,

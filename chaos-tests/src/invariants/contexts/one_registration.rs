@@ -1,10 +1,10 @@
-//! A name is registered if nobody has it, and given back by whoever has it.
+//! A client can register a name only while it is free, and only its owner can release it.
 
 use std::collections::BTreeMap;
 
 use crate::{history::History, invariants::Verdict, workloads::registration::Claim};
 
-/// Looks for names that two have, or that somebody gave back who did not have them.
+/// Looks for names with two owners, and for releases by a client that was not the owner.
 pub fn check(history: &History) -> Verdict {
     let mut owners = BTreeMap::<String, String>::new();
     for event in history.final_events() {

@@ -1,5 +1,5 @@
-//! Nothing that was done under an epoch is accepted behind the grant of a later one. The epoch of a grant is its event id, so
-//! the log itself says what is behind it.
+//! No write under an epoch is accepted after the grant of a later epoch. The epoch of a grant is its event id, so the
+//! log shows which writes came after it.
 
 use crate::{
     history::{EPOCH_KEY, History},
@@ -14,7 +14,7 @@ pub fn check(history: &History) -> Verdict {
         let epoch = event.facts.fields.get(EPOCH_KEY).and_then(|epoch| epoch.parse::<u64>().ok());
         let Some(epoch) = epoch else { return Err(format!("{} names no epoch", event.event_id)) };
         let id = event.position.prepare_position as u64;
-        // The next grant that anybody made use of.
+        // The next grant that a holder used.
         let next = grants.get(grants.partition_point(|grant| *grant <= epoch));
         if id <= epoch || next.is_some_and(|next| id > *next) {
             return Err(format!("{} was written as {id}; the next epoch is {next:?}", event.event_id));

@@ -1,5 +1,5 @@
-//! A lease is an object that is acquired, renewed and given back, and that ends by itself. There is an order in which all that
-//! contenders were told could have happened, with nobody else's grant before the time of the last renewal was over.
+//! A lease is linearizable: the answers to acquire, renew and release fit one order, in which no other contender gets
+//! the lease before its last renewal has expired.
 //!
 //! Only answers are put in order. A request that was not answered counts where an answer shows what it did: to try it at every
 //! place, or not at all, takes a time that doubles with each of them.
@@ -12,7 +12,7 @@ use crate::{
     linearizability::{self, Call, Object},
 };
 
-/// A replicated clock that is behind runs a tenth faster, and leaders count in whole milliseconds.
+/// A replicated clock that lags runs a tenth faster, and leaders count in whole milliseconds.
 fn shortest(duration: Duration) -> Duration {
     (duration * 10 / 11).saturating_sub(Duration::from_millis(3))
 }
@@ -34,7 +34,7 @@ struct Grant {
     /// One of them has it.
     holders: Vec<u64>,
     epoch: u64,
-    /// Nobody else has the lease before this.
+    /// No other contender gets the lease before this time.
     free: Duration,
 }
 
@@ -69,7 +69,7 @@ impl Object for Lease {
             |epoch: u64| grant.as_ref().is_some_and(|it| it.epoch == epoch && it.holders.contains(&holder));
         let (now, last_epoch, grant) = match told.answer {
             LeaseAnswer::Granted { epoch } if epoch > last_epoch => {
-                // Whoever has it may ask again.
+                // The holder may acquire it again.
                 let others = grant.filter(|grant| !grant.holders.contains(&holder));
                 let now = others.map_or(now, |grant| now.max(grant.free));
                 (now, epoch, runs(epoch, now))
@@ -162,7 +162,7 @@ mod tests {
         check(&History { contended: calls.iter().map(call).collect(), ..History::default() })
     }
 
-    /// Nobody was answered.
+    /// The request got no answer.
     const NEVER: u64 = 0;
 
     #[test]
@@ -183,15 +183,15 @@ mod tests {
         assert_eq!(verdict(&ran_out), Ok(()));
         let again = [granted, (1, 20, 30, Granted { epoch: 7 }), (1, 40, 50, Lost { epoch: 5 })];
         assert_eq!(verdict(&again), Ok(()), "who has it may ask again, and has it under another epoch");
-        // Nobody was told of the grant, and others met it; or nobody ever did.
+        // The grant's answer was lost; other contenders may or may not see the grant.
         let unknown = [(1, 0, NEVER, MayBeGranted), (2, 20, 30, Held { epoch: 5 })];
         assert_eq!(verdict(&unknown), Ok(()));
         assert_eq!(verdict(&[unknown[0], (2, 20, 30, Granted { epoch: 5 })]), Ok(()));
-        // What is given back is free, whether somebody says so or not.
+        // A released lease is free, even if the answer to the release is lost.
         let given_back = (1, 20, NEVER, Released { epoch: 5 });
         assert_eq!(verdict(&[granted, given_back, (2, 40, 50, Granted { epoch: 9 })]), Ok(()));
         assert_eq!(verdict(&[granted, given_back, (2, 40, 50, Held { epoch: 5 })]), Ok(()));
-        // Whoever asks again and is not told may have lost the epoch that it knows.
+        // A holder that acquires again and gets no answer may have lost the epoch that it knows.
         let again = (1, 20, NEVER, MayBeGranted);
         assert_eq!(verdict(&[granted, again, (1, 40, 50, Lost { epoch: 5 })]), Ok(()));
         assert_eq!(verdict(&[granted, again, (2, 40, 50, Held { epoch: 7 })]), Ok(()));
@@ -205,7 +205,7 @@ mod tests {
     fn a_lease_with_two_holders_is_found() {
         let granted = (1, 0, 10, Granted { epoch: 5 });
         let with = |more: &[(u64, u64, u64, LeaseAnswer)]| verdict(&[&[granted][..], more].concat());
-        assert!(with(&[(2, 20, 30, Granted { epoch: 9 })]).is_err(), "it was somebody else's");
+        assert!(with(&[(2, 20, 30, Granted { epoch: 9 })]).is_err(), "another contender held it");
         assert!(with(&[(2, 900, 990, Granted { epoch: 9 })]).is_err(), "its time was not over");
         let renewed = (1, 500, 510, Renewed { epoch: 5 });
         assert!(with(&[renewed, (2, 1_400, 1_410, Granted { epoch: 9 })]).is_err(), "it was renewed");
@@ -227,8 +227,8 @@ mod tests {
         let granted = (1, 0, 10, Granted { epoch: 5 });
         let with = |more: &[(u64, u64, u64, LeaseAnswer)]| verdict(&[&[granted][..], more].concat());
         assert!(with(&[(1, 20, 30, Lost { epoch: 5 })]).is_err(), "it had the lease");
-        assert!(with(&[(2, 20, 30, Held { epoch: 6 })]).is_err(), "nobody has that epoch");
-        assert!(with(&[(1, 20, 30, Held { epoch: 5 })]).is_err(), "nobody is in his own way");
+        assert!(with(&[(2, 20, 30, Held { epoch: 6 })]).is_err(), "no grant has that epoch");
+        assert!(with(&[(1, 20, 30, Held { epoch: 5 })]).is_err(), "a holder does not block itself");
         let released = (1, 20, 30, Released { epoch: 5 });
         assert!(with(&[released, (2, 40, 50, Held { epoch: 5 })]).is_err(), "it was free");
         assert!(with(&[released, (2, 40, 50, Granted { epoch: 5 })]).is_err(), "an epoch comes once");

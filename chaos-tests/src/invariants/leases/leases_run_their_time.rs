@@ -1,5 +1,5 @@
-//! A lease that nobody renews is somebody else's after the time that it runs, and not much later: no change of the leader
-//! ends it early, and no clock, but for the speed at which a leader corrects the replicated one.
+//! A lease that is not renewed passes to another node after its duration, and not much later. Neither a change of the
+//! leader nor a wrong clock ends it early, except by the rate at which a leader corrects the replicated clock.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,7 +15,7 @@ const APPLIED_WITHIN: Duration = Duration::from_millis(100);
 /// A node that wants a lease asks for it again after two seconds at the latest; and entries take their time.
 const TAKEN_WITHIN: Duration = Duration::from_millis(2_200);
 
-/// How fast the time runs that leases run by: at least and at most so fast from a moment on, in percent.
+/// The minimum and maximum rate of lease time from a moment on, in percent.
 #[derive(Clone, Copy)]
 struct Pace {
     from: Duration,
@@ -113,7 +113,7 @@ fn taken_over(before: &Grant, node: u64, at: Duration, led: Duration, paces: &[P
     if at + APPLIED_WITHIN < end(paces, before.stamped, before.duration, |pace| pace.fastest) {
         return Err(format!("{what}, and it runs for {:?}", before.duration));
     }
-    // The time that leases run by stands still while nobody leads.
+    // Lease time stands still while the cluster has no leader.
     let free = end(paces, before.renewed.max(led), before.duration, |pace| pace.slowest);
     let late = at.saturating_sub(free);
     if late > TAKEN_WITHIN { Err(format!("{what}, which is {late:?} too late")) } else { Ok(()) }

@@ -1,4 +1,4 @@
-//! Nobody believes in a lease once somebody else was granted it: in the order of time, epochs never go back.
+//! No node acts as the holder of a lease after another node was granted it: epochs never decrease over time.
 
 use crate::{
     history::{Held, History},
@@ -10,7 +10,7 @@ pub fn check(history: &History) -> Verdict {
     in_order(&history.held)
 }
 
-/// Looks for an epoch that was used behind a later one, or by two nodes.
+/// Looks for an epoch that was used after a later one, or by two nodes.
 pub(crate) fn in_order(held: &[Held]) -> Verdict {
     for pair in held.windows(2) {
         let [before, after] = pair else { continue };

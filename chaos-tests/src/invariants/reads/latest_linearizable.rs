@@ -38,7 +38,7 @@ impl Object for Latest {
     }
 }
 
-/// Looks for such an order for every query that somebody has asked.
+/// Looks for such an order for every query that a client has asked.
 pub fn check(history: &History) -> Verdict {
     let asked = history.lookups.iter().filter(|lookup| lookup.level == Level::Linearizable);
     let mut queries: Vec<(&Query, Vec<&Lookup>)> = Vec::new();
@@ -84,7 +84,7 @@ fn saves(history: &History, query: &Query) -> Vec<Call<Operation>> {
             .entry(&append.event_ids)
             .and_modify(|save| {
                 save.began = save.began.min(append.began);
-                // Whoever was told first knows best.
+                // The earliest acknowledgement is the tightest bound.
                 save.ended = save.ended.into_iter().chain(ended).min();
             })
             .or_insert(Call { began: append.began, ended, operation });

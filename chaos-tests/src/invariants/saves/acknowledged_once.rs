@@ -1,4 +1,4 @@
-//! Every acknowledged append is there, once, with the position that it was given.
+//! Every acknowledged append is in the log exactly once, at the position that it was given.
 
 use std::collections::BTreeMap;
 

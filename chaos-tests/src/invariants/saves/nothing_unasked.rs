@@ -1,15 +1,15 @@
-//! Every event that is there was appended by somebody.
+//! Every event in the log was appended by a client.
 
 use std::collections::BTreeSet;
 
 use crate::{history::History, invariants::Verdict};
 
-/// Looks for events that nobody appended.
+/// Looks for events that no client appended.
 pub fn check(history: &History) -> Verdict {
     let asked: BTreeSet<&str> =
         history.appends.iter().flat_map(|append| append.event_ids.iter().map(String::as_str)).collect();
     match history.final_events().iter().find(|event| !asked.contains(event.event_id.as_str())) {
-        Some(event) => Err(format!("nobody appended {event:?}")),
+        Some(event) => Err(format!("no client appended {event:?}")),
         None => Ok(()),
     }
 }

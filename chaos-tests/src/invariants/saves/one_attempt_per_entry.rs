@@ -2,7 +2,7 @@
 //! what that one wrote.
 //!
 //! Otherwise a repeat could be refused for its context while the attempt before it, still on its way, is accepted. An
-//! entry of its own, behind the attempt, is fine: the repeat may have been checked before the attempt was applied.
+//! entry of its own, after the attempt, is fine: the repeat may have been checked before the attempt was applied.
 
 use std::collections::BTreeSet;
 

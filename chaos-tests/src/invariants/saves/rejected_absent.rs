@@ -1,4 +1,4 @@
-//! Nothing of an append that was refused is there.
+//! No event of a refused append is in the log.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! An append whose outcome is unknown is there once, whole, or not at all.
+//! An append with an unknown outcome is in the log either once and whole, or not at all.
 
 use crate::{
     history::{History, Outcome},

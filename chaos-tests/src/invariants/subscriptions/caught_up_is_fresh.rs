@@ -1,12 +1,12 @@
-//! A subscription whose first look is linearizable is called caught up only behind everything that was acknowledged before
-//! it was asked for.
+//! A subscription whose first read is linearizable reports "caught up" only after it has sent every event that was
+//! acknowledged before it was opened.
 
 use crate::{
     history::{History, Outcome, Told},
     invariants::Verdict,
 };
 
-/// Looks for a first word of being caught up that comes too early.
+/// Looks for a first "caught up" that comes too early.
 pub fn check(history: &History) -> Verdict {
     for (number, subscriber) in history.subscribers.iter().enumerate() {
         let mut opened = None;

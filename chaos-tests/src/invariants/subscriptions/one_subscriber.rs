@@ -1,4 +1,4 @@
-//! Nobody is served under a name once somebody else was: in the order of time, epochs never go back.
+//! No subscriber is served under a name after another one took it over: epochs never decrease over time.
 
 use crate::{
     history::History,

@@ -15,14 +15,14 @@ pub fn check(history: &History) -> Verdict {
                 Told::Committed { position, kept, .. } => {
                     if kept < position || known.is_some_and(|known| *kept < known) {
                         return Err(format!(
-                            "subscriber {number} committed {position:?} behind {known:?}, and {kept:?} is kept"
+                            "subscriber {number} committed {position:?} after {known:?}, and {kept:?} is kept"
                         ));
                     }
                     known = Some(*kept);
                 }
                 Told::Opened { after, is_resumed: true, .. } => {
                     if known.is_some() && *after < known {
-                        return Err(format!("subscriber {number} resumed behind {after:?}, not {known:?}"));
+                        return Err(format!("subscriber {number} resumed after {after:?}, not {known:?}"));
                     }
                 }
                 Told::Opened { .. } | Told::Event(_) | Told::Reached(_) | Told::CaughtUp(_) => {}

@@ -1,5 +1,5 @@
-//! A stream of a subscription tells every matching event behind its beginning, once, in the order of positions, up to the
-//! last place that it tells of.
+//! A subscription stream sends every matching event after its start exactly once, in position order, up to the last
+//! position that it reports.
 
 use tidemark_storage::Position;
 

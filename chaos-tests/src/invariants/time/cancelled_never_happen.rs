@@ -1,4 +1,5 @@
-//! "Cancelled" and "happened" exclude each other: nobody sees an event whose cancellation was acknowledged, before or after.
+//! "Cancelled" and "happened" exclude each other: no reader sees an event whose cancellation was acknowledged, before
+//! or after.
 
 use std::collections::BTreeSet;
 

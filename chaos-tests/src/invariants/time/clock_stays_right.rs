@@ -1,4 +1,4 @@
-//! While a majority of the clocks is right, so is the replicated one, whoever leads.
+//! While a majority of the clocks is right, so is the replicated one, under any leader.
 
 use std::time::Duration;
 

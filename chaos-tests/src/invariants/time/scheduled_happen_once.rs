@@ -1,4 +1,4 @@
-//! What was saved to happen later happens at its place: not before its time, not twice, and unless it was taken back, for sure.
+//! A scheduled event happens exactly once, at its position and not before its time, unless it was cancelled.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use crate::{
 struct Known {
     delay_ms: u64,
     ttl_ms: Option<u64>,
-    /// Where it is, unless nobody knows.
+    /// Its position, if the client knows it.
     position: Option<Position>,
     is_moved: bool,
 }
@@ -52,7 +52,7 @@ fn read(known: &BTreeMap<&str, Known>, clock_ms: u64, events: &[Shown]) -> Verdi
     let mut seen = BTreeSet::new();
     for shown in events {
         let (event_id, due_ms) = (shown.event_id.as_str(), due_ms(shown.position));
-        let event = known.get(event_id).ok_or_else(|| format!("nobody saved {event_id}"))?;
+        let event = known.get(event_id).ok_or_else(|| format!("no client saved {event_id}"))?;
         let not_before_ms = if event.is_moved { 0 } else { shown.appended_ms + event.delay_ms };
         if due_ms > clock_ms || due_ms < not_before_ms {
             return Err(format!(

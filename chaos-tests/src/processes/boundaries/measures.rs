@@ -1,4 +1,4 @@
-//! What is measured, and what it may be.
+//! The measurements of `chaos boundaries` and their limits.
 
 use std::time::Duration;
 

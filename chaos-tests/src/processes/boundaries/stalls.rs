@@ -1,4 +1,4 @@
-//! What the removal of a large boundary does to saves of another one.
+//! Measures how the removal of a large boundary delays saves to another one.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const STEADY: &str = "steady";
 /// Events of one save while the large one is filled.
 const BATCH: u64 = 1_000;
 
-/// For so long saves are measured before the removal.
+/// How long saves are measured before the removal.
 const QUIET: Duration = Duration::from_secs(20);
 
 /// After the last batch, until the nodes have done what is left to do.
@@ -43,7 +43,7 @@ pub(super) async fn measure(client: &Client, events: u64) -> Result<Duration, Er
     Ok(stall)
 }
 
-/// Creates both boundaries and waits until they take events: right behind a start nobody may have the duty yet.
+/// Creates both boundaries and waits until they take events: just after a start, the duty may have no holder yet.
 async fn provision(client: &Client) -> Result<(), Error> {
     let began = Instant::now();
     for name in [LARGE, STEADY] {

@@ -1,4 +1,5 @@
-//! What the catalog's own history says: each boundary went its way once, and no former holder of the duty wrote anything.
+//! Audits the catalog's events: each boundary passed through its states once, and no former holder of the duty wrote
+//! anything.
 
 use std::collections::BTreeMap;
 
@@ -115,7 +116,7 @@ pub(super) fn fencing_violations(events: &[ByDuty]) -> Vec<String> {
         }
         let later = begins.range(event.by.epoch + 1..).find(|(_, begin)| event.id > **begin);
         if let Some((epoch, begin)) = later {
-            problems.push(format!("{event:?} comes behind {begin}, where epoch {epoch} began"));
+            problems.push(format!("{event:?} comes after {begin}, where epoch {epoch} began"));
         }
     }
     problems

@@ -1,4 +1,4 @@
-//! Saves to a boundary that comes or goes, through each single node, and what they may be answered.
+//! Saves through each node while a boundary is created or deleted, and checks the answers.
 
 use std::{sync::Arc, time::Duration};
 
@@ -94,7 +94,7 @@ impl Probes {
     pub(super) async fn finish(mut self) -> Vec<Save> {
         self.stop.send_replace(true);
         for saving in self.loops.drain(..) {
-            saving.await.expect("a probe does not panic, and nobody aborts it");
+            saving.await.expect("a probe does not panic and is never aborted");
         }
         std::mem::take(&mut self.saves.lock())
     }
@@ -193,12 +193,12 @@ fn wrong_answer(save: &Save, happening: Happening) -> Option<String> {
         (Answer::NotYet, Happening::Creation { active, .. }) => {
             (save.began > active).then_some("had to wait for a boundary that was seen to be active")
         }
-        (Answer::Inactive, Happening::Creation { .. }) => Some("found a deletion that nobody asked for"),
+        (Answer::Inactive, Happening::Creation { .. }) => Some("found a deletion that no client asked for"),
         (Answer::Saved, Happening::Deletion { acknowledged, .. }) => {
             (save.began > acknowledged).then_some("succeeded, though the deletion was acknowledged")
         }
         (Answer::NoBoundary | Answer::Inactive, Happening::Deletion { began, .. }) => {
-            (save.ended < began).then_some("found the boundary gone before anybody deleted it")
+            (save.ended < began).then_some("found the boundary gone before its deletion was requested")
         }
         (Answer::NotYet, Happening::Deletion { .. }) => Some("had to wait for a boundary that was active"),
     };

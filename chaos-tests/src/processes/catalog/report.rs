@@ -1,4 +1,4 @@
-//! What the interruptions came to.
+//! The report of `chaos catalog`.
 
 use std::{fmt::Write, time::Duration};
 
@@ -14,7 +14,7 @@ pub(super) enum Finished {
     BeforeInterruption,
     /// Another grant of the lease was needed.
     BySuccessor,
-    /// Nobody.
+    /// No node finished it.
     Never,
 }
 

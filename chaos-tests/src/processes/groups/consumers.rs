@@ -1,4 +1,4 @@
-//! A consumer that has many events in hand at a time.
+//! A consumer that handles many events concurrently.
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use tidemark_client::{Consumer, Delivery};

@@ -1,4 +1,4 @@
-//! What a group costs that is slow, fails, or sends nonsense: nothing that another group would notice.
+//! Checks that a group that is slow, fails or sends invalid requests does not disturb another group.
 
 use std::time::Duration;
 
@@ -22,7 +22,8 @@ const RATE: u64 = 200;
 /// The group that does its work.
 const STEADY: &str = "steady";
 
-/// Its latency may grow by so much. They all share two processors, a disk and a log, which no group has for itself.
+/// Its latency may grow by at most this much. They all share two processors, a disk and a log, which no group has for
+/// itself.
 const LONGER_MAX: [(usize, Duration); 2] = [(50, Duration::from_millis(5)), (99, Duration::from_millis(20))];
 
 /// Not measured, at the beginning and when the others begin.
@@ -31,7 +32,7 @@ const WARM_UP: Duration = Duration::from_secs(2);
 /// Events that a consumer has at a time.
 const CREDIT: u32 = 1_000;
 
-/// After so long the slow group gets its events again.
+/// The acknowledgement timeout of the slow group.
 const SLOW_MS: u64 = 1_000;
 
 pub(super) async fn measure(args: &Args) -> Result<Vec<String>, Error> {
@@ -45,7 +46,7 @@ pub(super) async fn measure(args: &Args) -> Result<Vec<String>, Error> {
     let mut writing = tokio::spawn(paced::write(client.clone(), BOUNDARY, RATE, total, began));
     let (sender, mut received) = tokio::sync::mpsc::unbounded_channel();
     let settle = move |delivery: tidemark_client::Delivery| {
-        // Nobody listens any more once the time is over.
+        // The receiver is gone once the measurement is over.
         let _ = sender.send((paced::sent(&delivery.event), began.elapsed()));
         async move {
             // One that is not confirmed comes again, and is late then.

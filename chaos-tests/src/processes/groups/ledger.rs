@@ -1,4 +1,4 @@
-//! What consumers of one group were given and told, event by event, and whether that is what the store promises.
+//! Records the deliveries and answers of one group, event by event, and checks them against the store's guarantees.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -8,12 +8,12 @@ use tokio::time::Instant;
 /// Problems that are kept; there are as many as events when something is quite wrong.
 const PROBLEMS_MAX: usize = 20;
 
-/// What becomes of an event in a group, by the will of its handlers.
+/// How the handlers of a group treat an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
     /// The first attempts fail, perhaps none.
     SucceedsAfter(u32),
-    /// Nobody says anything about the first attempt.
+    /// The consumer does not settle the first attempt.
     ForgottenOnce,
     /// All attempts fail.
     Poison,
@@ -28,7 +28,7 @@ enum Step {
     Acking(u32),
     /// And that is the answer.
     Acked(u32, Result<Settled, SettleError>),
-    /// The answer to the word that this attempt failed.
+    /// The answer to the nack of this attempt.
     Failed(u32, Result<Settled, SettleError>),
 }
 
@@ -145,7 +145,7 @@ impl Ledger {
         }
     }
 
-    /// The answer to the word that an attempt failed.
+    /// The answer to a nack.
     pub(super) fn failed(&mut self, event: usize, attempt: u32, result: Result<Settled, SettleError>) {
         self.note(event, Step::Failed(attempt, result));
         match result {
@@ -185,7 +185,7 @@ impl Ledger {
                 let (is_acked, may_be_acked) = (known.acked() > 0, known.may_be_acked());
                 sums.unconfirmed += u64::from(!is_acked && may_be_acked);
                 if !may_be_acked {
-                    self.problem(event, "nobody has acknowledged it, and it comes no more");
+                    self.problem(event, "no consumer has acknowledged it, and it comes no more");
                 }
                 if attempts.is_some() {
                     self.problem(event, "it does not always fail, and is parked");

@@ -1,4 +1,4 @@
-//! A consumer that says what no client would.
+//! A raw consumer stream, for requests that the client library never sends.
 
 use std::collections::VecDeque;
 

@@ -34,7 +34,7 @@ const NODES: u64 = 3;
 /// Deliveries without success until an event is parked.
 const MAX_ATTEMPTS: u32 = 5;
 
-/// What a consumer does not answer comes again after so long.
+/// An unsettled event is redelivered after this time.
 const ACK_TIMEOUT_MS: u64 = 5_000;
 
 /// Between two attempts that fail without a word.
@@ -43,28 +43,28 @@ const BACKOFF_MS: u64 = 20;
 /// Events that a consumer has at a time.
 const CREDIT: u32 = 100;
 
-/// Of so many events one always fails, one fails at first, and one is forgotten at first.
+/// One in this many events always fails; likewise for events that fail at first, and for those ignored at first.
 const POISON_EVERY: u32 = 500;
 const FAILS_EVERY: u32 = 50;
 const FORGOTTEN_EVERY: u32 = 1_000;
 
-/// A consumer leaves after so many events, on average.
+/// A consumer leaves after this many events, on average.
 const STAY: u32 = 4_000;
 
-/// A killed leader stays away for so long.
+/// How long a killed node stays down.
 const ABSENCE: Duration = Duration::from_millis(1_500);
 
 /// Between two looks at how far groups are.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// Events that come again although they should not have come by then.
+/// How long to wait for wrongly redelivered events.
 const REST: Duration = Duration::from_secs(2);
 
-/// Events that are settled in quiet after the storm. There every attempt is seen by somebody, so it can be counted how many
-/// an event that always fails has had.
+/// Events that are settled after the faults have ended. A consumer then sees every attempt, so the attempts of an event
+/// that always fails can be counted.
 const QUIET_EVENTS: u64 = 1_000;
 
-/// Of so many of those one always fails.
+/// One in this many of those always fails.
 const QUIET_POISON_EVERY: u64 = 20;
 
 /// What all consumers share.
@@ -106,7 +106,7 @@ pub(super) async fn run(args: &Args, seed: u64) -> Result<Vec<String>, Error> {
         let (calm_since, term) = (Instant::now(), client.cluster_info().await?.term);
         fill_numbered(&client, args.events, QUIET_EVENTS).await?;
         wait_settled(&client, args).await?;
-        // A busy machine may have had an election that nobody asked for.
+        // A busy machine may have caused an unplanned election.
         let is_calm = client.cluster_info().await?.term == term;
         Ok::<_, Error>(is_calm.then_some(calm_since))
     };
@@ -171,7 +171,7 @@ async fn consume(
     }
 }
 
-/// Does with an event what its fate is. What it notes of the delivery, it notes before anybody can wait.
+/// Settles an event according to its fate. Records the delivery before the first await.
 fn settle(storm: Arc<Storm>, group: usize, delivery: Delivery) -> impl Future<Output = ()> {
     let event: usize = delivery.event.event_id.parse().expect("events are numbered");
     let attempt = delivery.attempt;
@@ -200,7 +200,7 @@ async fn ack(ledger: &Mutex<Ledger>, event: usize, delivery: &Delivery) {
     ledger.lock().acked(event, delivery.attempt, result);
 }
 
-/// Kills leaders while events are settled; at the end nobody is disturbed any more.
+/// Kills leaders while events are settled, then ends all faults.
 async fn kill_leaders(cluster: &mut Cluster, args: &Args, storm: &Storm) -> Result<(), Error> {
     let all = args.events * args.groups;
     for kill in 1..=args.kills {
@@ -216,7 +216,7 @@ async fn kill_leaders(cluster: &mut Cluster, args: &Args, storm: &Storm) -> Resu
     Ok(())
 }
 
-/// Waits until so many events were settled, of all groups together.
+/// Waits until all groups together have settled the given number of events.
 async fn wait_for(storm: &Storm, events: u64) -> Result<(), Error> {
     let began = Instant::now();
     while began.elapsed() < PATIENCE {
@@ -249,9 +249,7 @@ async fn wait_settled(client: &Client, args: &Args) -> Result<(), Error> {
 
 async fn judge(client: &Client, storm: &Storm, calm_since: Option<Instant>) -> Result<Vec<String>, Error> {
     if calm_since.is_none() {
-        say(
-            "settle: a leader was elected that nobody killed: it is not judged after how many attempts events are parked",
-        );
+        say("settle: an unplanned election took place, so the attempts of parked events are not checked");
     }
     let mut problems = Vec::new();
     for (group, ledger) in (0..).zip(&storm.ledgers) {

@@ -1,4 +1,5 @@
-//! Delivery tags that are malformed, somebody else's, used twice, or too late: each is answered for itself.
+//! Checks that each delivery tag gets its own answer when it is malformed, belongs to another consumer, is used twice
+//! or comes too late.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use super::{
 };
 use crate::processes::servers::START;
 
-/// After so long an event is taken from a consumer that does not settle it.
+/// An unsettled event is taken from its consumer after this time.
 const ACK_TIMEOUT_MS: u64 = 200;
 
 /// By then it can be delivered to another one.
@@ -68,7 +69,7 @@ pub(super) async fn round(client: &Client, address: &str, round: u64) -> Result<
     expect("one that is too late", one.settle(&[second], ACK).await?, &[SettleResult::Stale]);
     expect("the next delivery", neighbour.settle(&[again], ACK).await?, &[SettleResult::Done]);
     if !is_second {
-        problems.push("tags: an event that nobody settled in time did not come again first".to_owned());
+        problems.push("tags: an event that was not settled in time did not come again first".to_owned());
     }
     drop((one, neighbour, other));
     for name in names {

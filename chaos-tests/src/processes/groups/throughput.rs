@@ -1,4 +1,4 @@
-//! Events that one group takes and acknowledges per second.
+//! Measures how many events per second one group receives and acknowledges.
 
 use std::{
     sync::{

@@ -1,4 +1,4 @@
-//! What a kill loop found, for people and for programs.
+//! The report of `chaos kill-loop`, as text and as JSON.
 
 use serde::Serialize;
 

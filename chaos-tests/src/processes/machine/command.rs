@@ -1,4 +1,4 @@
-//! Programs that are run to their end.
+//! Runs an external program and returns its output.
 
 use std::{path::Path, process::Stdio};
 

@@ -1,4 +1,4 @@
-//! Disks of their own for the nodes, which lose power and fill up.
+//! Gives each node its own disk, which can lose power and fill up.
 
 use std::{collections::BTreeMap, fs};
 

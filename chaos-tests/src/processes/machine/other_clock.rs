@@ -27,7 +27,7 @@ impl OtherClock {
         if status.success() { Ok(Self { library }) } else { Err(io::Error::other(format!("cc: {status}"))) }
     }
 
-    /// Environment variables of a process whose clock is ahead by so much.
+    /// The environment variables that shift a process's clock by the given offset.
     pub(crate) fn variables(&self, ahead_ms: i64) -> [(String, String); 2] {
         let library = self.library.display().to_string();
         [("LD_PRELOAD".to_owned(), library), ("CLOCK_AHEAD_MS".to_owned(), ahead_ms.to_string())]

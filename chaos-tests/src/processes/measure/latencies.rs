@@ -1,4 +1,4 @@
-//! Times that were measured, and saves that measure them while something else goes on.
+//! Latency percentiles, and saves that measure latency during another operation.
 
 use std::time::Duration;
 

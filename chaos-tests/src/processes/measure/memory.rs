@@ -1,4 +1,4 @@
-//! How much memory a process needs meanwhile.
+//! Watches the peak memory of a process.
 
 use std::{
     sync::{

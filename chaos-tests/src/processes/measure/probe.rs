@@ -1,4 +1,4 @@
-//! How long something takes to work again after a kill.
+//! Measures how soon reads and saves work again after a kill.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A backup that is taken while clients save begins a new cluster, in which everything is as it was.
+//! Restores a backup taken under load into a new cluster, and checks that nothing changed.
 
 use std::pin::pin;
 

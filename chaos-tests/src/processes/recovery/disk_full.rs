@@ -28,10 +28,10 @@ use crate::{
 /// Whose disk is small.
 const NODE: u64 = 3;
 
-/// So large it is at first. Each time it becomes four times as large: while the node was away, others have saved more than it held.
+/// The initial size. It grows fourfold each time: while the node was away, the others saved more than it held.
 const DISK_MEBIBYTES: u64 = 128;
 
-/// Events that are saved before anybody looks whether the node is still there.
+/// Events saved between two checks whether the node still runs.
 const SOME: u64 = 8_000;
 
 /// Writers whose saves are watched.

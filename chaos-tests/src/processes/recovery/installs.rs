@@ -20,7 +20,7 @@ use crate::processes::{
 /// Between two looks at the files of the node: some of these moments are short.
 const LOOK: Duration = Duration::from_millis(1);
 
-/// Events that are saved before anybody looks whether the log is cut.
+/// Events saved between two checks whether the log is purged.
 const SOME: u64 = 20_000;
 
 /// When the node is killed.
@@ -90,7 +90,7 @@ pub(super) async fn measure(args: &Args) -> Result<Vec<String>, Error> {
     Ok(problems)
 }
 
-/// Stops the node until the others have cut the log behind all that it has. Gives its state.
+/// Stops the node until the others have purged their logs past its last entry. Returns its state.
 async fn fall_behind(args: &Args, cluster: &mut Cluster, client: &Client, node: u64) -> Result<State, Error> {
     cluster.stop(node, PATIENCE).await?;
     let state = examine(args, cluster, node).await?;
@@ -107,7 +107,7 @@ async fn fall_behind(args: &Args, cluster: &mut Cluster, client: &Client, node: 
         };
         fill(client, SOME, save).await?;
     }
-    Err(Error::Late { what: format!("a cut of the log behind entry {logged}"), patience: PATIENCE })
+    Err(Error::Late { what: format!("a purge of the log past entry {logged}"), patience: PATIENCE })
 }
 
 /// What `tidemark doctor` says of a node that does not run.

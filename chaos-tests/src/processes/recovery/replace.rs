@@ -1,4 +1,4 @@
-//! Each node is replaced by a new one while clients save, decide and read: nothing is lost, and nobody waits for long.
+//! Each node is replaced by a new one while clients save, decide and read: nothing is lost, and no client waits long.
 
 use std::{
     sync::{
@@ -33,10 +33,10 @@ const WRITERS: u64 = 32;
 /// Clients that decide and read, through any node.
 const CLIENTS: u64 = 4;
 
-/// They end, and others begin, after so long.
+/// How long these clients work before new ones replace them.
 const SHIFT: Duration = Duration::from_secs(2);
 
-/// And pause for up to so long between two requests.
+/// The longest pause between two of their requests.
 const PAUSE_MAX: Duration = Duration::from_millis(300);
 
 pub(super) async fn measure(args: &Args) -> Result<Vec<String>, Error> {
@@ -55,7 +55,7 @@ pub(super) async fn measure(args: &Args) -> Result<Vec<String>, Error> {
     let deciders = Deciders::start(&processes);
     let (mut problems, mut replaced) = (Vec::new(), Vec::new());
     for successor in new {
-        // Leaders first: that is more to get over.
+        // Replace leaders first: that is the harder case.
         let leader = cluster.wait_leader(PATIENCE).await?;
         let at = old.iter().position(|id| *id == leader).unwrap_or(0);
         let node = old.remove(at);
@@ -129,7 +129,7 @@ impl Deciders {
             let (processes, history, is_over) =
                 (processes.clone(), Arc::clone(&history), Arc::clone(&is_over));
             clients.spawn(async move {
-                // Whoever comes back is somebody else, with labels of its own.
+                // Each new client has a new id, so that its event labels are unique.
                 for id in (first..).step_by(CLIENTS as usize) {
                     if is_over.load(Ordering::Relaxed) {
                         return;

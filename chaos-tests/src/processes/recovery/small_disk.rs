@@ -1,4 +1,4 @@
-//! A file system of its own, in memory, that is soon full.
+//! A small file system in memory, which fills up quickly.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,7 @@ pub(super) struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// Makes the directory `path` and mounts a file system of so many MiB there.
+    /// Makes the directory `path` and mounts a file system of the given size in MiB there.
     pub(super) async fn mount(path: PathBuf, mebibytes: u64) -> Result<Self, Error> {
         let made = std::fs::create_dir_all(&path);
         made.map_err(|error| Error::Command {
@@ -29,7 +29,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Somebody may still write there after an error: then it goes when that process does.
+        // After an error a process may still write there; the mount then goes when that process exits.
         let _ = std::process::Command::new("umount").arg("--lazy").arg(&self.path).status();
     }
 }

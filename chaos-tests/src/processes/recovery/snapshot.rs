@@ -1,4 +1,6 @@
 //! A new node gets a snapshot while clients save as much as they can.
+//!
+//! A snapshot once cost the clients of a busy cluster nearly half of their saves, so this part checks their throughput.
 
 use std::time::Duration;
 
@@ -18,13 +20,13 @@ use crate::processes::{
 /// Clients keep this part of their throughput meanwhile.
 const KEPT_MIN: f64 = 0.7;
 
-/// The leader may need so much more memory than it does under the same load without a snapshot.
+/// The leader may need this much more memory than it does under the same load without a snapshot.
 const GROWTH_MAX: u64 = 64 << 20;
 
-/// So many are enough to have a log cut with the defaults.
+/// With the default settings, this many events cause a purge of the log.
 const EVENTS_OF_A_LOG: u64 = 1_000_000;
 
-/// For so long saves are counted before: long enough for a compaction, which costs some of them too.
+/// How long saves are counted before the snapshot: long enough for a compaction, which costs some of them too.
 const QUIET: Duration = Duration::from_secs(20);
 
 /// Load before that, until the log's cache and the memtables are full and what was saved before is flushed.

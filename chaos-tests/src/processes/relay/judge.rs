@@ -1,4 +1,4 @@
-//! What a stream must be: every event of the boundary once, in order, and each epoch one node's.
+//! Checks a NATS stream: it holds every event of the boundary once and in order, and each epoch belongs to one node.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ pub fn problems(expected: &[Expected], messages: &[Message]) -> Vec<String> {
         ));
     }
     if let Some(pair) = messages.windows(2).find(|pair| pair[1].epoch < pair[0].epoch) {
-        problems.push(format!("{:?} came behind {:?}", pair[1], pair[0]));
+        problems.push(format!("{:?} came after {:?}", pair[1], pair[0]));
     }
     let mut nodes = BTreeMap::new();
     for message in messages {

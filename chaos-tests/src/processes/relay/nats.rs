@@ -1,4 +1,4 @@
-//! A `nats-server` of our own, and what is in a stream of it.
+//! Runs a private `nats-server` and reads its streams.
 
 use std::{
     path::{Path, PathBuf},

@@ -1,4 +1,4 @@
-//! Stands between the nodes and NATS: delays what passes, or lets nothing pass.
+//! A proxy between the nodes and NATS that delays or cuts their traffic.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -22,7 +22,7 @@ const CHUNKS: usize = 4_096;
 /// What passes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Way {
-    /// Everything, so much later in each direction.
+    /// Everything, with this delay in each direction.
     Open(Duration),
     /// Nothing: connections break, and no new ones are made.
     Cut,

@@ -1,4 +1,4 @@
-//! Breaks things while clients work, one or two at a time.
+//! Injects faults while clients work, one or two at a time.
 
 mod full_disks;
 mod repair;
@@ -38,13 +38,13 @@ const WELL_WITHIN: Duration = Duration::from_secs(10);
 /// A cluster says how it is within this time, or is not well.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 
-/// What other faults stand in the way of is left for later after this time.
+/// A change that other faults block is postponed after this time.
 const CHANGES_WITHIN: Duration = Duration::from_secs(5);
 
-/// The clock of a node goes wrong by at most so much.
+/// The largest error of a node's clock.
 const CLOCK_MS_MAX: i64 = 600_000;
 
-/// Breaks things as a seed says.
+/// Injects the faults that a seed chooses.
 pub(super) struct FaultInjector {
     nemeses: Vec<Nemesis>,
     random: SmallRng,
@@ -236,7 +236,7 @@ impl FaultInjector {
         Ok(())
     }
 
-    /// Hands leadership over, or lets somebody take the place of `victim`, the rest of which is a replacement to come.
+    /// Transfers leadership, or starts to replace `victim` with a new node; the repair finishes the replacement.
     async fn change_members(
         &mut self,
         victim: u64,

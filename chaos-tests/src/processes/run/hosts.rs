@@ -1,4 +1,4 @@
-//! Hosts of their own for the nodes, as network namespaces of Linux on one bridge, between which messages can be dropped.
+//! Gives each node its own Linux network namespace on one bridge, so that messages between nodes can be dropped.
 
 use std::{collections::BTreeMap, io, net::Ipv4Addr, process::Stdio};
 
@@ -12,7 +12,7 @@ pub enum HostsError {
     Run {
         /// Its name.
         program: &'static str,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -99,7 +99,7 @@ impl Hosts {
 
 impl Drop for Hosts {
     fn drop(&mut self) {
-        // What is left belongs to nobody, and its names are never used again.
+        // Leftovers do no harm: no process uses them, and their names are never reused.
         for namespace in self.hosts.values() {
             let _ = ip(&["netns", "del", namespace]);
         }

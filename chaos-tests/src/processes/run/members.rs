@@ -13,7 +13,7 @@ use crate::processes::{Error, nodes::Processes};
 /// Between two requests of the same change.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 
-/// Clients still ask a node for so long after it was removed.
+/// How long clients still send requests to a removed node.
 const LINGERS: Duration = Duration::from_millis(500);
 
 /// What is still to be done until there are as many voters as before.
@@ -31,12 +31,12 @@ enum Step {
 }
 
 impl Replacement {
-    /// Somebody comes, then `old` goes.
+    /// A new node joins, then `old` leaves.
     pub(super) fn join_first(old: u64) -> Self {
         Self([Step::Join, Step::Leave(old)].into())
     }
 
-    /// `old` goes, then somebody comes.
+    /// `old` leaves, then a new node joins.
     pub(super) fn leave_first(old: u64) -> Self {
         Self([Step::Leave(old), Step::Join].into())
     }

@@ -1,4 +1,4 @@
-//! What can break: nodes, their disks and clocks, and what connects them.
+//! The kinds of faults: of nodes, disks, clocks and the network.
 
 use std::{fmt, ops::Range, time::Duration};
 
@@ -26,7 +26,7 @@ pub(super) enum Nemesis {
     Bridge,
     /// One node is cut off and back again, several times a second.
     Flapping,
-    /// The leader hears nobody but clients.
+    /// The leader is cut off from the other nodes, but not from clients.
     LeaderAlone,
     /// One node is started again with a clock that is wrong by up to ten minutes.
     Clock,

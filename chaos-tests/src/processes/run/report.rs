@@ -1,4 +1,4 @@
-//! What a run came to, for people, for programs and for other checkers.
+//! The report of `chaos run`: text, JSON, and the history for other checkers.
 
 use std::{
     collections::BTreeMap,

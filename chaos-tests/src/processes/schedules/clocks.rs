@@ -1,4 +1,4 @@
-//! The replicated clock as a client can know it.
+//! Estimates the replicated clock from the answers that a client gets.
 
 use std::time::Duration;
 

@@ -17,13 +17,13 @@ use crate::processes::{
 /// Removal holds up the save of another event for no longer than this.
 const STALL_MAX: Duration = Duration::from_millis(50);
 
-/// For so long saves are measured before the first event expires.
+/// How long saves are measured before the first event expires.
 const QUIET: Duration = Duration::from_secs(10);
 
 /// After the last save, until the nodes have done what is left to do.
 const REST: Duration = Duration::from_secs(3);
 
-/// Events expire over so many milliseconds, so that reads find some that have and some that have not.
+/// Events expire over this many milliseconds, so that reads find some that have and some that have not.
 const SPREAD_MS: u64 = 2_000;
 
 /// Events of one read.
@@ -100,7 +100,7 @@ pub(super) async fn measure(args: &Args) -> Result<Vec<String>, Error> {
     }
     if total.telling == 0 {
         problems
-            .push("expiry: nobody read while events expired, so it is not known what is returned".to_owned());
+            .push("expiry: no read ran while events expired, so it is not known what is returned".to_owned());
     }
     Ok(problems)
 }

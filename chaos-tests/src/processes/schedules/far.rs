@@ -1,4 +1,4 @@
-//! Very many events are due in a year: nobody pays for them until then.
+//! Checks that large numbers of events that are due in a year cost nothing until then.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::processes::{
     writers::filling::fill,
 };
 
-/// So far ahead.
+/// How far in the future the events are due.
 const AHEAD: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// Events of the store that the full one is compared with.
@@ -29,13 +29,13 @@ const COUNTS: usize = 200;
 /// Restarts of a node, of which the median counts.
 const RESTARTS: usize = 5;
 
-/// A count may take so much longer with all events.
+/// With all events, a count may take this much longer.
 const COUNT_LONGER_MAX: Duration = Duration::from_millis(1);
 
-/// And a start.
+/// With all events, a start may take this much longer.
 const START_LONGER_MAX: Duration = Duration::from_millis(500);
 
-/// So much more memory a node may have after a start; far less than the events have.
+/// The extra memory that a node may use after a start; far less than the size of the events.
 const GROWTH_MAX: u64 = 32 << 20;
 
 /// After the last save or a start, until the node has done what is left to do.

@@ -25,10 +25,10 @@ const KEPT_MIN: f64 = 0.3;
 /// No entry of the log is larger; as the nodes are told.
 const ENTRY_BYTES_MAX: usize = 1 << 20;
 
-/// For so long saves are counted before the moment.
+/// How long saves are counted before the events come due.
 const QUIET: Duration = Duration::from_secs(5);
 
-/// And for so long behind it, while the schedule is emptied.
+/// How long they are counted afterwards, while the schedule is emptied.
 const SWEPT: Duration = Duration::from_secs(10);
 
 /// After the last event was scheduled, until the nodes have done what is left to do.

@@ -1,8 +1,8 @@
-//! From the moment at which an event is due until a subscriber of another node has it.
+//! Measures the time from when an event is due until a subscriber on another node has it.
 //!
-//! When an event is due is decided by the replicated clock, and no client can read that one directly. But every save has a
-//! stamp of it, and so many of them say what it shows to about a millisecond. All figures are from the latest time that it
-//! can have shown, so lateness is never underestimated.
+//! When an event is due is decided by the replicated clock, and no client can read that one directly. But every save
+//! has a stamp of it, and many stamps together determine it to about a millisecond. All figures are from the latest
+//! time that it can have shown, so lateness is never underestimated.
 
 use std::time::Duration;
 
@@ -33,17 +33,17 @@ const NODES: u64 = 3;
 /// Between two saves, each of which schedules what comes due in such a time.
 const SAVE_EVERY: Duration = Duration::from_millis(100);
 
-/// Events are due so long after they were saved, or a little later.
+/// Events are due this long after they were saved, or a little later.
 const LEAD: Duration = Duration::from_secs(2);
 
 /// After such a time without an event no more come.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
-/// What a node made visible before it was killed has arrived after so long, and nobody else leads yet.
+/// After this time, all that a killed node had made visible has arrived, and no other node leads yet.
 const UNDER_WAY: Duration = Duration::from_millis(300);
 
-/// By how much the clocks of the nodes are ahead, in milliseconds. All are wrong, so whichever leads first shows that they
-/// are; and whether a later leader's clock is ahead or behind is up to the election.
+/// By how much the clocks of the nodes are ahead, in milliseconds. All are wrong, so whichever leads first shows that
+/// they are; and whether a later leader's clock shows a later or an earlier time is up to the election.
 const AHEAD_MS: [i64; NODES as usize] = [5_000, -5_000, 10_000];
 
 /// A clock that differs from this machine's by less is not one of those.
@@ -159,7 +159,7 @@ async fn write(client: Client, saves: usize, per_save: u64, began: Instant) -> R
     Ok(saved.into_iter().map(|(_, saved)| saved).collect())
 }
 
-/// Takes so many events, or those that come.
+/// Receives the given number of events, or as many as arrive.
 async fn read(client: Client, count: usize, began: Instant) -> Result<Vec<Happened>, Error> {
     let mut subscription = client.subscribe(everything());
     let (mut happened, mut last) = (Vec::with_capacity(count), Instant::now());
@@ -203,7 +203,7 @@ fn judge(
     if case == Case::ClocksDiffer && ahead_ms[0].abs() < AHEAD_SEEN_MS {
         problems.push(format!("{case:?}: the first leader goes by the clock of this machine"));
     }
-    // Before the kill, and behind it.
+    // Before and after the kill.
     let by_successor = |event: &Happened| killed.is_some_and(|killed| event.received > killed + UNDER_WAY);
     let first = happened.iter().find(|event| by_successor(event));
     let resumed_us = first.map_or(i64::MIN, |first| offsets[1].latest_us(first.received));
@@ -244,7 +244,7 @@ fn judge(
     problems
 }
 
-/// What the clock was ahead by, before the kill and behind it. Saves that the kill interrupted tell nothing.
+/// What the clock was ahead by, before and after the kill. Saves that the kill interrupted tell nothing.
 fn offsets(saved: &[Saved], happened: &[Happened], killed: Option<Duration>) -> [Offset; 2] {
     let mut offsets = [Offset::UNKNOWN; 2];
     for event in happened {

@@ -16,26 +16,27 @@ use crate::processes::servers::{client_of, client_of_all, follower, say};
 /// Races at the same time.
 const RACERS: u64 = 64;
 
-/// An event is due so long after it was saved, and up to [`DELAYS`] milliseconds more, and the time for a cancellation.
+/// An event is due this long after it was saved, and up to [`DELAYS`] milliseconds more, and the time for a
+/// cancellation.
 const DELAY_MS_MIN: u64 = 10;
 
 /// How many different delays there are.
 const DELAYS: u64 = 16;
 
-/// Of what is learned from a race, so much goes into the next ones: all racers learn at the same time.
+/// Each race's correction is divided by this, because all racers adjust the aim at the same time.
 const LEARNED: i64 = RACERS as i64;
 
-/// If fewer races of a hundred end one way, they were none.
+/// Each outcome must occur in at least this percentage of races; otherwise nothing was raced.
 const PERCENT_MIN: u64 = 10;
 
-/// An event that was cancelled and happens all the same has happened after so long.
+/// How long to wait for cancelled events that wrongly happen.
 const REST: Duration = Duration::from_secs(2);
 
 /// When to cancel, so that both ends of a race have the same chance on a fast machine and on a slow one. Microseconds.
 struct Aim {
     /// How long a cancellation takes.
     takes_us: AtomicI64,
-    /// By how much it is sent later than so long before the event is due.
+    /// An extra delay; without it, a cancellation is sent `takes_us` before the event is due.
     later_us: AtomicI64,
 }
 

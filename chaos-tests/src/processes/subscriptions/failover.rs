@@ -22,7 +22,7 @@ const WRITERS: u64 = 8;
 /// Load before each kill, and after the return of the node.
 const QUIET: Duration = Duration::from_millis(700);
 
-/// A killed node stays away for so long.
+/// How long a killed node stays down.
 const ABSENCE: Duration = Duration::from_millis(1_500);
 
 /// Who is killed.

@@ -1,4 +1,4 @@
-//! What subscriptions cost that have nothing to do.
+//! Measures the cost of idle subscriptions.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ const BYTES_MAX: u64 = 20 << 10;
 /// Clients, each with a connection of its own.
 const CLIENTS: u64 = 10;
 
-/// So long processor time is measured: as long as a few heartbeats.
+/// How long processor time is measured: a few heartbeats.
 const WATCHED: Duration = Duration::from_secs(30);
 
 /// Before memory is looked at.

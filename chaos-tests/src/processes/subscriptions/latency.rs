@@ -1,4 +1,4 @@
-//! From an append through the leader to its delivery by another node.
+//! Measures the time from an append through the leader to its delivery by another node.
 
 use std::time::Duration;
 

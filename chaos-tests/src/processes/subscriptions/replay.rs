@@ -1,4 +1,4 @@
-//! Everything that is there, as fast as one node sends it.
+//! Measures how fast one node replays all stored events.
 
 use std::time::Duration;
 
@@ -23,11 +23,11 @@ const EVENT_BYTES: usize = 256;
 /// After the last save, until the node has done what is left to do.
 const REST: Duration = Duration::from_secs(3);
 
-/// A replay, or a subscriber that stops reading, may cost a process so much memory: what its caches, allocator and one
-/// connection's flow control hold, and far less than the events have.
+/// A replay, or a subscriber that stops reading, may cost a process this much memory: what its caches, allocator and
+/// one connection's flow control hold, and far less than the events have.
 const GROWTH_MAX: u64 = 48 << 20;
 
-/// A subscriber that stops reading may cost the node so much: one batch, and what the allocator makes of it.
+/// A subscriber that stops reading may cost the node this much memory: one batch, and what the allocator makes of it.
 const STALL_GROWTH_MAX: u64 = 4 << 20;
 
 /// Events that a subscriber takes before it stops.

@@ -28,7 +28,7 @@ const LOAD_SAVES: usize = 300;
 const FEW_SAVES: usize = 5;
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// A server has so long to end after a failed sync.
+/// A server must exit within this time after a failed sync.
 const END_PATIENCE: Duration = Duration::from_secs(15);
 
 /// What a server must not say about files that are whole.

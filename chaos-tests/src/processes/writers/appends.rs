@@ -1,4 +1,4 @@
-//! As many saves as nodes take, counted.
+//! Saves as fast as the nodes allow, and counts the saves.
 
 use std::{
     sync::{

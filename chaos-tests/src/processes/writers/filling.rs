@@ -1,4 +1,4 @@
-//! Many events, as fast as they can be saved, and taken back in order.
+//! Fills a boundary as fast as possible, and reads the events back in order.
 
 use std::{
     ops::Range,
@@ -39,7 +39,7 @@ pub(crate) async fn fill(
     Ok(began.elapsed())
 }
 
-/// Takes so many more events, each behind the one before.
+/// Receives the given number of events and checks that their positions increase.
 pub(crate) async fn take(subscription: &mut Subscription, events: u64) -> Result<(), Error> {
     let key = |position: v1::Position| (position.commit_position, position.prepare_position);
     let began = Instant::now();

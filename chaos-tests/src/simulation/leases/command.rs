@@ -1,4 +1,4 @@
-//! `chaos leases`: the same trouble with many seeds, and what came of it in one line.
+//! `chaos leases`: runs one kind of fault with many seeds and prints the result in one line.
 
 use std::{process::ExitCode, time::Duration};
 
@@ -11,7 +11,7 @@ pub struct Args {
     /// How many times, each with a seed of its own.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..))]
     rounds: u64,
-    /// What the holder gets into.
+    /// The fault that hits the holder.
     #[arg(long, value_enum)]
     trouble: Trouble,
     /// The seed of the first round; drawn if not given.
@@ -26,7 +26,7 @@ pub struct Args {
 /// What all rounds came to.
 #[derive(Debug, Default)]
 struct Total {
-    /// Another node took the duty over; so long nobody had it.
+    /// For each takeover, how long the duty had no holder.
     takeovers: Vec<Duration>,
     refused: usize,
     violations: usize,

@@ -1,4 +1,4 @@
-//! What a holder of leases can get into.
+//! The faults that can hit a lease holder.
 
 use std::time::Duration;
 
@@ -97,7 +97,7 @@ impl Victims {
     /// The wall clock counts when a leadership begins, so in half of the rounds one does.
     async fn leader_clock(&self, random: &mut SmallRng) {
         let Some(leader) = self.cluster.leader().filter(|leader| *leader != self.holder) else {
-            // The holder led. Whoever comes next begins with a clock that is wrong.
+            // The holder led. The next leader begins with a clock that is wrong.
             (1..=NODES).filter(|node| *node != self.holder).for_each(|node| self.jump(node, random));
             return;
         };

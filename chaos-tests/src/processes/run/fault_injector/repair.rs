@@ -1,4 +1,4 @@
-//! Undoes one fault, and leaves as they are those that are still to last.
+//! Repairs one fault and leaves the other open faults in place.
 
 use std::time::Duration;
 
@@ -149,7 +149,7 @@ impl FaultInjector {
         self.open.iter().any(|open| open.holds.paused == Some(id))
     }
 
-    /// Lets a node begin again with a clock that is ahead by so much, or with the right one.
+    /// Restarts a node with its clock shifted by the given offset, or with the right time.
     pub(super) async fn set_clock(
         &self,
         cluster: &mut Cluster,
