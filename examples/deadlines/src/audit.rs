@@ -1,4 +1,4 @@
-//! The audits: each is a fact about what stands in the log, whoever was there when it happened.
+//! Audits the deadlines against the events in the log.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -46,7 +46,7 @@ impl fmt::Display for Report {
     }
 }
 
-/// Reads all events and what became of the deadlines, and audits them.
+/// Reads all events and the outcomes of the deadlines, and audits them.
 pub async fn audit(client: &Client, plan: &Plan, deadlines: &[Deadline]) -> Result<Report, DeadlineError> {
     let request = v1::ReadEventsRequest { boundary: plan.boundary.clone(), ..Default::default() };
     let (mut reader, mut events) = (client.read_events(request), Vec::new());

@@ -1,7 +1,7 @@
 //! Deadlines over Tidemark: flights that neither depart nor are cancelled within a window are overdue.
 //!
-//! Nobody watches over that. Each flight is scheduled together with an event that happens when its window is over, and only
-//! if nothing has answered by then.
+//! The application needs no timer. It saves each flight with a conditional event, which happens at the end of the
+//! window only if the flight has neither departed nor been cancelled.
 
 mod audit;
 mod log;
@@ -15,13 +15,13 @@ use tidemark_client::{Client, Error, EventToSave, NOTHING, SaveRequest, event_ty
 pub use audit::{Report, audit};
 pub use log::{LogError, Recorded, read_log};
 
-/// What a flight is when it is scheduled.
+/// The event type that starts a deadline.
 pub const SCHEDULED: &str = "FlightScheduled";
 
-/// What answers a deadline.
+/// The event types that meet a deadline.
 pub const ANSWERS: [&str; 2] = ["FlightDeparted", "FlightCancelled"];
 
-/// What happens if nothing has.
+/// The event type of a missed deadline.
 pub const OVERDUE: &str = "FlightOverdue";
 
 /// Events that are saved together.
@@ -30,7 +30,7 @@ const BATCH: usize = 100;
 /// Outcomes that are asked for at the same time.
 const QUESTIONS: usize = 64;
 
-/// How often it is asked whether all windows are over.
+/// How often to check whether all windows are over.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
 /// What to do.
@@ -112,7 +112,7 @@ fn deadline(flight: &str, window: Duration) -> Result<EventToSave, DeadlineError
     Ok(overdue.delay(window).fire_if(departed.or(cancelled), NOTHING))
 }
 
-/// Does nothing until all windows are over.
+/// Waits until all windows are over.
 pub async fn wait(client: &Client, plan: &Plan) -> Result<(), DeadlineError> {
     let request =
         v1::ListScheduledRequest { boundary: plan.boundary.clone(), count: 1, ..Default::default() };
@@ -122,7 +122,7 @@ pub async fn wait(client: &Client, plan: &Plan) -> Result<(), DeadlineError> {
     Ok(())
 }
 
-/// What became of each deadline, in their order.
+/// The outcome of each deadline, in the given order.
 async fn outcomes(
     client: &Client,
     plan: &Plan,

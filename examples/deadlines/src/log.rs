@@ -30,16 +30,16 @@ pub enum LogError {
     File {
         /// Which.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// A line is no event.
-    #[error("line {number} is no event: {source}")]
+    /// A line is not a valid event.
+    #[error("line {number} is not a valid event: {source}")]
     Line {
         /// Which, from 1.
         number: usize,
-        /// Why.
+        /// The cause.
         #[source]
         source: serde_json::Error,
     },

@@ -18,7 +18,7 @@ struct Args {
     /// The recorded flights.
     #[arg(long, default_value = "examples/flights/flights.ndjson.gz")]
     file: PathBuf,
-    /// At most so many of their events.
+    /// Maximum number of events to replay.
     #[arg(long, default_value_t = 24_000)]
     events: usize,
     /// Seconds that a flight has, after it was scheduled, until it is overdue.

@@ -50,7 +50,7 @@ async fn exactly_the_flights_without_departure_are_overdue_when_a_node_stops_mea
     wait(&client, &plan).await.expect("the other nodes go on");
     let report = audit(&client, &plan, &deadlines).await.expect("the flights are read");
     assert!(report.holds(), "{report}");
-    // The same from the file, whatever the cluster says.
+    // Compute the expected result from the file, independently of the cluster.
     let of = |types: &[&str]| -> BTreeSet<&str> {
         let events = events.iter().filter(|event| types.contains(&event.event_type.as_str()));
         events.map(|event| event.flight()).collect()

@@ -1,4 +1,4 @@
-//! The audits: each is a fact about all events, whatever the workers believed.
+//! Audits the ledger from its stored events, independently of what the workers reported.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

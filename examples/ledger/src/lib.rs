@@ -22,9 +22,9 @@ pub struct Plan {
     pub boundary: String,
     /// How many accounts it has.
     pub accounts: usize,
-    /// Transfers at the same time.
+    /// Number of concurrent transfers.
     pub workers: usize,
-    /// Transfers in all.
+    /// Total number of transfers.
     pub transfers: usize,
 }
 

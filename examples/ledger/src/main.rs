@@ -18,10 +18,10 @@ struct Args {
     /// Accounts, each opened with 1,000.
     #[arg(long, default_value_t = 20)]
     accounts: usize,
-    /// Transfers at the same time.
+    /// Number of concurrent transfers.
     #[arg(long, default_value_t = 16)]
     workers: usize,
-    /// Transfers in all.
+    /// Total number of transfers.
     #[arg(long, default_value_t = 2_000)]
     transfers: usize,
 }

@@ -1,4 +1,4 @@
-//! Transfers: one decision each.
+//! Makes transfers, each as one decision.
 
 use rand::RngExt;
 use tidemark_client::{Client, DecideError, Decision, EventToSave, Facts, tag, v1};
@@ -12,7 +12,7 @@ const ATTEMPTS_MAX: u32 = 1_000;
 /// The largest amount of one transfer.
 const AMOUNT_MAX: i64 = 200;
 
-/// What became of the transfers.
+/// The results of the transfers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
     /// Both entries were saved.
@@ -26,7 +26,7 @@ pub struct Tally {
 /// Why a transfer is not made.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
-    #[error("the account has too little")]
+    #[error("the balance is too low")]
     TooLittle,
     #[error("an account is not open")]
     NotOpen,
