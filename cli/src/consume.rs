@@ -96,7 +96,7 @@ pub async fn run(client: &Client, args: ConsumeArgs, output: Output) -> Result<(
             ..ConsumeOpen::default()
         });
         let left = limit - u64::from(credit);
-        return Printing { consumer, group, left, output }.run(limit).await;
+        return Printer { consumer, group, left, output }.run(limit).await;
     };
     // Closed when the last handler is gone.
     let (alive, mut all_gone) = mpsc::channel::<()>(1);
@@ -169,7 +169,7 @@ fn told(summary: Summary, output: Output) -> Result<(), CliError> {
     }
 }
 
-struct Printing {
+struct Printer {
     consumer: Consumer,
     group: Name,
     /// Events that may still be asked for.
@@ -177,7 +177,7 @@ struct Printing {
     output: Output,
 }
 
-impl Printing {
+impl Printer {
     async fn run(mut self, limit: u64) -> Result<(), CliError> {
         let mut settling = FuturesUnordered::new();
         let mut printed = 0;

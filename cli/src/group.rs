@@ -54,7 +54,7 @@ pub enum GroupCommand {
         #[command(flatten)]
         name: Name,
         #[command(flatten)]
-        which: Which,
+        which: ParkedRange,
     },
     /// Removes events from the parked list. They stay in the boundary and are not delivered again.
     Purge(PurgeArgs),
@@ -106,7 +106,7 @@ pub struct CreateArgs {
 
 /// Some of the parked events.
 #[derive(Args, Debug)]
-pub struct Which {
+pub struct ParkedRange {
     /// Only the event at this position.
     #[arg(conflicts_with_all = ["from", "to"])]
     position: Option<PositionText>,
@@ -118,7 +118,7 @@ pub struct Which {
     to: Option<PositionText>,
 }
 
-impl Which {
+impl ParkedRange {
     fn first(&self) -> Option<Position> {
         self.position.or(self.from).map(Position::from)
     }
@@ -135,7 +135,7 @@ pub struct PurgeArgs {
     #[command(flatten)]
     name: Name,
     #[command(flatten)]
-    which: Which,
+    which: ParkedRange,
     /// Purges all parked events.
     #[arg(long, conflicts_with_all = ["position", "from", "to"])]
     all: bool,

@@ -71,7 +71,7 @@ pub async fn run(client: &Client, args: SubscribeArgs, output: Output) -> Result
     });
     let limit = args.limit.unwrap_or(u64::MAX);
     let mut printing =
-        Printing { subscription, commits: args.resume, uncommitted_since: None, left: limit, output };
+        Printer { subscription, commits: args.resume, uncommitted_since: None, left: limit, output };
     let printed = tokio::select! {
         printed = printing.run(args.until_caught_up) => printed,
         () = interrupted() => Err(CliError::Interrupted),
@@ -91,15 +91,14 @@ pub async fn follow(
     output: Output,
 ) -> Result<(), CliError> {
     let subscription = client.subscribe(request);
-    let mut printing =
-        Printing { subscription, commits: false, uncommitted_since: None, left: limit, output };
+    let mut printing = Printer { subscription, commits: false, uncommitted_since: None, left: limit, output };
     tokio::select! {
         printed = printing.run(false) => printed,
         () = interrupted() => Err(CliError::Interrupted),
     }
 }
 
-struct Printing {
+struct Printer {
     subscription: Subscription,
     /// Whether to commit positions to the store.
     commits: bool,
@@ -108,7 +107,7 @@ struct Printing {
     output: Output,
 }
 
-impl Printing {
+impl Printer {
     async fn run(&mut self, until_caught_up: bool) -> Result<(), CliError> {
         while self.left > 0 {
             let due = self.uncommitted_since.map(|since| since + COMMIT_EVERY);

@@ -63,7 +63,7 @@ fn table(subscriptions: &[Subscription]) -> Table {
         ["boundary", "name", "node", "query", "position", "behind", "for", "committed", "events sent"];
     let mut table = Table::new(headings).numeric([2, 5, 6, 8]);
     for one in subscriptions {
-        let behind = one.lag_events > 0;
+        let lagging = one.lag_events > 0;
         table.row([
             one.boundary.clone(),
             or_dash(one.subscriber_name.clone()),
@@ -71,7 +71,7 @@ fn table(subscriptions: &[Subscription]) -> Table {
             or_dash(one.query.as_ref().map(query_text).unwrap_or_default()),
             or_dash(shown(one.position.as_ref())),
             grouped(one.lag_events),
-            if behind { duration_ms(one.lag_ms) } else { "-".to_owned() },
+            if lagging { duration_ms(one.lag_ms) } else { "-".to_owned() },
             or_dash(shown(one.committed_position.as_ref())),
             grouped(one.events_sent),
         ]);

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_probe_leaves_nothing_behind() {
+    async fn a_probe_removes_its_file() {
         let directory = tempfile::tempdir().unwrap();
         assert!(probe(directory.path()).await.unwrap() > Duration::ZERO);
         assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);

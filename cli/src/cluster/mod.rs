@@ -97,10 +97,10 @@ fn status(info: &GetClusterInfoResponse, output: Output) -> Result<(), CliError>
 /// Which members keep the others from using what is new in their release.
 fn upgrade_to_finish(info: &GetClusterInfoResponse) -> Option<String> {
     let newest = info.members.iter().map(|member| member.feature_level).max()?;
-    let behind = info.members.iter().filter(|member| member.reachable && member.feature_level < newest);
-    let behind: Vec<_> = behind.map(|member| member.node_id.to_string()).collect();
-    (!behind.is_empty()).then(|| {
-        format!("what is new in feature level {newest} waits for the upgrade of node {}", behind.join(", "))
+    let outdated = info.members.iter().filter(|member| member.reachable && member.feature_level < newest);
+    let outdated: Vec<_> = outdated.map(|member| member.node_id.to_string()).collect();
+    (!outdated.is_empty()).then(|| {
+        format!("what is new in feature level {newest} waits for the upgrade of node {}", outdated.join(", "))
     })
 }
 

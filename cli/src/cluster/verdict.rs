@@ -246,25 +246,25 @@ mod tests {
 
     #[test]
     fn the_reason_for_a_lag_is_told() {
-        let behind = |change: fn(&mut MemberInfo)| {
+        let lagging = |change: fn(&mut MemberInfo)| {
             three(|info| {
                 info.members[1].lag_entries = 1_234;
                 info.members[1].last_log_index -= 1_234;
                 change(&mut info.members[1]);
             })
         };
-        let slow_disk = behind(|member| member.fsync_p50_us = 12_000);
+        let slow_disk = lagging(|member| member.fsync_p50_us = 12_000);
         says(
             &slow_disk,
             Health::Degraded,
             "node 2 is 1,234 entries behind because its disk is slow: a sync takes 12.0 ms",
         );
         says(
-            &behind(|member| member.uptime_ms = 1_000),
+            &lagging(|member| member.uptime_ms = 1_000),
             Health::Degraded,
             "it was restarted and is catching up",
         );
-        says(&behind(|_| ()), Health::Degraded, "look at the network");
+        says(&lagging(|_| ()), Health::Degraded, "look at the network");
     }
 
     #[test]

@@ -184,7 +184,7 @@ async fn story(
     narrator.say("pairs of dispatchers send aircraft off, both at once: one of them must be wrong");
     let (((), failover), dispatched) = tokio::try_join!(main_line, departures::dispatch(&dispatchers, stop))?;
 
-    wait_level(&client).await?;
+    wait_all_applied(&client).await?;
     narrator.say("all nodes have everything; checking");
     let findings = check(&client, &ledger).await?;
     let contest = settle(&client, &dispatched).await?;
@@ -287,7 +287,7 @@ async fn wait_for(progress: &mut watch::Receiver<u64>, reached: impl Fn(u64) -> 
 }
 
 /// Waits until every member has applied what the leader has.
-async fn wait_level(client: &Client) -> Result<(), CliError> {
+async fn wait_all_applied(client: &Client) -> Result<(), CliError> {
     let give_up = Instant::now() + PATIENCE;
     loop {
         let info = client.cluster_info().await?;

@@ -119,8 +119,8 @@ async fn export(client: &Client, args: &ExportArgs) -> Result<Exported, CliError
 /// Writes what arrives. Without the end of the boundary nothing is left at `to`.
 fn write(received: mpsc::Receiver<Bytes>, boundary: &str, to: Option<&Path>) -> Result<Exported, CliError> {
     let unusable = |source| CliError::Export { boundary: boundary.to_owned(), source };
-    let backup =
-        Reader::open(Arriving { received, rest: Bytes::new() }).map_err(|error| unusable(error.into()))?;
+    let backup = Reader::open(ChannelReader { received, rest: Bytes::new() })
+        .map_err(|error| unusable(error.into()))?;
     let mut target = Target::open(to)?;
     let (mut exported, mut failed) = (None, None);
     let visited = parts::visit(backup, boundary, |part, _| {
@@ -139,12 +139,12 @@ fn write(received: mpsc::Receiver<Bytes>, boundary: &str, to: Option<&Path>) -> 
 }
 
 /// Reads bytes from a channel until the sender is dropped. The backup reader detects an early end.
-struct Arriving {
+struct ChannelReader {
     received: mpsc::Receiver<Bytes>,
     rest: Bytes,
 }
 
-impl Read for Arriving {
+impl Read for ChannelReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.rest.is_empty() {
             match self.received.blocking_recv() {

@@ -42,7 +42,7 @@ const READ_AHEAD: usize = 8;
 const LINE_BYTES_MAX: u64 = 256 << 20;
 
 /// The longest pause between two polls of the clock or the boundary.
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+const POLL_PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// How long an imported boundary may take until it takes requests.
 const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -269,7 +269,7 @@ async fn finish(client: &Client, head: &Head, incarnation: u64) -> Result<(), Cl
         if answer.wait_ms == 0 {
             break;
         }
-        sleep(Duration::from_millis(answer.wait_ms).min(LOOK_AGAIN)).await;
+        sleep(Duration::from_millis(answer.wait_ms).min(POLL_PAUSE_MAX)).await;
     }
     bar.finish_and_clear();
     let give_up = Instant::now() + ACTIVATION_TIMEOUT;
@@ -287,6 +287,6 @@ async fn finish(client: &Client, head: &Head, incarnation: u64) -> Result<(), Cl
             let seconds = ACTIVATION_TIMEOUT.as_secs();
             return Err(CliError::TimedOut { what: "the activation of the boundary", seconds });
         }
-        sleep(LOOK_AGAIN).await;
+        sleep(POLL_PAUSE_MAX).await;
     }
 }

@@ -35,7 +35,7 @@ pub fn visit<R: Read>(
     name: &str,
     mut take: impl FnMut(Part, u64) -> bool,
 ) -> Result<(), Error> {
-    let mut sorting = Sorting {
+    let mut sorting = RowFilter {
         name,
         hash: BoundaryHash::of(name),
         clock_ms: backup.header().clock_ms,
@@ -66,7 +66,7 @@ pub fn visit<R: Read>(
     Ok(())
 }
 
-struct Sorting<'a> {
+struct RowFilter<'a> {
     name: &'a str,
     hash: BoundaryHash,
     clock_ms: u64,
@@ -79,7 +79,7 @@ struct Sorting<'a> {
     digest: DigestBuilder,
 }
 
-impl Sorting<'_> {
+impl RowFilter<'_> {
     /// What a row adds to the boundary.
     fn sort(&mut self, key: Bytes, value: Bytes) -> Result<Vec<Part>, Fault> {
         if key.get(1..9) != Some(&self.hash.0.to_be_bytes()[..]) {
