@@ -122,7 +122,7 @@ impl Reader {
             if self.progress == Progress::Finished {
                 return Ok(None);
             }
-            self.go_on().await?;
+            self.receive_with_retries().await?;
         }
     }
 
@@ -143,7 +143,7 @@ impl Reader {
     }
 
     /// Receives until there is progress, over as many streams as that takes.
-    async fn go_on(&mut self) -> Result<(), Error> {
+    async fn receive_with_retries(&mut self) -> Result<(), Error> {
         let timeouts = self.client.timeouts();
         let mut attempts = Attempts::until(Instant::now() + timeouts.call);
         while let Some(until) = attempts.next_deadline(timeouts.attempt) {
@@ -198,7 +198,7 @@ impl Reader {
         // The context is that of the events returned, which are fewer than a resumed call may tell of.
         let v1::ReadEventsResponse { mut events, next_position, context_position: _, read_state } = message;
         if let Some(view) = read_state {
-            self.look_at(view)?;
+            self.check_view(view)?;
         }
         let at_the_end = self.leave_out_later(&mut events);
         self.context = events.iter().filter_map(|event| event.position).fold(self.context, later);
@@ -225,7 +225,7 @@ impl Reader {
     }
 
     /// Remembers the first view, and checks that any other has at least as much.
-    fn look_at(&mut self, view: v1::ReadState) -> Result<(), Failure> {
+    fn check_view(&mut self, view: v1::ReadState) -> Result<(), Failure> {
         let Some(first) = &self.first_view else {
             // Any later call must see as much, wherever it is answered. A linearizable one does so by itself.
             if let Some(v1::ReadConsistency { level: Some(Level::AtLeast(_) | Level::Local(_)) }) =

@@ -207,7 +207,7 @@ impl Subscription {
                 self.received = event.position.or(self.received);
                 return Ok(Received::Event(event));
             }
-            match self.go_on().await? {
+            match self.receive_with_retries().await? {
                 Item::Started(_) => {}
                 Item::Events(batch) => self.arrived = batch.into_events()?.into_iter(),
                 Item::CaughtUp(v1::CaughtUp { position, clock_ms }) => {
@@ -262,7 +262,7 @@ impl Subscription {
     }
 
     /// Receives a message, over as many streams as that takes.
-    async fn go_on(&mut self) -> Result<Item, Error> {
+    async fn receive_with_retries(&mut self) -> Result<Item, Error> {
         let timeouts = self.client.timeouts();
         loop {
             let node = match &self.stream {

@@ -207,7 +207,7 @@ impl Topology {
             }
         }
         if infos.is_empty() && !refused {
-            return Refreshed::Unreachable(nobody_answered(&lost));
+            return Refreshed::Unreachable(no_node_answered(&lost));
         }
         // With the given ones only there is nothing to find out, hence nothing to ask again soon.
         if self.options.discovery == Discovery::GivenOnly || self.adopt(&infos) {
@@ -300,7 +300,7 @@ impl Topology {
 }
 
 /// Lists each node with its error.
-fn nobody_answered(lost: &[(&str, ApiError)]) -> ApiError {
+fn no_node_answered(lost: &[(&str, ApiError)]) -> ApiError {
     let reasons = lost.iter().map(|(address, error)| match error {
         ApiError::Transport { message, .. } => format!("{address}: {message}"),
         typed => format!("{address}: {typed}"),

@@ -210,14 +210,14 @@ async fn a_node_that_hangs_is_left_for_another() {
 }
 
 #[tokio::test]
-async fn a_save_that_reached_nobody_is_not_called_unknown() {
+async fn a_save_that_reached_no_node_is_not_called_unknown() {
     let client = Client::connect_lazy(options(&dead_address())).unwrap();
     let error = client.save(save().timeout(Duration::from_millis(200))).await.unwrap_err();
     assert!(matches!(error, Error::Unavailable { .. }), "{error:?}");
 }
 
 #[tokio::test]
-async fn connecting_to_nobody_fails() {
+async fn connecting_to_no_node_fails() {
     let address = dead_address();
     let options = Options { request_timeout: Duration::from_secs(1), ..options(&address) };
     let error = Client::connect(options).await.unwrap_err().to_string();

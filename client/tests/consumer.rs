@@ -248,7 +248,7 @@ async fn a_group_that_was_there_is_not_created_again() {
 }
 
 #[tokio::test]
-async fn a_consumer_without_a_group_goes_on_behind_what_it_took_and_settles_nothing() {
+async fn a_consumer_without_a_group_continues_after_what_it_took_and_settles_nothing() {
     let node = node();
     let fan_out = ConsumeOpen { group: String::new(), ..open(3) };
     let mut consumer = client(&node).consume(fan_out.clone());

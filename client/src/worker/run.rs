@@ -27,7 +27,7 @@ const SETTLING_MAX: usize = 4096;
 const REMEMBERED_MAX: usize = 1024;
 
 /// Caps the pause between timeout checks, so that a huge acknowledgement timeout cannot overflow the clock.
-const LOOK_PAUSE_MAX: Duration = Duration::from_secs(3600);
+const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(3600);
 
 /// How long to wait for the confirmation of events that are returned at shutdown.
 const GIVE_BACK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,12 +45,12 @@ struct EventInProgress {
 /// What is being settled, and how that ended.
 struct Outcome {
     key: Key,
-    about: About,
+    about: VerdictKind,
     result: Result<Settled, SettleError>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum About {
+enum VerdictKind {
     Success,
     Failure,
     Parking,
@@ -60,7 +60,7 @@ enum About {
 
 /// What happens to events that arrive.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Taking {
+enum Intake {
     Handles,
     GivesBack,
     /// None arrive any more.
@@ -74,12 +74,12 @@ pub(crate) struct WorkerLoop<F> {
     concurrency: usize,
     /// Events that may still be begun.
     left: u64,
-    taking: Taking,
+    intake: Intake,
     handlers: JoinSet<(Key, Result<(), NotDone>)>,
     /// One for each handler.
     in_progress: HashMap<Key, EventInProgress>,
     /// When to check for deliveries that need an extension.
-    look_at: Instant,
+    next_check: Instant,
     settling: FuturesUnordered<BoxFuture<'static, Outcome>>,
     /// Handled with success, and not known to be acknowledged; the oldest first.
     done: VecDeque<Key>,
@@ -97,10 +97,10 @@ where
             handler: Arc::new(handler),
             concurrency,
             left: limit,
-            taking: Taking::Handles,
+            intake: Intake::Handles,
             handlers: JoinSet::new(),
             in_progress: HashMap::new(),
-            look_at: Instant::now(),
+            next_check: Instant::now(),
             settling: FuturesUnordered::new(),
             done: VecDeque::new(),
             summary: Summary::default(),
@@ -109,7 +109,7 @@ where
 
     /// Handles events until it is told to stop, reaches its limit, or the consumer fails permanently.
     pub(crate) async fn work(&mut self, mut stop: BoxFuture<'static, ()>) -> Result<(), Error> {
-        while self.taking == Taking::Handles && (self.left > 0 || !self.in_progress.is_empty()) {
+        while self.intake == Intake::Handles && (self.left > 0 || !self.in_progress.is_empty()) {
             self.ask_for_more();
             tokio::select! {
                 biased;
@@ -155,8 +155,8 @@ where
     }
 
     fn stop_taking(&mut self) {
-        if self.taking == Taking::Handles {
-            self.taking = Taking::GivesBack;
+        if self.intake == Intake::Handles {
+            self.intake = Intake::GivesBack;
         }
     }
 
@@ -178,16 +178,16 @@ where
     async fn step(&mut self) -> Result<(), Error> {
         tokio::select! {
             biased;
-            () = sleep_until(self.look_at), if !self.in_progress.is_empty() => self.extend(),
+            () = sleep_until(self.next_check), if !self.in_progress.is_empty() => self.extend(),
             Some(finished) = self.handlers.join_next() => self.settle(finished),
             Some(outcome) = self.settling.next() => self.count(outcome),
-            taken = self.consumer.next(), if self.taking != Taking::Over => match taken {
+            taken = self.consumer.next(), if self.intake != Intake::Over => match taken {
                 Ok(delivery) => self.take(delivery),
                 Err(Error::Unavailable { last }) if self.consumer.was_started() => {
                     tracing::warn!(?last, "no node serves this worker; it goes on trying");
                 }
                 Err(error) => {
-                    self.taking = Taking::Over;
+                    self.intake = Intake::Over;
                     return Err(error);
                 }
             },
@@ -200,15 +200,15 @@ where
         let since = Instant::now();
         if self.done.contains(&key) {
             // Its acknowledgement was lost with a stream, or came too late.
-            self.send(key, About::Success, delivery, Verdict::Ack(v1::Ack {}));
+            self.send(key, VerdictKind::Success, delivery, Verdict::Ack(v1::Ack {}));
         } else if let Some(in_progress) = self.in_progress.get_mut(&key) {
             // The handler of an earlier delivery still runs; its result settles this one.
             *in_progress = EventInProgress { delivery, since };
-        } else if self.taking == Taking::GivesBack {
+        } else if self.intake == Intake::GivesBack {
             self.give_back(key, delivery);
         } else {
             if self.in_progress.is_empty() {
-                self.look_at = since + time_between_looks(&delivery);
+                self.next_check = since + check_interval(&delivery);
             }
             self.left -= 1;
             let work = Work { event: delivery.event.clone(), attempt: delivery.attempt };
@@ -232,14 +232,16 @@ where
                 if self.done.len() > REMEMBERED_MAX {
                     self.done.pop_front();
                 }
-                self.send(key, About::Success, delivery, Verdict::Ack(v1::Ack {}));
+                self.send(key, VerdictKind::Success, delivery, Verdict::Ack(v1::Ack {}));
             }
             Err(NotDone(Verdict::Release(_))) => {
                 self.stop_taking();
                 self.give_back(key, delivery);
             }
-            Err(NotDone(verdict @ Verdict::Park(_))) => self.send(key, About::Parking, delivery, verdict),
-            Err(NotDone(verdict)) => self.send(key, About::Failure, delivery, verdict),
+            Err(NotDone(verdict @ Verdict::Park(_))) => {
+                self.send(key, VerdictKind::Parking, delivery, verdict)
+            }
+            Err(NotDone(verdict)) => self.send(key, VerdictKind::Failure, delivery, verdict),
         }
     }
 
@@ -249,10 +251,10 @@ where
         } else {
             nack(Some(Duration::ZERO), "the worker ended before the event was handled")
         };
-        self.send(key, About::GivingBack, delivery, verdict);
+        self.send(key, VerdictKind::GivingBack, delivery, verdict);
     }
 
-    fn send(&self, key: Key, about: About, delivery: Delivery, verdict: Verdict) {
+    fn send(&self, key: Key, about: VerdictKind, delivery: Delivery, verdict: Verdict) {
         let settled = async move { Outcome { key, about, result: delivery.settle(verdict).await } };
         self.settling.push(settled.boxed());
     }
@@ -263,7 +265,7 @@ where
         let mut next_look = None;
         let mut late = Vec::new();
         for (key, in_progress) in &mut self.in_progress {
-            let pause = time_between_looks(&in_progress.delivery);
+            let pause = check_interval(&in_progress.delivery);
             next_look = Some(now + pause);
             if now >= in_progress.since + pause {
                 in_progress.since = now;
@@ -271,14 +273,14 @@ where
             }
         }
         for (key, delivery) in late {
-            self.send(key, About::MoreTime, delivery, Verdict::Extend(v1::Extend {}));
+            self.send(key, VerdictKind::MoreTime, delivery, Verdict::Extend(v1::Extend {}));
         }
-        self.look_at = next_look.unwrap_or(now);
+        self.next_check = next_look.unwrap_or(now);
     }
 
     fn count(&mut self, Outcome { key, about, result }: Outcome) {
         match (about, result) {
-            (About::Success, Ok(settled)) => {
+            (VerdictKind::Success, Ok(settled)) => {
                 // Close to the front: acknowledgements are confirmed about in order.
                 if let Some(found) = self.done.iter().position(|done| *done == key) {
                     self.done.remove(found);
@@ -288,15 +290,17 @@ where
                     Settled::Parked => self.summary.parked += 1,
                 }
             }
-            (About::Parking, Ok(_)) | (About::Failure, Ok(Settled::Parked)) => self.summary.parked += 1,
-            (About::Failure, Ok(Settled::Done)) => self.summary.failed += 1,
-            (About::GivingBack, _) => self.summary.given_back += 1,
-            (About::Success | About::Parking | About::Failure, Err(error)) => {
+            (VerdictKind::Parking, Ok(_)) | (VerdictKind::Failure, Ok(Settled::Parked)) => {
+                self.summary.parked += 1
+            }
+            (VerdictKind::Failure, Ok(Settled::Done)) => self.summary.failed += 1,
+            (VerdictKind::GivingBack, _) => self.summary.given_back += 1,
+            (VerdictKind::Success | VerdictKind::Parking | VerdictKind::Failure, Err(error)) => {
                 tracing::debug!(position = ?key.1, %error, "a verdict was not confirmed");
                 self.summary.unconfirmed += 1;
             }
-            (About::MoreTime, Ok(_)) => {}
-            (About::MoreTime, Err(error)) => {
+            (VerdictKind::MoreTime, Ok(_)) => {}
+            (VerdictKind::MoreTime, Err(error)) => {
                 tracing::debug!(position = ?key.1, %error, "no more time for an event");
             }
         }
@@ -304,8 +308,8 @@ where
 }
 
 /// An event is extended by the second check after it arrived, when at most half of its timeout has passed.
-fn time_between_looks(delivery: &Delivery) -> Duration {
-    (delivery.ack_timeout() / 4).min(LOOK_PAUSE_MAX)
+fn check_interval(delivery: &Delivery) -> Duration {
+    (delivery.ack_timeout() / 4).min(CHECK_INTERVAL_MAX)
 }
 
 fn panicked(panic: &(dyn std::any::Any + Send)) -> NotDone {
