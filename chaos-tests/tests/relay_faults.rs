@@ -71,7 +71,7 @@ async fn problems_after_a_restart() -> Vec<String> {
 
 // Faults are of one thread, and relays run on the one that started the node.
 #[tokio::test]
-async fn a_relay_that_goes_on_behind_its_checkpoint_repeats_itself() {
+async fn a_relay_that_continues_after_its_checkpoint_repeats_itself() {
     assert_eq!(problems_after_a_restart().await, Vec::<String>::new());
     let _planted = SeededFault::RelayFromCheckpoint.plant();
     assert!(!problems_after_a_restart().await.is_empty(), "relay-from-checkpoint passed");

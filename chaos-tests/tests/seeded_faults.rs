@@ -222,7 +222,7 @@ fn a_position_that_goes_back_is_not_kept() {
 }
 
 #[test]
-fn ids_that_nobody_checks_are_given_twice_after_a_wrong_start() {
+fn unchecked_ids_are_given_twice_after_a_wrong_start() {
     caught(2, &["ids-behind", "ids-unchecked"], &["positions_increase", "acknowledged_once"]);
 }
 

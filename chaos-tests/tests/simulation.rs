@@ -170,7 +170,7 @@ fn a_leader_with_a_wrong_clock_hands_over_as_soon_as_others_can_tell() {
 /// A leader that was cut off kept its clients waiting until the network was repaired, and the other nodes kept waiting
 /// for its answers to the saves that they had forwarded, even after it was replaced.
 #[test]
-fn a_leader_that_nobody_follows_sends_its_clients_away() {
+fn a_leader_without_followers_sends_its_clients_away() {
     for seed in 0..5 {
         let alone = leader_alone(seed).unwrap_or_else(|failure| panic!("seed {seed}: {failure}"));
         // It may be in the log of the next leader, or not.
@@ -212,7 +212,7 @@ fn a_snapshot_that_takes_long_is_sent_once_although_saves_go_on() {
 }
 
 #[test]
-fn a_follower_behind_a_purged_log_catches_up_through_a_snapshot() {
+fn a_follower_that_needs_purged_entries_catches_up_through_a_snapshot() {
     for seed in 0..3 {
         let (run, reached, first) = simulation::snapshot_catch_up(seed).unwrap();
         assert!(first > reached + 1, "the log still had what the follower missed");

@@ -37,7 +37,7 @@ mod tests {
     use super::super::run::{Failure, in_simulated_time};
 
     #[test]
-    fn a_panic_in_a_task_that_nobody_joins_fails_the_run() {
+    fn a_panic_in_a_task_that_is_never_joined_fails_the_run() {
         let result: Result<(), Failure> = in_simulated_time(1, async {
             tokio::spawn(async { panic!("unseen") });
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;

@@ -43,7 +43,7 @@ use crate::{
 pub(super) const BOUNDARY: &str = "simulated";
 
 /// Few seeds have ledger clients, which need two reads per save, so their pauses are short.
-const TELLER_PAUSE_MAX: Duration = Duration::from_millis(60);
+const TRANSFER_PAUSE_MAX: Duration = Duration::from_millis(60);
 
 /// The boundary whose events happen later, or expire.
 const SCHEDULES: &str = "schedules";
@@ -306,11 +306,12 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
     for id in (1..=3).filter(|_| (seed + 1).is_multiple_of(GROUPS_EVERY)) {
         let shared = || (cluster.clone(), Arc::clone(&history));
         let (cluster, history) = shared();
-        let teller = LedgerClient::new(100 + id, random.random(), cluster, BOUNDARY, history);
-        books.push(tokio::spawn(teller.run(until, pause_max.min(TELLER_PAUSE_MAX))));
+        let ledger_client = LedgerClient::new(100 + id, random.random(), cluster, BOUNDARY, history);
+        books.push(tokio::spawn(ledger_client.run(until, pause_max.min(TRANSFER_PAUSE_MAX))));
         let (cluster, history) = shared();
-        let registrant = RegistrationClient::new(200 + id, random.random(), cluster, BOUNDARY, history);
-        books.push(tokio::spawn(registrant.run(until)));
+        let registration_client =
+            RegistrationClient::new(200 + id, random.random(), cluster, BOUNDARY, history);
+        books.push(tokio::spawn(registration_client.run(until)));
         let (cluster, history) = shared();
         let contender = Contender::new(300 + id, random.random(), cluster, history);
         books.push(tokio::spawn(contender.run(until)));

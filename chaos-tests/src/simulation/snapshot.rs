@@ -58,7 +58,8 @@ async fn simulate(seed: u64) -> Result<(Run, u64, u64), Failure> {
     let trace = Trace::begin();
     let cluster = Cluster::new(NODES, random.random(), &profile(), &trace);
     let history = Arc::new(Mutex::new(History::default()));
-    let Behind { follower, reached, first } = leave_behind(&cluster, &history, &mut random).await?;
+    let LaggingFollower { follower, reached, first } =
+        make_lagging_follower(&cluster, &history, &mut random).await?;
     // The disk is slow, so that the next crash comes after the install and before the log was purged up to the
     // snapshot.
     cluster.start(follower, Duration::from_millis(50));
@@ -81,7 +82,8 @@ async fn simulate_slow(seed: u64) -> Result<u64, Failure> {
     let mut random = SmallRng::seed_from_u64(seed);
     let profile = Profile { snapshot_bytes_per_second: SLOW_BYTES_PER_SECOND, ..profile() };
     let cluster = Cluster::new(NODES, random.random(), &profile, &Trace::begin());
-    let Behind { follower, .. } = leave_behind(&cluster, &Arc::default(), &mut random).await?;
+    let LaggingFollower { follower, .. } =
+        make_lagging_follower(&cluster, &Arc::default(), &mut random).await?;
     cluster.start(follower, Duration::from_millis(1));
     let other = follower % NODES + 1;
     let saves = async {
@@ -105,7 +107,7 @@ async fn simulate_slow(seed: u64) -> Result<u64, Failure> {
 }
 
 /// A follower that is down, and misses what is in no log any more.
-struct Behind {
+struct LaggingFollower {
     follower: u64,
     /// The last entry that it has.
     reached: u64,
@@ -113,11 +115,11 @@ struct Behind {
     first: u64,
 }
 
-async fn leave_behind(
+async fn make_lagging_follower(
     cluster: &Cluster,
     history: &Arc<Mutex<History>>,
     random: &mut SmallRng,
-) -> Result<Behind, Failure> {
+) -> Result<LaggingFollower, Failure> {
     cluster.start_all();
     create_boundary(cluster, BOUNDARY, 1).await?;
     write(cluster, history, random, Duration::from_secs(1)).await?;
@@ -132,7 +134,7 @@ async fn leave_behind(
         let first =
             cluster.running().iter().filter_map(|(_, node)| node.raft.log().stats().first_index).min();
         match first {
-            Some(first) if first > reached + 1 => return Ok(Behind { follower, reached, first }),
+            Some(first) if first > reached + 1 => return Ok(LaggingFollower { follower, reached, first }),
             _ if Instant::now() >= give_up => {
                 return Err(Failure::NotConverged("the log was not cut".to_owned()));
             }

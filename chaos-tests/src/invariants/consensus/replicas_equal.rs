@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn a_history_that_nobody_read_back_is_no_proof() {
+    fn a_history_that_was_not_read_back_is_no_proof() {
         let mut history = fixture::good();
         history.finals.clear();
         assert!(check(&history).is_err());

@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_after_the_end_is_left_to_whoever_comes_next() {
+    fn what_came_after_the_end_is_left_to_the_next_consumer() {
         let mut history = fixture::consumed(None, vec![fixture::delivered(1, "late", 1, 10)], &[]);
         assert!(check(&history).is_err());
         history.consumed[0].steps_before = 0;

@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_who_asks_later_gets_what_is_settled() {
+    fn no_later_consumer_gets_what_is_settled() {
         let again = || fixture::delivered(2, "a", 1, 30);
         for (word, answer) in
             [(Word::Ack, Answer::Done), (Word::Park, Answer::Done), (Word::Nack, Answer::Parked)]

@@ -37,7 +37,7 @@ mod tests {
     }
 
     #[test]
-    fn an_effect_behind_the_next_grant_is_found() {
+    fn an_effect_after_the_next_grant_is_found() {
         let mut history = fixture::good();
         history.held = vec![Held { node: 1, epoch: 5 }, Held { node: 2, epoch: 9 }];
         history.duties = vec![done(6, 5), done(8, 5), done(10, 9)];

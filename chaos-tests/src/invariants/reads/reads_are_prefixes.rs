@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_linearizable_read_behind_an_earlier_one_is_found() {
+    fn a_linearizable_read_that_sees_less_than_an_earlier_one_is_found() {
         let mut history = fixture::good();
         let events = history.finals[0].events[..2].to_vec();
         history.reads.push(fixture::read(Level::Linearizable, 25, 27, &events));

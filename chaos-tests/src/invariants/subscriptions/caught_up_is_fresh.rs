@@ -41,7 +41,7 @@ mod tests {
     use crate::invariants::fixture;
 
     #[test]
-    fn a_place_in_front_of_what_was_acknowledged_is_found() {
+    fn a_place_before_what_was_acknowledged_is_found() {
         let mut history = fixture::good();
         let told = |reached| vec![fixture::opened(None), Told::CaughtUp(fixture::at(reached))];
         history.subscribers = vec![Subscribed { query: None, told: told(9) }];

@@ -10,8 +10,8 @@ const APPLIED_WITHIN: Duration = Duration::from_secs(1);
 /// Looks for a moment at which the replicated clock was moved to a wrong time.
 pub fn check(history: &History) -> Verdict {
     let ahead_max = i64::try_from(CLOCKS.offset_max_ms()).unwrap_or(i64::MAX);
-    let behind_max = ahead_max + i64::try_from(APPLIED_WITHIN.as_millis()).unwrap_or(i64::MAX);
-    match history.clocks.iter().find(|seen| seen.ahead_ms > ahead_max || seen.ahead_ms < -behind_max) {
+    let lag_max = ahead_max + i64::try_from(APPLIED_WITHIN.as_millis()).unwrap_or(i64::MAX);
+    match history.clocks.iter().find(|seen| seen.ahead_ms > ahead_max || seen.ahead_ms < -lag_max) {
         Some(seen) => {
             Err(format!("on node {} the clock was {} ms ahead of the time", seen.node, seen.ahead_ms))
         }

@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_saved_behind_an_acknowledged_deletion() {
+    fn nothing_is_saved_after_an_acknowledged_deletion() {
         check(Answer::Saved, (19, 25), deletion, 0);
         check(Answer::Saved, (21, 25), deletion, 1);
         check(Answer::Inactive, (1, 9), deletion, 1);

@@ -56,7 +56,7 @@ pub(super) async fn measure(args: &Args) -> Result<Vec<String>, Error> {
     let node = follower(&cluster).await?;
     let mut problems = Vec::new();
     for moment in MOMENTS {
-        let before = fall_behind(args, &mut cluster, &client, node).await?;
+        let before = stop_until_purged(args, &mut cluster, &client, node).await?;
         let files = Files::of(&cluster, node)?;
         cluster.start(node)?;
         let seen = files.until(moment).await?;
@@ -91,7 +91,12 @@ pub(super) async fn measure(args: &Args) -> Result<Vec<String>, Error> {
 }
 
 /// Stops the node until the others have purged their logs past its last entry. Returns its state.
-async fn fall_behind(args: &Args, cluster: &mut Cluster, client: &Client, node: u64) -> Result<State, Error> {
+async fn stop_until_purged(
+    args: &Args,
+    cluster: &mut Cluster,
+    client: &Client,
+    node: u64,
+) -> Result<State, Error> {
     cluster.stop(node, PATIENCE).await?;
     let state = examine(args, cluster, node).await?;
     let logged = state.logged;

@@ -197,16 +197,16 @@ fn start(
             Workload::Ledger => {
                 for id in 101..=104 {
                     let (processes, history) = shared();
-                    let teller = LedgerClient::new(id, random.random(), processes, decided, history);
-                    clients.add(format!("teller {id}"), teller.run(until, TRANSFER_PAUSE_MAX));
+                    let ledger_client = LedgerClient::new(id, random.random(), processes, decided, history);
+                    clients.add(format!("teller {id}"), ledger_client.run(until, TRANSFER_PAUSE_MAX));
                 }
             }
             Workload::Registration => {
                 for id in 201..=206 {
                     let (processes, history) = shared();
-                    let registrant =
+                    let registration_client =
                         RegistrationClient::new(id, random.random(), processes, decided, history);
-                    clients.add(format!("registrant {id}"), registrant.run(until));
+                    clients.add(format!("registrant {id}"), registration_client.run(until));
                 }
             }
             Workload::Churn => {
