@@ -83,8 +83,7 @@
 //! # }
 //! ```
 
-mod backups;
-mod boundaries;
+mod calls;
 mod client;
 mod consume_stream;
 mod consumer;
@@ -92,20 +91,15 @@ mod context;
 mod decide;
 mod delivery;
 mod error;
-mod groups;
 mod inbox;
-mod indexes;
-mod leases;
 mod limits;
 mod node;
 mod options;
 mod pages;
 mod query;
 mod reader;
-mod reads;
 mod retry;
 mod save_stream;
-mod schedules;
 mod subscription;
 mod topology;
 mod types;

@@ -1,0 +1,9 @@
+//! The calls of a [`Client`](crate::Client), one file per subject. Saves and cluster calls are in `client.rs`.
+
+mod backups;
+mod boundaries;
+mod groups;
+mod indexes;
+mod leases;
+mod reads;
+mod schedules;
