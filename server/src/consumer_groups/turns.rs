@@ -69,7 +69,7 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::consumer_groups::tag::Tags;
+    use crate::consumer_groups::delivery_tags::Tags;
 
     const NOW_MS: u64 = 60_000;
 

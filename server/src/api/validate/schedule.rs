@@ -8,7 +8,7 @@ use super::{
     field::boundary_name,
     read::{count, from_position, level, place},
 };
-use crate::{config::limits::Limits, convert::position_from_message, reads::ReadLevel};
+use crate::{config::limits::Limits, reads::ReadLevel};
 
 /// A page of the schedule that can be read once its boundary is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +89,8 @@ fn to_handle(handle: u64) -> Result<EventId, ApiError> {
 
 #[cfg(test)]
 mod tests {
-    use super::{position_from_message, *};
+    use super::*;
+    use crate::convert::position_from_message;
 
     fn refused<T: std::fmt::Debug>(result: Result<T, ApiError>) -> String {
         match result {
