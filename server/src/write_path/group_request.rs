@@ -1,28 +1,16 @@
 //! The commands of consumer groups on their way into the log, and what they answer.
 
 use prost::Message;
-use tidemark_proto::{
-    ApiError,
-    peer::{
-        DeleteGroupResult, GroupResult, ParkedDone, ParkedResult, delete_group_result, forward_request,
-        forward_response, parked_result,
-    },
-    record,
-};
 use tidemark_raft::Handle;
 use tidemark_state_machine::{
-    Command, CreateGroupOutcome, DeleteGroupOutcome, FloorOutcome, Group, GroupSettled, Outcome,
-    ParkedOutcome, RemoveSettledOutcome,
+    Command, CreateGroupOutcome, DeleteGroupOutcome, FloorOutcome, GroupSettled, Outcome, ParkedOutcome,
+    RemoveSettledOutcome,
     command::{
         AdvanceFloors, ChangeGroups, CreateGroup, DeleteGroup, FEATURE_LEVEL_INCARNATIONS, GroupChange,
         ParkedRange, RemoveSettled, Settle,
     },
-    context::{position_from_record, position_to_record},
-    fault::Malformed,
 };
-use tidemark_storage::{BoundaryHash, EventId};
-
-use crate::convert::errors;
+use tidemark_storage::EventId;
 
 /// A change of consumer groups; stamped when it enters the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -136,32 +124,6 @@ impl GroupWork {
             }
         }
     }
-
-    /// Reads a change that another node has forwarded.
-    pub(super) fn forwarded(change: record::ChangeGroups) -> Result<Self, Malformed> {
-        let change = ChangeGroups::from_record(change)?;
-        match change.change {
-            GroupChange::Delete(_) | GroupChange::Replay(_) | GroupChange::Purge(_) => {
-                Ok(Self::Change { term: None, change })
-            }
-            // Only the leader that delivered knows these.
-            GroupChange::Settle(_) | GroupChange::Advance(_) => Err(Malformed::Group),
-        }
-    }
-
-    /// The work as it is forwarded; nothing for what a leader does by itself.
-    pub(super) fn into_request(self) -> Option<forward_request::Kind> {
-        Some(match self {
-            Self::Create(create) => forward_request::Kind::CreateGroup(create.to_record()),
-            Self::Delete(delete) => forward_request::Kind::DeleteGroup(delete.to_record()),
-            Self::Replay(range) => forward_request::Kind::ReplayParked(range.to_record()),
-            Self::Purge(range) => forward_request::Kind::PurgeParked(range.to_record()),
-            Self::Change { term: None, change } => forward_request::Kind::ChangeGroups(change.to_record()),
-            Self::RemoveSettled(_) | Self::Settle { .. } | Self::Advance { .. } | Self::Change { .. } => {
-                return None;
-            }
-        })
-    }
 }
 
 impl GroupAnswer {
@@ -193,65 +155,5 @@ impl GroupAnswer {
             | Outcome::Import(_)
             | Outcome::Digest { .. } => return None,
         })
-    }
-
-    /// The answer as it is sent to the node that forwarded the work.
-    pub(super) fn into_response(self) -> Result<forward_response::Result, ApiError> {
-        match self {
-            Self::Created(CreateGroupOutcome::Created(group) | CreateGroupOutcome::AlreadyExists(group)) => {
-                Ok(forward_response::Result::Group(GroupResult {
-                    boundary_hash: group.life.boundary.0,
-                    name: group.life.name.clone(),
-                    row: Some(group.to_record()),
-                }))
-            }
-            // The node that asked knows the names and fills them in.
-            Self::Created(CreateGroupOutcome::Rejected(rejection)) => {
-                Err(errors::group_rejection(rejection, "", ""))
-            }
-            Self::Deleted(outcome) => {
-                let result = match outcome {
-                    DeleteGroupOutcome::Deleted { more } => delete_group_result::Result::Deleted(more),
-                    DeleteGroupOutcome::GroupGone => delete_group_result::Result::Gone(true),
-                };
-                Ok(forward_response::Result::DeleteGroup(DeleteGroupResult { result: Some(result) }))
-            }
-            Self::Parked(outcome) => {
-                let result = match outcome {
-                    ParkedOutcome::Done { count, next } => {
-                        parked_result::Result::Done(ParkedDone { count, next: next.map(position_to_record) })
-                    }
-                    ParkedOutcome::GroupGone => parked_result::Result::Gone(true),
-                };
-                Ok(forward_response::Result::Parked(ParkedResult { result: Some(result) }))
-            }
-            Self::RemovedSettled(_) | Self::Settled(_) | Self::Advanced(_) => {
-                Err(ApiError::Internal { what: "answer what nobody can forward".to_owned() })
-            }
-        }
-    }
-
-    /// Reads the group that was created or existed.
-    pub(super) fn created(result: GroupResult) -> Option<Self> {
-        let group = Group::from_record(BoundaryHash(result.boundary_hash), &result.name, result.row?)?;
-        Some(Self::Created(CreateGroupOutcome::AlreadyExists(group)))
-    }
-
-    /// Reads the answer to a deletion.
-    pub(super) fn deleted(result: DeleteGroupResult) -> Option<Self> {
-        Some(Self::Deleted(match result.result? {
-            delete_group_result::Result::Deleted(more) => DeleteGroupOutcome::Deleted { more },
-            delete_group_result::Result::Gone(_) => DeleteGroupOutcome::GroupGone,
-        }))
-    }
-
-    /// Reads the answer to a replay or a purge.
-    pub(super) fn parked(result: ParkedResult) -> Option<Self> {
-        Some(Self::Parked(match result.result? {
-            parked_result::Result::Done(ParkedDone { count, next }) => {
-                ParkedOutcome::Done { count, next: next.map(position_from_record) }
-            }
-            parked_result::Result::Gone(_) => ParkedOutcome::GroupGone,
-        }))
     }
 }

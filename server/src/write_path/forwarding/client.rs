@@ -2,36 +2,21 @@
 
 use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 
-use bytes::Bytes;
 use futures::StreamExt;
 use parking_lot::Mutex;
-use prost::Message;
 use tidemark_proto::{
-    ApiError, UnknownCause,
-    peer::{
-        self, AcquireLeaseResult, ChangeScheduledResult, ForwardRequest, ForwardResponse, PositionResult,
-        acquire_lease_result, change_scheduled_result, erase_result, forward_request, forward_response,
-        import_result, position_result,
-    },
-    record, v1,
+    UnknownCause,
+    peer::{ForwardRequest, ForwardResponse},
 };
 use tidemark_raft::{Handle, Leadership, environment::Environment, network::Peer, types::NodeId};
-use tidemark_state_machine::{
-    AcquireLeaseOutcome, AppendOutcome, ChangeScheduledOutcome, CreateIndexOutcome, DropIndexOutcome,
-    EraseOutcome, ImportOutcome, ImportRejection, Lease, LeaseRejection, PositionOutcome, PositionRejection,
-    ScheduleRejection, context::position_from_record, index::CreatedIndex, outcome::WrittenEvents,
-};
 use tokio::{
     sync::{mpsc, oneshot, watch},
     time::Instant,
 };
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::write_path::{
-    group_request::GroupAnswer,
-    request::{Answer, SubmitError, Work},
-    sequencer::Single,
-};
+use super::codec::{decode_answer, encode_request};
+use crate::write_path::request::{Answer, SubmitError, Work};
 
 type Reply = oneshot::Sender<Result<Answer, SubmitError>>;
 
@@ -72,7 +57,7 @@ impl Forwarder {
     ) -> Result<Answer, SubmitError> {
         let outgoing = self.link(leader).ok_or(SubmitError::NotLeader)?;
         let timeout = deadline.saturating_duration_since(Instant::now());
-        let kind = encode(work).ok_or(SubmitError::NotLeader)?;
+        let kind = encode_request(work).ok_or(SubmitError::NotLeader)?;
         let request = ForwardRequest {
             request_id: 0,
             timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
@@ -210,167 +195,7 @@ impl Session {
 
     fn complete(&mut self, response: ForwardResponse) {
         if let Some(reply) = self.pending.remove(&response.request_id) {
-            let _ = reply.send(decode(response));
+            let _ = reply.send(decode_answer(response));
         }
-    }
-}
-
-/// Nothing for what a leader does by itself.
-fn encode(work: Work) -> Option<forward_request::Kind> {
-    let single = match work {
-        Work::Append(request) => return Some(forward_request::Kind::Append(request.to_record())),
-        Work::Single(single) => single,
-    };
-    Some(match single {
-        Single::Bootstrap
-        | Single::Sweep
-        | Single::Resolve(_)
-        | Single::GiveNodeIds(_)
-        | Single::RaiseFeatureLevel(_) => return None,
-        Single::ChangeScheduled(change) => forward_request::Kind::ChangeScheduled(change.to_record()),
-        Single::Digest(digest_id) => forward_request::Kind::Digest(record::Digest { digest_id }),
-        Single::CreateIndex(create) => forward_request::Kind::CreateIndex(create.to_record()),
-        Single::DropIndex(drop) => forward_request::Kind::DropIndex(drop.to_record()),
-        Single::EraseBoundary(erase) => forward_request::Kind::EraseBoundary(erase.to_record()),
-        Single::AcquireLease(acquire) => forward_request::Kind::AcquireLease(acquire.to_record()),
-        Single::RenewLeases(renew) => forward_request::Kind::RenewLeases(renew.to_record()),
-        Single::ReleaseLease(release) => forward_request::Kind::ReleaseLease(release.to_record()),
-        Single::CommitPositions(commit) => forward_request::Kind::CommitPositions(commit.to_record()),
-        Single::ImportRows(import) => forward_request::Kind::ImportRows(import.to_record()),
-        Single::Group(work) => return work.into_request(),
-    })
-}
-
-fn decode(response: ForwardResponse) -> Result<Answer, SubmitError> {
-    let malformed = || SubmitError::Unknown(UnknownCause::LeadershipLost);
-    Ok(match response.result.ok_or_else(malformed)? {
-        forward_response::Result::Append(result) => {
-            let place =
-                |place: Option<record::Position>| place.map(position_from_record).ok_or_else(malformed);
-            let written = WrittenEvents { first: place(result.first)?, last: place(result.last)? };
-            Answer::Append(if result.already_applied {
-                AppendOutcome::AlreadyApplied(written)
-            } else {
-                AppendOutcome::Written(written)
-            })
-        }
-        forward_response::Result::EraseBoundary(result) => {
-            Answer::EraseBoundary(match result.result.ok_or_else(malformed)? {
-                erase_result::Result::Erased(more) => EraseOutcome::Erased { more },
-                erase_result::Result::Outdated(_) => EraseOutcome::Outdated,
-                erase_result::Result::LeaseLost(_) => EraseOutcome::LeaseLost,
-            })
-        }
-        forward_response::Result::Index(row) => {
-            let index = CreatedIndex::from_record(row).ok_or_else(malformed)?;
-            Answer::CreateIndex(CreateIndexOutcome::AlreadyExists(index))
-        }
-        forward_response::Result::Dropped(_) => Answer::DropIndex(DropIndexOutcome::Dropped),
-        forward_response::Result::AcquireLease(result) => {
-            Answer::AcquireLease(acquired(result).ok_or_else(malformed)?)
-        }
-        forward_response::Result::RenewLeases(result) => Answer::RenewLeases(result.renewed),
-        forward_response::Result::ReleaseLease(result) => Answer::ReleaseLease(result.released),
-        forward_response::Result::CommitPositions(result) => {
-            let outcomes = result.results.into_iter().map(committed).collect::<Option<_>>();
-            Answer::CommitPositions(outcomes.ok_or_else(malformed)?)
-        }
-        forward_response::Result::ChangeScheduled(result) => {
-            Answer::ChangeScheduled(changed(result).ok_or_else(malformed)?)
-        }
-        forward_response::Result::Import(result) => {
-            Answer::Import(match result.result.ok_or_else(malformed)? {
-                import_result::Result::Done(_) => ImportOutcome::Done,
-                import_result::Result::Outdated(_) => ImportOutcome::Outdated,
-                import_result::Result::Rejected(peer::ImportRejection { row, conflict }) => {
-                    let why = if conflict { ImportRejection::Conflict } else { ImportRejection::Malformed };
-                    ImportOutcome::Rejected { row, why }
-                }
-            })
-        }
-        forward_response::Result::Group(result) => {
-            Answer::Group(GroupAnswer::created(result).ok_or_else(malformed)?)
-        }
-        forward_response::Result::DeleteGroup(result) => {
-            Answer::Group(GroupAnswer::deleted(result).ok_or_else(malformed)?)
-        }
-        forward_response::Result::Parked(result) => {
-            Answer::Group(GroupAnswer::parked(result).ok_or_else(malformed)?)
-        }
-        forward_response::Result::DigestAt(log_id) => {
-            Answer::Digest(tidemark_raft::log_id_from_record(&log_id))
-        }
-        forward_response::Result::Error(encoded) => refused(encoded)?,
-    })
-}
-
-fn committed(result: PositionResult) -> Option<PositionOutcome> {
-    use peer::position_rejection::Why;
-    Some(match result.result? {
-        position_result::Result::Committed(stored) => {
-            PositionOutcome::Committed(position_from_record(stored))
-        }
-        position_result::Result::Rejected(rejection) => {
-            PositionOutcome::Rejected(match Why::try_from(rejection.why).ok()? {
-                Why::Unspecified => return None,
-                Why::BoundaryGone => PositionRejection::BoundaryGone,
-                Why::Beyond => {
-                    PositionRejection::Beyond { frontier: position_from_record(rejection.frontier?) }
-                }
-                Why::LeaseLost => PositionRejection::LeaseLost,
-            })
-        }
-    })
-}
-
-fn changed(result: ChangeScheduledResult) -> Option<ChangeScheduledOutcome> {
-    use peer::ScheduleRejection as Why;
-    Some(match result.result? {
-        change_scheduled_result::Result::Cancelled(_) => ChangeScheduledOutcome::Cancelled,
-        change_scheduled_result::Result::Moved(position) => {
-            ChangeScheduledOutcome::Moved(position_from_record(position))
-        }
-        change_scheduled_result::Result::Postponed(_) => ChangeScheduledOutcome::Postponed,
-        change_scheduled_result::Result::Rejected(why) => {
-            ChangeScheduledOutcome::Rejected(match Why::try_from(why).ok()? {
-                Why::Unspecified => return None,
-                Why::BoundaryGone => ScheduleRejection::BoundaryGone,
-                Why::NotFound => ScheduleRejection::NotFound,
-                Why::Happened => ScheduleRejection::Happened,
-                Why::TooFarAhead => ScheduleRejection::TooFarAhead,
-            })
-        }
-    })
-}
-
-fn acquired(result: AcquireLeaseResult) -> Option<AcquireLeaseOutcome> {
-    Some(match result.result? {
-        acquire_lease_result::Result::Granted(row) => {
-            AcquireLeaseOutcome::Granted(Lease::from_record(&row).ok()?)
-        }
-        acquire_lease_result::Result::Held(held) => AcquireLeaseOutcome::Held {
-            lease: Lease::from_record(&held.lease?).ok()?,
-            remaining_ms: held.remaining_ms,
-        },
-        acquire_lease_result::Result::Rejected(rejection) => {
-            AcquireLeaseOutcome::Rejected(match peer::LeaseRejection::try_from(rejection).ok()? {
-                peer::LeaseRejection::Unspecified => return None,
-                peer::LeaseRejection::BoundaryGone => LeaseRejection::BoundaryGone,
-                peer::LeaseRejection::Duration => LeaseRejection::Duration,
-                peer::LeaseRejection::TooMany => LeaseRejection::TooMany,
-            })
-        }
-    })
-}
-
-fn refused(encoded: Bytes) -> Result<Answer, SubmitError> {
-    let error = v1::Error::decode(encoded).map_err(|_| SubmitError::Unknown(UnknownCause::LeadershipLost))?;
-    match ApiError::from(error) {
-        ApiError::NotLeader { .. } => Err(SubmitError::NotLeader),
-        ApiError::Stopping => Err(SubmitError::NotLeader),
-        ApiError::NoQuorum => Err(SubmitError::NoQuorum),
-        ApiError::OutcomeUnknown { cause } => Err(SubmitError::Unknown(cause)),
-        ApiError::DeadlineExceeded => Err(SubmitError::Expired),
-        error => Ok(Answer::Refused(error)),
     }
 }

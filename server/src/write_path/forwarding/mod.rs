@@ -1,6 +1,7 @@
 //! Carries requests from a follower (`client`) to the leader (`server`), and the answers back.
 
 mod client;
+mod codec;
 mod server;
 
 pub(super) use client::Forwarder;
