@@ -4,7 +4,7 @@
 use std::{ops::ControlFlow, time::Duration};
 
 use tidemark_raft::{
-    Handle, Leadership,
+    Handle,
     environment::{Environment, Executor},
 };
 use tidemark_state_machine::{
@@ -14,10 +14,13 @@ use tidemark_state_machine::{
     read,
 };
 use tidemark_storage::{BoundaryHash, Direction, EventId, KeyRange, Position, Snapshot};
-use tokio::time::Instant;
+use tokio::{sync::watch, time::Instant};
 
 use super::{Groups, Shared};
-use crate::write_path::{Answer, Checker, GroupAnswer, GroupWork, Single, Work};
+use crate::{
+    leader_tasks::{LeaderTask, Term, while_leading},
+    write_path::{Answer, Checker, GroupAnswer, GroupWork, Single, Work},
+};
 
 /// Between two rounds: nobody sees what is left meanwhile.
 const ROUND_PAUSE: Duration = Duration::from_secs(2);
@@ -35,7 +38,18 @@ const BOUNDARIES_AT_ONCE: usize = 256;
 /// Starts it.
 pub(super) fn start(groups: Groups, executor: &dyn Executor) {
     let Shared { raft, environment, checker, .. } = groups.shared.clone();
-    executor.spawn(Box::pin(Cleaner { raft, environment, checker, groups }.run()));
+    let (leadership, catalog_changes) = (raft.leadership(), raft.catalog_changes());
+    let cleaner = Cleaner {
+        raft,
+        environment,
+        checker,
+        groups,
+        catalog_changes,
+        cleaned_index: None,
+        last_full_round: None,
+        forgetting: Vec::new(),
+    };
+    executor.spawn(Box::pin(while_leading(leadership, cleaner)));
 }
 
 struct Cleaner {
@@ -43,6 +57,13 @@ struct Cleaner {
     environment: Environment,
     checker: Checker,
     groups: Groups,
+    catalog_changes: watch::Receiver<u64>,
+    /// The applied index at the start of the last round.
+    cleaned_index: Option<u64>,
+    /// The term and the time of the last round through all boundaries.
+    last_full_round: Option<(u64, Instant)>,
+    /// The boundaries that keep events only until they are settled.
+    forgetting: Vec<BoundaryHash>,
 }
 
 /// What is left to do in some boundaries, each with the incarnation of its boundary.
@@ -53,42 +74,36 @@ struct Left {
     behind: Vec<(Group, EventId, Position)>,
 }
 
-impl Cleaner {
-    async fn run(self) {
-        let (mut leadership, mut catalog) = (self.raft.leadership(), self.raft.catalog_changes());
-        let mut seen = None;
-        // Of the last round through all boundaries: under which leadership it was, when, and who keeps events only until
-        // they are settled.
-        let mut full: Option<(u64, Instant)> = None;
-        let mut forgetting = Vec::new();
-        loop {
-            let ready = leadership.wait_for(|leadership| term_of(leadership).is_some()).await;
-            let Ok(term) = ready.map(|ready| term_of(&ready).unwrap_or_default()) else { return };
-            // Where nothing was applied there is nothing new to remove.
-            let applied = self.raft.progress().borrow().index();
-            let is_full = full.is_none_or(|(of, at)| of != term || at.elapsed() >= FULL_ROUND_PAUSE)
-                || catalog.has_changed().unwrap_or(false);
-            if seen != Some(applied) && (is_full || !forgetting.is_empty()) {
-                catalog.mark_unchanged();
-                let round = if is_full { self.full_round().await } else { self.round(&forgetting).await };
-                match round {
-                    Ok(found) => {
-                        seen = Some(applied);
-                        forgetting = found;
-                        if is_full {
-                            full = Some((term, Instant::now()));
-                        }
-                    }
-                    Err(fault) => {
-                        catalog.mark_changed();
-                        tracing::error!(%fault, "cannot read what consumer groups have left");
+impl LeaderTask for Cleaner {
+    async fn round(&mut self, term: &mut Term) -> ControlFlow<()> {
+        let applied = self.raft.progress().borrow().index();
+        let is_full =
+            self.last_full_round.is_none_or(|(of, at)| of != term.number || at.elapsed() >= FULL_ROUND_PAUSE)
+                || self.catalog_changes.has_changed().unwrap_or(false);
+        // Without a new entry there is nothing new to remove.
+        if self.cleaned_index != Some(applied) && (is_full || !self.forgetting.is_empty()) {
+            self.catalog_changes.mark_unchanged();
+            let round =
+                if is_full { self.full_round().await } else { self.short_round(&self.forgetting).await };
+            match round {
+                Ok(forgetting) => {
+                    (self.cleaned_index, self.forgetting) = (Some(applied), forgetting);
+                    if is_full {
+                        self.last_full_round = Some((term.number, Instant::now()));
                     }
                 }
+                Err(fault) => {
+                    self.catalog_changes.mark_changed();
+                    tracing::error!(%fault, "cannot read what consumer groups have left");
+                }
             }
-            tokio::time::sleep(ROUND_PAUSE).await;
         }
+        tokio::time::sleep(ROUND_PAUSE).await;
+        ControlFlow::Continue(())
     }
+}
 
+impl Cleaner {
     /// Goes through all boundaries; gives those that keep events only until they are settled.
     async fn full_round(&self) -> Result<Vec<BoundaryHash>, Fault> {
         let (mut from, mut forgetting) = (None, Vec::new());
@@ -111,7 +126,7 @@ impl Cleaner {
     }
 
     /// Looks at some boundaries; gives those again that are still there.
-    async fn round(&self, boundaries: &[BoundaryHash]) -> Result<Vec<BoundaryHash>, Fault> {
+    async fn short_round(&self, boundaries: &[BoundaryHash]) -> Result<Vec<BoundaryHash>, Fault> {
         let (db, hashes) = (self.raft.database(), boundaries.to_vec());
         let look = move || {
             let snapshot = db.snapshot()?;
@@ -151,13 +166,6 @@ impl Cleaner {
                 }
             }
         }
-    }
-}
-
-fn term_of(leadership: &Leadership) -> Option<u64> {
-    match leadership {
-        Leadership::Ready { term } => Some(*term),
-        Leadership::Preparing | Leadership::Following { .. } | Leadership::Unknown => None,
     }
 }
 

@@ -1,11 +1,12 @@
 //! Whoever leads first gives the catalog its boundary.
 
-use std::time::Duration;
+use std::{ops::ControlFlow, time::Duration};
 
-use tidemark_raft::{Handle, Leadership, environment::Environment};
+use tidemark_raft::{Handle, environment::Environment};
 use tidemark_state_machine::{catalog::admin_hash, read};
 use tokio::time::Instant;
 
+use super::{LeaderTask, Term, while_leading};
 use crate::write_path::{Checker, Single, Work};
 
 /// How long one attempt may take.
@@ -15,30 +16,32 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(100);
 
 pub(crate) fn start(raft: Handle, environment: &Environment, checker: Checker) {
-    let own = environment.clone();
-    environment.executor.spawn(Box::pin(async move {
-        let mut leadership = raft.leadership();
-        loop {
-            if !matches!(*leadership.borrow_and_update(), Leadership::Ready { .. }) {
-                if leadership.changed().await.is_err() {
-                    return;
+    let leadership = raft.leadership();
+    let task = CatalogBootstrap { raft, environment: environment.clone(), checker };
+    environment.executor.spawn(Box::pin(while_leading(leadership, task)));
+}
+
+struct CatalogBootstrap {
+    raft: Handle,
+    environment: Environment,
+    checker: Checker,
+}
+
+impl LeaderTask for CatalogBootstrap {
+    async fn round(&mut self, _: &mut Term) -> ControlFlow<()> {
+        let db = self.raft.database();
+        match self.environment.blocking(move || read::boundary(&*db, admin_hash())).await {
+            // The row of a boundary is never removed.
+            Ok(Some(_)) => return ControlFlow::Break(()),
+            Ok(None) => {
+                let request = Work::Single(Single::Bootstrap);
+                if let Err(error) = self.checker.submit(request, Instant::now() + PATIENCE).await {
+                    tracing::debug!(%error, "could not begin the catalog");
                 }
-                continue;
             }
-            let db = raft.database();
-            match own.blocking(move || read::boundary(&*db, admin_hash())).await {
-                // A boundary is never without a row again.
-                Ok(Some(_)) => return,
-                Ok(None) => {
-                    if let Err(error) =
-                        checker.submit(Work::Single(Single::Bootstrap), Instant::now() + PATIENCE).await
-                    {
-                        tracing::debug!(%error, "could not begin the catalog");
-                    }
-                }
-                Err(fault) => tracing::error!(%fault, "cannot read the catalog"),
-            }
-            tokio::time::sleep(PAUSE).await;
+            Err(fault) => tracing::error!(%fault, "cannot read the catalog"),
         }
-    }));
+        tokio::time::sleep(PAUSE).await;
+        ControlFlow::Continue(())
+    }
 }

@@ -4,7 +4,7 @@
 //! that comes to is proposed; apply has the last word. An event whose check takes longer is looked at by itself, so that it
 //! holds up no other. What a former leader began is in the state: the next one finds what is left.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -17,10 +17,11 @@ use tidemark_state_machine::{
 };
 use tidemark_storage::tables::ConditionalKey;
 use tokio::{
-    sync::{Notify, Semaphore, watch},
+    sync::{Notify, Semaphore},
     time::Instant,
 };
 
+use super::{LeaderTask, Term, while_leading};
 use crate::write_path::{Answer, Checker, Single, SubmitError, Work, fields_that_help};
 
 /// How long an entry, or the check of one event, may take.
@@ -50,7 +51,7 @@ pub fn start(raft: Handle, environment: &Environment, checker: Checker) {
         is_over: Notify::new(),
     });
     let duty = Duty { looker, long, term: 0, nothing_before_ms: 0 };
-    environment.executor.spawn(Box::pin(duty.run()));
+    environment.executor.spawn(Box::pin(while_leading(duty.looker.raft.leadership(), duty)));
 }
 
 struct Duty {
@@ -87,29 +88,28 @@ enum Left {
     Some(Duration),
 }
 
-impl Duty {
-    async fn run(mut self) {
-        let raft = self.looker.raft.clone();
-        let (mut leadership, mut ended_waits) = (raft.leadership(), raft.ended_waits());
-        loop {
-            ended_waits.mark_unchanged();
-            let current = *leadership.borrow_and_update();
-            let left = match current {
-                Leadership::Ready { term } => {
-                    if term != self.term {
-                        (self.term, self.nothing_before_ms) = (term, 0);
-                    }
-                    self.look_at_all().await
-                }
-                Leadership::Preparing | Leadership::Following { .. } | Leadership::Unknown => Left::Nothing,
-            };
-            let leads = matches!(current, Leadership::Ready { .. });
-            if !woken(&mut leadership, &mut ended_waits, &self.long.is_over, leads, left).await {
-                return;
-            }
+impl LeaderTask for Duty {
+    async fn round(&mut self, term: &mut Term) -> ControlFlow<()> {
+        let mut ended_waits = self.looker.raft.ended_waits();
+        ended_waits.mark_unchanged();
+        if term.number != self.term {
+            (self.term, self.nothing_before_ms) = (term.number, 0);
         }
+        let pause = match self.look_at_all().await {
+            Left::Some(pause) => Some(pause),
+            Left::Nothing => None,
+        };
+        tokio::select! {
+            () = term.ended() => {}
+            changed = ended_waits.changed() => if changed.is_err() { return ControlFlow::Break(()) },
+            () = self.long.is_over.notified() => {}
+            () = tokio::time::sleep(pause.unwrap_or_default()), if pause.is_some() => {}
+        }
+        ControlFlow::Continue(())
     }
+}
 
+impl Duty {
     /// Decides about everything that is due.
     async fn look_at_all(&mut self) -> Left {
         let mut from = due::look_from(self.nothing_before_ms);
@@ -227,25 +227,5 @@ impl Looker {
                 Left::Some(PAUSE)
             }
         }
-    }
-}
-
-/// Waits for a reason to look again; whether there can still be one.
-async fn woken(
-    leadership: &mut watch::Receiver<Leadership>,
-    ended_waits: &mut watch::Receiver<u64>,
-    is_over: &Notify,
-    leads: bool,
-    left: Left,
-) -> bool {
-    let pause = match left {
-        Left::Some(pause) => pause,
-        Left::Nothing => Duration::ZERO,
-    };
-    tokio::select! {
-        changed = leadership.changed() => changed.is_ok(),
-        changed = ended_waits.changed(), if leads => changed.is_ok(),
-        () = is_over.notified(), if leads => true,
-        () = tokio::time::sleep(pause), if left != Left::Nothing => true,
     }
 }

@@ -3,11 +3,12 @@
 //! **Invariant**: a command enters the log only if the members have agreed on its feature level. The agreement stands in the
 //! log itself, in front of that command, so a leader needs nobody's answer to rely on it.
 
-use std::time::Duration;
+use std::{ops::ControlFlow, time::Duration};
 
-use tidemark_raft::{Handle, Leadership, environment::Environment};
+use tidemark_raft::{Handle, environment::Environment};
 use tokio::time::Instant;
 
+use super::{LeaderTask, Term, while_leading};
 use crate::write_path::{Checker, Single, Work, feature_levels::levels};
 
 /// A leader looks this often whether all members have been upgraded.
@@ -18,25 +19,30 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Starts the duty of a node.
 pub fn start(raft: Handle, environment: &Environment, checker: Checker) {
-    environment.executor.spawn(Box::pin(run(raft, checker)));
+    environment.executor.spawn(Box::pin(while_leading(raft.leadership(), LevelAgreement { raft, checker })));
 }
 
-async fn run(raft: Handle, checker: Checker) {
-    let mut leadership = raft.leadership();
-    // What this node does not support itself it can never propose.
-    while raft.progress().borrow().feature_level < raft.contacts().own_feature_level() {
-        if leadership.wait_for(|now| matches!(now, Leadership::Ready { .. })).await.is_err() {
-            return;
+struct LevelAgreement {
+    raft: Handle,
+    checker: Checker,
+}
+
+impl LeaderTask for LevelAgreement {
+    async fn round(&mut self, _: &mut Term) -> ControlFlow<()> {
+        let agreed = self.raft.progress().borrow().feature_level;
+        // This node can never propose a level that it does not support itself.
+        if agreed >= self.raft.contacts().own_feature_level() {
+            return ControlFlow::Break(());
         }
-        let agreed = raft.progress().borrow().feature_level;
-        let common = levels(&raft).map(|(_, level)| level).min().unwrap_or(0);
+        let common = levels(&self.raft).map(|(_, level)| level).min().unwrap_or(0);
         if common > agreed {
             let work = Work::Single(Single::RaiseFeatureLevel(common));
-            match checker.submit(work, Instant::now() + PATIENCE).await {
+            match self.checker.submit(work, Instant::now() + PATIENCE).await {
                 Ok(_) => tracing::info!(level = common, "all members support a new feature level"),
                 Err(error) => tracing::debug!(%error, "could not raise the feature level"),
             }
         }
         tokio::time::sleep(LOOK_AGAIN).await;
+        ControlFlow::Continue(())
     }
 }

@@ -1,12 +1,13 @@
 //! Removes what time has made useless, while this node leads: rows of the schedule whose events have happened, and
 //! events that have expired. Nobody sees either, so it takes its time.
 
-use std::time::Duration;
+use std::{ops::ControlFlow, time::Duration};
 
-use tidemark_raft::{Handle, Leadership, environment::Environment};
+use tidemark_raft::{Handle, environment::Environment};
 use tidemark_state_machine::seeded;
-use tokio::{sync::watch, time::Instant};
+use tokio::time::Instant;
 
+use super::{LeaderTask, Term, while_leading};
 use crate::write_path::{Answer, Checker, Leading, Single, SubmitError, Work};
 
 /// How long one step may take.
@@ -18,7 +19,7 @@ const ROUND_PAUSE: Duration = Duration::from_secs(1);
 /// Starts the janitor of a node.
 pub fn start(raft: Handle, environment: &Environment, checker: Checker) {
     let janitor = Janitor { raft, environment: environment.clone(), checker };
-    environment.executor.spawn(Box::pin(janitor.run()));
+    environment.executor.spawn(Box::pin(while_leading(janitor.raft.leadership(), janitor)));
 }
 
 struct Janitor {
@@ -27,26 +28,32 @@ struct Janitor {
     checker: Checker,
 }
 
-impl Janitor {
-    async fn run(self) {
-        let (mut leadership, mut left_rows) = (self.raft.leadership(), self.raft.left_rows());
-        let mut leading = self.checker.leading();
-        loop {
-            left_rows.mark_unchanged();
-            let leads = matches!(*leadership.borrow_and_update(), Leadership::Ready { .. });
-            if leads && !may_remove(&mut leading, &mut leadership).await {
-                continue;
-            }
-            // A new leader does not know what the one before has left. Its look moves the clock, which hides a leader that does
-            // not do so by itself.
-            let is_done = !leads || seeded!(LeaseTimeSleeps) || self.sweep().await;
-            if is_done && !woken(&mut leadership, &mut left_rows, leads).await {
-                return;
-            }
-            tokio::time::sleep(ROUND_PAUSE).await;
+impl LeaderTask for Janitor {
+    async fn round(&mut self, term: &mut Term) -> ControlFlow<()> {
+        tokio::time::sleep(ROUND_PAUSE).await;
+        let (mut leading, mut left_rows) = (self.checker.leading(), self.raft.left_rows());
+        left_rows.mark_unchanged();
+        // Events go for good only after other members have confirmed the time that this node stamps.
+        let may_remove =
+            |leading: &Option<Leading>| leading.as_ref().is_some_and(|leading| leading.may_remove);
+        tokio::select! {
+            biased;
+            () = term.ended() => return ControlFlow::Continue(()),
+            confirmed = leading.wait_for(may_remove) => if confirmed.is_err() { return ControlFlow::Break(()) },
         }
+        // A new leader sweeps once, because it does not know what its predecessor left. A sweep moves the clock, which would
+        // hide the seeded fault.
+        if seeded!(LeaseTimeSleeps) || self.sweep().await {
+            tokio::select! {
+                () = term.ended() => {}
+                changed = left_rows.changed() => if changed.is_err() { return ControlFlow::Break(()) },
+            }
+        }
+        ControlFlow::Continue(())
     }
+}
 
+impl Janitor {
     /// Sweeps until nothing is left, as apply says: it alone knows how far it has come without a search through what is
     /// gone. Whether that succeeded.
     async fn sweep(&self) -> bool {
@@ -62,30 +69,5 @@ impl Janitor {
                 }
             }
         }
-    }
-}
-
-/// Waits until the time that this node stamps may let events go for good; false if leadership has changed before.
-async fn may_remove(
-    leading: &mut watch::Receiver<Option<Leading>>,
-    leadership: &mut watch::Receiver<Leadership>,
-) -> bool {
-    let is_certain = |leading: &Option<Leading>| leading.as_ref().is_some_and(|leading| leading.may_remove);
-    tokio::select! {
-        biased;
-        certain = leading.wait_for(is_certain) => certain.is_ok(),
-        _ = leadership.changed() => false,
-    }
-}
-
-/// Waits for a reason to look again; whether there can still be one.
-async fn woken(
-    leadership: &mut watch::Receiver<Leadership>,
-    left_rows: &mut watch::Receiver<u64>,
-    leads: bool,
-) -> bool {
-    tokio::select! {
-        changed = leadership.changed() => changed.is_ok(),
-        changed = left_rows.changed(), if leads => changed.is_ok(),
     }
 }

@@ -4,3 +4,6 @@ pub(crate) mod catalog_bootstrap;
 pub mod conditional_events;
 pub mod feature_level;
 pub mod janitor;
+mod leadership;
+
+pub(crate) use leadership::{LeaderTask, Term, while_leading};
