@@ -1,11 +1,11 @@
 //! Boundaries: create, show, list, delete, and what a request needs to know of one.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
-    AppendOutcome, AppendRejection, Boundary, BoundaryState, Fault,
+    Boundary, BoundaryState, Fault,
     catalog::{ADMIN_BOUNDARY, CatalogEvent, Life},
     command::{BoundaryDefinition, Retention},
     counters::{Counters, counters},
@@ -17,9 +17,8 @@ use tokio::time::Instant;
 
 use super::{Api, validate};
 use crate::{
-    catalog::catalog_request,
+    catalog::{catalog_request, change},
     convert::{errors, event, position_to_message},
-    write_path::{Answer, Work},
 };
 
 /// Boundaries read at a time when all are listed.
@@ -201,7 +200,6 @@ impl Api {
         decide: impl Fn(Option<&Boundary>) -> Result<Decision, ApiError>,
     ) -> Result<Boundary, ApiError> {
         self.reads.serving(deadline).await?;
-        let named = |error| errors::with_boundary(error, name);
         loop {
             self.raft.read_barrier(deadline).await.map_err(errors::barrier)?;
             let (db, hash) = (self.raft.database(), BoundaryHash::of(name));
@@ -230,36 +228,13 @@ impl Api {
             let changed_at = known.as_ref().map_or(Position::NONE, |known| known.changed_at);
             let saved = event.to_event(self.new_event_id(), Bytes::new());
             let request = catalog_request(admin.incarnation, saved, name, changed_at);
-            let answer =
-                self.router.submit(Work::Append(Arc::new(request)), deadline).await.map_err(named)?;
-            let refused = match answer {
-                Answer::Append(AppendOutcome::Written(written)) => {
-                    return Ok(changed(event, known, written.first));
-                }
-                Answer::Append(AppendOutcome::AlreadyApplied(_)) => continue,
-                Answer::Append(AppendOutcome::Rejected(rejection)) => rejection_or_again(rejection, name),
-                Answer::Refused(error) => error_or_again(named(error)),
-                _ => {
-                    Some(ApiError::Internal { what: "match an answer to a change of the catalog".to_owned() })
-                }
-            };
-            if let Some(error) = refused {
-                return Err(error);
+            match change::write(&self.router, request, name, deadline).await {
+                Ok(position) => return Ok(changed(event, known, position)),
+                // Another change came first: decide again.
+                Err(ApiError::ContextConflict { .. } | ApiError::BoundaryExists { .. }) => {}
+                Err(error) => return Err(error),
             }
         }
-    }
-}
-
-/// Nothing: somebody else changed the catalog in between.
-fn rejection_or_again(rejection: AppendRejection, name: &str) -> Option<ApiError> {
-    error_or_again(errors::append_rejection(rejection, name))
-}
-
-fn error_or_again(error: ApiError) -> Option<ApiError> {
-    match error {
-        // A barrier and a new look tell what there is now.
-        ApiError::ContextConflict { .. } | ApiError::BoundaryExists { .. } => None,
-        error => Some(error),
     }
 }
 

@@ -1,12 +1,21 @@
 //! A change of the catalog as a save: based on the latest event about the boundary, like anyone's decision.
 
+use std::sync::Arc;
+
+use tidemark_proto::ApiError;
 use tidemark_state_machine::{
-    Observation, WriteContext,
+    AppendOutcome, Observation, WriteContext,
     catalog::{NAME_ATTRIBUTE, admin_hash},
     command::{AppendRequest, EventToAppend},
     query::{Criterion, Operator, Query, Tag},
 };
 use tidemark_storage::{EventId, Position};
+use tokio::time::Instant;
+
+use crate::{
+    convert::errors,
+    write_path::{Answer, Router, Work},
+};
 
 /// A save of `event` about the boundary `name`, whose latest event in the catalog is at `changed_at`.
 pub fn catalog_request(
@@ -26,5 +35,23 @@ pub fn catalog_request(
         checked: None,
         tracking: None,
         fence: None,
+    }
+}
+
+/// Submits a [`catalog_request`] about the boundary `name` and returns the position of its event. A rejection becomes the same
+/// error on the leader and on a follower; [`ApiError::ContextConflict`] means that another change came first.
+pub(crate) async fn write(
+    router: &Router,
+    request: AppendRequest,
+    name: &str,
+    deadline: Instant,
+) -> Result<Position, ApiError> {
+    match router.submit(Work::Append(Arc::new(request)), deadline).await? {
+        Answer::Append(AppendOutcome::Written(written) | AppendOutcome::AlreadyApplied(written)) => {
+            Ok(written.first)
+        }
+        Answer::Append(AppendOutcome::Rejected(rejection)) => Err(errors::append_rejection(rejection, name)),
+        Answer::Refused(error) => Err(errors::with_boundary(error, name)),
+        _ => Err(ApiError::Internal { what: "match an answer to a change of the catalog".to_owned() }),
     }
 }

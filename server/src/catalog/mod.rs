@@ -3,7 +3,7 @@
 //! The truth is in the state: events in `tidemark_admin`, and the rows that apply derives from them. A node follows those
 //! events and keeps what requests need in memory; it installs a boundary before it lets requests through.
 
-mod change;
+pub(crate) mod change;
 mod follower;
 mod provisioning;
 

@@ -10,17 +10,15 @@ use serde_json::json;
 use tidemark_proto::ApiError;
 use tidemark_raft::{Handle, environment::Environment};
 use tidemark_state_machine::{
-    AppendOutcome, AppendRejection, Boundary, BoundaryState, CatalogRejection, EraseOutcome, Fault,
-    LeaseName,
+    Boundary, BoundaryState, EraseOutcome, Fault, LeaseName,
     catalog::{CatalogEvent, Life},
     command::EraseBoundary,
     read,
 };
 use tokio::{sync::Semaphore, time::Instant};
 
-use super::{Catalog, catalog_request};
+use super::{Catalog, catalog_request, change};
 use crate::{
-    convert::errors,
     lease_holder::{HeldLease, LeaseHolder},
     write_path::{Answer, Router, Single, Work},
 };
@@ -176,25 +174,14 @@ impl Duty {
         let saved = event.to_event(label.to_string(), Bytes::from(by.to_string()));
         let mut request = catalog_request(admin.incarnation, saved, event.name(), boundary.changed_at);
         request.fence = Some(self.held.fence());
-        let answer =
-            self.parts.router.submit(Work::Append(Arc::new(request)), Instant::now() + PATIENCE).await;
-        match answer.map_err(Stuck::Unavailable)? {
-            Answer::Append(AppendOutcome::Written(_) | AppendOutcome::AlreadyApplied(_)) => {
+        match change::write(&self.parts.router, request, event.name(), Instant::now() + PATIENCE).await {
+            Ok(_) => {
                 tracing::info!(boundary = event.name(), what = event.event_type(), "the catalog changed");
                 Ok(())
             }
-            Answer::Append(AppendOutcome::Rejected(rejection)) => Err(match rejection {
-                AppendRejection::LeaseLost => Stuck::LeaseLost,
-                AppendRejection::ContextConflict { .. }
-                | AppendRejection::Catalog(CatalogRejection::Outdated | CatalogRejection::NotErased) => {
-                    Stuck::Outdated
-                }
-                other => Stuck::Unavailable(errors::append_rejection(other, event.name())),
-            }),
-            Answer::Refused(ApiError::LeaseLost) => Err(Stuck::LeaseLost),
-            Answer::Refused(ApiError::ContextConflict { .. }) => Err(Stuck::Outdated),
-            Answer::Refused(error) => Err(Stuck::Unavailable(error)),
-            _ => Err(Stuck::Unavailable(mismatch())),
+            Err(ApiError::LeaseLost) => Err(Stuck::LeaseLost),
+            Err(ApiError::ContextConflict { .. }) => Err(Stuck::Outdated),
+            Err(error) => Err(Stuck::Unavailable(error)),
         }
     }
 
