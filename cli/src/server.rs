@@ -8,15 +8,14 @@ use tidemark_server::{
     node::{Node, StartError, StopReason, raise_descriptor_limit, start_runtime},
     telemetry::logging,
 };
+#[cfg(feature = "seeded-faults")]
+use tidemark_state_machine::seeded_faults::SeededFault;
 
 use crate::{
     exit::CliError,
     output::{Form, Output},
     signals,
 };
-
-#[cfg(feature = "seeded-faults")]
-use tidemark_state_machine::seeded_faults::SeededFault;
 
 /// For tasks that are left after the node has stopped.
 const LEFTOVERS_TIMEOUT: Duration = Duration::from_millis(500);
