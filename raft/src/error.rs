@@ -8,7 +8,7 @@ use crate::{log, types::NodeId};
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The segment log could not be opened.
-    #[error("open the log in {}: {source}", dir.display())]
+    #[error("cannot open the log in {}: {source}", dir.display())]
     Log {
         /// The log's directory.
         dir: PathBuf,
@@ -16,7 +16,7 @@ pub enum StartError {
         source: log::Error,
     },
     /// The log could not be read or written while nobody else uses it.
-    #[error("use the log in {}: {source}", dir.display())]
+    #[error("cannot use the log in {}: {source}", dir.display())]
     LogAccess {
         /// The log's directory.
         dir: PathBuf,
@@ -24,7 +24,7 @@ pub enum StartError {
         source: Arc<log::Error>,
     },
     /// There is nothing in the directory that a cluster could begin with.
-    #[error("{} holds nothing of a cluster", dir.display())]
+    #[error("{} holds no data of a cluster: check `data_dir`", dir.display())]
     NothingHeld {
         /// The data directory.
         dir: PathBuf,
@@ -36,7 +36,7 @@ pub enum StartError {
         dir: PathBuf,
     },
     /// The key-value database could not be opened.
-    #[error("open the database in {}: {source}", dir.display())]
+    #[error("cannot open the database in {}: {source}", dir.display())]
     Database {
         /// The databases' directory.
         dir: PathBuf,
@@ -96,7 +96,7 @@ pub enum StartError {
         last: u64,
     },
     /// The state machine could not read its state.
-    #[error("read the state of the database in {}: {source}", dir.display())]
+    #[error("cannot read the state of the database in {}: {source}", dir.display())]
     State {
         /// The databases' directory.
         dir: PathBuf,
@@ -222,7 +222,7 @@ pub enum ChangeError {
         entries: u64,
     },
     /// The member does not answer the leader.
-    #[error("node {0} does not answer: look whether it runs and can be reached")]
+    #[error("node {0} does not answer: check that it runs and can be reached")]
     Silent(NodeId),
     /// The member has no vote.
     #[error("node {0} does not vote, so it cannot lead: promote it first")]

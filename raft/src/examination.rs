@@ -82,7 +82,7 @@ pub struct Database {
 #[derive(Debug, thiserror::Error)]
 pub enum Problem {
     /// No node has ever used the directory.
-    #[error("{} is no data directory: it has no `identity`", .0.display())]
+    #[error("{} is not a data directory: it has no `identity`", .0.display())]
     NoIdentity(PathBuf),
     /// There is no log or no database.
     #[error("{} is missing: replace this member, or restore the cluster from a backup", .0.display())]

@@ -87,7 +87,7 @@ pub enum Malformed {
     #[error("an event that happens at once has conditions for later")]
     ConditionalNow,
     /// What is to become of a conditional event is not as a leader writes it.
-    #[error("what is to become of a conditional event is not well formed")]
+    #[error("the verdict on a conditional event is not well formed")]
     Resolution,
     /// A lifetime of 0 ms.
     #[error("an event has a lifetime of 0 ms")]

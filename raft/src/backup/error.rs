@@ -14,7 +14,7 @@ pub enum ReadError {
     #[error("cannot read it: {0}")]
     Io(#[source] io::Error),
     /// The file begins with something else.
-    #[error("it is no backup")]
+    #[error("it is not a backup file")]
     NoBackup,
     /// Another release wrote it.
     #[error(
@@ -44,7 +44,7 @@ pub enum Damage {
     #[error("wrong checksum")]
     Checksum,
     /// A part that does not belong here.
-    #[error("a part that does not belong here")]
+    #[error("a record is of an unexpected kind")]
     Misplaced,
     /// The checksum holds, and yet it means nothing.
     #[error("it cannot be decoded")]
@@ -53,10 +53,10 @@ pub enum Damage {
     #[error(transparent)]
     Block(#[from] BlockError),
     /// Rows are missing, repeated or in another order.
-    #[error("rows that are not in order")]
+    #[error("the rows are not in order")]
     Order,
     /// Every replica derives such rows for itself.
-    #[error("a row that belongs into no backup")]
+    #[error("it holds a replica-local row, which no backup may contain")]
     LocalRow,
     /// The rows are not those that were written.
     #[error("the digest of the rows is {found}, it should be {wanted}")]
@@ -70,6 +70,6 @@ pub enum Damage {
     #[error("the header names another state than the rows")]
     Header,
     /// The file goes on.
-    #[error("something follows the end of the backup")]
+    #[error("the file has data after the end of the backup")]
     Trailing,
 }

@@ -78,7 +78,7 @@ pub enum Error {
     #[error("cannot use the backup: {0}")]
     Backup(#[from] ReadError),
     /// The backup is of a part of its cluster.
-    #[error("it has only the boundary {0}: `tidemark restore --boundary` puts it into a cluster that runs")]
+    #[error("it has only the boundary {0}: `tidemark restore --boundary` imports it into a running cluster")]
     OneBoundary(String),
     /// There is something already.
     #[error("{} is not empty: choose another directory", .0.display())]
@@ -92,19 +92,19 @@ pub enum Error {
         source: io::Error,
     },
     /// The database could not be made.
-    #[error("make the database: {0}")]
+    #[error("cannot create the database: {0}")]
     Database(#[from] tidemark_storage::error::Error),
     /// The log could not be made.
-    #[error("make the log: {0}")]
+    #[error("cannot create the log: {0}")]
     Log(#[source] Arc<log::Error>),
     /// The log did not take where it begins.
-    #[error("make the log: {0}")]
+    #[error("cannot create the log: {0}")]
     LogBegin(#[source] io::Error),
     /// A file could not be written.
     #[error(transparent)]
     File(#[from] StartError),
     /// The members are no membership.
-    #[error("the initial members make no cluster: {0}")]
+    #[error("the initial members do not form a valid cluster: {0}")]
     Members(#[source] openraft::errors::MembershipError<NodeId>),
 }
 
@@ -250,6 +250,6 @@ fn clear(vfs: &dyn Vfs, dir: &Path) {
         _ => Ok(()),
     });
     if let Err(error) = removed.and_then(|()| identity::give_restore_up(vfs, dir)) {
-        tracing::warn!(dir = %dir.display(), %error, "could not remove what a restore that failed has left");
+        tracing::warn!(dir = %dir.display(), %error, "could not remove the files of a failed restore");
     }
 }

@@ -177,7 +177,7 @@ async fn wait_for_snapshot<RT: AsyncRuntime>(raft: &Raft<RT>, upto: u64) -> Opti
     let wait = raft.wait(Some(SNAPSHOT_BUILD_TIMEOUT));
     let built = wait.metrics(
         |metrics| metrics.snapshot.is_some_and(|snapshot| snapshot.index >= upto),
-        "a snapshot behind the entries to purge",
+        "a snapshot that covers the entries to purge",
     );
     built.await.ok().map(|_| ())
 }

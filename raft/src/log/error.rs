@@ -92,7 +92,7 @@ pub enum Error {
         limit: u64,
     },
     /// Entries that do not continue the log.
-    #[error("entry {found} does not continue the log, which goes on at {expected}")]
+    #[error("entry {found} does not continue the log, whose next index is {expected}")]
     Gap {
         /// Index of the entry.
         found: u64,

@@ -33,7 +33,7 @@ impl Known {
         match found {
             Some((_, digest)) => digest.clone(),
             None if (1..=self.skipped).contains(&index) => Some(Err(PeerError::Unavailable(
-                "it did not apply this entry, but started or received a snapshot behind it; compare again"
+                "it did not apply this entry, but started or received a snapshot after it; compare again"
                     .to_owned(),
             ))),
             None => None,

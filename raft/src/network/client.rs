@@ -196,9 +196,9 @@ impl<RT: AsyncRuntime> Connection<RT> {
                 }
                 let answer = match outstanding.within_deadline(answers.next()).await {
                     Ok(Some(answer)) => answer,
-                    Ok(None) if outstanding.stands_still.load(Ordering::Relaxed) => {
-                        Err(PeerError::Failed("what it lacks is not in the log any more".to_owned()))
-                    }
+                    Ok(None) if outstanding.stands_still.load(Ordering::Relaxed) => Err(PeerError::Failed(
+                        "the entries that the member lacks were purged from the log".to_owned(),
+                    )),
                     Ok(None) => return None,
                     Err(timeout) => Err(PeerError::TimedOut).inspect_err(|_| {
                         tracing::warn!(target_node = target, ?timeout, "no answer to an append in time");
@@ -339,7 +339,9 @@ impl<RT: AsyncRuntime> NetSnapshot<Types<RT>> for Connection<RT> {
         let target = self.target;
         let answer = answer
             .ok_or_else(|| self.timed_out(RPCTypes::InstallSnapshot, limit))?
-            .inspect_err(|error| tracing::warn!(target_node = target, %error, "a snapshot was not taken"))
+            .inspect_err(
+                |error| tracing::warn!(target_node = target, %error, "a member did not accept a snapshot"),
+            )
             .map_err(|error| self.failed(RPCTypes::InstallSnapshot, error, limit))?;
         transfer.complete();
         self.shared.activity.sent_snapshot();

@@ -131,7 +131,7 @@ impl Listener {
     fn warn(&mut self, error: &dyn std::error::Error) {
         if self.warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
             self.warned = Some(Instant::now());
-            tracing::warn!(listener = %self.address, "cannot take a connection: {error}");
+            tracing::warn!(listener = %self.address, "cannot accept a connection: {error}");
         }
     }
 }

@@ -124,7 +124,7 @@ pub(crate) fn append_result<RT: AsyncRuntime>(
     range: Option<Range>,
 ) -> Result<StreamAppendResult<Types<RT>>, Malformed> {
     use peer::append_entries_response::Result as Answer;
-    let (_, last) = range.ok_or(Malformed::new("an answer that nothing was asked for"))?;
+    let (_, last) = range.ok_or(Malformed::new("an answer without a request"))?;
     match message.result.ok_or(Malformed::new("an empty answer to an append"))? {
         Answer::Flushed(flushed) => {
             let flushed = log_id(flushed.log_id);

@@ -84,7 +84,7 @@ pub enum CertificateError {
     #[error("the certificate and its key: {0}")]
     Mismatch(#[source] rustls::Error),
     /// Callers could not be checked.
-    #[error("check others by the certificate of the authority: {0}")]
+    #[error("cannot verify members with the certificate of the authority: {0}")]
     Verifier(#[source] rustls::client::VerifierBuilderError),
 }
 

@@ -87,7 +87,7 @@ fn overtaken() -> PeerError {
 }
 
 fn storage(error: Error) -> PeerError {
-    PeerError::Failed(format!("store a received snapshot: {error}"))
+    PeerError::Failed(format!("cannot store a received snapshot: {error}"))
 }
 
 impl Receiver {

@@ -68,7 +68,7 @@ pub struct BoundaryLife {
 
 /// An event of the catalog does not say what its type promises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the event is none of the catalog")]
+#[error("the event is not a valid event of the catalog")]
 pub struct MalformedCatalogEvent;
 
 /// `data` of a `BoundaryCreated` and of a `BoundaryImportBegun`.

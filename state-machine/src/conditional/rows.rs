@@ -41,7 +41,10 @@ pub(crate) fn next_end(source: &(impl Read + ?Sized), key: &ConditionalKey) -> R
 impl State<'_> {
     /// Keeps an event until its time has come, which is not yet.
     pub(crate) fn put_pending(&mut self, boundary: &Boundary, event: &PendingEvent) -> Result<(), Fault> {
-        assert!(event.due_ms > self.cache.clock.0, "whoever waits for what comes due looks behind the clock");
+        assert!(
+            event.due_ms > self.cache.clock.0,
+            "a pending event is due after the clock: searches for due events start there"
+        );
         let row = event.encode();
         self.count(event.key.boundary, row.len(), true)?;
         let place = tables::pending_key(event.key.boundary, event.place(boundary));

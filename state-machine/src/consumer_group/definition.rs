@@ -62,22 +62,22 @@ pub enum Ordering {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GroupDefinitionError {
     /// The name is none.
-    #[error("the name of a consumer group has 1 to {NAME_BYTES_MAX} bytes")]
+    #[error("the name of a consumer group must have 1 to {NAME_BYTES_MAX} bytes")]
     Name,
     /// The query is too long.
-    #[error("the query of a consumer group has at most {QUERY_BYTES_MAX} bytes")]
+    #[error("the query of a consumer group may have at most {QUERY_BYTES_MAX} bytes")]
     Query,
     /// The time for an acknowledgement is out of range.
-    #[error("the time for an acknowledgement is {ACK_TIMEOUT_MS_MIN} to {ACK_TIMEOUT_MS_MAX} ms")]
+    #[error("the time for an acknowledgement must be {ACK_TIMEOUT_MS_MIN} to {ACK_TIMEOUT_MS_MAX} ms")]
     AckTimeout,
     /// The number of deliveries is out of range.
-    #[error("an event is delivered 1 to {ATTEMPTS_MAX} times")]
+    #[error("the number of times that an event is delivered must be 1 to {ATTEMPTS_MAX}")]
     MaxAttempts,
     /// The backoff is out of range.
-    #[error("the longest backoff is at least the shortest and at most {BACKOFF_MS_MAX} ms")]
+    #[error("the longest backoff must be at least the shortest and at most {BACKOFF_MS_MAX} ms")]
     Backoff,
     /// The number of events in flight is out of range.
-    #[error("1 to {IN_FLIGHT_MAX} events are in flight")]
+    #[error("the maximum number of events in flight must be 1 to {IN_FLIGHT_MAX}")]
     MaxInFlight,
     /// No event has the field that orders the group.
     #[error("no event has the field that orders the group")]

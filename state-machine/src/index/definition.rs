@@ -64,7 +64,7 @@ pub enum DefinitionError {
     #[error("the name does not match ^[A-Za-z_][A-Za-z0-9_]{{0,62}}$, or begins with __")]
     Name,
     /// Too few or too many fields.
-    #[error("an index has 1 to {FIELDS_MAX} fields")]
+    #[error("an index must have 1 to {FIELDS_MAX} fields")]
     Fields,
     /// A field without a key, or with one that no event has.
     #[error("no event has a field {0:?}")]
@@ -73,7 +73,7 @@ pub enum DefinitionError {
     #[error("the field {0:?} is there twice")]
     Twice(String),
     /// Too many conditions.
-    #[error("an index has at most {CONDITIONS_MAX} conditions")]
+    #[error("an index may have at most {CONDITIONS_MAX} conditions")]
     Conditions,
 }
 

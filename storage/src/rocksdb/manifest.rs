@@ -78,7 +78,7 @@ impl TornManifest {
                 (manifest, whole)
             }
             Self::Name { previous } => {
-                tracing::warn!(dir = %dir.display(), previous, "going back behind a change that a crash interrupted");
+                tracing::warn!(dir = %dir.display(), previous, "undoing a change that a crash interrupted");
                 (MARKER.to_owned(), format!("{previous}\n").into_bytes())
             }
         };

@@ -155,8 +155,8 @@ impl<RT: AsyncRuntime> Members<RT> {
             }
             match tokio::time::timeout(DUTY_TIMEOUT, self.do_duty()).await {
                 Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::debug!(%error, "could not attend to the members"),
-                Err(_) => tracing::debug!("attending to the members took too long"),
+                Ok(Err(error)) => tracing::debug!(%error, "could not update the membership; trying again"),
+                Err(_) => tracing::debug!("updating the membership timed out; trying again"),
             }
             tokio::time::sleep(DUTY_INTERVAL).await;
         }
