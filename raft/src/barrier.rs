@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::{environment::Environment, error::BarrierError, types::LogId};
 
-/// Obtains a read index in one round, whoever asks for it.
+/// Obtains one read index for all reads that wait.
 #[async_trait]
 pub(crate) trait Round: Send + Sync + 'static {
     async fn read_index(&self) -> Result<LogId, BarrierError>;

@@ -1,7 +1,7 @@
-//! Members that catch up through a snapshot: the log waits until they have what follows it.
+//! Keeps the log for members that catch up through a snapshot, until they have the entries after it.
 //!
-//! A snapshot takes the longer the more there is, and saves go on meanwhile. If the log were cut behind the snapshot's place
-//! before its member has read on from there, the member would need another snapshot, and another one after that.
+//! A large snapshot takes long, and saves continue meanwhile. If the leader purged entries after the snapshot
+//! before the member had received them, the member would need one snapshot after another.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -14,7 +14,7 @@ use crate::{
     types::{LogId, NodeId},
 };
 
-/// A member that has its snapshot, and comes no further for so long, is not waited for.
+/// The log stops waiting for a member that has its snapshot and makes no progress for this time.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Between two messages to a member that only receives a snapshot.
@@ -23,9 +23,9 @@ const NEWS_INTERVAL: Duration = Duration::from_millis(100);
 /// Up to which index a member has everything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Place {
-    /// It will, when it has taken the snapshot that it is being sent.
+    /// The member will have this index when it has installed the snapshot in transfer.
     Receives { index: u64 },
-    /// It does, since then.
+    /// The member has had this index since that time.
     Follows { index: u64, since: Instant },
 }
 
@@ -41,13 +41,13 @@ impl CatchUps {
         Transfer { catch_ups: Arc::clone(self), member, index }
     }
 
-    /// Notes how far each one's log goes; asked for every moment. Who has everything up to `recent`, which is what there was
-    /// a moment ago, has caught up.
+    /// Records how far each member's log reaches; called periodically. A member has caught up when it has all
+    /// entries up to `recent`, the end of the log a moment ago.
     pub(crate) fn follow(&self, recent: u64, matched: &BTreeMap<NodeId, Option<LogId>>) {
         self.places.lock().retain(|member, place| {
             let reached = matched.get(member).map(|log_id| log_id.map_or(0, |log_id| log_id.index));
             match (place, reached) {
-                // It is a member no more, or another one leads.
+                // It is no longer a member, or another node leads.
                 (_, None) => false,
                 (Place::Receives { .. }, Some(_)) => true,
                 (Place::Follows { index, since }, Some(reached)) => {
@@ -77,13 +77,13 @@ impl CatchUps {
         }
     }
 
-    /// Waits for nobody any more.
+    /// Stops waiting for all members.
     pub(crate) fn give_up(&self) {
         self.places.lock().clear();
     }
 }
 
-/// A snapshot on its way. One that is dropped has failed, and the next one will have another place.
+/// A snapshot in transfer. Dropping it means that the transfer failed; the next one will be at another index.
 #[derive(Debug)]
 pub(crate) struct Transfer {
     catch_ups: Arc<CatchUps>,
@@ -92,8 +92,8 @@ pub(crate) struct Transfer {
 }
 
 impl Transfer {
-    /// The parts of the snapshot. The log waits for the member from the first one on that it takes, for one that is down takes
-    /// none and would be waited for for ever.
+    /// Wraps the parts of the snapshot. The log waits for the member only after it takes the first part; otherwise
+    /// it would wait for ever for a member that is down.
     pub(crate) fn watch<T: Send + 'static>(&self, parts: Stream<T>) -> Stream<T> {
         let (catch_ups, member, place) =
             (Arc::clone(&self.catch_ups), self.member, Place::Receives { index: self.index });

@@ -1,8 +1,8 @@
-//! What the wall clocks of the members show, and which time is the right one.
+//! Collects readings of the members' wall clocks and derives the reference time from them.
 //!
-//! A member that answers a call says what its wall clock shows. It looked at it somewhere between question and answer, so the
-//! reading is taken for the middle of the round trip, and is wrong by half of it at most. From then on the reading is
-//! continued by the monotonic clock of whoever asked.
+//! A member reports its wall clock in each answer. It read the clock between request and answer, so the caller
+//! dates the reading to the middle of the round trip, which is wrong by at most half of it. From then on the caller
+//! advances the reading by its own monotonic clock.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -74,8 +74,8 @@ impl Clocks {
         (heard.len() * 2 > self.voters.len()).then(|| heard[(heard.len() - 1) / 2])
     }
 
-    /// Whether voters that were not heard can change little: all were heard, or a majority is within `offset_ms` of the
-    /// reference. Of two clocks that differ nobody can tell which is right.
+    /// Whether voters that were not heard can change little: all were heard, or a majority is within `offset_ms` of
+    /// the reference. Two clocks that differ do not show which one is right.
     pub fn agree(&self, offset_ms: u64) -> bool {
         let Some(reference_ms) = self.reference_ms() else { return false };
         let heard = self.voting();
@@ -83,12 +83,12 @@ impl Clocks {
         heard.len() == self.voters.len() || near * 2 > self.voters.len()
     }
 
-    /// Whether there is nobody to compare clocks with.
+    /// Whether there is no other voter to compare clocks with.
     pub fn is_alone(&self) -> bool {
         self.voters.len() <= 1
     }
 
-    /// By how many milliseconds `wall_ms` is ahead of the reference; negative: behind.
+    /// By how many milliseconds `wall_ms` is ahead of the reference; negative if it lags.
     pub fn ahead_ms(&self, wall_ms: u64) -> Option<i64> {
         self.reference_ms().map(|reference_ms| difference(wall_ms, reference_ms))
     }

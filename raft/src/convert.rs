@@ -1,4 +1,4 @@
-//! Between openraft's types and the messages that are stored, logged and sent.
+//! Converts between openraft's types and the messages that are stored, logged and sent.
 //!
 //! A committed leader is known by its term alone, so `LogId.node_id` is 0 in what this crate writes and is
 //! ignored in what it reads.

@@ -1,4 +1,4 @@
-//! What a member has done since it started, counted for metrics.
+//! Counts a member's elections, leader changes and snapshots for metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

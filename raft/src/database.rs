@@ -34,12 +34,12 @@ pub struct Databases {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
     current: ArcSwap<Opened>,
-    /// The first failure of disk or data that anybody met in the database in use, or in the one that is to replace it.
+    /// The first disk failure or damage found in the current database or in its successor.
     fault: watch::Sender<Option<String>>,
 }
 
-/// A database that is built beside the current one. What fails there is reported like a failure in the current one: it is the
-/// same disk, and without a snapshot that it needs a replica falls behind for good, while it looks well.
+/// A database that is built beside the current one. Its failures are reported like those of the current one: both
+/// are on the same disk, and a replica that cannot store a snapshot would lag for ever while it looks healthy.
 pub(crate) struct Fresh {
     number: u64,
     pub(crate) db: Arc<ReportingDb>,
@@ -59,13 +59,13 @@ impl Databases {
         let opened = if pointed.is_some() {
             engine.open(&directory(dir, number)).map_err(database)?
         } else {
-            // A crash between creation and pointer leaves a database that nobody has seen.
+            // A crash between creation and pointer leaves a database that was never used.
             engine.destroy(&directory(dir, number)).map_err(database)?;
             let db = engine.create(&directory(dir, number)).map_err(database)?;
             files::replace(&*vfs, &pointer, pointer_text(number).as_bytes())?;
             db
         };
-        // Left behind by a crash while a snapshot was received, or after the switch.
+        // Left by a crash while a snapshot was received, or after the switch.
         for neighbour in [number.checked_sub(1), number.checked_add(1)].into_iter().flatten() {
             engine.destroy(&directory(dir, neighbour)).map_err(database)?;
         }

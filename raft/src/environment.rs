@@ -1,7 +1,7 @@
-//! What a node takes from outside, so that a simulation can stand in for all of it.
+//! A node's access to clocks, random numbers, files, peers and tasks. A simulation replaces all of them.
 //!
-//! **Invariant**: nothing else in this crate or in `node` reads a clock, draws a random number, starts a thread or
-//! opens a socket or a log file.
+//! **Invariant**: nothing else in this crate or in `server` reads a clock, draws a random number, starts a thread
+//! or opens a socket or a log file.
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
@@ -29,8 +29,8 @@ pub trait Clock: Send + Sync + 'static {
     /// Time since an arbitrary moment; never goes back.
     fn monotonic(&self) -> Duration;
 
-    /// As [`Clock::monotonic`], where the system can tell also of the time while the machine slept: how long ago
-    /// something was for the others.
+    /// Like [`Clock::monotonic`], but includes the time that the machine slept, if the system reports it. So it
+    /// measures time as other nodes see it pass.
     fn boot_time(&self) -> Duration {
         self.monotonic()
     }
@@ -50,8 +50,8 @@ pub trait Executor: Send + Sync + 'static {
     /// Runs `job`, which may block on disk, where it cannot starve tasks.
     fn spawn_blocking(&self, job: Box<dyn FnOnce() + Send>);
 
-    /// As [`spawn_blocking`](Self::spawn_blocking), for long work that gives way to all other: it has the processor when
-    /// nobody else wants it, and a small share of it otherwise.
+    /// Like [`spawn_blocking`](Self::spawn_blocking), for long work of low priority: it gets the processor when
+    /// that is idle, and a small share otherwise.
     fn spawn_background(&self, job: Box<dyn FnOnce() + Send>) {
         self.spawn_blocking(job);
     }
@@ -75,7 +75,7 @@ pub struct Environment {
     pub executor: Arc<dyn Executor>,
 }
 
-/// A job without a result, and the result.
+/// Splits `job` into a job that returns nothing and a receiver for its result.
 fn answered<T: Send + 'static>(
     job: impl FnOnce() -> T + Send + 'static,
 ) -> (Box<dyn FnOnce() + Send>, impl Future<Output = T> + Send) {
@@ -96,8 +96,8 @@ fn answered<T: Send + 'static>(
 }
 
 impl Environment {
-    /// Runs `job` where it may block and returns its result. What waits for a job that never began, because the node stops,
-    /// waits until it is dropped.
+    /// Runs `job` where it may block and returns its result. If the node stops before the job begins, the future
+    /// stays pending until it is dropped.
     ///
     /// # Panics
     ///
@@ -127,8 +127,8 @@ impl Environment {
         done.await
     }
 
-    /// Does one step of work that nobody waits for, and rests afterwards as long as it took, so that others have half of the
-    /// time.
+    /// Runs one step of background work, then pauses for as long as the step took, so that other work gets half of
+    /// the time.
     pub async fn in_turn<T>(&self, step: impl Future<Output = T>) -> T {
         let began = self.clock.monotonic();
         let done = step.await;

@@ -1,4 +1,4 @@
-//! What can go wrong with starting a group, proposing and reading.
+//! Errors of starting a Raft group, proposing, reading and changing members.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -15,7 +15,7 @@ pub enum StartError {
         /// What happened.
         source: log::Error,
     },
-    /// The log could not be read or written while nobody else uses it.
+    /// The log of a stopped node could not be read or written.
     #[error("cannot use the log in {}: {source}", dir.display())]
     LogAccess {
         /// The log's directory.
@@ -29,7 +29,7 @@ pub enum StartError {
         /// The data directory.
         dir: PathBuf,
     },
-    /// The member was being made a cluster of its own.
+    /// `force_new` was interrupted in this directory.
     #[error("{} is half way to a cluster of its own: run `tidemark cluster force-new` again to finish", dir.display())]
     HalfForced {
         /// The data directory.
@@ -53,7 +53,7 @@ pub enum StartError {
         /// What happened.
         source: std::io::Error,
     },
-    /// A small file of the data directory makes no sense.
+    /// A small file of the data directory is invalid.
     #[error("{} is damaged: {why}; restore it from a backup or replace this member", path.display())]
     Damaged {
         /// The file.
@@ -67,7 +67,7 @@ pub enum StartError {
         /// The data directory.
         dir: PathBuf,
     },
-    /// The data directory belongs to somebody else.
+    /// The data directory belongs to another member or cluster.
     #[error(
         "{} belongs to {found}, but the configuration says {wanted}: point `data_dir` to the right directory or \
          correct `node_id`, `id_token` and `initial_members`",
@@ -121,7 +121,7 @@ impl StartError {
     }
 }
 
-/// Why a command was not proposed, or what became of it.
+/// Why a command was not proposed, or why its outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// The command did not enter the log: this node does not lead in the term of the proposal, or cannot know
@@ -131,7 +131,7 @@ pub enum ProposeError {
         /// Who leads, if known.
         leader: Option<NodeId>,
     },
-    /// The command entered the log and nobody answered: it may be applied, now or later, or never.
+    /// The command entered the log but no outcome arrived: it may be applied, now or later, or never.
     #[error(
         "the outcome is unknown: leadership changed or the node stopped while the command was in the log"
     )]
@@ -182,13 +182,13 @@ pub enum ChangeError {
         /// Who leads, if known.
         leader: Option<NodeId>,
     },
-    /// Nobody has this id.
+    /// No member has this id.
     #[error("node {0} is not a member: `tidemark cluster status` lists them")]
     UnknownMember(NodeId),
     /// The id belongs to another data directory.
     #[error("node {0} is a member with another data directory")]
     IdTaken(NodeId),
-    /// Without it nobody could vote.
+    /// The member is the only voter.
     #[error("node {0} is the only voter: add another one first")]
     LastVoter(NodeId),
     /// The voters that would be left could not elect a leader.
@@ -230,7 +230,7 @@ pub enum ChangeError {
     /// Leadership did not move in time. It may still; otherwise the voters elect a leader themselves.
     #[error("node {0} has not taken leadership over yet")]
     NotTakenOver(NodeId),
-    /// A part of the change is in the log, or all of it, and nobody has confirmed it. Repeating it does no harm.
+    /// The change is partly or fully in the log, but no quorum has confirmed it. It is safe to repeat.
     #[error("the outcome is unknown: no quorum confirmed the change in time")]
     Unknown,
     /// The node is stopping.

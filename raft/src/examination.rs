@@ -1,4 +1,4 @@
-//! Looks at the data directory of a stopped node and says what is there and what is wrong. Changes nothing.
+//! Examines the data directory of a stopped node and reports its contents and problems. Changes nothing.
 //!
 //! Each part is examined for itself, so that damage in one does not hide the state of the others.
 
@@ -66,7 +66,7 @@ pub struct Database {
     pub dir: PathBuf,
     /// Its engine.
     pub engine: &'static str,
-    /// What its rows come to: the same on every member that has applied the same entry.
+    /// The digest of its rows: the same on every member that has applied the same entry.
     pub digest: StateDigest,
     /// Index of the last applied entry.
     pub applied_index: u64,
@@ -87,7 +87,7 @@ pub enum Problem {
     /// There is no log or no database.
     #[error("{} is missing: replace this member, or restore the cluster from a backup", .0.display())]
     Missing(PathBuf),
-    /// There is something, and no engine of this build knows it.
+    /// The directory is not empty, but no engine of this build recognises it.
     #[error(
         "{} holds no database of {}: use a build with the engine of this node, or replace this member", dir.display(),
         engines.join(" or ")
@@ -184,7 +184,7 @@ fn examine_log(
     entries: &mut Entries,
 ) -> Result<Log, Problem> {
     let lock = dir.join(log::LOCK_NAME);
-    // Without it nobody has ever written a log there, and taking the lock would make the file.
+    // Without the lock file no node has written a log there, and taking the lock would create the file.
     if !vfs.exists(&lock).unwrap_or(false) {
         return Err(Problem::Missing(dir.to_owned()));
     }

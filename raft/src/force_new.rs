@@ -1,8 +1,8 @@
-//! Makes a cluster of its own out of what one stopped member holds, when the majority of its old cluster is lost for good.
+//! Turns one stopped member into a new cluster, after the majority of its old cluster is permanently lost.
 //!
 //! 1. The file `force-new` announces it: from here on the node does not start before this is finished.
-//! 2. The whole log is applied, also what nobody knows to be committed: some of it may have been acknowledged.
-//! 3. The database gets the new membership, and event ids far behind those that the lost members may have given.
+//! 2. The whole log is applied, including entries not known to be committed: some may have been acknowledged.
+//! 3. The database gets the new membership, and event ids far above those that the lost members may have given.
 //! 4. An empty log of the new cluster replaces the old one, then the new identity the old one.
 //!
 //! **Invariant**: each step can be done twice, so after a crash the same call finishes what was begun.
@@ -31,14 +31,15 @@ use crate::{
     types::{LeaderId, LogId, Member, Membership, StoredMembership, Types, Vote},
 };
 
-/// Event ids that the lost members may have given since: more than a leader gives before anybody else hears of them.
+/// Number of event ids that are skipped because the lost members may have assigned them. A leader assigns fewer
+/// before it replicates them.
 pub const SKIPPED_EVENT_IDS: u64 = 1 << 20;
 
 /// Entries that are applied at once.
 const CHUNK_ENTRIES: u64 = 256;
 const CHUNK_BYTES: u64 = 8 << 20;
 
-/// What became of the member.
+/// The state of the member after [`force_new`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ForceNewReport {
     /// Who it is now.
@@ -201,7 +202,7 @@ async fn replace_log(
     remove().map_err(|source| StartError::File { action: "empty", path: dir.clone(), source })?;
     let mut log = open_log(data_dir, identity, group_id, environment)?;
     log.handle().set_purge_limit(applied.index);
-    // The next term is behind that of every entry.
+    // The next term is greater than that of every entry.
     let leader_id = LeaderId { term: convert::term_of(&applied), voted_for: identity.node_id };
     let written = async {
         let vote = Vote { leader_id, committed: false };

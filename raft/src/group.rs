@@ -44,7 +44,7 @@ use crate::{
     types::{Member, NodeId, Types},
 };
 
-/// Timing of consensus. Defaults are those of the design for a local network.
+/// Timing of consensus. The defaults suit a local network.
 #[derive(Clone, Debug)]
 pub struct Timing {
     /// The leader's heartbeats, milliseconds apart.
@@ -101,8 +101,8 @@ pub struct Options {
 
 type Raft<RT> = openraft::Raft<Types<RT>, Machine<RT>>;
 
-/// A snapshot is given up after this much time in which no part of it was sent. Behind the last part the receiver has to make
-/// all of it durable.
+/// A snapshot is given up after this much time in which no part of it was sent. After the last part the receiver
+/// has to make all of it durable.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Starts the group and its duties. The member takes part when this returns, but serves nothing before
@@ -110,7 +110,7 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 ///
 /// # Errors
 ///
-/// [`StartError`] when the data directory is foreign, damaged or unreadable, or the options make no sense.
+/// [`StartError`] when the data directory is foreign, damaged or unreadable, or the options are invalid.
 pub async fn start<RT: AsyncRuntime>(
     options: Options,
     environment: Environment,
@@ -152,7 +152,7 @@ pub async fn start<RT: AsyncRuntime>(
     let stores = Stores::new(identity.node_id, identity.store_id);
     environment.transport.use_stores(stores.clone());
     watch_stores(&environment, &raft, &stores).await?;
-    // Before anybody can stand for election.
+    // Before this member can stand for election.
     count_elections(&environment, identity.node_id, &raft, Arc::clone(&activity));
     initialize(&options, &raft).await?;
     Ok(assemble(options, environment, replica, contacts, stores, activity, raft))

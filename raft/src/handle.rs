@@ -1,4 +1,4 @@
-//! The one way into a Raft group: propose, read, look.
+//! The handle of a Raft group: the only way to propose commands, read the state and get the status.
 
 use std::{
     cmp::Reverse,
@@ -130,7 +130,7 @@ impl Status {
     }
 }
 
-/// openraft behind an object-safe face, so that nothing outside this crate is generic over the runtime.
+/// An object-safe interface to openraft, so that nothing outside this crate is generic over the runtime.
 #[async_trait]
 pub(crate) trait Consensus: Send + Sync + 'static {
     async fn propose(&self, command: Bytes, term: u64) -> Result<Proposal, ProposeError>;
@@ -170,7 +170,7 @@ pub(crate) struct Inner {
     pub(crate) leadership: watch::Receiver<Leadership>,
     pub(crate) vote: watch::Receiver<bool>,
     pub(crate) fault: watch::Receiver<Option<String>>,
-    /// Read indexes from whoever leads.
+    /// Read indexes from the current leader.
     pub(crate) barrier: ReadIndex,
     pub(crate) peer_handler: Arc<OnceLock<Arc<dyn PeerHandler>>>,
     pub(crate) peer: Arc<dyn Peer>,
@@ -223,12 +223,12 @@ impl Handle {
         self.inner.replica.progress.subscribe()
     }
 
-    /// Announces changes of leases. What they are stands in the database.
+    /// Announces changes of leases. Read the details from the database.
     pub fn lease_changes(&self) -> watch::Receiver<u64> {
         self.inner.replica.lease_changes.subscribe()
     }
 
-    /// Announces changes of the catalog. What they are stands in the database.
+    /// Announces changes of the catalog. Read the details from the database.
     pub fn catalog_changes(&self) -> watch::Receiver<u64> {
         self.inner.replica.catalog_changes.subscribe()
     }
@@ -243,12 +243,12 @@ impl Handle {
         self.inner.replica.ended_waits.subscribe()
     }
 
-    /// Announces changes of `boundary` as they are applied on this member. What they are stands in the database.
+    /// Announces changes of `boundary` as they are applied on this member. Read the details from the database.
     pub fn listen(&self, boundary: BoundaryHash) -> Listener {
         self.inner.replica.wake_ups.listen(boundary)
     }
 
-    /// Wakes whoever listens for `boundary` on this member, for somebody who heard elsewhere that it changed.
+    /// Wakes this member's listeners of `boundary`. For callers that learned elsewhere that it changed.
     pub fn wake(&self, boundary: BoundaryHash) {
         self.inner.replica.wake_ups.wake(&[boundary]);
     }
@@ -375,7 +375,7 @@ impl Handle {
         Arc::clone(&self.inner.peer)
     }
 
-    /// Says who answers forwarded requests and questions about the node. Only the first call counts.
+    /// Sets the handler for forwarded requests and questions about the node. Only the first call counts.
     pub fn set_peer_handler(&self, peer_handler: Arc<dyn PeerHandler>) {
         // A second registration is a mistake of the composition root; the first one keeps working.
         let _ = self.inner.peer_handler.set(peer_handler);
@@ -401,8 +401,8 @@ impl Handle {
         self.inner.consensus.change_members(change, deadline).await
     }
 
-    /// Hands leadership to `to` and waits until it has moved, if `to` votes and has the whole log: until it has taken over,
-    /// nobody takes writes.
+    /// Hands leadership to `to` and waits until it has moved, if `to` votes and has the whole log: until it has
+    /// taken over, no node takes writes.
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-//! Who a data directory belongs to.
+//! Records which cluster and member a data directory belongs to.
 //!
 //! `identity` is a text file of `key value` lines and a checksum line. It is written once, before the log. A
 //! directory of another cluster or member is refused before anything in it is touched. A restore writes it last; until
@@ -52,8 +52,9 @@ pub fn cluster_id(id_token: &str, members: &[(NodeId, String)]) -> [u8; 16] {
     id
 }
 
-/// The id of the cluster that its founders, who would otherwise be `cluster`, begin with a restored state. Whoever was
-/// restored from another state, or from none, is in another cluster: it could take part without having the state.
+/// The id of a cluster that starts from a restored state; without the restore its founders would form `cluster`. A
+/// node that was restored from another state, or not at all, gets another id. Otherwise it could take part without
+/// having the state.
 fn restored_cluster_id(cluster: [u8; 16], state: [u8; 16]) -> [u8; 16] {
     let mut id = [0; 16];
     id.copy_from_slice(&blake3::hash(&[cluster, state].concat()).as_bytes()[..16]);
@@ -150,7 +151,8 @@ impl Identity {
     ///
     /// # Errors
     ///
-    /// [`StartError`] when the directory belongs to somebody else, is damaged, or cannot be read or written.
+    /// [`StartError`] when the directory belongs to another member or cluster, is damaged, or cannot be read or
+    /// written.
     pub fn load_or_create(
         vfs: &dyn Vfs,
         random: &dyn Random,

@@ -1,13 +1,13 @@
-//! What can be asked of a leader about the members.
+//! The membership changes that a leader accepts.
 
 use crate::types::{Member, NodeId};
 
-/// What is to become of the members. Each of these can be repeated: what has been reached is not done again.
+/// A change of the membership. Each is safe to repeat: completed steps are skipped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberChange {
     /// A new member that replicates without a vote.
     AddLearner {
-        /// Its id, which nobody has had before.
+        /// Its id, which no member has had before.
         node_id: NodeId,
         /// Where it is, and whether it is to vote once it has caught up.
         member: Member,

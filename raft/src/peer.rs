@@ -23,7 +23,7 @@ pub enum Lane {
     Snapshot,
     /// Forwarded requests, read indexes and status.
     Forward,
-    /// Consumers of groups: whoever does not read what it asked for holds up nobody else.
+    /// Consumers of groups, so that one that does not read its deliveries delays no other call.
     Consume,
 }
 
@@ -51,7 +51,7 @@ pub enum PeerError {
     /// The member cannot do it now, for example because it does not lead.
     #[error("the member cannot answer now: {0}")]
     Unavailable(String),
-    /// The member answered with an error, or with something that makes no sense.
+    /// The member answered with an error, or with something that is invalid.
     #[error("the member answered with an error: {0}")]
     Failed(String),
 }
@@ -135,7 +135,7 @@ pub trait Peer: Send + Sync + 'static {
     ) -> Result<peer::ChangeMembersResponse, PeerError>;
 }
 
-/// The way to other members.
+/// Connects to other members.
 pub trait Transport: Send + Sync + 'static {
     /// A stub for `target`. Connecting happens on first use and again after a failure.
     fn connect(&self, target: &PeerAddress, lane: Lane) -> Arc<dyn Peer>;

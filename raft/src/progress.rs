@@ -17,8 +17,8 @@ pub struct Progress {
     pub feature_level: u32,
     /// What time alone will change next.
     pub next: NextMoments,
-    /// The clock behind the last chunk in which more events came due than a tail check should look at; 0 if there was none
-    /// since the start.
+    /// The clock after the last chunk in which more events came due than a tail check should look at; 0 if there
+    /// was none since the start.
     pub flooded_at_ms: u64,
 }
 

@@ -24,7 +24,7 @@ pub struct Stores {
     disowned: watch::Sender<Option<String>>,
 }
 
-/// Somebody else's store than the one that the membership names.
+/// A store other than the one that the membership names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Foreign;
 
@@ -89,7 +89,7 @@ impl Stores {
     }
 }
 
-/// What to tell whoever started a node on an empty directory under the id of a member.
+/// The message for an operator who started a node with a member's id on an empty directory.
 pub(crate) fn wiped(node_id: NodeId) -> String {
     format!(
         "node {node_id} of this cluster has another data directory: this one was wiped or is new, and what the member \

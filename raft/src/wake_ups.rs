@@ -1,4 +1,4 @@
-//! Wake-ups: whoever reads a boundary on this member learns that there may be something new.
+//! Wakes this member's readers of a boundary when it may have new events.
 //!
 //! A wake-up carries nothing, neither data nor progress, so one that is lost or comes twice costs time and never an
 //! answer. It is taken before the read that it is for, so a change during that read stays pending.
@@ -25,7 +25,7 @@ impl WakeUps {
         Listener { boundary, changes, wake_ups: Arc::clone(self) }
     }
 
-    /// Wakes everybody who listens for one of `boundaries`.
+    /// Wakes all listeners of `boundaries`.
     pub(crate) fn wake(&self, boundaries: &[BoundaryHash]) {
         if boundaries.is_empty() {
             return;
@@ -36,7 +36,7 @@ impl WakeUps {
         }
     }
 
-    /// Wakes everybody: a snapshot may have changed anything.
+    /// Wakes all listeners: a snapshot may have changed anything.
     pub(crate) fn wake_all(&self) {
         for changes in self.listeners.lock().values() {
             changes.send_replace(());
@@ -60,7 +60,7 @@ impl Listener {
 
     /// Waits until something may have changed since the last [`take`](Self::take), and takes it.
     pub async fn woken(&mut self) {
-        // The sender stays as long as anybody listens.
+        // The sender lives as long as it has a listener.
         let _ = self.changes.changed().await;
     }
 }

@@ -1,4 +1,5 @@
-//! A database whose disk fails under a running member: the member stops and says why, whoever met the failure first.
+//! A database whose disk fails under a running member: the member stops and says why, whichever operation finds the
+//! failure first.
 
 #[allow(dead_code)] // Each test binary uses a part of it.
 mod breakable;
@@ -89,8 +90,8 @@ async fn a_database_that_cannot_be_written_stops_its_member() {
     stops(Trouble::Space, "no space left to write to").await;
 }
 
-/// A later sync would succeed and prove nothing: the system has dropped the pages that it could not write. So the log, which
-/// still has what they held, must not be purged behind them.
+/// A later sync would succeed and prove nothing: the system has dropped the pages that it could not write. So the
+/// log, which still has what they held, must keep those entries.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sync_of_the_database_that_fails_is_final() {
     stops(Trouble::Syncs, "cannot sync").await;

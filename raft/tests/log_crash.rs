@@ -135,7 +135,7 @@ fn cut_and_check(steps: &[Step], operation: Operation, nth: u64, seed: u64) {
     disk.restart();
     assert_eq!(content_of(&disk), found, "{story:?}");
 
-    // An entry exactly in place of the first lost one: what followed that must not come back behind it.
+    // An entry exactly in place of the first lost one: what followed that must not come back after it.
     let bytes = history.payload_bytes(reached).unwrap_or(30);
     let disk = disk.fork(seed + 2);
     simulate(async {
@@ -261,7 +261,7 @@ fn any_part_of_a_torn_write_is_cut_off() {
         for (index, found) in found.entries.range(4..) {
             assert_eq!(found, &torn[*index as usize - 4], "blocks {kept:b}");
         }
-        // Nothing of the torn part comes back behind an entry in place of the first lost one.
+        // Nothing of the torn part comes back after an entry in place of the first lost one.
         disk.restart_process();
         simulate(async {
             let mut log = SegmentLog::open(simulated_options(&disk, 8192)).unwrap();

@@ -1,4 +1,4 @@
-//! Three members over real connections: what becomes of their membership when its leaders go away.
+//! Three members over real connections: how membership changes continue when leaders stop.
 
 #[allow(dead_code)] // Each test binary uses a part of it.
 mod breakable;
@@ -154,7 +154,7 @@ impl Group {
         &self.running[&node_id].raft
     }
 
-    /// Whoever leads and may change the members.
+    /// The leader, once it may change the members.
     fn leader(&self) -> Option<u64> {
         let leads =
             |running: &Running| matches!(*running.raft.leadership().borrow(), Leadership::Ready { .. });
@@ -170,7 +170,7 @@ impl Group {
         members.iter().filter(|member| member.voter).map(|member| member.node_id).collect()
     }
 
-    /// Stops everybody when all logs are the same, the leader last, so that nobody stands for election.
+    /// Stops all members when all logs are the same, the leader last, so that none stands for election.
     async fn stop_alike(&mut self) -> (u64, u64) {
         let (leader, term, last) = until("equal logs", || {
             let leader = self.leader()?;
@@ -280,8 +280,7 @@ async fn leadership_moves_to_who_can_take_it_and_a_member_leaves_for_good() {
     group.raft(leader).change_members(&itself, deadline).await.expect("a repeated removal does no harm");
 }
 
-/// Whoever takes leadership over applies what it has before it takes writes: a member whose database is slow would keep
-/// everybody waiting.
+/// A new leader applies its log before it takes writes, so a member with a slow database would delay all clients.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_does_not_go_to_a_member_that_has_much_to_apply() {
     let group = Group::start().await;

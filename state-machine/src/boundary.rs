@@ -19,8 +19,8 @@ pub const NAME_BYTES_MAX: usize = 63;
 /// Length limit of a boundary's description in bytes.
 pub const DESCRIPTION_BYTES_MAX: usize = 4_096;
 
-/// Widest time bucket in milliseconds: 365 days. A scheduled event may be late by one bucket, so a wider one
-/// serves nobody.
+/// Widest time bucket in milliseconds: 365 days. A scheduled event may be late by one bucket, so a wider one is of
+/// no use.
 pub const TIME_BUCKET_MS_MAX: u64 = 365 * 24 * 60 * 60 * 1_000;
 
 /// How long idempotency keys are remembered unless the definition says otherwise: 24 hours, in milliseconds.
@@ -46,15 +46,16 @@ pub struct BoundaryDefinition {
     pub retention: Retention,
 }
 
-/// Which events a boundary keeps. What has a lifetime goes when that is over in any case.
+/// Which events a boundary keeps. An event with a lifetime expires in either case.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Retention {
     /// All.
     #[default]
     Everything,
-    /// Those that a consumer group is not done with, and all behind the first of them. Everything, as long as there is no
-    /// group. A context is about the events that are left: one may hold because what spoke against it was removed.
+    /// The first event that some consumer group is not done with, and all after it; all events while there is no
+    /// group. Contexts are checked against the remaining events, so one may hold because a conflicting event was
+    /// removed.
     UntilSettled,
 }
 
@@ -112,7 +113,7 @@ pub enum BoundaryState {
 }
 
 impl BoundaryState {
-    /// Whether what is in it stays, whoever may see it.
+    /// Whether the boundary keeps its rows in this state, readable or not.
     pub(crate) fn keeps_rows(self) -> bool {
         match self {
             // One that was imported is provisioned with everything in it.

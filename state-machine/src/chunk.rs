@@ -14,7 +14,7 @@ use crate::{
 
 /// Applies chunks of the log, one after another.
 ///
-/// It holds nothing but a memory of the applied state, which it recognises by the row `raft/applied`: after a
+/// It holds nothing but a cache of the applied state, which it recognises by the row `raft/applied`: after a
 /// snapshot was installed, or a batch could not be committed, it reads the state again by itself.
 #[derive(Debug, Default)]
 pub struct StateMachine {
@@ -105,7 +105,7 @@ impl ChunkBuilder<'_> {
     }
 }
 
-/// What a chunk of entries comes to.
+/// The result of applying a chunk of entries.
 #[derive(Debug)]
 pub struct Chunk {
     /// Everything that the entries wrote, with the applied log id; to be committed as it is.
@@ -122,9 +122,9 @@ pub struct Chunk {
     pub leases_changed: bool,
     /// Whether a boundary was created or changed its state.
     pub catalog_changed: bool,
-    /// Boundaries that events were written to, or that changed themselves: whoever reads them has to look.
+    /// Boundaries that events were written to, or that changed themselves: their readers must be woken.
     pub touched: Vec<BoundaryHash>,
-    /// So may the readers of any boundary.
+    /// Whether the readers of all boundaries must be woken.
     pub all_touched: bool,
     /// What time alone did since the chunk began.
     pub passed: TimeEffects,

@@ -1,4 +1,4 @@
-//! The context of a save: the facts that the decision behind it was based on (Command Context Consistency).
+//! The context of a save: the facts that its decision was based on (Command Context Consistency).
 //!
 //! An [`Observation`] says of one query which event is the latest visible one that matches it. A save commits only if
 //! all of its observations hold when it is applied. The leader checks them against the history, outside of apply, on

@@ -1,4 +1,4 @@
-//! How much each boundary holds: kept up with every save, so that nobody has to count.
+//! Counts the events and bytes of each boundary with every save, so that reads need not scan.
 
 use std::ops::ControlFlow;
 

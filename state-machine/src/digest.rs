@@ -18,7 +18,7 @@ use tidemark_storage::{Direction, KeyRange, Read, tables};
 
 use crate::fault::Fault;
 
-/// What a state comes to.
+/// The hash and the number of a state's replicated rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StateDigest {
     /// BLAKE3 over the rows.
@@ -42,7 +42,7 @@ pub struct PartsHasher {
     pending: Vec<u8>,
 }
 
-/// So much is hashed at once. BLAKE3 is at its best with powers of two.
+/// Bytes that are hashed at once. BLAKE3 is fastest with powers of two.
 const HASHED_BYTES: usize = 64 << 10;
 
 impl PartsHasher {

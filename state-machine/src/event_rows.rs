@@ -1,5 +1,5 @@
-//! All rows of one event, which come and go together: the event itself, its entries in indexes, what the boundary counts,
-//! and what the passing of time will do to it.
+//! Writes and removes all rows of one event together: the event, its index entries, the boundary's counters, and
+//! its schedule and expiry rows.
 
 use bytes::Bytes;
 use tidemark_storage::{
@@ -59,8 +59,8 @@ impl State<'_> {
         entries.write(|key, value| self.overlay.put(key, value));
     }
 
-    /// Adds an event that is about to be written to all indexes and to the window of its boundary. Most events have only a type
-    /// that anybody asks for: then nothing else of them is decoded.
+    /// Adds an event that is about to be written to all indexes and to the window of its boundary. For most events
+    /// only the type is needed, and nothing else is decoded.
     fn index(
         &mut self,
         boundary: &Boundary,
@@ -79,7 +79,7 @@ impl State<'_> {
             entries.add(indexes.type_entry(event_type), key.position());
             return Ok(());
         }
-        // A window keeps the event, and should not keep what lies beside it.
+        // A window keeps the event, and must not keep the shared buffer alive with it.
         let kept = if has_window { Bytes::copy_from_slice(value) } else { value.clone() };
         let event = Event::decode(key, kept)?;
         let mut fields = LazyFields::of(&event);
@@ -91,8 +91,8 @@ impl State<'_> {
         Ok(())
     }
 
-    /// Removes an event: its time has not come, or is over, or every consumer group is done with it. Its value has so many
-    /// bytes.
+    /// Removes an event: its time has not come, or is over, or every consumer group is done with it. The caller
+    /// gives the size of its value.
     pub(crate) fn remove_event(
         &mut self,
         boundary: &Boundary,
@@ -123,8 +123,8 @@ impl State<'_> {
     /// Removes the index entry of an event that is gone.
     fn remove_entry(&mut self, key: EventKey, beginning: &[u8]) -> Result<(), Fault> {
         let physical = entry::key(beginning, key.position());
-        // Another event's row may name it, and goes with that one: whoever finds it there looks for the event. And an index that
-        // is being built may not have it yet.
+        // A shared row of another event may name it and is removed with that event; a search that finds the entry
+        // checks that the event exists. Also, an index that is being built may not have the entry yet.
         let Some(others) = self.overlay.get(&physical)? else { return Ok(()) };
         self.overlay.delete(physical.clone());
         let mut named = Named::of(&physical, others);

@@ -86,7 +86,7 @@ pub enum Malformed {
     /// An event that happens at once depends on facts of later.
     #[error("an event that happens at once has conditions for later")]
     ConditionalNow,
-    /// What is to become of a conditional event is not as a leader writes it.
+    /// The verdict on a conditional event is not as a leader writes it.
     #[error("the verdict on a conditional event is not well formed")]
     Resolution,
     /// A lifetime of 0 ms.

@@ -1,4 +1,4 @@
-//! Leases: who may do what only one member may do, until when, and under which epoch.
+//! Leases: exclusive rights that expire, each with its holder and epoch.
 //!
 //! A lease runs on *lease time*: the replicated clock without the time that passed between leaderships. The first
 //! stamped entry of each leadership adds what it moves the clock by to the part that lease time leaves out, so a
@@ -29,7 +29,7 @@ pub const LEASES_MAX: usize = 100_000;
 /// The shortest lease, in milliseconds.
 pub const DURATION_MS_MIN: u64 = 100;
 
-/// The longest lease, in milliseconds: an hour. Whoever crashes blocks its duty for so long.
+/// The longest lease, in milliseconds: an hour. A holder that crashes blocks its duty until the lease expires.
 pub const DURATION_MS_MAX: u64 = 60 * 60 * 1_000;
 
 /// Expired leases that one entry removes at most.
@@ -184,7 +184,7 @@ pub struct Lease {
     pub duration_ms: u64,
     /// When it was granted.
     pub granted_at_ms: u64,
-    /// From then on it is nobody's, unless it was renewed.
+    /// From then on it is free, unless it was renewed.
     pub expires_at_ms: u64,
 }
 
@@ -221,7 +221,7 @@ fn corrupt_row(physical: &[u8], source: Option<prost::DecodeError>) -> Fault {
     Fault::CorruptRow { table: "leases", key: physical.to_vec(), source }
 }
 
-/// How far lease time is behind the replicated clock.
+/// By how much lease time lags the replicated clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LeaseTime {
     skip_ms: u64,

@@ -1,7 +1,7 @@
-//! How far readers of a boundary have come: subscribers that let the store keep it, and the boundary's relay.
+//! The committed positions of a boundary's readers: named subscribers and the relay.
 //!
-//! A reader that begins again goes on behind what is stored. It never goes back, so a commit that was late or came twice
-//! does no harm.
+//! A reader resumes after its stored position. That position never goes back, so a late or repeated commit does no
+//! harm.
 
 use std::ops::ControlFlow;
 
@@ -83,7 +83,7 @@ impl CommittedPosition {
     }
 }
 
-/// Whether a row of the table makes sense.
+/// Whether a row of the table is well formed.
 pub(crate) fn is_intact(physical: &[u8], value: &[u8]) -> bool {
     let reader = tables::parse_position_key(physical).ok();
     let reader = reader.and_then(|(_, kind, name)| PositionReader::new(kind.into(), name.to_owned()).ok());
@@ -134,7 +134,7 @@ pub fn all_committed(
     fault.map_or(Ok(all), Err)
 }
 
-/// A place of an event, or in front of all.
+/// A place of an event, or before all.
 pub(crate) fn place_from_record(position: Option<record::Position>) -> Result<Position, Malformed> {
     let position = position_from_record(position.ok_or(Malformed::Reader)?);
     if position >= Position::START { Ok(position) } else { Err(Malformed::Reader) }

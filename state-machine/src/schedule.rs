@@ -1,5 +1,5 @@
-//! What time alone changes: events that come due, with or without conditions, events that expire, leases that end. The
-//! leader moves the clock when the next of these moments has come, and nobody has to count or to search for it.
+//! Tracks when time alone next changes the state: an event comes due (with or without conditions) or expires, or a
+//! lease ends. The leader moves the clock at that moment, and need not search for it.
 
 use std::ops::ControlFlow;
 
@@ -63,7 +63,7 @@ pub(crate) struct Upcoming {
     expiry_ms: Option<u64>,
     /// A conditional event comes due.
     wait_ms: Option<u64>,
-    /// What became of one is forgotten. The clock is not moved for that.
+    /// The result of a conditional event expires. The leader does not move the clock for that.
     outcome_ms: Option<u64>,
 }
 
@@ -85,8 +85,8 @@ impl Upcoming {
     }
 }
 
-/// The next moment of one kind after the clock has gone from `from_ms` to `now_ms`, and whether it has passed one. `first`
-/// finds the first one behind a time.
+/// The next moment of one kind after the clock has gone from `from_ms` to `now_ms`, and whether it has passed one.
+/// `first` finds the first one after a time.
 fn next_moment(
     known: Option<u64>,
     (from_ms, now_ms): (u64, u64),
@@ -119,7 +119,7 @@ impl TimeEffects {
     /// As many events as a tail check should look at.
     pub const COUNTED_MAX: usize = 4_096;
 
-    /// Whether so many events came due that no tail check should look at them.
+    /// Whether more events came due than a tail check should read.
     pub fn is_flood(&self) -> bool {
         self.came_due >= Self::COUNTED_MAX
     }
@@ -218,7 +218,7 @@ fn first_expiry(source: &(impl Read + ?Sized), after_ms: u64) -> Result<u64, Fau
     first_end(source, &tables::event_expiry_from(after_ms.saturating_add(1)))
 }
 
-/// When the first conditional event behind `after_ms` comes due.
+/// When the first conditional event after `after_ms` comes due.
 pub(crate) fn first_wait(source: &(impl Read + ?Sized), after_ms: u64) -> Result<u64, Fault> {
     first_end(source, &tables::wait_expiry_from(after_ms.saturating_add(1)))
 }

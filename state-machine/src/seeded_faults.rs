@@ -60,11 +60,11 @@ mod planted {
         IdsBehind,
         /// The time of an entry takes effect after its requests.
         ClockAfterRequests,
-        /// A lease is granted although somebody has it.
+        /// A lease is granted although another node holds it.
         LeaseGrantedTwice,
         /// A renewal takes any epoch and any holder.
         AnyEpochRenews,
-        /// What a duty proposes is taken whoever holds its lease.
+        /// Apply accepts a duty's command without checking its lease.
         NoFence,
         /// A holder believes in its lease whatever time passes.
         HolderBelievesForever,
@@ -78,13 +78,13 @@ mod planted {
         CatalogUnchecked,
         /// A position that a reader commits late replaces a later one.
         PositionsGoBack,
-        /// A subscription goes on one event behind where it should.
+        /// A subscription goes on one event after where it should.
         CursorAhead,
         /// A subscription begins on whatever its node has.
         SubscribesWithoutBarrier,
         /// A subscription under a name goes on when the lease of the name is over.
         ServesWithoutLease,
-        /// A relay goes on behind its checkpoint, and NATS is not told which message it is.
+        /// A relay goes on after its checkpoint, and NATS is not told which message it is.
         RelayFromCheckpoint,
         /// Lease time jumps with the clock when the leader changes.
         LeaseTimeJumps,

@@ -1,4 +1,4 @@
-//! The state that a chunk advances: pending writes over the applied state, and what is remembered of it.
+//! The state that a chunk advances: pending writes over the applied state, and a cache of it.
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map},
@@ -32,7 +32,7 @@ use crate::{
     window::Windows,
 };
 
-/// At most this many boundaries are remembered; beyond it the memory starts again empty.
+/// At most this many boundaries are remembered; beyond it the cache is cleared.
 const REMEMBERED_BOUNDARIES_MAX: usize = 16_384;
 
 /// What a replica remembers between chunks so that it need not read it again.
@@ -109,7 +109,7 @@ pub(crate) struct State<'a> {
     counted: BTreeSet<BoundaryHash>,
     /// Boundaries whose readers may see something new.
     pub(crate) touched: BTreeSet<BoundaryHash>,
-    /// So may those of any boundary.
+    /// Whether the readers of all boundaries may see something new.
     pub(crate) all_touched: bool,
 }
 
@@ -145,8 +145,8 @@ impl<'a> State<'a> {
         Ok(end_ms.map(|end_ms| self.cache.lease_time.clock_at(end_ms)))
     }
 
-    /// Applies an entry's stamp and gives the time that everything in the entry goes by. Leases that it ends are removed,
-    /// a few in each entry: whoever waits for one looks at the rows.
+    /// Applies an entry's stamp and gives the time that everything in the entry goes by. Leases that it ends are
+    /// removed, a few in each entry: contenders for a lease read its row.
     pub(crate) fn advance_clock(&mut self, entry_time_ms: u64) -> Result<u64, Fault> {
         let before_ms = self.cache.clock.0;
         self.cache.clock = self.cache.clock.observe(entry_time_ms);
@@ -183,7 +183,7 @@ impl<'a> State<'a> {
         Ok(changed)
     }
 
-    /// Whether a duty may still do what it does.
+    /// Whether a duty still holds its lease.
     pub(crate) fn holds(&mut self, fence: &Fence, now_ms: u64) -> Result<bool, Fault> {
         let now_ms = self.cache.lease_time.at(now_ms);
         Ok(seeded!(NoFence) || self.leases()?.holds(fence, now_ms))
@@ -279,7 +279,7 @@ impl<'a> State<'a> {
         self.cache.indexes.remove(&(boundary, incarnation));
     }
 
-    /// Counts a new event of `boundary` whose value has so many bytes.
+    /// Counts a new event of `boundary` and the bytes of its value.
     pub(crate) fn count(
         &mut self,
         boundary: BoundaryHash,

@@ -1,4 +1,4 @@
-//! The value under an event key: the sequencer's bytes, and behind them the times that only apply knows.
+//! The value under an event key: the sequencer's bytes, followed by the times that only apply knows.
 //!
 //! ```text
 //! +--------------------------------------+--------------------------------------+
@@ -7,8 +7,8 @@
 //! +--------------------------------------+--------------------------------------+
 //! ```
 //!
-//! Two encodings of a protobuf message, one behind the other, are the encoding of both merged, so the whole
-//! decodes as one `StoredEvent` and apply never encodes a payload again.
+//! Two encodings of a protobuf message, one after the other, are the encoding of both merged, so the whole decodes
+//! as one `StoredEvent` and apply never encodes a payload again.
 
 use bytes::Bytes;
 use prost::{
@@ -26,8 +26,8 @@ pub use EncodedEvent as PassedOn;
 /// The media type of data that names none.
 const CONTENT_TYPE_DEFAULT: &str = "application/json";
 
-/// What apply knows about an event beside the sequencer's bytes: the fields of a `StoredEvent` behind those. Decoding them
-/// skips everything else without copying.
+/// What apply knows about an event beside the sequencer's bytes: the fields of a `StoredEvent` after those.
+/// Decoding them skips everything else without copying.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct EventTimes {
     /// Replicated time of the entry.
@@ -59,7 +59,7 @@ impl EventTimes {
     }
 }
 
-/// The value of an event: `stored` with the encoding of `times` behind it.
+/// The value of an event: `stored` with the encoding of `times` after it.
 pub(crate) fn append_times(stored: &[u8], times: &EventTimes, overlay: &mut Overlay<'_>) -> Bytes {
     overlay.make(stored.len() + EventTimes::LENGTH_MAX, |value| {
         value.extend_from_slice(stored);
@@ -72,7 +72,8 @@ pub(crate) fn expires_at_ms(physical_key: &[u8], value: &[u8]) -> Result<Option<
     Ok(EventTimes::decode_from(physical_key, value)?.expires_at_ms)
 }
 
-/// What every event is indexed and kept by. It is looked for in the encoded event, because each node does that for each event.
+/// The fields that indexing and expiry need of every event. They are read without decoding the event, because each
+/// node does this for each event.
 #[derive(Default)]
 pub(crate) struct EventHeader<'a> {
     event_type: &'a [u8],
@@ -183,7 +184,8 @@ fn write_id(key: &EventKey, write_index: u32, write_commit_position: u64) -> Res
     Ok(WriteId::new(EventKey { boundary: key.boundary, bucket, event_id }))
 }
 
-/// What subscribers see of an event, for those who only pass it on. Texts stay bytes: they were checked when they were saved.
+/// The fields of an event that subscribers get, for callers that only forward them. Texts stay bytes: they were
+/// checked when they were saved.
 #[derive(Clone, PartialEq, Message)]
 pub struct EncodedEvent {
     /// The event's label.

@@ -1,5 +1,5 @@
-//! What saves checked: one row for all saves of an entry of the log that wrote to one boundary, so that a context costs
-//! bytes, but hardly a row.
+//! Stores the contexts that saves checked. All saves of one log entry to one boundary share a row, so a context
+//! costs bytes but rarely a row.
 //!
 //! A row is found by the event ids of an entry, which follow each other: the context of a save stands in the last row that
 //! begins no later than the save.
@@ -14,10 +14,10 @@ use tidemark_storage::{
 
 use crate::{context::WriteContext, fault::Fault, state::State};
 
-/// A row that has so many bytes takes no further context: whoever asks for one reads all of its row.
+/// A row of this size takes no further context, because reading one context reads its whole row.
 const ROW_BYTES_MAX: usize = 16 << 10;
 
-/// Position and length in front of each context.
+/// Position and length before each context.
 const HEAD_LENGTH: usize = POSITION_LENGTH + 4;
 
 /// The contexts that one entry adds.
@@ -68,7 +68,7 @@ impl NewContexts {
     }
 }
 
-/// Whether the value of a row makes sense.
+/// Whether the value of a row is well formed.
 pub(crate) fn is_intact(row: &Bytes) -> bool {
     let mut contexts = row.clone();
     while contexts.len() >= HEAD_LENGTH {

@@ -10,7 +10,7 @@ use crate::{
     tables,
 };
 
-/// What was loaded so far: rows that ascend, with a format that this build can open.
+/// Checks that loaded rows ascend and have a format that this build can open.
 pub(crate) struct LoadChecks {
     dir: PathBuf,
     last: Option<Bytes>,
@@ -18,7 +18,7 @@ pub(crate) struct LoadChecks {
 }
 
 impl LoadChecks {
-    /// Fails unless the database in `dir`, which is `now`, holds nothing but its format row.
+    /// Fails unless `now`, a view of the database in `dir`, holds only the format row.
     pub(crate) fn begin(dir: &Path, now: &dyn Snapshot) -> Result<Self> {
         let format_key = tables::format_key();
         for row in now.rows(&KeyRange::ALL, Direction::Ascending)?.take(2) {

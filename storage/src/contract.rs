@@ -33,7 +33,7 @@ pub enum Direction {
 pub struct KeyRange {
     /// Smallest key in the range.
     pub lower: Option<Bytes>,
-    /// First key behind the range.
+    /// First key after the range.
     pub upper: Option<Bytes>,
 }
 
@@ -157,7 +157,8 @@ pub trait Snapshot: Send + Sync {
     /// Visits the rows of `range` in `direction` until the visitor breaks.
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<(), Error>;
 
-    /// As an ascending [`scan`](Self::scan), for copies of much that nobody will soon ask for again: caches keep what they have.
+    /// Like an ascending [`scan`](Self::scan), but leaves the caches as they are. For large copies whose rows are
+    /// not read again soon.
     fn copy(&self, range: &KeyRange, visit: Visit<'_>) -> Result<(), Error> {
         self.scan(range, Direction::Ascending, visit)
     }
@@ -174,12 +175,12 @@ pub trait Snapshot: Send + Sync {
 /// Owned rows of a scan. An `Err` item ends the iteration.
 pub type Rows<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes), Error>> + 'a>;
 
-/// Hears of the failure of a database, on the thread that meets it. It must not use the database.
+/// Is called when a database fails, on the thread that finds the failure. It must not use the database.
 pub type FailureListener = Box<dyn FnOnce(&Error) + Send>;
 
 /// One open database.
 ///
-/// There is a single writer; readers are as many as they like.
+/// It has one writer and any number of readers.
 pub trait Db: Send + Sync + 'static {
     /// The name of the engine: `rocksdb`, `sqlite` or `model`.
     fn engine(&self) -> &'static str;
@@ -221,7 +222,7 @@ pub trait Db: Send + Sync + 'static {
         false
     }
 
-    /// Whether a flush that nobody needs yet does more good than harm.
+    /// Whether an optional flush now does more good than harm.
     fn is_flush_worthwhile(&self) -> bool {
         true
     }
@@ -250,8 +251,8 @@ pub trait Engine: Send + Sync + fmt::Debug + 'static {
     /// Opens the database in `dir`, recovering from a crash if there was one.
     fn open(&self, dir: &Path) -> Result<Arc<dyn Db>, Error>;
 
-    /// A view of the closed database in `dir` that leaves its files as they are: what a crash left behind is looked at, not
-    /// cleaned up.
+    /// A view of the closed database in `dir`. It changes no file, so it also leaves the remains of a crash in
+    /// place.
     fn inspect(&self, dir: &Path) -> Result<Arc<dyn Snapshot>, Error> {
         self.open(dir)?.snapshot()
     }

@@ -169,7 +169,7 @@ mod private {
             &self.path
         }
 
-        /// Removes what killed processes left behind.
+        /// Removes the directories of killed processes.
         pub(crate) fn sweep() -> Result<()> {
             let root = root();
             let entries = fs::read_dir(&root).map_err(|error| Error::io("list", &root, error))?;

@@ -45,7 +45,7 @@ pub fn available() -> &'static [&'static str] {
     ]
 }
 
-/// The engine for who does not choose: RocksDB where it is compiled in, else SQLite.
+/// The default engine: RocksDB if it is compiled in, else SQLite.
 pub fn default_engine() -> &'static str {
     if cfg!(feature = "rocksdb") { "rocksdb" } else { "sqlite" }
 }

@@ -117,7 +117,7 @@ impl std::fmt::Display for HexKey<'_> {
 /// A request that cannot be done as asked.
 #[derive(Debug, thiserror::Error)]
 pub enum Usage {
-    /// A database is created only where nothing is.
+    /// The directory for a new database is not empty.
     #[error("cannot create a database in {}: it is not empty; open it, or choose another directory", .0.display())]
     NotEmpty(PathBuf),
     /// There is no database to open.
@@ -196,7 +196,7 @@ impl Error {
         }
     }
 
-    /// Whether the disk or the data has failed, so that whoever uses the database must stop.
+    /// Whether the disk failed or data is damaged, so that the caller must stop.
     pub fn is_fatal(&self) -> bool {
         match self.kind() {
             ErrorKind::Io | ErrorKind::NoSpace | ErrorKind::Corruption => true,
@@ -204,7 +204,7 @@ impl Error {
         }
     }
 
-    /// An operating-system error, told apart by whether space ran out.
+    /// Wraps an error of the operating system; a full disk becomes [`Error::NoSpace`].
     pub fn io(action: &'static str, path: &Path, source: io::Error) -> Self {
         if space::is_full(&source) || source.kind() == io::ErrorKind::FileTooLarge {
             Self::no_space(action, path, source)

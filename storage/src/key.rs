@@ -204,7 +204,7 @@ pub fn boundary_lower(boundary: BoundaryHash) -> Bytes {
     tables::prefixed(tables::EVENTS, &boundary.0.to_be_bytes())
 }
 
-/// The physical key behind all events of `boundary`: an exclusive upper bound.
+/// The physical key after all events of `boundary`: an exclusive upper bound.
 ///
 /// For the largest hash that is the end of the event *table*, not of the keyspace.
 pub fn boundary_upper(boundary: BoundaryHash) -> Bytes {
@@ -214,8 +214,8 @@ pub fn boundary_upper(boundary: BoundaryHash) -> Bytes {
     }
 }
 
-/// The physical key behind all events of `boundary` that are due in `now_bucket`: an exclusive upper bound, so
-/// that future buckets are never scanned.
+/// The physical key after all events of `boundary` that are due in `now_bucket`: an exclusive upper bound, so that
+/// future buckets are never scanned.
 pub fn due_upper(boundary: BoundaryHash, now_bucket: Bucket) -> Bytes {
     match now_bucket.checked_add(1) {
         Some(next) => bucket_lower(boundary, next),
@@ -238,8 +238,8 @@ pub fn position_lower(boundary: BoundaryHash, position: Position) -> Bytes {
     tables::event_key(&EventKey::at(boundary, position))
 }
 
-/// The physical key right behind `position`: an inclusive lower bound of what comes after it, an exclusive
-/// upper bound of what is at it or before it.
+/// The physical key right after `position`: an inclusive lower bound of what comes after it, an exclusive upper
+/// bound of what is at it or before it.
 pub fn position_upper(boundary: BoundaryHash, position: Position) -> Bytes {
     if position < Position::START {
         return boundary_lower(boundary);
@@ -247,7 +247,7 @@ pub fn position_upper(boundary: BoundaryHash, position: Position) -> Bytes {
     let mut key = BytesMut::with_capacity(2 + EVENT_KEY_LENGTH);
     key.put_u8(tables::EVENTS);
     key.put_slice(&EventKey::at(boundary, position).encode());
-    // The successor of a byte string is the string with a zero byte behind it.
+    // Appending a zero byte gives the successor of a byte string.
     key.put_u8(0);
     key.freeze()
 }

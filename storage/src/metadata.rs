@@ -1,7 +1,7 @@
-//! The event repository's own rows: the last event id that was assigned and the replicated clock.
+//! Values of two metadata rows: the last assigned event id and the replicated clock.
 //!
 //! Both are big-endian `u64` under text keys of the metadata table, written by `apply` in the same batch as the
-//! entry's other rows. An absent row is the value of an empty repository: 0.
+//! entry's other rows. An absent row means 0.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! Writes collected over a base, and reads that see them: how one batch is built from many small steps.
+//! Collects writes over a base into one batch; reads through the overlay see them.
 //!
 //! The state machine applies a chunk of entries to an overlay, so that an entry sees what the entries before it
 //! wrote, and commits everything as one batch.
@@ -84,7 +84,7 @@ impl Read for Nothing {
 /// What an [`Overlay`] lies on.
 #[derive(Clone, Copy)]
 pub enum Base<'a> {
-    /// The newest committed state. Nobody else may commit while the overlay lives.
+    /// The newest committed state. No other writer may commit while the overlay lives.
     Db(&'a dyn Db),
     /// One view.
     Snapshot(&'a dyn Snapshot),
@@ -160,8 +160,8 @@ pub struct Overlay<'a> {
     buffer_bytes: usize,
     /// `None` hides the base's row.
     pending: BTreeMap<Bytes, Option<Bytes>>,
-    /// More of the same, in the order of their keys; none of them is in `pending`. Chunks consist of new events for the most part,
-    /// and looking for the place of each in a tree costs as much as all else that is done to write it.
+    /// Further pending writes in key order; none of them is in `pending`. A chunk consists mostly of new events,
+    /// and inserting each into a tree would double the cost of writing it.
     ascending: Vec<(Bytes, Option<Bytes>)>,
 }
 
@@ -184,10 +184,10 @@ impl<'a> Overlay<'a> {
         }
     }
 
-    /// Makes a key or a value, of `length` bytes or about as many, side by side with others: allocated one by one they cost more
-    /// than it takes to write them.
+    /// Builds a key or a value of about `length` bytes in a shared buffer. One allocation for each would cost more
+    /// than writing it.
     ///
-    /// Whoever keeps it keeps all that share its buffer. What outlives the overlay should be copied.
+    /// The result keeps the whole buffer alive. Copy it if it must outlive the overlay.
     pub fn make(&mut self, length: usize, write: impl FnOnce(&mut BytesMut)) -> Bytes {
         if self.buffer.capacity() < length {
             self.buffer = BytesMut::with_capacity(self.buffer_bytes.max(length));

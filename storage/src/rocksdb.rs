@@ -149,7 +149,7 @@ impl Engine for RocksDbEngine {
     }
 }
 
-/// Sorts RocksDB's errors into ours.
+/// Converts an error of RocksDB into this crate's.
 fn fault(action: &'static str, path: &Path, error: rocksdb::Error) -> Error {
     use rocksdb::ErrorKind;
     match error.kind() {

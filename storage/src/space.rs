@@ -1,4 +1,4 @@
-//! How much space a file system has left, and how a lack of it is told.
+//! Measures the free space of a file system and describes a shortage.
 
 use std::{fmt, io, path::Path};
 

@@ -1,8 +1,8 @@
 //! Every engine against a plain map, with random commits, flushes, reopens, snapshots and crashes.
 //!
 //! A crash of a real engine is a copy of its files at a moment without a flush, which is what a killed process
-//! leaves behind. Every commit numbers itself under `raft/applied`, so that the recovered prefix is known; like a
-//! node from its Raft log, the test then commits the rest again and goes on.
+//! leaves. Every commit numbers itself under `raft/applied`, so that the recovered prefix is known; like a node
+//! from its Raft log, the test then commits the rest again and goes on.
 
 use std::{collections::BTreeMap, marker::PhantomData, ops::ControlFlow, path::Path, sync::Arc};
 
@@ -145,7 +145,7 @@ impl Crashing for Model {
     }
 }
 
-/// An engine whose files a killed process leaves behind as they are.
+/// An engine whose files stay as they are when its process is killed.
 #[cfg(any(feature = "sqlite", feature = "rocksdb"))]
 mod files {
     use std::fs;

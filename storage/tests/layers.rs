@@ -194,7 +194,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// The shortest way to each package that `layer` must not reach. The search does not go on behind such a package.
+/// The shortest way to each package that `layer` must not reach. The search stops at such a package.
 fn violations(layer: &Layer, graph: &Graph) -> Vec<Violation> {
     let mut seen = BTreeSet::from([layer.member]);
     let mut queue = VecDeque::from([vec![layer.member]]);

@@ -37,7 +37,7 @@ pub enum ReadError {
 /// What is wrong with a part of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
-    /// The file was not written to its end, or lost it.
+    /// The file is incomplete or was truncated.
     #[error("the file ends before the backup does")]
     CutOff,
     /// Something in this part was changed.
@@ -46,7 +46,7 @@ pub enum Damage {
     /// A part that does not belong here.
     #[error("a record is of an unexpected kind")]
     Misplaced,
-    /// The checksum holds, and yet it means nothing.
+    /// The checksum is right, but the content cannot be decoded.
     #[error("it cannot be decoded")]
     Undecodable,
     /// Rows cannot be unpacked.
@@ -69,7 +69,7 @@ pub enum Damage {
     /// The header is that of another backup.
     #[error("the header names another state than the rows")]
     Header,
-    /// The file goes on.
+    /// The file has bytes after the trailer.
     #[error("the file has data after the end of the backup")]
     Trailing,
 }

@@ -1,4 +1,4 @@
-//! The frame of the file: a head, then records, each with a checksum over all of it.
+//! The framing of a backup file: a head, then records, each with its own checksum.
 //!
 //! ```text
 //! 0        8         12           16
@@ -33,7 +33,7 @@ const PAYLOAD_BYTES_MAX: u32 = 65 * 1024 * 1024;
 /// What a record holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// A `tidemark.record.BackupHeader`: once, in front.
+    /// A `tidemark.record.BackupHeader`: once, at the start.
     Header = 1,
     /// A `tidemark.peer.v1.SnapshotBlock`.
     Block = 2,

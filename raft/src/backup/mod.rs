@@ -4,8 +4,9 @@
 //! piece from a view of the database, [`Reader`] checks everything in it, and [`restore`](restore()) makes a data
 //! directory of it.
 //!
-//! **Invariant**: a restored state begins a new cluster. Nothing of the old one's life comes with it, and neither a member
-//! of the old cluster nor one that was not restored from the same state can take part in the new one.
+//! **Invariant**: a restored state begins a new cluster. It keeps neither the members nor the leases of the old
+//! one, and neither a member of the old cluster nor one that was not restored from the same state can take part in
+//! the new one.
 
 mod encoder;
 mod error;

@@ -1,4 +1,4 @@
-//! Which state it is.
+//! Reads from a state's metadata rows which point of the log the state is at.
 
 use prost::Message;
 use tidemark_proto::record;

@@ -1,4 +1,4 @@
-//! Reads a backup and believes nothing in it before it was checked.
+//! Reads a backup and verifies every part of it.
 
 use std::io::Read;
 
@@ -53,7 +53,7 @@ impl<R: Read> Reader<R> {
         })
     }
 
-    /// What the backup says of itself.
+    /// The header of the backup.
     pub fn header(&self) -> &Header {
         &self.header
     }
@@ -68,8 +68,8 @@ impl<R: Read> Reader<R> {
         self.digest.finish()
     }
 
-    /// The next rows in key order. `None` says that the backup is complete and all of it as it was written; nothing may
-    /// be done with its rows for good before that.
+    /// The next rows in key order. `None` means that the backup is complete and intact; do nothing permanent with
+    /// its rows before that.
     ///
     /// # Errors
     ///

@@ -1,9 +1,9 @@
 //! Makes the data directory of a new cluster's member out of a backup.
 //!
-//! The restored state stands at a log id that no log has: index 1 of term 0, before every elected leader's entries and
-//! behind the entry that founds an ordinary cluster. The log is purged up to there. So consensus begins as it does after a
-//! snapshot of that state, initializes nothing, and brings a member with an empty directory up by a snapshot, never by
-//! the log alone.
+//! The restored state stands at a log id that no log has: index 1 of term 0, before every elected leader's entries
+//! and after the entry that founds an ordinary cluster. The log is purged up to there. So consensus begins as it
+//! does after a snapshot of that state, initializes nothing, and brings a member with an empty directory up by a
+//! snapshot, never by the log alone.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,14 +34,14 @@ use crate::{
     vfs::{RealVfs, Vfs},
 };
 
-/// New event ids begin so far behind the last one of the backup, because the old cluster may have given out some after it
-/// that somebody remembers.
+/// New event ids skip this many after the last one of the backup, because clients may remember ids that the old
+/// cluster assigned later.
 const EVENT_IDS_LEFT_OUT: u64 = 1 << 20;
 
-/// What a file system puts into an empty one by itself.
+/// The directory that a new file system contains.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// Whose directory is made. Settings that the member is started with later must be the same.
+/// The member whose directory is restored. It must later be started with the same settings.
 #[derive(Clone)]
 pub struct Target {
     /// The data directory: absent or empty.
@@ -60,7 +60,7 @@ pub struct Target {
     pub segment_bytes: u32,
 }
 
-/// What was made.
+/// The result of a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Restored {
     /// Whose directory it is now.
@@ -80,7 +80,7 @@ pub enum Error {
     /// The backup is of a part of its cluster.
     #[error("it has only the boundary {0}: `tidemark restore --boundary` imports it into a running cluster")]
     OneBoundary(String),
-    /// There is something already.
+    /// The directory is not empty.
     #[error("{} is not empty: choose another directory", .0.display())]
     NotEmpty(PathBuf),
     /// The directory could not be looked at.
@@ -97,13 +97,13 @@ pub enum Error {
     /// The log could not be made.
     #[error("cannot create the log: {0}")]
     Log(#[source] Arc<log::Error>),
-    /// The log did not take where it begins.
+    /// The start of the log could not be written.
     #[error("cannot create the log: {0}")]
     LogBegin(#[source] io::Error),
     /// A file could not be written.
     #[error(transparent)]
     File(#[from] StartError),
-    /// The members are no membership.
+    /// The members do not form a valid membership.
     #[error("the initial members do not form a valid cluster: {0}")]
     Members(#[source] openraft::errors::MembershipError<NodeId>),
 }
@@ -182,7 +182,7 @@ fn survives(key: &[u8]) -> bool {
     }
 }
 
-/// Writes what begins with the new cluster, and returns the id behind which new events come.
+/// Writes what begins with the new cluster, and returns the id after which new events come.
 fn begin_anew(db: &dyn Db, target: &Target, last_event_id: u64) -> Result<u64, Error> {
     let last_event_id = last_event_id.saturating_add(EVENT_IDS_LEFT_OUT).min(EventId::MAX.get());
     let last = EventId::new(last_event_id).expect("it is not above the largest id");

@@ -1,4 +1,4 @@
-//! Everything in a small backup, bit by bit.
+//! Tests that damage a small backup bit by bit.
 
 use std::{path::Path, sync::Arc};
 
@@ -32,7 +32,7 @@ fn database() -> Arc<dyn Db> {
     db
 }
 
-/// A backup with so many bytes of rows in a block.
+/// A backup with the given number of bytes of rows in a block.
 fn backup(db: &dyn Db, block_bytes: usize) -> Vec<u8> {
     let view = db.snapshot().expect("a view");
     let mut encoder = Encoder::new(view, None, &MEMBER, 0, 5_000, block_bytes).expect("readable");

@@ -1,7 +1,7 @@
-//! A database that reports when its disk or its data fails, whoever met the failure.
+//! Wraps a database and reports disk failures and damage, whichever request finds them.
 //!
-//! **Invariant**: what an engine refuses to return because a checksum does not hold stops the node, also if only a client
-//! asked for it. A replica that goes on beside damage would vote and lead with a state that nobody can read.
+//! **Invariant**: a wrong checksum stops the node, even if only a client's read finds it. Otherwise a damaged
+//! replica would vote and lead with an unreadable state.
 
 use std::sync::{
     Arc,
@@ -20,7 +20,7 @@ use tokio::sync::watch;
 /// What a database and all views of it report to.
 struct FaultReporter {
     fault: watch::Sender<Option<String>>,
-    /// Another database has taken its place: its files may be gone while somebody still reads.
+    /// Another database has replaced it, so its files may be removed while a reader still uses them.
     is_retired: AtomicBool,
 }
 

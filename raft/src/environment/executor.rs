@@ -65,7 +65,8 @@ impl Executor for TokioExecutor {
     fn spawn(&self, task: BoxFuture<'static, ()>) {
         let (stop, task) = (self.stop.clone(), self.supervisor.clone().watch(task));
         self.runtime.spawn(async move {
-            // First: a runtime that ends drops blocking work, and whoever waits for that must not notice.
+            // Checked first: a runtime that shuts down drops blocking work, and a task that waits for that work
+            // must not notice.
             tokio::select! {
                 biased;
                 () = stop.cancelled() => {}

@@ -15,7 +15,7 @@ use tokio::runtime::Handle;
 
 pub(super) type Job = Box<dyn FnOnce() + Send>;
 
-/// A thread that has not come after this long is asked for again.
+/// The pool requests a thread again if none has started after this time.
 const ASK_AGAIN: Duration = Duration::from_millis(250);
 
 /// After ten seconds a leader does better to leave its place to a node that has threads.
@@ -33,7 +33,7 @@ pub(super) struct Pool {
 
 /// Blocking work that waits for a thread.
 ///
-/// **Invariant**: while there is some, a thread is on its way. So a job that takes long holds up no other.
+/// **Invariant**: while jobs wait, the pool has requested another thread. So a long job delays no other.
 #[derive(Default)]
 struct Jobs {
     waiting: VecDeque<Job>,
@@ -41,7 +41,7 @@ struct Jobs {
     is_one_coming: bool,
     /// Threads at work.
     threads: usize,
-    /// Looks that found jobs waiting, since a thread last took one.
+    /// Checks that found waiting jobs since a thread last took one.
     looks: u32,
 }
 
@@ -97,7 +97,7 @@ impl Pool {
         let _ = catch_unwind(AssertUnwindSafe(|| drop(self.runtime.spawn_blocking(move || pool.work()))));
     }
 
-    /// Does what waits until nothing does.
+    /// Runs waiting jobs until none is left.
     fn work(&self) {
         let mut jobs = self.jobs.lock();
         jobs.is_one_coming = false;
@@ -109,7 +109,7 @@ impl Pool {
             if needs_another {
                 self.ask_for_a_thread();
             }
-            // The panic was reported, and whoever waits for a result learns of it when there is none.
+            // The panic was reported already; the caller notices it because no result arrives.
             let _ = catch_unwind(AssertUnwindSafe(job));
             jobs = self.jobs.lock();
         }

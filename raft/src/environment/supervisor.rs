@@ -1,4 +1,4 @@
-//! Notices the end of a task that the node needs. A node that went on without it would say that it serves, and would not.
+//! Stops the node when a task that it needs panics. Otherwise the node would report that it serves, but not serve.
 
 use std::{
     any::Any,

@@ -1,4 +1,4 @@
-//! The newest entries of the log that the database has applied, and whether it has what they wrote.
+//! Checks that the database holds what the newest applied entries of the log wrote.
 
 use std::{collections::VecDeque, path::Path};
 
@@ -13,7 +13,7 @@ use tidemark_storage::{
 use super::rows::Rows;
 use crate::log::{InspectedRecord, Kind};
 
-/// So much of the log is kept in memory.
+/// At most this many bytes of the log are kept in memory.
 const BYTES_MAX: usize = 64 << 20;
 
 struct Entry {

@@ -1,4 +1,4 @@
-//! Whether the rows of a database agree with each other and with the log.
+//! Checks that the rows of a database agree with each other and with the log.
 //!
 //! A write that the disk has lost leaves an old page with right checksums. Only contradictions show it.
 

@@ -1,11 +1,11 @@
-//! The part of an examination that costs a start a few reads.
+//! The checks that a node makes at every start; they cost only a few reads.
 
 use tidemark_state_machine::Command;
 
 use super::{Problem, rows::Rows};
 use crate::{error::StartError, machine::Replica, types::Payload};
 
-/// The newest saves are looked for among so many entries.
+/// The check searches at most this many entries for the newest saves.
 const ENTRIES_MAX: usize = 256;
 
 /// Checks that the log reaches back to the database, and that the database has the newest saves that it has applied.

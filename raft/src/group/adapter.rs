@@ -1,4 +1,4 @@
-//! openraft behind the object-safe face that the handle sees.
+//! Adapts openraft to the object-safe trait `Consensus`, which the handle uses.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -19,7 +19,7 @@ use crate::{
     types::{Applied, EncodedCommand, NodeId, Types},
 };
 
-/// openraft behind the face that the handle sees.
+/// Implements `Consensus` with openraft.
 pub(super) struct OpenraftConsensus<RT: AsyncRuntime> {
     pub(super) raft: Raft<RT>,
     pub(super) members: Arc<Members<RT>>,
@@ -40,7 +40,7 @@ impl<RT: AsyncRuntime> Consensus for OpenraftConsensus<RT> {
                     Applied(None) => Err(ProposeError::Unknown),
                 },
                 Ok(Err(error)) => Err(not_written(error)),
-                // The core stopped with the command in its hands.
+                // The core stopped after it had taken the command.
                 Err(_) => Err(ProposeError::Unknown),
             }
         };

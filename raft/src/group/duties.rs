@@ -19,7 +19,7 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 /// The same on a disk that the log could fill.
 const URGENT_INTERVAL: Duration = Duration::from_millis(200);
 
-/// After a step of building indexes has failed.
+/// Pause after a failed step of building indexes.
 const BUILD_AGAIN: Duration = Duration::from_secs(5);
 
 pub(super) fn run_duties<RT: AsyncRuntime>(
@@ -89,7 +89,7 @@ struct LogCutter<RT: AsyncRuntime> {
     space: Arc<Space>,
     /// A member that has not answered for this long is down.
     patience: Duration,
-    /// For this member, which catches up.
+    /// The member that is catching up and for which the log is kept.
     waits_for: Option<NodeId>,
 }
 
@@ -109,7 +109,7 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
                 continue;
             }
             tracing::info!(upto, applied = applied.index, "cutting the log");
-            // openraft purges only behind a snapshot; building one here means flushing.
+            // openraft purges only after a snapshot; building one here means flushing.
             let is_triggered = self.raft.trigger().snapshot().await.is_ok();
             if !is_triggered || wait_for_snapshot(&self.raft, upto).await.is_none() {
                 continue;
@@ -162,7 +162,7 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
         true
     }
 
-    /// Whether the log could grow to twice its size. A leader must not fall ill for the sake of one member.
+    /// Whether the log could grow to twice its size. A leader must not fill its disk for one member.
     async fn has_room(&self) -> bool {
         let (vfs, data_dir) = (Arc::clone(&self.replica.environment.vfs), self.data_dir.clone());
         let free = self.replica.environment.blocking(move || vfs.free_bytes(&data_dir)).await;

@@ -111,7 +111,8 @@ pub(super) fn count_elections<RT: AsyncRuntime>(
     }));
 }
 
-/// The metrics change with every entry, and a fault of consensus is told to those who wait for entries anyway.
+/// Time between two checks for a fault. The metrics change with every entry, and callers that wait for entries get
+/// a fault of consensus anyway.
 const FAULT_LOOK: Duration = Duration::from_millis(20);
 
 pub(super) fn watch_fault<RT: AsyncRuntime>(
@@ -128,7 +129,7 @@ pub(super) fn watch_fault<RT: AsyncRuntime>(
         loop {
             let fault = match &metrics.borrow_watched().running_state {
                 Ok(()) | Err(openraft::errors::Fatal::Stopped) => None,
-                // Our own words say more than what consensus makes of them.
+                // Our own message is more precise than openraft's version of it.
                 Err(fatal) => Some(replica.fault().unwrap_or_else(|| fatal.to_string())),
             };
             if fault.is_some() {
@@ -145,7 +146,7 @@ pub(super) fn watch_fault<RT: AsyncRuntime>(
                     sender.send_replace(Some(fault.to_string()));
                     return;
                 }
-                // Whoever met it: a read, a check, or a snapshot for another member.
+                // A read, a check or a snapshot for another member may have found it.
                 found = damage.wait_for(Option::is_some) => {
                     if let Ok(found) = found {
                         sender.send_replace(found.clone());

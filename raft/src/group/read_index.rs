@@ -1,4 +1,4 @@
-//! Rounds of the read barrier: from this member's own leadership, or from whoever leads.
+//! Obtains read indexes for the read barrier: locally if this member leads, else from the leader.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -114,7 +114,7 @@ impl<RT: AsyncRuntime> Round for LeaderReadIndex<RT> {
     }
 }
 
-/// A read index from whoever leads.
+/// Obtains a read index from the current leader, which may be this member.
 pub(super) struct RemoteReadIndex<RT: AsyncRuntime> {
     pub(super) own: ReadIndex,
     pub(super) own_id: NodeId,

@@ -1,10 +1,10 @@
-//! Where the log may be cut, in bytes rather than entries.
+//! Chooses up to where the log may be purged, by bytes rather than by entries.
 
 use super::LogHandle;
 
 impl LogHandle {
-    /// Index of the last entry that may go so that entries of at least `keep_bytes` remain behind it; none when nothing can go.
-    /// What purges do with it is another question: they never pass the purge limit.
+    /// Index of the last entry that may go so that entries of at least `keep_bytes` remain after it; none when
+    /// nothing can go. What purges do with it is another question: they never pass the purge limit.
     pub fn purge_candidate(&self, keep_bytes: u64) -> Option<u64> {
         let state = self.shared().state.lock();
         let limit = state.purge_limit?;

@@ -1,4 +1,4 @@
-//! What drives the writer: a thread of its own, or a task for simulations on paused time.
+//! Runs the log's writer: on its own thread, or as a task in simulations with paused time.
 
 use std::{fmt, sync::Arc, time::Duration};
 

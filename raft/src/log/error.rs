@@ -1,4 +1,4 @@
-//! What can go wrong in the log. Every variant stops writing for good.
+//! Errors of the log. After any of them the log writes nothing more.
 
 use std::{io, path::PathBuf};
 
@@ -40,7 +40,7 @@ pub enum Error {
         /// Directory of the log.
         directory: PathBuf,
     },
-    /// The log belongs to someone else.
+    /// The log belongs to another node, cluster or Raft group.
     #[error(
         "{} belongs to {found}, but this node is {expected}; start it with the data directory of that identity",
         file.display()

@@ -1,4 +1,4 @@
-//! Creating and removing segment files, durably, and the one that is written to.
+//! Creates and removes segment files durably, and tracks the active segment.
 
 use std::{path::PathBuf, sync::Arc};
 

@@ -1,4 +1,4 @@
-//! The log as everything beside openraft uses it.
+//! The log's handle for all callers except openraft: durability, purge limit, statistics, closing.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -105,7 +105,7 @@ impl LogHandle {
         state.purge_limit = state.purge_limit.max(Some(index));
     }
 
-    /// The largest payload of an entry, in bytes. Whoever proposes checks it: the log itself can only fail.
+    /// The largest payload of an entry, in bytes. The proposer must check it: the log itself can only fail.
     pub fn entry_bytes_max(&self) -> u64 {
         self.shared().entry_bytes_max
     }

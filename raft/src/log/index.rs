@@ -1,7 +1,7 @@
-//! Where the entries stand in the segment files, and which terms they belong to.
+//! Maps each entry to its offset in a segment file and to its term.
 //!
-//! The writer brings this index forward in the order of its requests, so it lags behind what readers see; readers
-//! ask it only for entries that have left the cache, and those are durable.
+//! The writer updates this index in the order of its requests, so it may lack the newest entries. Readers use it
+//! only for entries that have left the cache, and those are durable.
 
 use std::collections::VecDeque;
 
@@ -68,7 +68,7 @@ impl Index {
         self.segments.iter()
     }
 
-    /// The last entry of a segment behind which there are entries of at least `keep_bytes`.
+    /// The last entry of a segment after which there are entries of at least `keep_bytes`.
     pub(super) fn last_to_cut(&self, keep_bytes: u64) -> Option<u64> {
         let mut kept = 0;
         for segment in self.segments.iter().rev() {

@@ -67,13 +67,13 @@ pub const APPEND_BODY_BYTES: u64 = 2 << 20;
 /// Requests that wait for the writer; appends wait when there are more.
 const QUEUE_BYTES_MAX: u64 = 64 << 20;
 
-/// What the writer takes at once.
+/// Maximum size of one write batch, in bytes.
 const DRAIN_BYTES_MAX: u64 = 8 << 20;
 
 /// After this long without requests a mark is written.
 const MARK_AFTER_QUIET: Duration = Duration::from_millis(100);
 
-/// The file in the log's directory that whoever writes the log has locked.
+/// The file in the log's directory that the writing process locks.
 pub(crate) const LOCK_NAME: &str = "LOCK";
 
 /// Monotonic time since some fixed moment.

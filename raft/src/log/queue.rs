@@ -1,4 +1,4 @@
-//! Requests on their way to the writer, in the order in which they take effect.
+//! The writer's queue of requests, in the order in which they take effect.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -59,7 +59,7 @@ pub(super) enum Woken {
     Requests,
     /// Nothing came for the given time.
     Quiet,
-    /// Nobody can send requests any more, or the log has ended.
+    /// All senders are gone, or the log has ended.
     Abandoned,
 }
 
@@ -159,7 +159,7 @@ impl Queue {
         (requests, error)
     }
 
-    /// Nobody can send requests any more.
+    /// Records that all senders are gone.
     pub(super) fn abandon(&self) {
         self.inner.lock().abandoned = true;
         self.wake();

@@ -102,7 +102,7 @@ impl LogReader {
                 let (sender, receiver) = oneshot::channel();
                 let job_shared = shared.clone();
                 (shared.blocking)(Box::new(move || {
-                    // Nobody may want the answer any more.
+                    // The caller may have stopped waiting.
                     let _ = sender.send(read_cold(&job_shared, &cold));
                 }));
                 receiver.await.unwrap_or_else(|_| Err(shared.end(Error::WriterEnded)))?

@@ -43,7 +43,7 @@ pub(super) struct Recovered {
     pub active: Option<Active>,
     /// Number for the next new segment when there is none to go on in.
     pub next_sequence: u64,
-    /// What a crash left behind.
+    /// The remains of a crash.
     pub leftovers: Leftovers,
 }
 

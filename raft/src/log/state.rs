@@ -1,4 +1,4 @@
-//! What the writer, the readers and the handles share.
+//! The state that the log's writer, readers and handles share.
 
 use std::{collections::VecDeque, path::PathBuf, sync::Arc, time::Duration};
 
@@ -175,7 +175,7 @@ impl Shared {
         });
     }
 
-    /// Ends the log: nothing more is written, and whoever waits learns why. The first reason stays.
+    /// Ends the log: nothing more is written, and every waiter learns why. The first reason stays.
     pub(super) fn end(&self, error: Error) -> Arc<Error> {
         let (requests, error) = self.queue.end(Arc::new(error));
         self.progress.send_if_modified(|progress| {

@@ -1,4 +1,4 @@
-//! The log as openraft uses it.
+//! Implements openraft's `RaftLogStorage` on the segment log.
 
 use std::{fmt, io, sync::Arc};
 

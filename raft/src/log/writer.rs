@@ -122,7 +122,7 @@ impl LogWriter {
             Request::Vote { .. } | Request::Purge { .. } | Request::Flush { .. } | Request::Close { .. } => {
                 true
             }
-            // A truncation that is lost brings back entries that nobody was promised to be rid of; a lost
+            // A truncation that is lost brings back entries whose removal was never acknowledged; a lost
             // `committed` only makes the restart slower.
             Request::Truncate { .. } | Request::Committed(_) => false,
         };
@@ -427,7 +427,8 @@ fn record_header(kind: Kind, flags: u8, (term, leader, index): (u64, u64, u64)) 
 
 impl Drop for LogWriter {
     fn drop(&mut self) {
-        // Without effect when the log has ended before; otherwise nobody would answer those who wait.
+        // Has no effect if the log has ended already. Otherwise it fails the waiters, which would never get an
+        // answer.
         self.shared.end(Error::WriterEnded);
     }
 }

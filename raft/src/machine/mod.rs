@@ -71,7 +71,7 @@ pub(crate) struct Replica {
     pub(crate) log: LogHandle,
     pub(crate) digests: Arc<Digests>,
     pub(crate) progress: watch::Sender<Progress>,
-    /// Rung when indexes may have to be built or removed: at the start, behind a snapshot, and by commands.
+    /// Notified when indexes may have to be built or removed: at the start, after a snapshot, and by commands.
     pub(crate) index_work: Notify,
     /// Counts chunks of the log that changed leases, and snapshots.
     pub(crate) lease_changes: watch::Sender<u64>,
@@ -107,7 +107,7 @@ impl Replica {
         group_id: u32,
     ) -> Result<Self, Fault> {
         let progress = read_progress(&*databases.current().snapshot()?)?;
-        // A crash between the install of a snapshot and the purge behind it: openraft purges at once at the start.
+        // A crash between the install of a snapshot and the purge after it: openraft purges at once at the start.
         if let Some(durable) = decode_log_id(databases.current().durable_applied()?)? {
             log.set_purge_limit(durable.index);
         }
@@ -269,7 +269,7 @@ impl Replica {
         let retired = self.databases.switch(received.database);
         let retired =
             retired.inspect_err(|error| _ = self.fault.set(error.to_string())).map_err(io::Error::other)?;
-        // The new state is on stable storage, so the log may go up to it, as consensus demands next: an entry behind
+        // The new state is on stable storage, so the log may go up to it, as consensus demands next: an entry after
         // the snapshot would leave a gap otherwise.
         self.log.set_purge_limit(progress.index());
         *machine = StateMachine::new();
@@ -428,7 +428,7 @@ impl<RT: AsyncRuntime> RaftStateMachine<Types<RT>> for Machine<RT> {
     }
 }
 
-/// Makes what openraft calls a snapshot: durable state that the log may be purged behind.
+/// Makes what openraft calls a snapshot: a durable state up to which the log may be purged.
 pub(crate) struct SnapshotBuilder<RT> {
     replica: Arc<Replica>,
     runtime: PhantomData<fn() -> RT>,

@@ -367,7 +367,8 @@ struct Standstill {
 }
 
 impl Standstill {
-    /// Takes a request without entries behind the index `previous`. One alone may be a question of how far the other log goes.
+    /// Records a request without entries after the index `previous`. A single one may only probe how far the other
+    /// log reaches.
     fn is_reached(&mut self, previous: Option<u64>, purged: Option<u64>) -> bool {
         let before = (previous < purged).then_some(previous);
         std::mem::replace(&mut self.before, before) == before && before.is_some()

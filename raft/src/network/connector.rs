@@ -8,13 +8,14 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Uri;
 use tower::{Service, service_fn};
 
-/// What came of an attempt is not worth more after this long.
+/// The result of a connection attempt is discarded after this time.
 const STALE_AFTER: Duration = Duration::from_millis(100);
 
 /// Makes the connections of a channel with `connect`, each within `timeout`.
 ///
-/// A channel looks after an attempt only while a call waits for it. If that call gives up, the next one finds what came of the
-/// attempt, however long ago: that the member was down, or a connection that has broken since. It gets a new attempt instead.
+/// A channel polls an attempt only while a call waits for it. If that call gives up, the next one would get the old
+/// result, whatever its age: a member that was down, or a connection that has since broken. It gets a new attempt
+/// instead.
 pub(super) fn connector<S, F>(
     timeout: Duration,
     connect: impl Fn(Uri) -> F + Clone + Send + 'static,

@@ -1,8 +1,8 @@
 //! The peer protocol over gRPC: stubs with one HTTP/2 connection per member and lane, and the server.
 //!
-//! Every call carries the cluster, the group, the sender and the addressee as metadata, and the stores of both. A member
-//! checks them before it reads anything, so a node of another cluster, behind a reused address or with a wiped directory
-//! does no harm.
+//! Every call carries the cluster, the group, the sender and the addressee as metadata, and the stores of both. A
+//! member checks them before it reads anything, so a node of another cluster, at a reused address or with a wiped
+//! directory does no harm.
 
 use std::{
     collections::HashMap,
@@ -56,7 +56,8 @@ pub struct GrpcOptions {
 const STREAM_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
 const CONNECTION_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
 
-/// What one consumer can leave unread, and all of them together: so many that the connection is never full.
+/// Bytes that one consumer can leave unread, and all consumers together. The total is large enough that the
+/// connection never fills.
 const CONSUMER_WINDOW_BYTES: u32 = 256 * 1024;
 const CONSUMERS_WINDOW_BYTES: u32 = 1024 * 1024 * 1024;
 
@@ -302,7 +303,7 @@ impl GrpcService {
     }
 
     fn admit_stream<T: Send + 'static>(&self, request: Request<Streaming<T>>) -> Result<Stream<T>, Status> {
-        // A broken stream ends like a finished one: whoever reads it checks that it is complete.
+        // A broken stream ends like a finished one: its reader checks that it is complete.
         let requests = self.admit(request)?;
         Ok(requests.scan((), |(), message| std::future::ready(message.ok())).boxed())
     }

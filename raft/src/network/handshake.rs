@@ -1,4 +1,4 @@
-//! What members show each other with each call, so that none is taken for another one: cluster, group, ids and stores.
+//! Adds and checks the metadata that identifies both members of a call: cluster, Raft group, node ids and stores.
 
 use std::sync::{Arc, OnceLock};
 

@@ -22,7 +22,7 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// A system that is out of descriptors or memory fails each `accept` at once.
 const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
 
-/// Callers that are refused try again at once: the log hears of it this often.
+/// Refused callers retry at once, so the warning is logged at most once in this time.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// How many descriptors the callers of a listener may take.

@@ -7,8 +7,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Uri;
 
-/// A connection ends when what it has sent is not acknowledged for so long (RFC 5482). After a cut, TCP waits for up to as long
-/// as the cut took before it sends again; a new connection does not.
+/// A connection ends when sent data stays unacknowledged for this time (RFC 5482). After a partition, TCP may wait
+/// as long as the partition lasted before it retransmits; a new connection does not.
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(1);
 
 /// A failure shows in what follows.

@@ -1,8 +1,8 @@
-//! Certificates that members show each other, and the connections that they protect.
+//! Mutual TLS between members: their certificates, and connecting and accepting with them.
 //!
-//! Both sides of a connection must have a certificate that the same authority has signed, and whoever is called must have one
-//! for the name or the address by which it is called. Everybody with such a certificate is trusted as a member, so the
-//! authority should sign for nobody else.
+//! Both sides of a connection need a certificate signed by the same authority, and the called side needs one for
+//! the name or address that the caller used. Every holder of such a certificate is trusted as a member, so the
+//! authority should sign only for members.
 
 use std::{borrow::Borrow, io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -71,7 +71,7 @@ pub enum CertificateError {
     /// There is none where the authority should be.
     #[error("there is no certificate of an authority")]
     NoAuthority,
-    /// The authority's certificate makes no sense.
+    /// The authority's certificate is invalid.
     #[error("the certificate of the authority: {0}")]
     InvalidAuthority(#[source] rustls::Error),
     /// This member's certificate cannot be read.
@@ -80,7 +80,7 @@ pub enum CertificateError {
     /// The key cannot be read.
     #[error("the key: {0}")]
     Key(#[source] rustls::pki_types::pem::Error),
-    /// Certificate and key do not belong together, or make no sense.
+    /// Certificate and key do not belong together, or are invalid.
     #[error("the certificate and its key: {0}")]
     Mismatch(#[source] rustls::Error),
     /// Callers could not be checked.
@@ -110,7 +110,7 @@ impl Certificates {
     ///
     /// # Errors
     ///
-    /// [`CertificateError`] if they make no sense. Whether they are still valid shows when others see them.
+    /// [`CertificateError`] if they are invalid. Whether they are still valid shows when others see them.
     pub fn new(pem: &Pem) -> Result<Self, CertificateError> {
         Ok(Self { loaded: Arc::new(ArcSwap::from_pointee(load(pem)?)) })
     }
@@ -148,9 +148,9 @@ impl Certificates {
         let connector = TlsConnector::from(Arc::clone(&self.loaded.load().client));
         let connected = async {
             let mut stream = BufReader::new(connector.connect(name, stream).await?);
-            // Since TLS 1.3 this side is done before the other one has looked at its certificate. What comes first tells: HTTP/2
-            // begins with settings, and a refusal is an alert. Nobody has to send settings before the caller does, so without
-            // any the connection goes on.
+            // In TLS 1.3 the client finishes its handshake before the server has checked the client's certificate.
+            // The first bytes tell the result: HTTP/2 settings, or an alert for a refusal. A server need not send
+            // its settings first, so silence counts as success.
             if let Ok(first) = tokio::time::timeout(GREETING_TIMEOUT, stream.fill_buf()).await
                 && first?.is_empty()
             {
@@ -224,7 +224,7 @@ async fn refuse_in_clear(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) {
     frames.extend([0, 0, GOAWAY_BYTES, 7, 0, 0, 0, 0, 0]);
     frames.extend([0, 0, 0, 0, 0, 0, 0, 0x0c]);
     frames.extend(TEXT);
-    // Whoever is gone needs no answer.
+    // A caller that has disconnected needs no answer.
     if stream.write_all(&frames).await.is_ok() && stream.shutdown().await.is_ok() {
         // Closing with something unread would reset the connection, and take the answer with it.
         let _ = tokio::io::copy(&mut stream.take(UNREAD_MAX_BYTES), &mut tokio::io::sink()).await;
@@ -234,7 +234,7 @@ async fn refuse_in_clear(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) {
 /// A caller that is refused may have sent this much meanwhile.
 const UNREAD_MAX_BYTES: u64 = 64 * 1024;
 
-/// A member that is refused tries again at once: the log hears of it now and then.
+/// A refused member retries at once, so refusals are logged at most once in this time.
 const REPORT_EVERY: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
@@ -264,7 +264,7 @@ fn untrusted(error: io::Error) -> String {
     }
 }
 
-/// What whoever operates the caller can do.
+/// Advice for the operator of the calling node.
 fn advice(error: &io::Error) -> &'static str {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
     match cause {

@@ -30,7 +30,7 @@ pub(crate) struct BlockBuilder {
 }
 
 impl BlockBuilder {
-    /// A block that will have about so many bytes.
+    /// A block with room for about the given number of bytes.
     pub(crate) fn with_capacity(bytes: usize) -> Self {
         // The last row goes beyond it.
         Self { rows: BytesMut::with_capacity(bytes + bytes / 8) }

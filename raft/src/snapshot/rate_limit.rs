@@ -22,7 +22,7 @@ impl RateLimit {
         tokio::time::sleep_until(self.due).await;
     }
 
-    /// Counts a block of so many bytes.
+    /// Records that a block of this size was sent.
     pub fn sent(&mut self, bytes: usize) {
         self.due += transfer_time(bytes, self.bytes_per_second);
         // A receiver that was slow is not owed a burst.

@@ -53,7 +53,7 @@ pub(crate) enum Reception {
     },
 }
 
-/// Whoever began to send a snapshot last.
+/// The leader that most recently began to send a snapshot.
 #[derive(Default)]
 struct Sender {
     term: u64,
@@ -72,10 +72,10 @@ pub(crate) struct Receiver {
     busy: tokio::sync::Mutex<()>,
 }
 
-/// The last block of a snapshot that was given up may be on its way into the database for so long.
+/// How long the last block of an abandoned snapshot may still take to reach the database.
 const LAST_BLOCK: Duration = Duration::from_secs(2);
 
-/// Between two looks whether it has arrived.
+/// Time between two checks whether it has arrived.
 const LAST_BLOCK_LOOK: Duration = Duration::from_millis(10);
 
 fn refused(why: impl Into<String>) -> PeerError {

@@ -42,7 +42,7 @@ impl Rows {
         Self { view, rest: rest.into(), digest: DigestBuilder::new(), events: 0 }
     }
 
-    /// The next rows, at least `block_bytes` of them if there are so many; `None` when all were read.
+    /// The next rows, at least `block_bytes` of them unless fewer remain; `None` when all were read.
     pub(crate) fn next_block(&mut self, block_bytes: usize) -> Result<Option<peer::SnapshotBlock>, Error> {
         let mut block = BlockBuilder::with_capacity(block_bytes);
         while block.bytes() < block_bytes
@@ -74,7 +74,7 @@ impl Rows {
         self.events
     }
 
-    /// What the rows so far come to.
+    /// The digest and the number of the rows read so far.
     pub(crate) fn trailer(&self) -> peer::SnapshotTrailer {
         let digest = self.digest.finish();
         peer::SnapshotTrailer { row_count: digest.rows, digest: Bytes::copy_from_slice(&digest.hash) }

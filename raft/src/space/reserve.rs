@@ -1,4 +1,4 @@
-//! A file that holds space back for the day when another program fills the disk (CockroachDB calls it ballast).
+//! A ballast file: it reserves space that the node releases when another program fills the disk, as in CockroachDB.
 
 use std::{
     io,

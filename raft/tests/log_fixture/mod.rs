@@ -163,7 +163,7 @@ impl History {
         self.acknowledged.load(Ordering::SeqCst)
     }
 
-    /// The log after the first so many changes.
+    /// The log after the given number of changes.
     pub fn content_after(&self, changes: usize) -> Content {
         let mut content = Content::default();
         for change in &self.changes[..changes] {
@@ -338,7 +338,7 @@ impl Recorder {
         }))
     }
 
-    /// An entry that the log holds, so far before its end, but after what was purged.
+    /// The id of the entry at this distance from the end of the log, unless it was purged.
     fn id_behind(&self, behind: u64) -> Option<LogId> {
         let content = self.history.content_after(self.history.changes.len());
         let last = content.entries.keys().next_back()?;
@@ -357,11 +357,11 @@ pub enum Step {
     Submit { term: u64, entries: u64, bytes: usize },
     /// Saves a vote, which waits.
     Vote { term: u64, committed: bool },
-    /// Cuts off so many entries, as far as they are not committed.
+    /// Cuts off this many entries, as far as they are not committed.
     Truncate { entries: u64 },
-    /// Commits all but so many entries.
+    /// Commits all but this many entries.
     Commit { behind: u64 },
-    /// Purges all but so many entries.
+    /// Purges all but this many entries.
     Purge { behind: u64 },
     /// Purges beyond the end, as after the install of a snapshot.
     Install { term: u64, ahead: u64 },

@@ -37,7 +37,7 @@ fn rejects(state: &mut State<'_>, acquire: &AcquireLease) -> Result<Option<Lease
 /// `now_ms` is lease time.
 fn grant(state: &mut State<'_>, acquire: &AcquireLease, now_ms: u64) -> Result<AcquireLeaseOutcome, Fault> {
     state.change_leases(|leases, rows| {
-        // A node that asks has started anew, or has lost an answer: what it was before holds nothing any more.
+        // A node that asks again has restarted or lost an answer, so its earlier grant is void.
         if let Some(lease) = leases.held(&acquire.lease, now_ms).copied()
             && lease.holder.node_id != acquire.holder.node_id
             && !seeded!(LeaseGrantedTwice)

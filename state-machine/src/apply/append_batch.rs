@@ -219,7 +219,7 @@ fn keep_conditional(
         ttl_ms: event.ttl_ms,
         appended_at_ms: now_ms,
         due_ms: match fires {
-            // Somebody has to look at it first.
+            // The leader must check its conditions first.
             Fires::WithItsEntry => now_ms + 1,
             Fires::Later { at_ms } => at_ms,
         },
@@ -287,7 +287,7 @@ pub(crate) fn place(event: &EventToAppend, fires: Fires, time_bucket_ms: u64, no
     Placement { bucket, happened_at_ms, expires_at_ms }
 }
 
-/// The id behind those of `count` events.
+/// The id after those of `count` events.
 pub(crate) fn id_after(event_id: EventId, count: usize) -> Result<EventId, Fault> {
     Ok(event_id.checked_add(count as u64).ok_or(Malformed::EventIdTooLarge)?)
 }

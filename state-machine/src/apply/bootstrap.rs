@@ -1,4 +1,5 @@
-//! Applies the beginning of a cluster: the catalog gets its boundary, and takes in boundaries from before there was one.
+//! Applies the bootstrap of a cluster: creates the catalog's boundary, and adopts boundaries that are older than
+//! the catalog.
 
 use crate::{
     boundary::{Boundary, BoundaryDefinition, BoundaryState, IDEMPOTENCY_RETENTION_MS_DEFAULT, Retention},

@@ -1,5 +1,5 @@
-//! Applies the change of an event that has not happened: it goes, or it happens at another time. Whether it has happened
-//! is decided here, by the time of the entry, so that "cancelled" and "happened" exclude each other.
+//! Cancels or reschedules an event that has not happened. Whether it has happened is decided here, by the time of
+//! the entry, so that "cancelled" and "happened" exclude each other.
 
 use tidemark_storage::{
     EventKey, key,
@@ -61,7 +61,7 @@ fn changed(
     if deliver_at_ms.saturating_sub(now_ms) > DELAY_MS_MAX {
         return Ok(Err(ScheduleRejection::TooFarAhead));
     }
-    // The next bucket is as soon as it can be: in this one readers may have been already.
+    // The next bucket is the earliest possible: readers may have read the current one already.
     let width_ms = boundary.definition.time_bucket_ms;
     let soonest = clock_bucket.checked_add(1).unwrap_or(clock_bucket);
     let moved = EventKey { bucket: key::bucket_due(deliver_at_ms, width_ms).max(soonest), ..key };
@@ -87,7 +87,8 @@ fn changed(
     Ok(Ok(ChangeScheduledOutcome::Moved(moved.position())))
 }
 
-/// As above, for an event that has no position. Whether its time has come does not matter, as long as nobody has decided.
+/// As above, for an event that has no position. Whether its time has come does not matter, as long as it is
+/// pending.
 fn change_conditional(
     state: &mut State<'_>,
     boundary: &Boundary,
@@ -109,7 +110,7 @@ fn change_conditional(
         return Ok(Err(ScheduleRejection::TooFarAhead));
     }
     state.remove_pending(boundary, &event, row_bytes)?;
-    // Somebody has to look at it first.
+    // The leader must check its conditions first.
     state.put_pending(boundary, &PendingEvent { due_ms: deliver_at_ms.max(now_ms + 1), ..event })?;
     Ok(Ok(ChangeScheduledOutcome::Postponed))
 }

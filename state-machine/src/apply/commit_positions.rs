@@ -38,7 +38,7 @@ fn commit_one(state: &mut State<'_>, commit: &PositionCommit, now_ms: u64) -> Re
     {
         return Ok(PositionOutcome::Committed(before.position));
     }
-    // Whoever goes on behind a place that nobody has been to yet would miss what comes before it.
+    // A reader that resumed after a future position would miss the events before it.
     let frontier = Position::new(boundary.clock_bucket(now_ms), state.cache.last_id);
     if commit.position > frontier {
         return rejected(PositionRejection::Beyond { frontier });

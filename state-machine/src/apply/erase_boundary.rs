@@ -1,7 +1,7 @@
 //! Applies one step of removing what a deleted boundary has left, table by table in the order of keys.
 //!
-//! The gate is closed when it begins, so nothing is added behind the place that it has reached; that place stands in the
-//! boundary's row. What each replica derived for itself, the entries of indexes, goes in the background.
+//! The boundary takes no writes by then, so no row appears in the part that is already erased. The boundary's row
+//! stores the cursor. Each replica removes its own index entries in the background.
 
 use std::ops::ControlFlow;
 
@@ -24,7 +24,7 @@ use crate::{
     stored_event::EventTimes,
 };
 
-/// Rows that one step removes: a few milliseconds, for which everybody waits.
+/// Rows that one step removes: a few milliseconds, during which later commands wait.
 const ROWS_MAX: usize = 512;
 
 /// Idempotency rows among them: each is taken off a list, which is written anew.
@@ -56,7 +56,7 @@ pub(super) fn apply(state: &mut State<'_>, erase: &EraseBoundary) -> Result<Outc
     Ok(Outcome::EraseBoundary(EraseOutcome::Erased { more }))
 }
 
-/// Removes rows at `from` and behind it; gives where to go on, nothing at the end.
+/// Removes rows starting at `from`; returns the key to continue at, or `None` at the end.
 fn erase_from(state: &mut State<'_>, boundary: &Boundary, from: &Bytes) -> Result<Option<Bytes>, Fault> {
     if seeded!(ErasesNothing) {
         return Ok(None);
@@ -95,7 +95,7 @@ fn erase_from(state: &mut State<'_>, boundary: &Boundary, from: &Bytes) -> Resul
     Ok(None)
 }
 
-/// Removes at most `most` events of `range`, with what time would do to them; gives their rows' keys.
+/// Removes at most `most` events of `range` with their schedule and expiry rows; returns the events' keys.
 fn erase_events(
     state: &mut State<'_>,
     boundary: &Boundary,
@@ -127,7 +127,7 @@ fn erase_events(
     Ok(rows.into_iter().map(|(row, _)| row).collect())
 }
 
-/// Removes what time would do to a conditional event.
+/// Removes the expiry row of a conditional event.
 fn forget_times(state: &mut State<'_>, physical: &[u8]) -> Result<(), Fault> {
     let Some(key) = tables::parse_conditional_key(physical)? else { return Ok(()) };
     if let Some(end) = conditional::next_end(&state.overlay, &key)? {

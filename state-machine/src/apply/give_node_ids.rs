@@ -1,5 +1,4 @@
-//! Applies the giving of node ids: the largest one ever given is kept, so that none is given twice, also when its member
-//! is long gone.
+//! Assigns node ids. The state keeps the largest id ever assigned, so that none is reused after its member is gone.
 
 use tidemark_storage::{
     metadata::{decode_u64, encode_u64},

@@ -60,7 +60,7 @@ fn imported(state: &mut State<'_>, import: &ImportRows, now_ms: u64) -> Result<I
     Ok(ImportOutcome::Done)
 }
 
-/// Nobody will ever see such an event, and nothing would remove it.
+/// Such an event would never be visible, and nothing would remove it.
 fn is_over(key: EventKey, value: &Bytes, now_ms: u64) -> Result<bool, Fault> {
     let event = Event::decode(key, value.clone())?;
     Ok(event.stored.expires_at_ms.is_some_and(|expires_at_ms| expires_at_ms <= now_ms))

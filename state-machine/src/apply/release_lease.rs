@@ -1,4 +1,4 @@
-//! Applies the end of a lease before its time: somebody else can have it at once.
+//! Applies the early release of a lease: another node can acquire it at once.
 
 use crate::{command::ReleaseLease, fault::Fault, outcome::Outcome, state::State};
 

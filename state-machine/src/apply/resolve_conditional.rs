@@ -1,5 +1,5 @@
-//! Applies what a leader found about conditional events whose time has come. What it looked at is a state before this one, so
-//! the last word is spoken here: an event happens only if its facts hold now, and is dropped only if one of them does not.
+//! Applies the leader's verdicts on conditional events that are due. The leader checked an earlier state, so apply
+//! decides: an event happens only if its facts hold now, and is dropped only if one of them does not.
 
 use std::sync::Arc;
 
@@ -111,7 +111,7 @@ fn still_holds(
     tail_check::check(state, &event.fire_if, checked, boundary, now_ms)
 }
 
-/// Writes the event behind everything that has happened, as a save of its own.
+/// Writes the event after everything that has happened, as a save of its own.
 fn fire(
     state: &mut State<'_>,
     boundary: &Arc<Boundary>,
@@ -131,8 +131,8 @@ fn fire(
     Ok(key.position())
 }
 
-/// Whether `observation` cannot hold, which one event shows: a match behind the observed one, or the observed one itself,
-/// if that is no match any more.
+/// Whether `observation` cannot hold, which one event shows: a match after the observed one, or the observed one
+/// itself, if that is no match any more.
 fn is_refuted(
     state: &State<'_>,
     boundary: &Boundary,

@@ -1,6 +1,5 @@
-//! Applies one step of removing what time has made useless: the schedule rows of events that have happened, events that have
-//! expired, and outcomes of conditional events that are forgotten. Nobody sees any of them any more, so it does not matter
-//! when that is done; each step is bounded.
+//! Applies one bounded step of removing obsolete rows: schedule rows of events that have happened, expired events,
+//! and expired outcomes of conditional events. No read returns them any more, so the removal may be late.
 
 use bytes::Bytes;
 use tidemark_storage::{
@@ -19,7 +18,8 @@ use crate::{
     stored_event::Event,
 };
 
-/// Rows that one step removes. Everybody waits for it, and events that expire together lie anywhere: each costs a search.
+/// Rows that one step removes. Later commands wait for it, and events that expire together lie anywhere: each costs
+/// a search.
 const ROWS_MAX: usize = 128;
 
 /// Outcomes of conditional events that one step removes beside them.
@@ -106,8 +106,8 @@ fn keeps_rows(state: &mut State<'_>, boundary: BoundaryHash) -> Result<bool, Fau
     Ok(state.boundary(boundary)?.is_some_and(|known| known.state.keeps_rows()))
 }
 
-/// The part of `range` behind what was removed last: nothing is added in front of it, and engines are spared their
-/// deletion markers.
+/// The part of `range` after the last removed key. No row is added before that key, and the engine need not skip
+/// the deletion markers there.
 fn behind(mut range: KeyRange, removed: &Bytes) -> KeyRange {
     range.lower = range.lower.max(Some(removed.clone()));
     range

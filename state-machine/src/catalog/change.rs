@@ -60,7 +60,7 @@ fn fits(event: &CatalogEvent, before: Option<&Boundary>, now_ms: u64) -> Option<
             Some(CatalogRejection::Malformed)
         }
         CatalogEvent::ImportBegun(definition) => refuses_creation(definition, before),
-        // Until then, a part of what had happened there would still be to come here.
+        // Until then, some events that had happened in the other cluster would still be in the future here.
         CatalogEvent::Imported { clock_ms, .. } if now_ms < *clock_ms => Some(CatalogRejection::TooEarly),
         CatalogEvent::Imported { life, .. } => not_in(before, life, &[BoundaryState::Importing]),
         CatalogEvent::Activated(life) | CatalogEvent::ProvisioningFailed { life, .. } => {

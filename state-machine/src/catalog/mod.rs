@@ -13,7 +13,7 @@
 //!     └───────────────────────────────────────────────────────────────── Created ◄───────────────┘
 //! ```
 //!
-//! A boundary of another cluster begins with `ImportBegun`, gets its rows, and is provisioned behind `Imported`.
+//! A boundary of another cluster begins with `ImportBegun`, gets its rows, and is provisioned after `Imported`.
 //!
 //! **Invariant**: each life of a boundary has an incarnation, the event id of its `BoundaryCreated`. Whatever names
 //! another one is refused, so nothing of one life reaches the next.

@@ -128,7 +128,7 @@ impl AppendBatch {
             requests,
         };
         batch.requests.iter().try_for_each(AppendRequest::check_history)?;
-        // Also behind the last event there is an id, so that apply can step past the batch.
+        // The id after the last event must exist too, so that apply can step past the batch.
         batch.first_event_id.checked_add(batch.event_count()).ok_or(Malformed::EventIdTooLarge)?;
         Ok(batch)
     }
@@ -177,7 +177,7 @@ impl AppendRequest {
         self.context.is_some() || self.tracking.is_some()
     }
 
-    /// Checks that whoever proposed the request has checked its context.
+    /// Checks that the leader that proposed the request has checked its context.
     fn check_history(&self) -> Result<(), Malformed> {
         let observations = self.context.as_ref().map_or(0, |context| context.observations().len());
         match &self.checked {

@@ -24,7 +24,7 @@ pub struct ChangeGroups {
 pub enum GroupChange {
     /// Deletes a group and removes its next rows.
     Delete(DeleteGroup),
-    /// Says what became of deliveries.
+    /// Settles deliveries: ack, nack or park.
     Settle(Settle),
     /// Says where nothing is left to deliver.
     Advance(AdvanceFloors),

@@ -9,7 +9,7 @@ use crate::{
     fault::Malformed,
 };
 
-/// Says what becomes of conditional events whose time has come.
+/// Fires or drops conditional events that are due.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResolveConditional {
     /// The leader's stamp, milliseconds since 1970; at most [`TIME_MS_MAX`](super::TIME_MS_MAX).
@@ -20,7 +20,7 @@ pub struct ResolveConditional {
     pub resolutions: Vec<Resolution>,
 }
 
-/// What is to become of one event. A handle is never used again, so it needs no incarnation of its boundary beside it.
+/// The verdict on one event. A handle is never used again, so it needs no incarnation of its boundary beside it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resolution {
     /// The event.
@@ -67,7 +67,7 @@ impl ResolveConditional {
                 .map(Resolution::from_record)
                 .collect::<Result<_, _>>()?,
         };
-        // Also behind the last event there is an id, so that apply can step past the command.
+        // The id after the last event must exist too, so that apply can step past the command.
         resolve.first_event_id.checked_add(resolve.event_count()).ok_or(Malformed::EventIdTooLarge)?;
         Ok(resolve)
     }

@@ -24,7 +24,7 @@ pub struct CreateGroup {
     pub incarnation: EventId,
     /// What to create.
     pub definition: GroupDefinition,
-    /// Deliveries begin behind it; `None`: with what happens from now on. Of no account if the group exists.
+    /// Delivery starts after this position; `None`: new events only. Ignored if the group exists.
     pub start: Option<Position>,
 }
 
@@ -37,7 +37,7 @@ pub struct DeleteGroup {
     pub group: GroupLife,
 }
 
-/// Says what became of deliveries, of any groups.
+/// Settles deliveries of any number of consumer groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settle {
     /// The leader's stamp, milliseconds since 1970; at most [`TIME_MS_MAX`](super::TIME_MS_MAX).
@@ -46,7 +46,7 @@ pub struct Settle {
     pub groups: Vec<GroupSettlements>,
 }
 
-/// What became of deliveries of one group.
+/// The settlements of one consumer group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupSettlements {
     /// The group.
@@ -55,7 +55,7 @@ pub struct GroupSettlements {
     pub settlements: Vec<Settlement>,
 }
 
-/// What became of one event.
+/// The result of delivering one event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settlement {
     /// Where the event is.
@@ -78,7 +78,7 @@ pub enum Verdict {
         /// Why; kept if the event is parked.
         reason: String,
     },
-    /// The event is not to be delivered again until somebody has looked at it.
+    /// The event is not delivered again until it is replayed.
     Park {
         /// Which attempt it was, from 1.
         attempt: u32,
@@ -96,13 +96,13 @@ pub struct AdvanceFloors {
     pub advances: Vec<FloorAdvance>,
 }
 
-/// Every event behind one position up to another is settled, or does not match.
+/// Every event after one position up to another is settled, or does not match.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FloorAdvance {
     /// The group.
     pub group: GroupLife,
-    /// Where that begins; `None`, or below the floor: at the floor, which moves. Above it, what is settled there becomes
-    /// one range, so that one event that waits does not let the rows of those behind it pile up.
+    /// Where that begins; `None`, or below the floor: at the floor, which moves. Above it, what is settled there
+    /// becomes one range, so that one event that waits does not let the rows of those after it pile up.
     pub after: Option<Position>,
     /// Where it ends, itself included; not beyond the frontier.
     pub to: Position,
@@ -117,7 +117,7 @@ pub struct ParkedRange {
     pub group: GroupLife,
     /// None before this position.
     pub first: Position,
-    /// None behind this position.
+    /// None after this position.
     pub last: Position,
 }
 

@@ -97,7 +97,7 @@ pub enum Command {
     CreateIndex(CreateIndex),
     /// Drops an index of a boundary.
     DropIndex(DropIndex),
-    /// Grants a lease that nobody holds.
+    /// Grants a lease that is free.
     AcquireLease(AcquireLease),
     /// Renews leases of one holder.
     RenewLeases(RenewLeases),
@@ -113,7 +113,7 @@ pub enum Command {
     CreateGroup(CreateGroup),
     /// Deletes a consumer group and removes its next rows.
     DeleteGroup(DeleteGroup),
-    /// Says what became of deliveries.
+    /// Settles deliveries: ack, nack or park.
     Settle(Settle),
     /// Says that nothing is left to deliver in parts of boundaries.
     AdvanceFloors(AdvanceFloors),
@@ -202,12 +202,12 @@ pub struct Digest {
     pub digest_id: u64,
 }
 
-/// Gives ids to nodes that join, behind the largest one ever given.
+/// Gives ids to nodes that join, above the largest one ever given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GiveNodeIds {
     /// The largest id that the proposer knows of: initial members have chosen theirs themselves.
     pub above: u64,
-    /// So many; 0 only keeps `above`.
+    /// Number of ids to give; 0 only records `above`.
     pub count: u32,
 }
 
@@ -218,7 +218,7 @@ pub struct RaiseFeatureLevel {
     pub level: u32,
 }
 
-/// Grants a lease that nobody holds.
+/// Grants a lease that is free.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AcquireLease {
     /// The leader's stamp, milliseconds since 1970; at most [`TIME_MS_MAX`].

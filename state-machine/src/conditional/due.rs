@@ -1,5 +1,5 @@
-//! What a leader does when the time of conditional events has come: it checks their observations against the history, on a
-//! snapshot, and says what is to become of them.
+//! Finds conditional events that are due and checks their observations on a snapshot, so that the leader can
+//! propose to fire or drop them.
 
 use std::ops::ControlFlow;
 
@@ -17,16 +17,16 @@ use crate::{
     schedule,
 };
 
-/// Events that one look finds: what one command decides about, for which everybody waits.
+/// Maximum number of events in one search, and so in one command. Later commands wait while it is applied.
 pub const EVENTS_MAX: usize = 128;
 
 /// Bytes of their rows, unless one has more.
 const BYTES_MAX: usize = 1 << 20;
 
-/// What a look found.
+/// The result of one search.
 #[derive(Debug, Default)]
 pub struct DueEvents {
-    /// What is to become of them.
+    /// The verdicts on the events.
     pub resolutions: Vec<Resolution>,
     /// Those whose observations need a longer search: see [`request_of`] and [`verdict`].
     pub long: Vec<ConditionalKey>,
@@ -89,7 +89,8 @@ pub fn look_from(from_ms: u64) -> Bytes {
     tables::wait_expiry_from(from_ms).lower.unwrap_or_default()
 }
 
-/// What is to become of an event whose observations were checked as the context of a save; nothing if that does not say.
+/// The verdict on an event whose observations were checked as the context of a save; `None` if the check was
+/// inconclusive.
 pub fn verdict(checked: &HistoryCheck) -> Option<FireOrDrop> {
     match checked {
         HistoryCheck::Holds(checked) => Some(FireOrDrop::Fire(checked.clone())),
@@ -102,7 +103,7 @@ pub fn verdict(checked: &HistoryCheck) -> Option<FireOrDrop> {
 
 type DueKey = (Bytes, ConditionalKey);
 
-/// The next events that are due at `clock_ms`, at most [`EVENTS_MAX`], and where to go on behind them.
+/// The next events that are due at `clock_ms`, at most [`EVENTS_MAX`], and where to go on after them.
 fn due_keys(
     source: &(impl Read + ?Sized),
     from: &Bytes,

@@ -1,8 +1,9 @@
 //! Events that happen later only if facts hold then.
 //!
-//! Such an event has no position until it happens. A row holds it under a handle, the event id that its save took for it,
-//! and says afterwards what became of it, for as long as the boundary remembers idempotency keys. When its time has come,
-//! the leader checks its observations against the history ([`due`]); apply looks at what came since and decides.
+//! Such an event has no position until it happens. A row holds it under a handle, the event id that its save took
+//! for it, and afterwards holds its result, for as long as the boundary remembers idempotency keys. When its time
+//! has come, the leader checks its observations against the history ([`due`]); apply looks at what came since and
+//! decides.
 //!
 //! **Invariant**: a row stops being pending in the batch that writes the event, or that says why there is none. So the
 //! event happens once or never.
@@ -142,8 +143,8 @@ pub struct PendingPage {
     pub next: Option<Position>,
 }
 
-/// Reads a page of the conditional events of `boundary` that are still to be decided, from the place `from` on: at most
-/// so many events and bytes, except that one event always fits.
+/// Reads a page of the conditional events of `boundary` that are still to be decided, from the place `from` on:
+/// within the limits of events and bytes, except that one event always fits.
 pub fn read_pending(
     source: &(impl Read + ?Sized),
     boundary: &Boundary,

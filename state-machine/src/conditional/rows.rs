@@ -1,5 +1,5 @@
-//! All rows of a conditional event, which come and go together: the event itself, its place in the order of time, what the
-//! boundary counts, and what the passing of time will do to it.
+//! Writes and removes all rows of a conditional event together: the event, its pending row, the boundary's counters
+//! and its expiry row.
 
 use bytes::Bytes;
 use tidemark_storage::{
@@ -55,7 +55,7 @@ impl State<'_> {
         Ok(())
     }
 
-    /// Removes a pending event, whose row has so many bytes, without a trace.
+    /// Removes a pending event and keeps no result. The caller gives the size of its row.
     pub(crate) fn remove_pending(
         &mut self,
         boundary: &Boundary,
@@ -70,7 +70,7 @@ impl State<'_> {
         Ok(())
     }
 
-    /// Removes a pending event and remembers what became of it.
+    /// Removes a pending event and stores its result.
     pub(crate) fn decide(
         &mut self,
         boundary: &Boundary,

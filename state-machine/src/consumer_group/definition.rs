@@ -1,4 +1,4 @@
-//! What a consumer group is asked to be.
+//! The definition of a consumer group and its limits.
 
 use tidemark_proto::record;
 
@@ -12,10 +12,10 @@ use crate::{
 /// The shortest time for which a consumer can have an event, in milliseconds.
 pub const ACK_TIMEOUT_MS_MIN: u64 = 100;
 
-/// The longest, in milliseconds: a day. What a consumer had when its node was lost waits for so long.
+/// The longest, in milliseconds: a day. If a consumer's node is lost, its events wait for the whole timeout.
 pub const ACK_TIMEOUT_MS_MAX: u64 = 24 * 60 * 60 * 1_000;
 
-/// Deliveries of one event. Who needs more of them needs a longer backoff.
+/// Maximum number of deliveries of one event. To retry for longer, raise the backoff.
 pub const ATTEMPTS_MAX: u32 = 1_000;
 
 /// The longest time between two deliveries, in milliseconds: a day.
@@ -25,7 +25,7 @@ pub const BACKOFF_MS_MAX: u64 = 24 * 60 * 60 * 1_000;
 /// and every replica has a row for each that waits.
 pub const IN_FLIGHT_MAX: u32 = 10_000;
 
-/// Length of the query of a group, encoded, in bytes: whoever lists the groups of a boundary reads them all.
+/// Length of the query of a group, encoded, in bytes: listing the groups of a boundary reads them all.
 pub const QUERY_BYTES_MAX: usize = 8_192;
 
 /// A consumer group as it was asked for; immutable once it exists.
@@ -37,7 +37,7 @@ pub struct GroupDefinition {
     pub query: Option<Query>,
     /// How long a consumer can have an event before it is delivered to another, in milliseconds.
     pub ack_timeout_ms: u64,
-    /// After so many deliveries without success an event is parked.
+    /// An event is parked after this many failed deliveries.
     pub max_attempts: u32,
     /// The time to wait after the first delivery that failed, in milliseconds; doubled after each further one.
     pub shortest_backoff_ms: u64,
@@ -61,7 +61,7 @@ pub enum Ordering {
 /// Why the definition of a group is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GroupDefinitionError {
-    /// The name is none.
+    /// The name is not valid.
     #[error("the name of a consumer group must have 1 to {NAME_BYTES_MAX} bytes")]
     Name,
     /// The query is too long.

@@ -12,8 +12,8 @@
 //! not delivered, or in the hands of a consumer, which only the leader knows. A parked event is settled and remembered.
 //! One that is replayed becomes a retry again, wherever the floor is by then.
 //!
-//! Open events and retries part the ranges, so there need not be more ranges than `max_in_flight` and one; whoever
-//! delivers joins them, because only it knows that nothing between two of them matches.
+//! Open events and retries separate the ranges, so `max_in_flight` + 1 ranges are enough. The leader merges them,
+//! because only it knows that no event between two of them matches.
 //!
 //! **Invariant**: above the floor no retry lies in a settled range, and neither floor nor range passes one.
 //!
@@ -59,7 +59,8 @@ pub const GROUPS_MAX: usize = 256;
 /// bounded by `max_in_flight` alone. From feature level 10 on, ordered groups may keep more.
 pub const SETTLED_MAX: u32 = 32_768;
 
-/// Parked events of a group: a person has to look at them. When there are so many, events that fail wait on.
+/// Maximum number of parked events of a group; a person has to review them. At the limit, events that fail keep
+/// waiting.
 pub const PARKED_MAX: u32 = 10_000;
 
 /// Length of the reason that is kept with a parked event, in bytes; what is longer is cut.

@@ -1,4 +1,4 @@
-//! What a group keeps about its events, while a command changes it.
+//! Updates a consumer group's floor, settled ranges, retries and parked events during one command.
 
 use std::ops::ControlFlow;
 
@@ -27,7 +27,7 @@ pub(crate) struct GroupPlaces<'o, 'b> {
     settled_max: u32,
 }
 
-/// What came of joining ranges.
+/// The result of joining ranges.
 pub(crate) enum Joined {
     /// Everything that was asked for.
     All,
@@ -38,7 +38,7 @@ pub(crate) enum Joined {
 }
 
 impl<'o, 'b> GroupPlaces<'o, 'b> {
-    /// Writes the rows of a new group whose deliveries begin behind `start`.
+    /// Writes the rows of a new group whose deliveries begin after `start`.
     pub(crate) fn begin(overlay: &'o mut Overlay<'b>, group: &Group, start: Position) {
         group.store(overlay);
         let progress = GroupProgress { floor: start, settled: 0, retries: 0, parked: 0 };
@@ -69,11 +69,11 @@ impl<'o, 'b> GroupPlaces<'o, 'b> {
         })
     }
 
-    /// In an ordered group each event of a value that waits parts the settled ranges, so only the number of events bounds
-    /// them. Commands below feature level 10 keep [`SETTLED_MAX`], because earlier releases apply them too.
+    /// In an ordered group each waiting event of a key splits the settled ranges, so only the number of events
+    /// bounds them. Commands below feature level 10 keep [`SETTLED_MAX`], because earlier releases apply them too.
     pub(crate) fn allow_gaps(&mut self, ordering: &Ordering) {
         if matches!(ordering, Ordering::ByKey(_)) {
-            // Replays part ranges without asking, and the count must not overflow.
+            // A replay splits ranges without checking the limit, and the count must not overflow.
             self.settled_max = u32::MAX / 2;
         }
     }
@@ -97,7 +97,7 @@ impl<'o, 'b> GroupPlaces<'o, 'b> {
         self.overlay.get(&physical)?.map(|row| Retry::decode(&physical, &row)).transpose()
     }
 
-    /// The first event behind `after`, up to `to`, that waits for another delivery.
+    /// The first event in `(after, to]` that waits for another delivery.
     pub(crate) fn first_retry(&self, after: Position, to: Position) -> Result<Option<Position>, Fault> {
         let mut range = tables::group_places_range(self.boundary, GroupPlace::Retry, self.epoch);
         range.lower = Some(tables::just_after(&self.key(GroupPlace::Retry, after)));
@@ -181,8 +181,8 @@ impl<'o, 'b> GroupPlaces<'o, 'b> {
         Ok(())
     }
 
-    /// Notes that everything behind `after`, which is not below the floor, up to `to` is settled: it becomes one range
-    /// with all that it touches, or the floor moves. Takes up `room` for each range that goes into it.
+    /// Marks `(after, to]` as settled; `after` is not below the floor. It merges with all ranges that it touches,
+    /// or the floor moves. Each merged range uses up one of `room`.
     pub(crate) fn join(&mut self, after: Position, to: Position, room: &mut usize) -> Result<Joined, Fault> {
         self.ranges.write(self.overlay);
         let range = places_from(self.boundary, GroupPlace::Settled, self.epoch, after);

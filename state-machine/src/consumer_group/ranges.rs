@@ -96,7 +96,7 @@ impl Ranges {
         }
     }
 
-    /// The first range that ends at `from` or behind it.
+    /// The first range that ends at `from` or after it.
     fn first_from(
         &mut self,
         overlay: &mut Overlay<'_>,

@@ -62,7 +62,7 @@ pub struct SettledPage {
     pub next: Option<Position>,
 }
 
-/// At most `count_max` settled ranges of a group, from the one on that holds `from` or lies behind it.
+/// At most `count_max` settled ranges of a group, from the one on that holds `from` or lies after it.
 pub fn settled(
     source: &(impl Read + ?Sized),
     group: &GroupLife,
@@ -134,7 +134,7 @@ pub fn unfinished(
     Ok(row(GroupPlace::Retry)?.map(|_| Unfinished::Retrying))
 }
 
-/// At most `count_max` rows, and the one behind them.
+/// At most `count_max` rows, and the one after them.
 pub(super) fn page<T>(
     source: &(impl Read + ?Sized),
     range: &KeyRange,

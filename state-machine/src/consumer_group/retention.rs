@@ -1,4 +1,4 @@
-//! What a boundary need not keep because all its consumer groups are done with it.
+//! Finds the events that a boundary may remove because all its consumer groups are done with them.
 
 use tidemark_storage::{
     KeyRange, Position, Read, key,
@@ -33,7 +33,7 @@ pub fn removable(source: &(impl Read + ?Sized), boundary: &Boundary) -> Result<O
     if let Some(relay) = positions::committed(source, hash, &PositionReader::Relay)? {
         end = end.min(relay.position);
     }
-    // What is in front of it is gone, and engines are spared its deletion markers.
+    // All events before it are removed; starting here avoids their deletion markers.
     let range = KeyRange::new(key::position_upper(hash, boundary.removed_to), key::position_upper(hash, end));
     Ok((!range.is_empty()).then_some(range))
 }

@@ -37,7 +37,7 @@ impl Group {
         }
     }
 
-    /// Reads a row of the group `name`; nothing if it makes no sense.
+    /// Reads a row of the group `name`; nothing if it is invalid.
     pub fn from_record(boundary: BoundaryHash, name: &str, row: record::ConsumerGroupRow) -> Option<Self> {
         Some(Self {
             life: GroupLife { boundary, name: name.to_owned(), epoch: EventId::new(row.epoch).ok()? },
@@ -59,7 +59,7 @@ impl Group {
     }
 }
 
-/// How far a group has come. The counts are kept with every change, so that nobody has to count.
+/// How far a group has come. The counts are kept with every change, so that reads need not count rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupProgress {
     /// Every matching event up to here, itself included, is settled, or waits for a retry because it was replayed.
@@ -90,10 +90,10 @@ impl GroupProgress {
     }
 }
 
-/// Every matching event behind `after` up to `to`, itself included, is settled.
+/// Every matching event in `(after, to]` is settled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SettledRange {
-    /// It begins behind this position.
+    /// It begins after this position.
     pub after: Position,
     /// It ends with this position.
     pub to: Position,
@@ -110,7 +110,7 @@ impl SettledRange {
     }
 }
 
-/// The last place in front of an event.
+/// The last place before an event.
 pub(super) fn before(position: Position) -> Position {
     Position { prepare_position: position.prepare_position - 1, ..position }
 }
@@ -172,7 +172,7 @@ impl Parked {
     }
 }
 
-/// Whether a row of the table makes sense.
+/// Whether a row of the table is well formed.
 pub(crate) fn is_intact(physical: &[u8], value: &[u8]) -> bool {
     match tables::parse_group_row(physical) {
         Ok(GroupRow::Group) => {

@@ -1,5 +1,5 @@
-//! Turns a state of the first format into today's: every boundary gets into the catalog, and what is derived from events is
-//! derived from those that are there.
+//! Upgrades a state of the first format: enters every boundary into the catalog and derives the missing rows from
+//! the stored events.
 //!
 //! Indexes are not among that: each replica builds them in the background, as after a snapshot.
 

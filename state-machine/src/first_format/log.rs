@@ -23,7 +23,7 @@ use crate::{
     stored_event::append_times,
 };
 
-/// Nobody waits for the answer any more: who asked for the boundary did so through another build.
+/// No client waits for the answer any more: the request came through an older build.
 pub(crate) fn create_boundary(state: &mut State<'_>, create: &CreateBoundary) -> Result<Outcome, Fault> {
     let now_ms = advance_clock(state, create.time_ms);
     if create.event_id <= state.cache.last_id {
@@ -77,7 +77,8 @@ pub(crate) fn append_batch(state: &mut State<'_>, batch: &AppendBatch) -> Result
     Ok(Outcome::AppendBatch(outcomes))
 }
 
-/// Whether the request depends on what there was not: then a newer build made it, which is about to adopt this state.
+/// Whether the request uses a feature that the first format lacks. Then a newer build made it, and is about to
+/// adopt this state.
 fn asks_for_more(request: &AppendRequest) -> bool {
     request.context.is_some()
         || request.tracking.is_some()

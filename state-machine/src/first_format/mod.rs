@@ -1,4 +1,4 @@
-//! Data from before there was a catalog: the format that began this database, and the way from it to today's.
+//! Supports and upgrades data of the first format, which had no catalog.
 //!
 //! Such a state has boundaries, events and idempotency rows, and nothing that is derived from them: no catalog, counters,
 //! schedule or indexes. Each idempotency row has a row of its own in the expiry table,

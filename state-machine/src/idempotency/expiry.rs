@@ -1,10 +1,10 @@
-//! When idempotency rows go: one list per entry of the log and time of expiry, in the expiry table.
+//! Expires idempotency rows. The expiry table holds one list of keys per log entry and expiry time.
 //!
 //! A list is removed from its front, over several entries of the log if it is long; one replicated row says how
 //! far that has come. So an entry adds one expiry row for all of its saves, and removes a bounded number of rows.
 //!
-//! **Invariant**: every idempotency row stands in exactly one list, behind what is removed of it, under the time
-//! at which the row expires; and every key there has its row. So removing both by the list alone is safe.
+//! **Invariant**: every idempotency row stands in exactly one list, after the removed part, under the time at which
+//! the row expires; and every key there has its row. So removing both by the list alone is safe.
 
 use std::{collections::BTreeMap, ops::ControlFlow};
 
@@ -149,7 +149,7 @@ pub(crate) fn remove_expired(state: &mut State<'_>, now_ms: u64, rows_max: usize
         partly: None,
         first_left_ms: u64::MAX,
     };
-    // Starting behind what was removed before spares the engine its deletion markers.
+    // Starting after the last removed row avoids the engine's deletion markers.
     let range = tables::idempotency_expiry_from(known_from_ms);
     let mut fault = None;
     state.overlay.scan(&range, Direction::Ascending, &mut |key, value| {
@@ -170,7 +170,7 @@ pub(crate) fn remove_expired(state: &mut State<'_>, now_ms: u64, rows_max: usize
 
 struct Removal {
     now_ms: u64,
-    /// So many rows may still be removed.
+    /// Number of rows that may still be removed.
     room: usize,
     /// Of the first list, which an earlier entry of the log may have begun.
     removed: Option<Removed>,

@@ -1,5 +1,5 @@
-//! The newest idempotency keys of boundaries, in memory. A key that begins with its time is hardly ever there, and then the
-//! store need not be searched for it.
+//! Caches the recent idempotency keys of each boundary. For a new key that begins with its time, the cache shows
+//! without a lookup that the store has no row.
 //!
 //! **Invariant**: every row whose key lies in the span of its boundary has its key here, so a key that is not here has no row.
 //! It is a cache: no outcome depends on what a replica remembers.
@@ -19,16 +19,17 @@ use crate::fault::Fault;
 /// What a client's key is remembered by, read as a number, which keeps the order.
 type KeyNumber = u128;
 
-/// Boundaries at a time; beyond it the memory starts again empty.
+/// Boundaries at a time; beyond it the cache is cleared.
 const BOUNDARIES_MAX: usize = 256;
 
 /// Keys of one boundary. Above it the older half goes.
 const KEYS_MAX: usize = 16_384;
 
-/// Keys this much older than the clock are looked for in the store: a save takes its time from the client to here.
+/// Keys that are older than the clock by more than this are looked up in the store. The margin covers a save's
+/// travel time from the client.
 const BEHIND_MS: u64 = 1_000;
 
-/// Clocks of clients may be so far ahead.
+/// Clocks of clients may be ahead by this much.
 const AHEAD_MS: u64 = 3_600_000;
 
 /// The newest keys of all boundaries that are written to.
@@ -71,7 +72,7 @@ struct Span {
     covers: Range<KeyNumber>,
     /// Ascending. New keys are among the largest, so hardly any others have to move for them.
     keys: Vec<KeyNumber>,
-    /// From then on keys of the present may lie behind the span.
+    /// From then on keys of the present may lie after the span.
     renew_at_ms: u64,
 }
 

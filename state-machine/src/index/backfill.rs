@@ -42,8 +42,8 @@ const PAGE_BOUNDARIES: usize = 64;
 #[derive(Clone, Debug, Default)]
 pub struct IndexBackfill {
     from: Option<BoundaryHash>,
-    /// The last entry that was removed. Nothing is left in front of it in its index, and engines are spared the markers of
-    /// what was deleted there: looking at them again in each step took longer the more there were.
+    /// The last removed entry. Its index has nothing left before it, so the next step starts here. Skipping the
+    /// deletion markers again would make each step slower than the last.
     removed: Option<Bytes>,
     removes_only: bool,
 }

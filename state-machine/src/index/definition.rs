@@ -1,4 +1,4 @@
-//! What an index is asked to be.
+//! The definition of an index and its limits.
 
 use tidemark_proto::record::{self, index_field};
 
@@ -60,7 +60,7 @@ pub enum ValueType {
 /// Why a definition is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DefinitionError {
-    /// The name is none.
+    /// The name is not valid.
     #[error("the name does not match ^[A-Za-z_][A-Za-z0-9_]{{0,62}}$, or begins with __")]
     Name,
     /// Too few or too many fields.

@@ -30,13 +30,13 @@
 //! e < -63          41 - n, then the complement of -e in n such bytes: 31 to 40
 //! ```
 //!
-//! The digits have no zeros in front or behind. Two of them make a pair from 0 to 99, the last one filled up with a
-//! zero; a pair `p` is the byte `2p + 1`, or `2p` if it is the last one. So a number that goes on is larger than one
-//! that ends, and no other end is needed: `42` is `22 81 54`.
+//! The digits have no leading or trailing zeros. Two of them make a pair from 0 to 99, the last one filled up with
+//! a zero; a pair `p` is the byte `2p + 1`, or `2p` if it is the last one. So a number that goes on is larger than
+//! one that ends, and no other end is needed: `42` is `22 81 54`.
 //!
-//! Each encoding says where it ends, so that those of several fields stand behind each other, and none is the
-//! beginning of another one, so that the order of the whole is that of the first field that differs. **Invariant**:
-//! a value has one encoding, and [`decode`] refuses every other one.
+//! Each encoding says where it ends, so that those of several fields can be concatenated, and none is the beginning
+//! of another one, so that the order of the whole is that of the first field that differs. **Invariant**: a value
+//! has one encoding, and [`decode`] refuses every other one.
 
 use std::borrow::Cow;
 
@@ -50,7 +50,7 @@ const ZERO: u8 = 0x21;
 const POSITIVE: u8 = 0x22;
 const TEXT: u8 = 0x30;
 
-/// Behind the 00 that stands for a NUL in a text.
+/// After the 00 that stands for a NUL in a text.
 const ESCAPED: u8 = 0xff;
 /// Ends a text. Smaller than anything a text could go on with.
 const TEXT_END: [u8; 2] = [0, 0];
@@ -157,7 +157,7 @@ fn encode_exponent(exponent: i128, out: &mut Vec<u8>) {
     }
 }
 
-/// A number behind its marker. `complement` is xored to all bytes.
+/// A number after its marker. `complement` is xored to all bytes.
 fn decode_number(bytes: &[u8], complement: u8) -> Option<(Value<'static>, &[u8])> {
     let (exponent, mut rest) = decode_exponent(bytes, complement)?;
     let mut digits = String::new();

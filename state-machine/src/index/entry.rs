@@ -15,8 +15,8 @@ use tidemark_storage::{EventId, Position, tables};
 use super::{ValueType, encoding};
 use crate::{fault::Fault, query::Value};
 
-/// A value takes at most so many bytes of an entry. Cutting keeps the order, except that values with the same
-/// beginning become equal; whoever finds an entry asks the evaluator about its event anyway.
+/// A value takes at most this many bytes of an entry. Truncation keeps the order, except that values with the same
+/// prefix become equal; the evaluator checks each proposed event anyway.
 const VALUE_BYTES_MAX: usize = 256;
 
 /// Stands for a field that is missing, null, an object or an array: sorts before all values.
@@ -25,10 +25,10 @@ pub(super) const NOTHING: u8 = 0x08;
 /// Stands for all values that an index of one type does not tell apart: sorts between nothing and all values.
 pub(super) const OTHER: u8 = 0x09;
 
-/// The length of a position behind the values.
+/// The length of a position after the values.
 const POSITION_LENGTH: usize = 16;
 
-/// A row names at most so many events: a search for one of them reads the others, too.
+/// A row names at most this many events: a search for one of them reads the others, too.
 const ROW_EVENTS_MAX: usize = 128;
 
 /// Room for an index, a short value and a position.
@@ -150,7 +150,7 @@ impl<B: Buf> Iterator for Named<'_, B> {
         }
         let next = self.step();
         if next.is_none() {
-            // Behind damage there is nothing to be found.
+            // Nothing after the damage can be decoded.
             self.others.advance(self.others.remaining());
         }
         self.position = next.or(Some(Position::START));

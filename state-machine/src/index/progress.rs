@@ -1,7 +1,7 @@
 //! How far this replica has indexed the history of a boundary: a row of its own, neither in snapshots nor in digests.
 //!
-//! An index without a mention has no entries for the history yet: so is every one after a snapshot was installed. A
-//! mention without an index is of one that was dropped, and its entries are being removed.
+//! An index that the row does not list has no entries for the history yet, as is true of all indexes after a
+//! snapshot install. A listed index without a definition was dropped, and its entries are being removed.
 
 use prost::Message;
 use tidemark_proto::record;

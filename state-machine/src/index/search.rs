@@ -10,13 +10,13 @@ use super::{
 };
 use crate::{fault::Fault, read::Budget};
 
-/// A range with more entries is given up: a scan finds a match among so many sooner than they are sorted.
+/// A range with more entries is not used: a scan finds a match faster than they can be sorted.
 const RANGE_ENTRIES_MAX: usize = 10_000;
 
 /// Entries that are read at a time: a few at first, because the first one is often enough.
 const READ_AHEAD: [usize; 2] = [4, 128];
 
-/// Behind all events.
+/// After all events.
 const LAST: Position = Position { commit_position: i64::MAX, prepare_position: i64::MAX };
 
 /// What a search proposes next.
@@ -25,7 +25,7 @@ pub(crate) enum Proposed {
     At(Position),
     /// Nothing more.
     End,
-    /// The budget ended the search. What is left begins at this position, or behind it.
+    /// The budget ended the search. What is left begins at this position, or after it.
     OverBudget(Position),
 }
 
@@ -66,7 +66,7 @@ impl<'s, R: Read + ?Sized> Search<'s, R> {
         Ok(Some(Self { source, direction, criteria }))
     }
 
-    /// The first position at `from` or behind it, in the direction of the search.
+    /// The first position at `from` or after it, in the direction of the search.
     ///
     /// Also over its budget a search gets further than `from`, unless that is what it proposes: so pages advance.
     pub(crate) fn seek(&mut self, from: Position, budget: &mut dyn Budget) -> Result<Proposed, Fault> {
@@ -138,7 +138,7 @@ fn is_before(left: Position, right: Position, direction: Direction) -> bool {
     }
 }
 
-/// The position right behind `position`; nothing behind the last one.
+/// The position right after `position`; nothing after the last one.
 pub(crate) fn step(position: Position, direction: Direction) -> Option<Position> {
     let Position { commit_position, prepare_position } = position;
     match direction {
@@ -154,7 +154,7 @@ pub(crate) fn step(position: Position, direction: Direction) -> Option<Position>
     }
 }
 
-/// The first position at `from` or behind it that all cursors have. Each one that lacks it says where it goes on, so
+/// The first position at `from` or after it that all cursors have. Each one that lacks it says where it goes on, so
 /// whatever lies between is passed by all of them.
 fn intersect(
     source: &(impl Read + ?Sized),
@@ -199,7 +199,7 @@ struct List {
     /// Where in `ahead` the search is.
     at: usize,
     reads: usize,
-    /// Behind `ahead` there is nothing.
+    /// No entries follow those in `ahead`.
     at_end: bool,
 }
 
@@ -323,7 +323,7 @@ impl List {
         )
     }
 
-    /// Adds what a row names at `from` or behind it.
+    /// Adds what a row names at `from` or after it.
     fn take(
         &mut self,
         physical_key: &[u8],
@@ -344,7 +344,8 @@ impl List {
         Ok(())
     }
 
-    /// Adds what the row around `from` names at `from` or before it: its last event is behind, in the same bucket.
+    /// Adds what the row around `from` names at `from` or before it: its last event is after `from`, in the same
+    /// bucket.
     fn read_around(&mut self, source: &(impl Read + ?Sized), from: Position) -> Result<(), Fault> {
         let last = Position { prepare_position: i64::MAX, ..from };
         let Some(behind) = step(from, Direction::Ascending).filter(|behind| *behind <= last) else {

@@ -18,7 +18,7 @@ pub enum CreateGroupOutcome {
 /// Why a consumer group was not created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupRejection {
-    /// The definition makes no sense.
+    /// The definition is invalid.
     Definition(GroupDefinitionError),
     /// The boundary is gone, or it is another one of the same name by now.
     BoundaryGone,
@@ -28,7 +28,7 @@ pub enum GroupRejection {
     BeingDeleted,
     /// The boundary has [`crate::consumer_group::GROUPS_MAX`] groups.
     TooManyGroups,
-    /// Nothing has been where the group shall begin.
+    /// The start position is after the end of the boundary.
     Beyond {
         /// Bucket of the clock and last event id.
         frontier: Position,
@@ -76,10 +76,10 @@ pub enum SettleOutcome {
 pub enum SettleRejection {
     /// The settlement is about another attempt than the present one.
     Stale {
-        /// So many attempts have failed; the present one is the next.
+        /// Number of failed attempts; the current attempt is the next one.
         attempts: u32,
     },
-    /// Nothing has been there yet.
+    /// The position is after the end of the boundary.
     Beyond {
         /// Bucket of the clock and last event id.
         frontier: Position,
@@ -104,7 +104,7 @@ pub enum FloorOutcome {
         /// The first such event.
         position: Position,
     },
-    /// Nothing has been there yet.
+    /// The position is after the end of the boundary.
     Beyond {
         /// Bucket of the clock and last event id.
         frontier: Position,

@@ -164,12 +164,12 @@ pub enum PositionOutcome {
 pub enum PositionRejection {
     /// The boundary is gone, or it is another one of the same name by now.
     BoundaryGone,
-    /// Nothing has been there yet.
+    /// The position is after the end of the boundary.
     Beyond {
         /// Bucket of the clock and last event id.
         frontier: Position,
     },
-    /// Whoever commits does not hold its lease any more.
+    /// The committing duty no longer holds its lease.
     LeaseLost,
 }
 
@@ -186,7 +186,7 @@ pub enum ChangeScheduledOutcome {
     Rejected(ScheduleRejection),
 }
 
-/// What became of a conditional event whose time had come.
+/// The result for a conditional event that was due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResolutionOutcome {
     /// It happened at this position.
@@ -306,7 +306,7 @@ pub enum CatalogRejection {
         /// That width in milliseconds.
         time_bucket_ms: u64,
     },
-    /// The boundary is not in a state that the change begins with, or lives another life.
+    /// The boundary is not in a state that the change begins with, or has another incarnation.
     Outdated,
     /// There is still data of the boundary.
     NotErased,
@@ -324,7 +324,7 @@ pub enum EraseOutcome {
         /// Whether there may be more.
         more: bool,
     },
-    /// The boundary is not one whose data is to be removed, or lives another life.
+    /// The boundary is not one whose data is to be removed, or has another incarnation.
     Outdated,
     /// The duty that asked does not hold its lease any more.
     LeaseLost,
@@ -353,7 +353,7 @@ pub enum DropIndexOutcome {
 /// Why an index was not created or dropped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IndexRejection {
-    /// The definition makes no sense.
+    /// The definition is invalid.
     Definition(DefinitionError),
     /// No boundary has this hash.
     BoundaryUnknown,
@@ -380,11 +380,11 @@ pub enum IndexRejection {
 pub enum AcquireLeaseOutcome {
     /// It is granted. A holder that asks again gets a new grant with a new epoch.
     Granted(Lease),
-    /// Somebody else has it.
+    /// Another node holds it.
     Held {
         /// That grant.
         lease: Lease,
-        /// So long it still runs, in milliseconds, unless it is renewed.
+        /// Time until it expires unless it is renewed, in milliseconds.
         remaining_ms: u64,
     },
     /// It cannot be granted.
@@ -394,7 +394,7 @@ pub enum AcquireLeaseOutcome {
 /// Why a lease cannot be granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseRejection {
-    /// The boundary that it belongs to does not exist, is not active, or lives another life.
+    /// The boundary that it belongs to does not exist, is not active, or has another incarnation.
     BoundaryGone,
     /// The duration is below [`crate::lease::DURATION_MS_MIN`] or above [`crate::lease::DURATION_MS_MAX`].
     Duration,

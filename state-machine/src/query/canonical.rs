@@ -1,9 +1,9 @@
 //! The canonical form of a query.
 //!
 //! Dropping criteria that contain another one is a search for subsets, and comparing all pairs is too expensive for
-//! the 4,096 criteria and 16,384 tags that a request may have: whoever sends the worst of them must not stop a node.
-//! So tags become numbers once. Each kept criterion is filed under its rarest tag, since a criterion that contains it
-//! has that tag too, and a criterion looks at what is filed under its own tags only.
+//! the 4,096 criteria and 16,384 tags that a request may have: the worst such request must not stop a node. So tags
+//! become numbers once. Each kept criterion is filed under its rarest tag, since a criterion that contains it has
+//! that tag too, and a criterion looks at what is filed under its own tags only.
 //!
 //! The worst case: a criterion whose rarest tag occurs `f` times is looked at by at most `f` others, and all its tags
 //! occur `f` times or more. Of `T` tags in all, at most `T / f` different ones can, and different criteria are

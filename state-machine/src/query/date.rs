@@ -6,7 +6,7 @@ const YEAR_10000_MS: u64 = 253_402_300_800_000;
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
 /// `time_ms`, milliseconds since 1970, by RFC 3339 in UTC: `2013-01-01T05:15:00.000Z`. All texts have this width,
-/// so byte order is time order. Times behind the year 9999 have the text of its last millisecond.
+/// so byte order is time order. Times after the year 9999 have the text of its last millisecond.
 pub(crate) fn rfc3339(time_ms: u64) -> String {
     let time_ms = time_ms.min(YEAR_10000_MS - 1) as i64;
     let (year, month, day) = civil_date(time_ms / DAY_MS);

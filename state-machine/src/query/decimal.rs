@@ -93,8 +93,8 @@ impl<'a> Decimal<'a> {
 
     /// The order of the absolute values of two numbers that are not zero.
     fn cmp_magnitude(&self, other: &Self) -> Ordering {
-        // The first digits are not zero, so the power of the first one decides. Behind it, digits that are
-        // missing are zeros, and no digits end in zeros: so the order is that of texts.
+        // The first digits are not zero, so the power of the first one decides. After it, digits that are missing
+        // are zeros, and no digits end in zeros: so the order is that of texts.
         self.exponent.cmp(&other.exponent).then_with(|| {
             if self.tail.is_empty() && other.tail.is_empty() {
                 self.head.cmp(other.head)
@@ -169,7 +169,7 @@ fn split_digits(text: &[u8]) -> Option<(&[u8], &[u8])> {
     (count > 0).then(|| text.split_at(count))
 }
 
-/// What stands behind the `e` of a number.
+/// What stands after the `e` of a number.
 fn parse_exponent(text: &[u8]) -> Option<i128> {
     let (negative, digits) = match text {
         [b'-', digits @ ..] => (true, digits),

@@ -133,7 +133,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// The fields of an event, found when somebody asks for them first.
+/// The fields of an event, parsed on first use.
 #[derive(Debug)]
 pub struct LazyFields<'a> {
     event: &'a Event,

@@ -1,4 +1,4 @@
-//! A query made ready to be asked of many events.
+//! Compiles a query and evaluates it against events.
 //!
 //! Tests are grouped by key, so that each field is looked for, unescaped and parsed once however many tags name it.
 //! What costs nothing is asked first: the store's own fields, then attributes, then whether the data has in it what it
@@ -18,10 +18,11 @@ use crate::{
     stored_event::Event,
 };
 
-/// Up to so many criteria and keys, matching takes no memory from the allocator.
+/// With at most this many criteria and keys, matching does not allocate.
 const FEW: usize = 8;
 
-/// Up to so many tags, needles are searched for before the data is scanned. More of them could cost more than the scan.
+/// With at most this many tags, needles are searched for before the data is scanned. More of them could cost more
+/// than the scan.
 const NEEDLE_TAGS_MAX: u32 = 16;
 
 /// A compiled query.

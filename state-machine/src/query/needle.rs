@@ -1,4 +1,5 @@
-//! What data must have in it to match, searched for as bytes: many times faster than scanning JSON.
+//! A fast pre-filter: searches the raw data for strings that a match must contain. Many times faster than scanning
+//! JSON.
 //!
 //! JSON without a backslash has no escapes, so each string in it stands there as it is, between two quotes. If the
 //! bytes of a string with its quotes are nowhere, neither is the string. The reverse does not hold: that they are

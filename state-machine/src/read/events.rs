@@ -24,7 +24,7 @@ pub struct PageRequest {
     /// The first position of the page, itself included; it need not be an event's. `None` is the oldest event
     /// when ascending, the newest visible one when descending.
     pub from: Option<Position>,
-    /// An ascending page ends behind this position, itself included; `None`: at the newest visible event.
+    /// The last position that an ascending page may include; `None`: the newest visible event.
     pub until: Option<Position>,
     /// Ascending is oldest first.
     pub direction: Direction,
@@ -43,7 +43,7 @@ pub struct Page {
     /// ended at its scan limit has a next one even if it holds no event.
     pub next: Option<Position>,
     /// Bucket of the clock and last event id of the view. Whatever becomes visible later sorts after it, so an
-    /// ascending reader whose `next` is `None` goes on right behind it.
+    /// ascending reader whose `next` is `None` goes on right after it.
     pub frontier: Position,
 }
 

@@ -20,7 +20,7 @@ pub struct CriterionExplanation {
     pub way: AccessPath,
 }
 
-/// What is done with indexes.
+/// How a criterion uses indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AccessPath {
     /// Nothing: all events are looked at, also for the other criteria of the query.
@@ -33,7 +33,7 @@ pub enum AccessPath {
     Range,
 }
 
-/// The way of each criterion of `query`.
+/// The access path of each criterion of `query`.
 pub fn explain(
     source: &(impl Read + ?Sized),
     boundary: &Boundary,

@@ -1,8 +1,8 @@
-//! Where the events of boundaries begin, as far as reads have found out.
+//! Caches the first visible position of each boundary, as reads discover it.
 //!
-//! Events that have expired, or were removed, stay invisible, and whatever becomes visible sorts behind the frontier of
-//! every earlier view. So nobody has to pass twice what one reader of the oldest events has passed in vain: engines take
-//! as long for a row that was removed, until they compact it away, as for one that is there.
+//! Expired and removed events stay invisible, and every event that becomes visible sorts after the frontier of all
+//! earlier views. So a range that one reader found empty is not read again. That matters because a removed row
+//! costs an engine as much time as a live one, until it is compacted away.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use tidemark_storage::{BoundaryHash, Direction, EventId, Position, Read};
 use super::{Budget, Page, PageRequest, PreparedQuery, applied, clock_ms, end, last_event_id, read_events};
 use crate::{boundary::Boundary, fault::Fault};
 
-/// At most this many boundaries are remembered; beyond it the memory starts again empty.
+/// At most this many boundaries are remembered; beyond it the cache is cleared.
 const REMEMBERED_BOUNDARIES_MAX: usize = 16_384;
 
 /// What the readers of one database share.

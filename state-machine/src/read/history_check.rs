@@ -1,7 +1,7 @@
 //! The history check: do the observations of a save hold in one view of the state?
 //!
-//! The leader asks it on a snapshot, outside of apply, because a query may be unindexed and its history long. What it
-//! finds goes into the log with the save; apply checks what came after it (`apply::append_batch::tail_check`).
+//! The leader asks it on a snapshot, outside of apply, because a query may be unindexed and its history long. What
+//! it finds goes into the log with the save; apply checks what came after it (`apply::tail_check`).
 
 use std::collections::{BTreeMap, btree_map::Entry};
 

@@ -15,7 +15,7 @@ use crate::{
     stored_event::{self, Event},
 };
 
-/// A query, ready to be asked.
+/// A query together with its compiled matcher.
 #[derive(Clone, Debug)]
 pub struct PreparedQuery {
     pub(crate) query: Query,
@@ -47,7 +47,7 @@ pub fn fields_to_index(query: &Query) -> Vec<String> {
     keys.into_iter().map(str::to_owned).collect()
 }
 
-/// What a search for the latest match came to.
+/// The result of a search for the latest match.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Latest {
     /// This event is it.

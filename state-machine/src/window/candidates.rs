@@ -16,7 +16,7 @@ pub(super) struct KnownFields {
     columns: Columns,
 }
 
-/// What one event has in the fields that are known. Those must not become more before it is added.
+/// One event's values in the known fields. No field may become known before the event is added.
 #[derive(Debug)]
 pub(crate) struct KnownValues {
     hashes: Vec<u64>,
@@ -40,7 +40,7 @@ pub(super) enum Candidates {
 }
 
 impl KnownFields {
-    /// The marks of `event`.
+    /// The values of `event` in the known fields.
     pub(super) fn known_values(&self, event: &Event, fields: &mut LazyFields<'_>) -> KnownValues {
         KnownValues {
             hashes: self.postings.hashes(event, fields),

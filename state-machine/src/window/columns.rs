@@ -1,8 +1,8 @@
 //! The values of a window's events in the fields that queries bound with `gt`, `gte`, `lt` or `lte`.
 //!
-//! Of each value the beginning of its encoding is kept, whose order is that of the values, in a column that is passed
-//! through much faster than the events. Values of the same beginning are not told apart: whoever finds an event here
-//! asks the evaluator about it. A field gets a column when a query bounds it first.
+//! A column holds an order-preserving prefix of each value's encoding, and is much faster to scan than the events.
+//! Values with the same prefix look equal, so the evaluator checks each candidate. A field gets a column when a
+//! query first bounds it.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -75,7 +75,7 @@ impl Windows {
         self.windows.contains_key(&(boundary.hash(), boundary.incarnation))
     }
 
-    /// The marks that an event about to be written has in the window of its boundary; none if it has no window.
+    /// The values of a new event in the fields that its boundary's window knows; `None` without a window.
     pub(crate) fn known_values(
         &self,
         boundary: &Boundary,
@@ -99,7 +99,7 @@ impl Windows {
         let Some(entry) = self.windows.get_mut(&id) else { return Ok(()) };
         let before = entry.window.bytes();
         if entry.window.is_idle() {
-            // Nobody has asked for a long time: keeping it up would cost every save.
+            // No tail check has used the window for a long time, and maintaining it slows every save.
             self.windows.remove(&id);
             self.bytes -= before;
             return Ok(());

@@ -1,7 +1,7 @@
 //! Which events of a window have a certain value in a field, for the fields that queries compare with `eq`.
 //!
-//! A posting is under the hash of the value's encoding: values of the same hash share one, and whoever looks there
-//! asks the evaluator about each event. A field gets postings when a query asks for it first.
+//! A posting is under the hash of the value's encoding: values of the same hash share one, so the evaluator checks
+//! each event. A field gets postings when a query asks for it first.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -25,7 +25,7 @@ const EVENTS_MIN: usize = 256;
 /// Bytes of their values.
 const BYTES_MAX: usize = 16 << 20;
 
-/// A window is given up when so many events were added since it was asked last.
+/// A window is dropped when this many events were added since its last use.
 const IDLE_EVENTS_MAX: usize = EVENTS_MAX;
 
 /// The newest visible events of one boundary.
@@ -88,7 +88,7 @@ impl Window {
         self.bytes
     }
 
-    /// Whether nobody has asked for a long time.
+    /// Whether no tail check has used the window for a long time.
     pub(super) fn is_idle(&self) -> bool {
         self.added_since_asked >= IDLE_EVENTS_MAX
     }
@@ -127,7 +127,7 @@ impl Window {
         self.push(event, known_values);
     }
 
-    /// The marks that an event has in this window.
+    /// The values of an event in the fields that this window knows.
     pub(super) fn known_values(&self, event: &Event, fields: &mut LazyFields<'_>) -> KnownValues {
         self.fields.known_values(event, fields)
     }
@@ -192,8 +192,8 @@ impl Window {
         events.filter(is_visible).find(|event| asked.matches(event)).map(Event::position)
     }
 
-    /// Adds the events of `range`, which sort after all that are there. If they are more than are kept, however many came
-    /// due at once, only the newest are read, and the window begins behind the others.
+    /// Adds the events of `range`, which sort after all that are there. If they are more than are kept, however
+    /// many came due at once, only the newest are read, and the window begins after the others.
     fn take_in(&mut self, overlay: &Overlay<'_>, range: &KeyRange) -> Result<(), Fault> {
         if range.is_empty() {
             return Ok(());

@@ -183,7 +183,7 @@ impl Run {
         }
     }
 
-    /// What whoever removes boundaries holds.
+    /// The fence of the duty that removes boundaries.
     #[track_caller]
     fn duty(&mut self) -> Fence {
         self.fence(LeaseName::duty("provisioning"))
@@ -204,7 +204,7 @@ impl Run {
 
     #[track_caller]
     fn erase_all(&mut self, life: &BoundaryLife, fence: &Fence) {
-        // Nothing here has so many rows that it takes longer.
+        // No boundary here has enough rows to take longer.
         for _ in 0..100 {
             match self.erase(life, fence) {
                 EraseOutcome::Erased { more: true } => {}

@@ -39,7 +39,7 @@ pub enum Step {
     /// What others do meanwhile.
     Other(contexts::Step),
     Schedule(Vec<Conditional>),
-    /// A leader looks at a state that is so many entries old, and proposes what it found.
+    /// A leader looks at a state that is this many entries old, and proposes what it found.
     Resolve {
         age: usize,
         elapsed_ms: u64,
@@ -61,7 +61,7 @@ pub struct Conditional {
     fire_if: Vec<(Query, Observed)>,
 }
 
-/// What is observed before anybody knows which positions there are.
+/// An observation, chosen before the positions are known.
 #[derive(Clone, Debug)]
 enum Observed {
     Nothing,
@@ -103,7 +103,7 @@ struct Known {
 pub struct Run {
     inner: contexts::Run,
     pending: BTreeMap<EventId, Known>,
-    /// What became of the others; nothing where the reference cannot say why an event was dropped.
+    /// The results of the others; nothing where the reference cannot say why an event was dropped.
     decided: BTreeMap<EventId, Option<ConditionalEvent>>,
     pub happened: usize,
     pub dropped: usize,

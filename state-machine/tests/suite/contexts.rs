@@ -26,7 +26,7 @@ pub const NAME: &str = "orders";
 pub struct Save {
     events: Vec<NewEvent>,
     observations: Vec<Wish>,
-    /// The state that it is checked on is so many entries old.
+    /// The state that it is checked on is this many entries old.
     age: usize,
 }
 
@@ -143,7 +143,7 @@ impl Reference {
 
 fn holds(event: &Event, tag: &Tag) -> bool {
     let data = std::str::from_utf8(&event.stored.data).expect("text");
-    // {"n":1,"t":"1"}: one digit stands behind each key.
+    // {"n":1,"t":"1"}: one digit stands after each key.
     let stored = match tag.key.as_str() {
         "__eventType" => event.stored.event_type.clone(),
         "n" => data[5..6].to_owned(),
@@ -161,7 +161,7 @@ fn holds(event: &Event, tag: &Tag) -> bool {
 pub struct Run {
     pub warm: Replica,
     pub log: Vec<Entry>,
-    /// The state before the first entry, and the one behind each.
+    /// The state before the first entry, and the one after each.
     pub states: Vec<Arc<dyn Snapshot>>,
     pub reference: Reference,
     pub time_ms: u64,

@@ -30,7 +30,7 @@ fn bytes(hex: &str) -> Bytes {
     (0..hex.len()).step_by(2).map(digits).collect()
 }
 
-/// A replica that has applied all of those entries, so many at a time.
+/// A replica that has applied all of those entries, in chunks of the given size.
 fn replayed(together: usize) -> Replica {
     let log: Vec<_> = written_then().into_iter().map(|(entry, _)| entry).collect();
     let mut replica = Replica::new();

@@ -59,7 +59,7 @@ pub struct Replica {
     pub last: Notes,
 }
 
-/// What a chunk tells whoever waits for changes.
+/// The changes that a chunk announces.
 #[derive(Debug, Default)]
 pub struct Notes {
     /// Boundaries whose readers are woken; none: all of them.
@@ -85,7 +85,7 @@ impl Replica {
         })
     }
 
-    /// Applies entries of `log` behind the applied ones as one chunk, at most `count_max`. The chunk ends early
+    /// Applies entries of `log` after the applied ones as one chunk, at most `count_max`. The chunk ends early
     /// where an outcome says so.
     pub fn apply_chunk(&mut self, log: &[Entry], count_max: usize) -> Vec<Option<Outcome>> {
         let mut index = self.applied_index();

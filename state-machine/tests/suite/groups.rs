@@ -211,7 +211,7 @@ fn park(position: Position, attempt: u32) -> Settlement {
 #[derive(Clone, Copy, Debug)]
 pub enum Said {
     Ack,
-    /// So many attempts off the present one, and so much later.
+    /// The offset from the current attempt, and the delay of the retry.
     Nack(i32, u64),
     Park(i32),
 }
@@ -267,7 +267,7 @@ pub fn steps() -> impl Strategy<Value = Vec<Step>> {
     vec(step, 1..60)
 }
 
-/// What is to become of one event.
+/// The state of one event in the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Open,
@@ -328,7 +328,7 @@ impl Model {
         SettleOutcome::Done
     }
 
-    /// Whether events behind `after` up to `to` wait; if none does, they are settled.
+    /// Whether events in `(after, to]` wait; if none does, they are settled.
     fn advance(&mut self, after: Position, to: Position) -> Option<Position> {
         let between = |position: &Position| *position > after && *position <= to;
         let mut events: Vec<_> = self.fates.iter_mut().filter(|(position, _)| between(position)).collect();

@@ -137,7 +137,7 @@ fn ids() -> impl Strategy<Value = Ids> {
 }
 
 fn saves() -> impl Strategy<Value = Vec<Save>> {
-    // A burst leaves more idempotency rows behind than the requests after it may remove at once.
+    // A burst leaves more idempotency rows than the requests after it may remove at once.
     prop_oneof![5 => vec(save(), 0..4), 1 => vec(save(), 8..16)]
 }
 

@@ -1,5 +1,5 @@
-//! Indexes never change an answer: random events, queries and definitions, while indexes are built, dropped, crashed
-//! and built anew behind a snapshot, against a scan by hand.
+//! Indexes never change an answer: random events, queries and definitions, while indexes are built, dropped,
+//! crashed and built anew after a snapshot, against a scan by hand.
 
 use std::num::NonZeroU64;
 

@@ -30,7 +30,7 @@ fn holder(number: u64) -> Holder {
 
 #[derive(Clone, Debug)]
 pub enum Step {
-    /// The next leader, whose clock is ahead by so much.
+    /// The next leader, whose clock is ahead by this much.
     Failover {
         ahead_ms: u64,
     },
@@ -81,7 +81,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// A lease as the model sees it: expiry counts only time in which somebody led.
+/// A lease as the model sees it: expiry counts only time in which there was a leader.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Known {
     holder: Holder,
@@ -255,7 +255,7 @@ impl Run {
         let Outcome::AppendBatch(outcomes) = outcome else { panic!("{outcome:?}") };
         let written = matches!(outcomes[0], AppendOutcome::Written(_));
         assert!(written || outcomes[0] == AppendOutcome::Rejected(AppendRejection::LeaseLost));
-        // The epoch alone says who may write: nobody knows another one's.
+        // The epoch alone says who may write: no holder knows another's epoch.
         let epoch = self.fence(name, number).epoch;
         let expected = self.model.get(&name).is_some_and(|known| id(known.epoch) == epoch);
         assert_eq!(written, expected);
@@ -318,7 +318,7 @@ fn a_leader_whose_clock_is_ahead_ends_no_lease_early() {
     let mut replica = Replica::new();
     assert!(is_granted(&acquire(&mut replica, 1_000, 1, LeaseName::duty("d"), 1)));
     replica.term = 2;
-    // Ten minutes ahead: the first stamp counts as no time at all, the ones behind it do.
+    // Ten minutes ahead: the first stamp counts as no time at all, the ones after it do.
     let ten_minutes = 600_000;
     replica.apply(&Command::Tick(Tick { time_ms: 1_500 + ten_minutes }));
     let outcome = acquire(&mut replica, 2_499 + ten_minutes, 2, LeaseName::duty("d"), 2);

@@ -36,7 +36,7 @@ pub enum Step {
     Append {
         ms: u64,
     },
-    /// Positions in one command: by whom, how many ids behind the last one, or ahead of it.
+    /// Positions in one command: the reader, and the distance in ids from the last event, in either direction.
     Commit {
         commits: Vec<(usize, i64)>,
     },

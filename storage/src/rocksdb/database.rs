@@ -37,7 +37,7 @@ use super::{
 /// Bytes that are in memory only.
 pub(super) const MEMTABLE_BYTES: &str = "rocksdb.cur-size-all-mem-tables";
 
-/// Bytes on the disk that count.
+/// Bytes of the live table files.
 const TABLE_FILE_BYTES: &str = "rocksdb.total-sst-files-size";
 
 /// While compactions pause, nothing joins flushed files, and each one slows reads down. So they have at least this size.
@@ -249,7 +249,7 @@ fn remove_links(dir: &Path) -> Result<()> {
     }
 }
 
-/// Opens the database in `dir`, and mends what a power cut tore if it does not open otherwise.
+/// Opens the database in `dir`. If that fails, repairs a manifest that a power cut tore and tries again.
 fn open_mended(dir: &Path, open: impl Fn() -> Result<DB>) -> Result<DB> {
     loop {
         match open() {

@@ -1,8 +1,9 @@
 //! The column families of a database: events have one of their own.
 //!
-//! Events come in the order of their keys and hardly ever go. Flushed files with nothing else in them do not overlap, and compactions
-//! only move them to the level below. Files with rows of all tables do, and each compaction would write all events in them
-//! again. What depends on each other across families is safe because both are flushed as one.
+//! Events arrive in key order and are rarely removed. So flushed files that hold only events do not overlap, and
+//! compactions just move them down a level. Files with rows of all tables overlap, and each compaction would
+//! rewrite the events in them. Rows may depend on rows of the other family, because both families are flushed
+//! atomically.
 
 use std::path::Path;
 
@@ -18,13 +19,13 @@ use crate::{
     tables,
 };
 
-/// Whether a build wrote the database in `dir` that kept events beside all other rows.
+/// Whether the database in `dir` is from an older build that had no column family for events.
 pub(super) fn are_missing(dir: &Path) -> bool {
     let present = DB::list_cf(&Options::default(), dir);
     present.is_ok_and(|names| !names.iter().any(|name| name == Family::Events.name()))
 }
 
-/// What a row belongs to.
+/// The column family of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Family {
     /// The events of all boundaries.
@@ -33,7 +34,7 @@ pub(super) enum Family {
     Others,
 }
 
-/// Behind the key of the last event that there can be.
+/// The first tag after all event keys.
 const EVENTS_END: u8 = tables::EVENTS + 1;
 
 impl Family {
@@ -104,8 +105,9 @@ const COMPRESSION_OF_EVENTS: [DBCompressionType; 7] = [DBCompressionType::Lz4; 7
 /// comes between them would overlap with it. So there may be 256 files more than necessary for each level, and no more.
 const PARTITIONS: &str = "sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=2}";
 
-/// Seconds for which a file on the last level is left as it is: always. RocksDB would otherwise write each that was moved there again as
-/// soon as somebody stops reading an older state, to leave out what nobody sees any more. In files of events that is next to nothing.
+/// Delay in seconds before RocksDB rewrites a file on the last level: practically infinite. Otherwise it rewrites
+/// each moved file as soon as a reader closes an older view, to drop rows that no view shows. Files of events have
+/// almost no such rows.
 const NEVER_WRITTEN_AGAIN: &str = "bottommost_file_compaction_delay=4294967295";
 
 /// One wrong answer in a hundred.
@@ -114,21 +116,22 @@ const FILTER_BITS_PER_KEY: f64 = 10.0;
 /// Part of the memtable that its filter takes: at least 20 bits for each row of 300 bytes.
 const MEMTABLE_FILTER_RATIO: f64 = 0.01;
 
-/// So many flushed files are compacted together. Those with rows of many tables all overlap, so that every such compaction writes the
-/// whole level below again: half as many of them take a tenth less processor time for a save. Small files of events are joined before
-/// they are moved, again and again with each that is flushed, so that it is better to wait for some. Reads look into more files.
+/// Number of flushed files that are compacted together. Files with rows of many tables all overlap, so each such
+/// compaction rewrites the whole level below: eight files instead of four save a tenth of the processor time per
+/// save. Small files of events are merged again after each flush until they are moved, so waiting helps there too.
+/// The price is that reads search more files.
 pub(super) const FLUSHED_FILES: i32 = 8;
 
-/// A file in which so many of so many neighbouring rows are deletion markers is soon compacted: whoever reads there passes
-/// all of them each time.
+/// A file is compacted soon if this many of `MARKERS_AMONG` neighbouring rows are deletion markers, because every
+/// scan there has to skip them all.
 const MARKERS_MAX: usize = 4_096;
 const MARKERS_AMONG: usize = 8_192;
 
 /// The same for a whole file. Removing idempotency keys as fast as others are added makes fewer.
 const MARKERS_RATIO: f64 = 0.5;
 
-/// Files are handed to the disk in pieces of this size while they are written. All at once, they would stand before the next
-/// sync of the log, and hold up every save for as long as they take.
+/// Files go to the disk in pieces of this size while they are written. A whole file at once would delay the next
+/// sync of the log, and with it every save.
 const BYTES_PER_SYNC: u64 = 512 << 10;
 
 /// Sizes of RocksDB's own text log: it is for people, and must not fill the disk.
@@ -248,7 +251,7 @@ fn tune_family(options: &mut Options, chosen: &EngineOptions, table: &BlockBased
     options.add_compact_on_deletion_collector_factory(MARKERS_AMONG, MARKERS_MAX, MARKERS_RATIO);
 }
 
-/// Nobody looks for events that are not there, so they have no filters.
+/// Reads ask only for events that exist, so events need no Bloom filters.
 fn events_options(chosen: &EngineOptions, cache: &Cache) -> Options {
     // Blocks keep the default of 4 KiB, because a read of one event decompresses its whole block. Blocks of
     // 16 KiB, or a faster and weaker compression, save only 2 % of the processor time of a save of 64 events.
@@ -269,7 +272,8 @@ fn others_options(chosen: &EngineOptions, cache: &Cache) -> Options {
     table.set_bloom_filter(FILTER_BITS_PER_KEY, false);
     let mut options = Options::default();
     tune_family(&mut options, chosen, &table);
-    // The memtable's filter costs every row that is in it about as much as its place there, so it has only those.
+    // Adding a row to the memtable's filter costs about as much as inserting it, so the filter holds only those
+    // keys.
     options.set_prefix_extractor(SliceTransform::create(
         "keys-looked-for-in-vain",
         |key| key,

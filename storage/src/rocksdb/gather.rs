@@ -1,7 +1,7 @@
-//! Databases from before events had a family of their own: theirs are moved there when the database is opened.
+//! Upgrades an older database when it is opened: moves its events into their own column family.
 //!
-//! Each event is always in one of both families, whatever interrupts the move. A file says that it has begun, so that the next
-//! opening goes on with it, and any other one has nothing to look for.
+//! Each event is always in one of the two families, even if the move is interrupted. A marker file exists during
+//! the move, so that the next open continues it and other opens need not search.
 
 use std::{fs, path::Path, time::Instant};
 
@@ -23,7 +23,7 @@ pub(super) const MOVING: &str = "events-are-moving";
 /// Bytes that are moved together.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// Bytes that are moved before the place of those that are gone can be used again: whoever reads keeps it.
+/// Bytes that one round moves. Their old space is freed only after the round, because its iterator pins it.
 const ROUND_BYTES: usize = 256 << 20;
 
 /// Where the events lie among the other rows.
@@ -66,7 +66,7 @@ fn move_all(db: &DB, dir: &Path) -> Result<()> {
     wait.set_wait(true);
     db.flush_cfs_opt(&Family::ALL.map(|family| family.handle(db)), &wait)
         .map_err(|error| fault("flush", dir, error))?;
-    // Frees the place that they had.
+    // Frees their old space.
     db.compact_range_cf(Family::Others.handle(db), Some(EVENTS), Some(EVENTS_END));
     fs::remove_file(dir.join(MOVING)).map_err(|error| Error::io("remove from", dir, error))?;
     directory::sync(dir)?;

@@ -1,4 +1,4 @@
-//! What the thread of a database on disk does: it looks for background errors, paces compactions and reclaims space.
+//! The background thread of a database on disk: checks for background errors, paces compactions and reclaims space.
 
 use std::{
     sync::Arc,
@@ -15,7 +15,7 @@ use crate::{error::Result, space, worker::Worker};
 
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// Reclaiming reads all removed rows, so it rests so many times as long as it has worked, up to a limit.
+/// Reclaiming reads all removed rows, so it then pauses for this multiple of its working time, up to a limit.
 const REST_FACTOR: u32 = 10;
 const REST_MAX: Duration = Duration::from_secs(10);
 

@@ -1,10 +1,10 @@
-//! What a power cut can do to the files that say what a RocksDB database consists of: MANIFEST has notes of its files, and CURRENT
-//! the name of the MANIFEST that counts.
+//! Repairs MANIFEST and CURRENT after a power cut. A MANIFEST lists the files of a RocksDB database, and CURRENT
+//! names the valid MANIFEST.
 //!
-//! RocksDB appends to a MANIFEST and syncs. If power fails in between, the file can be as long as it was to become and have zeros in
-//! place of what was to be written, because file systems keep lengths and contents apart. And when a new MANIFEST has taken over, the
-//! name in CURRENT can be durable before the file is. RocksDB takes both for damage and refuses the whole database, although nothing
-//! counts that was not synced: here it is put back to what it was before.
+//! RocksDB appends to a MANIFEST and then syncs it. If power fails in between, the file can have its new length but
+//! zeros in place of the new content, because file systems store lengths and contents separately. Also, the name of
+//! a new MANIFEST can be durable in CURRENT before the file is. RocksDB treats both as damage and refuses the
+//! database, although only unsynced changes are lost. This module restores the state before them.
 //!
 //! The format is that of RocksDB's logs:
 //! <https://github.com/facebook/rocksdb/wiki/Write-Ahead-Log-File-Format>.
@@ -46,7 +46,7 @@ const REPLACEMENT: &str = "000000.dbtmp";
 
 /// What a power cut left half done.
 pub(super) enum TornManifest {
-    /// This MANIFEST counts, and has a torn write behind this content.
+    /// The valid MANIFEST has a torn write after this content.
     Write { manifest: String, whole: Vec<u8> },
     /// The MANIFEST that CURRENT names was lost. This is the one before.
     Name { previous: String },
@@ -69,7 +69,8 @@ impl TornManifest {
         }
     }
 
-    /// Puts it back to what it was before. The file is replaced, not changed, so that other links to it keep what it had.
+    /// Restores the earlier state. It replaces the file instead of changing it, so other hard links keep their
+    /// content.
     pub(super) fn mend(self, dir: &Path) -> Result<()> {
         let (file, content) = match self {
             Self::Write { manifest, whole } => {
@@ -106,8 +107,8 @@ fn newest(dir: &Path) -> Result<Option<String>> {
     Ok(numbered.max().map(|(_, name)| name))
 }
 
-/// The length of a log up to the last whole record before a torn write at its end. Where more follows than is synced at once, the
-/// log is damaged instead, and cutting it there would lose what counts.
+/// The length of a log up to the last whole record before a torn write at its end. Where more follows than is
+/// synced at once, the log is damaged instead, and cutting it there would lose synced records.
 fn whole_length(log: &[u8]) -> Option<usize> {
     let (mut whole, mut at) = (0, 0);
     while at < log.len() {
@@ -164,7 +165,7 @@ fn part(block: &[u8]) -> Option<(usize, u8)> {
     (masked == checksum).then_some((HEADER_BYTES + length, header[6]))
 }
 
-/// Whether a sector has zeros only in what was written behind `from`.
+/// Whether a sector has zeros only in what was written after `from`.
 fn is_torn(log: &[u8], from: usize) -> bool {
     let written = &log[from..];
     let (first, rest) = written.split_at(written.len().min(SECTOR_BYTES - from % SECTOR_BYTES));

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::error::{Error, Result};
 
-/// Compactions leave so much free, besides room for the memtables.
+/// Compactions leave this many bytes free, besides room for the memtables.
 pub(super) const RESERVE_BYTES: u64 = 32 << 20;
 
 /// Compactions are small where the largest one would leave less.

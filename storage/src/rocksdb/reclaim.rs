@@ -1,4 +1,4 @@
-//! Compacts away what was removed from the front of a boundary's rows, or all of them.
+//! Compacts a boundary's key range after its oldest rows, or all of them, were removed.
 //!
 //! RocksDB frees removed rows only when a compaction happens to pass them, which may be never where nothing is written.
 
@@ -23,13 +23,13 @@ use crate::{error::Result, tables};
 /// The tag of a table, and the boundary or the index.
 type Prefix = [u8; 9];
 
-/// A removal counts as finished after so long.
+/// A removal counts as finished after this time without a further delete.
 const QUIET: Duration = Duration::from_secs(1);
 
-/// Less is left to ordinary compactions.
+/// Smaller gaps are left to ordinary compactions.
 const WORTHWHILE_BYTES: u64 = 1 << 20;
 
-/// On a disk with ample room, at most so many bytes are written again for each one that is freed.
+/// On a disk with ample room, a compaction rewrites at most this many bytes per freed byte.
 const REWRITTEN_MAX: u64 = 10;
 
 /// Where rows were removed, with the time and the sequence number of the last removal.

@@ -46,7 +46,7 @@ impl RocksDbSnapshot {
         direction: Direction,
         mut options: ReadOptions,
     ) -> Cursor<'_> {
-        // Filters are for single rows: they say nothing about what comes behind a place.
+        // Filters are for single rows: they say nothing about what comes after a place.
         options.set_total_order_seek(true);
         if let Some(lower) = &range.lower {
             options.set_iterate_lower_bound(lower.as_ref());
@@ -140,7 +140,7 @@ impl Snapshot for RocksDbSnapshot {
 struct OwnedRows<'a, P> {
     snapshot: &'a RocksDbSnapshot,
     direction: Direction,
-    /// What comes behind the cursor.
+    /// The parts of the range after the cursor's part.
     parts: P,
     cursor: Option<Cursor<'a>>,
 }

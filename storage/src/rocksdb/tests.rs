@@ -258,7 +258,7 @@ fn a_manifest_that_a_power_cut_tore_is_mended() {
     let name = fs::read_to_string(path.join(MARKER)).expect("readable").trim_end().to_owned();
     let mut before = fs::read(path.join(&name)).expect("readable").len();
     let mut lost = 0;
-    // So few that nothing is compacted meanwhile.
+    // Few enough that no compaction starts meanwhile.
     for number in 0..6 {
         // With events, two files are noted as one change.
         let with_events = |number: &u32| number % 2 == 1;
@@ -287,7 +287,7 @@ fn a_manifest_that_a_power_cut_tore_is_mended() {
     assert!(lost > 40, "{lost}");
 }
 
-/// What was synced behind a lost sector shows that no power cut tore it: cutting there would lose files that count.
+/// What was synced after a lost sector shows that no power cut tore it: cutting there would lose files that count.
 #[test]
 fn a_manifest_with_a_hole_is_damaged() {
     for with_events in [|_| false, |_| true, |number| number % 2 == 0, |number| number % 2 == 1] {

@@ -1,4 +1,4 @@
-//! Takes the WAL into the database file, and keeps it short.
+//! Copies SQLite's WAL into the database file and keeps the WAL short.
 //!
 //! SQLite begins the WAL anew only at a moment at which no reader uses it. Readers that overlap leave no such moment
 //! (<https://sqlite.org/wal.html#avoiding_excessively_large_wal_files>), so commits wait for one when the WAL is long.
@@ -22,14 +22,15 @@ pub(super) const WAL_BYTES_WANTED: u64 = 2 << 20;
 /// Size of the WAL above which commits wait until it is empty: bounds the disk use and the recovery time.
 pub(super) const WAL_BYTES_MAX: u64 = 64 << 20;
 
-/// So few pages may be left for the last step, during which commits wait.
+/// At most this many pages may remain for the last step, during which commits wait.
 const LEFT_PAGES_MAX: i64 = 64;
 
-/// Commits wait so long for readers; twice as long after each wait in vain, but less than leases and requests last.
+/// How long commits wait for readers at first. The time doubles after each unsuccessful wait, but stays shorter
+/// than leases and requests last.
 const PATIENCE_MIN: Duration = Duration::from_secs(1);
 const PATIENCE_MAX: Duration = Duration::from_secs(5);
 
-/// Commits wait so long where nothing is urgent.
+/// How long commits wait for readers when the urgency is low.
 const PATIENCE_BRIEF: Duration = Duration::from_millis(50);
 
 const POLL: Duration = Duration::from_millis(5);
@@ -81,7 +82,7 @@ impl Checkpointer {
         }
     }
 
-    /// Takes as much of the WAL into the file as readers allow; waits for nobody.
+    /// Copies as much of the WAL into the file as readers allow, without waiting.
     pub(super) fn step(&self) -> Result<Progress> {
         self.run("PRAGMA wal_checkpoint(PASSIVE)")
     }

@@ -23,7 +23,7 @@ use super::{
     fault, row,
 };
 
-/// A WAL that begins anew keeps so much of its file: writing over a file is cheaper than extending it.
+/// A restarted WAL keeps this many bytes of its file: overwriting a file is cheaper than extending it.
 const WAL_BYTES_KEPT: i64 = 32 << 20;
 
 /// The kv table is the keyspace. The flush table has one row, which every flush changes.
@@ -112,8 +112,8 @@ pub(super) fn reader(file: &Path, cache_bytes: usize) -> Result<Connection> {
     open(file, OpenFlags::SQLITE_OPEN_READ_ONLY, cache_bytes / 8)
 }
 
-/// Opens a connection to a file that nobody changes while it is open. SQLite makes no other file beside it then, and does
-/// not look for a WAL.
+/// Opens a connection to a file that does not change while it is open. SQLite makes no other file beside it then,
+/// and does not look for a WAL.
 pub(super) fn immutable(file: &Path, cache_bytes: usize) -> Result<Connection> {
     let mut uri = String::from("file:");
     for byte in file.as_os_str().as_encoded_bytes() {

@@ -44,10 +44,10 @@ const LOAD_BATCH_BYTES: usize = 4 << 20;
 /// Opening checks the structure of a database up to this size, which takes some tens of milliseconds.
 const CHECKED_BYTES_MAX: u64 = 32 << 20;
 
-/// The thread looks for space to give back so often.
+/// Time between two checks for space to give back.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// While it does, commits may wait for readers: at most one part of the time for so many in which they do not.
+/// Giving space back may make commits wait for readers. The thread then pauses for this multiple of that wait.
 const REST_FACTOR: u32 = 10;
 
 /// On a disk with less free space, free pages are worth a long wait for readers.
@@ -124,7 +124,7 @@ impl Shared {
         if progress.is_empty {
             self.wal_bytes.store(0, Relaxed);
         }
-        // After a wait in vain, commits get on for a while.
+        // After an unsuccessful wait, commits run freely for a while.
         self.drain_at_bytes
             .store(WAL_BYTES_MAX.max(self.wal_bytes.load(Relaxed) + WAL_BYTES_MAX / 2), Relaxed);
         Ok(progress.is_complete)

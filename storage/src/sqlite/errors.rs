@@ -1,4 +1,4 @@
-//! Sorts SQLite's errors into ours.
+//! Converts SQLite's errors into this crate's.
 //!
 //! The binding does not pass on the operating system's error. It is still in `errno` when SQLite returns, so these functions
 //! must see an error before the thread makes another system call.
@@ -10,7 +10,7 @@ use rustix::io::Errno;
 
 use crate::error::{Damage, Error, Source};
 
-/// An operation that a signal interrupts is repeated at most so often.
+/// Maximum number of retries of an operation that signals interrupt.
 const REPEATS_MAX: usize = 16;
 
 pub(super) fn fault(action: &'static str, path: &Path, error: rusqlite::Error) -> Error {

@@ -18,7 +18,7 @@ use rustix::{
 
 use crate::error::{Damage, Error, Result};
 
-/// Less is left for SQLite to use again.
+/// Less free space than this stays in the file for SQLite to reuse.
 const WORTHWHILE_BYTES: u64 = 2 << 20;
 
 /// Flushes and checkpoints wait while holes are made.
@@ -32,7 +32,7 @@ pub(super) struct FreePages {
     file: File,
     path: PathBuf,
     page_bytes: u64,
-    /// So many pages at the end of the list were given back.
+    /// Number of pages at the end of the list that were given back.
     returned: u64,
     can_make_holes: bool,
 }

@@ -18,7 +18,7 @@ use crate::{
 
 use super::{FILE, connection, snapshot::pages, wal};
 
-/// One read transaction on a database that nobody writes to.
+/// One read transaction on a database without a writer.
 pub(super) struct Inspection {
     connection: ReentrantMutex<Connection>,
     file: PathBuf,

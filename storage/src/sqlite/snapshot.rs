@@ -21,9 +21,10 @@ use super::{Budget, connection, database::Shared};
 
 /// Idle connections that are kept: each has a page cache of its own.
 const IDLE_MAX: usize = 8;
-/// If no view has begun for so long, one more begins beyond the budget: its reader may hold the others.
+/// If no view has opened for this time, one more opens beyond the budget: the waiting reader may itself hold the
+/// others.
 const STALL: Duration = Duration::from_millis(500);
-/// A page of an iterator ends behind this many rows or bytes, whichever comes first.
+/// A page of an iterator ends after this many rows or bytes, whichever comes first.
 const PAGE_ROWS: usize = 256;
 const PAGE_BYTES: usize = 1 << 20;
 
@@ -185,7 +186,7 @@ pub(super) fn pages<'a>(
 /// Iterates page by page, so that it holds the connection only while it fills a page.
 struct Pages<'a> {
     snapshot: &'a dyn Snapshot,
-    /// What lies behind the page; `None` if nothing does.
+    /// The range after the page; `None` if no rows remain.
     rest: Option<KeyRange>,
     direction: Direction,
     page: VecDeque<(Bytes, Bytes)>,

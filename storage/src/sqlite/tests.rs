@@ -249,7 +249,7 @@ fn looking_at_what_a_crash_left_finds_the_newest_commits_and_changes_no_data() {
     let mut batch = Batch::new();
     batch.put("k", "in the WAL");
     db.commit(batch, Durability::Buffered).expect("committed");
-    // As after a crash of the process: the files are there, and nobody has closed them.
+    // As after a crash of the process: the files are there and were never closed.
     fs::create_dir(&crashed).expect("created");
     let data = || {
         [FILE.to_owned(), format!("{FILE}-wal")].map(|name| fs::read(crashed.join(name)).expect("readable"))

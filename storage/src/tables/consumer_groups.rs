@@ -34,7 +34,7 @@ pub enum GroupRow {
     Place(GroupPlace),
 }
 
-/// Reads what the physical key of a row of the consumer groups says that it is about.
+/// Reads the kind of a consumer group's row from its physical key.
 pub fn parse_group_row(physical: &[u8]) -> Result<GroupRow> {
     let epoch = 8;
     let kind = match physical.split_at_checked(GROUP_KIND_END) {

@@ -32,8 +32,8 @@ pub fn parse_event_key(physical: &[u8]) -> Result<EventKey> {
     }
 }
 
-/// The physical key of the contexts of saves that one entry made in `boundary`, from the one on whose first event has the id
-/// `first`.
+/// The physical key of a row of write contexts. The row holds the contexts of one entry's saves in `boundary`,
+/// starting with the save whose first event has the id `first`.
 pub fn write_contexts_key(boundary: BoundaryHash, first: EventId) -> Bytes {
     prefixed(WRITE_CONTEXTS, &[boundary.0.to_be_bytes(), first.get().to_be_bytes()].concat())
 }

@@ -19,7 +19,7 @@ pub const IDEMPOTENCY_KEY_LENGTH: usize = 8 + KEY_HASH_LENGTH;
 pub struct IdempotencyKey {
     /// The boundary.
     pub boundary: BoundaryHash,
-    /// What the key that the client chose is remembered by: its hash, or itself if it begins with a time.
+    /// The hash of the client's key, or the key itself if it begins with a time.
     pub key_hash: [u8; KEY_HASH_LENGTH],
 }
 
@@ -58,8 +58,8 @@ pub fn put_idempotency_key(key: &IdempotencyKey, out: &mut BytesMut) {
     key.put(out);
 }
 
-/// Whether this is the key of an idempotency row that is looked for in the database whenever a client uses its key first. Keys
-/// that are UUIDs of version 7 are not: the state machine knows the newest of them.
+/// Whether this is an idempotency key that apply looks up in the database at its first use, and so usually does not
+/// find. UUIDs of version 7 need no lookup: the state machine keeps the recent ones in memory.
 pub fn is_usually_absent(physical: &[u8]) -> bool {
     physical.first() == Some(&IDEMPOTENCY)
         && physical.get(1 + 8..).is_some_and(|key_hash| !is_uuid_v7(key_hash))

@@ -59,7 +59,7 @@ pub fn expiry_removed_key() -> Bytes {
     metadata_key(EXPIRY_REMOVED)
 }
 
-/// The row that says how far lease time is behind the replicated clock.
+/// The row that says by how much lease time lags the replicated clock.
 pub fn lease_time_key() -> Bytes {
     metadata_key(LEASE_TIME)
 }

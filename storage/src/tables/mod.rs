@@ -31,7 +31,7 @@
 //! raft/membership        the effective membership                           yes
 //! clock                  u64, the replicated clock in ms                    yes
 //! expiry/removed         how much of one expiry row is removed already      yes
-//! lease/time             how far lease time is behind the clock             yes
+//! lease/time             by how much lease time lags the clock              yes
 //! members/last-id        u64, the largest node id ever given                yes
 //! members/feature-level  u64, the newest commands that every member knows   yes
 //! format                 u32, the format version, then the release          yes
@@ -40,12 +40,13 @@
 //!
 //! An expiry row's kind is 0 for an event (24-byte event key, empty value) and 1 for the idempotency rows of one
 //! entry of the log that expire together (first event id of the entry; the value is their keys, 24 bytes each:
-//! boundary hash, key hash). With kind 2 the wait of a conditional event ends, with kind 3 what became of one is
-//! forgotten (boundary hash, handle; empty value). Kinds come first, so that each is removed from its own front. The row `expiry/removed` holds expires-at, first event id and a u32: so many of that
-//! row's keys are gone.
+//! boundary hash, key hash). With kind 2 the wait of a conditional event ends, with kind 3 the result of one is
+//! forgotten (boundary hash, handle; empty value). Kinds come first, so that each is removed from its own front.
+//! The row `expiry/removed` holds expires-at, first event id and a u32: the number of that row's keys that are
+//! already removed.
 //!
 //! ```text
-//! 'f' kind                   behind it                                  value
+//! 'f' kind                   then                                       value
 //! 1 a conditional event      handle                                     ConditionalEventRow
 //! 2 one that is pending      bucket in which it comes due | handle      empty
 //! ```
@@ -53,7 +54,7 @@
 //! The handle of a conditional event is the event id that its save took for it.
 //!
 //! ```text
-//! 'g' kind                   behind it                                  value
+//! 'g' kind                   then                                       value
 //! 1 a group                  name                                       ConsumerGroupRow
 //! 2 its progress             epoch                                      GroupProgressRow
 //! 3 a settled range          epoch | bucket | event id, the last one    bucket | event id, the one before the first
@@ -150,8 +151,7 @@ pub const TABLES: [(u8, &str); 15] = [
     (EXPIRY, "expiry"),
 ];
 
-/// The tables whose rows are each of one boundary and begin with its hash, in key order; that of the boundary itself is
-/// none of them.
+/// The tables whose keys begin with a boundary's hash, in key order, except [`BOUNDARIES`] itself.
 pub const TABLES_OF_BOUNDARY: [u8; 9] = [
     COUNTERS,
     IDEMPOTENCY,
@@ -177,7 +177,7 @@ pub fn prefixed(tag: u8, own_key: &[u8]) -> Bytes {
     key.freeze()
 }
 
-/// The first physical key behind `physical`.
+/// The first physical key after `physical`.
 pub fn just_after(physical: &[u8]) -> Bytes {
     let mut next = BytesMut::with_capacity(physical.len() + 1);
     next.put_slice(physical);
@@ -185,7 +185,7 @@ pub fn just_after(physical: &[u8]) -> Bytes {
     next.freeze()
 }
 
-/// The physical key behind the table `tag`: an exclusive upper bound.
+/// The physical key after the table `tag`: an exclusive upper bound.
 pub fn table_end(tag: u8) -> Bytes {
     Bytes::copy_from_slice(&[tag + 1])
 }

@@ -35,7 +35,7 @@ pub fn schedule_range(after_ms: u64, until_ms: u64) -> KeyRange {
     KeyRange::new(after(after_ms), after(until_ms))
 }
 
-/// The first key of the schedule behind all rows of `boundary` that happen at `due_ms`.
+/// The first key of the schedule after all rows of `boundary` that happen at `due_ms`.
 pub fn schedule_after(due_ms: u64, boundary: BoundaryHash) -> Bytes {
     let range = prefix_range(&prefixed(SCHEDULE, &[due_ms.to_be_bytes(), boundary.0.to_be_bytes()].concat()));
     range.upper.expect("the tag is not 0xff")

@@ -1,10 +1,10 @@
-//! Changes of the members, on the leader.
+//! Carries out membership changes on the leader.
 //!
 //! A change is a loop of single steps: look at the membership, plan the next step towards what is wanted, take it only on
 //! that very membership. So a change can be repeated, also on the next leader, and goes on where it was interrupted.
 //!
-//! **Invariant**: a joint membership that a crash or an impatient caller left behind is ended by whoever leads next:
-//! openraft leaves it as it is.
+//! **Invariant**: if a crash or a cancelled call leaves a joint membership, the next leader ends it; openraft does
+//! not.
 
 mod plan;
 
@@ -43,7 +43,7 @@ const DUTY_INTERVAL: Duration = Duration::from_millis(200);
 /// A change that cannot be made at the moment is tried again after this long.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
-/// A member that lost its vote has ended its duties after this long, or nobody waits for that any more.
+/// The leader waits at most this long for a demoted member to end its duties.
 const GIVES_BACK_WITHIN: Duration = Duration::from_secs(1);
 
 /// A duty that takes longer has met a lost quorum; the next one looks anew.
@@ -57,7 +57,7 @@ pub(super) struct Members<RT: AsyncRuntime> {
     pub(super) own_address: Option<String>,
     pub(super) contacts: Arc<Contacts>,
     pub(super) stores: Stores,
-    /// Who has not answered for so long is silent.
+    /// A member that has not answered for this time counts as silent.
     pub(super) patience: Duration,
     /// One change at a time: a second one could end the joint membership of the first.
     pub(super) turn: Mutex<()>,
@@ -87,7 +87,7 @@ impl<RT: AsyncRuntime> Members<RT> {
         let mut changes = self.replica.lease_changes.subscribe();
         let given_back =
             async { while self.have_duties(leaving).await && changes.changed().await.is_ok() {} };
-        // Whoever does not answer gives nothing back.
+        // A member that does not answer releases no lease.
         let is_heard =
             |situation: &Situation| leaving.iter().any(|node_id| situation.heard.contains(node_id));
         if matches!(self.situation(), Ok(Some((_, situation))) if is_heard(&situation)) {
@@ -128,8 +128,8 @@ impl<RT: AsyncRuntime> Members<RT> {
         tokio::time::timeout_at(deadline, transferring).await.unwrap_or(timed_out)
     }
 
-    /// What `plan` makes of a committed membership, and the log id of that. A leader that has just begun has not heard
-    /// everybody yet, so members get some time to answer.
+    /// Runs `plan` on a committed membership; returns the result and the membership's log id. A new leader has not
+    /// heard all members yet, so they get some time to answer.
     async fn planned<T>(
         &self,
         plan: impl Fn(&Situation) -> Result<T, ChangeError>,
@@ -240,7 +240,7 @@ impl<RT: AsyncRuntime> Members<RT> {
                 return Err(ChangeError::NotLeader { leader: forward.leader_id });
             }
             ClientWriteError::LogEntryDiscarded(_) => return Err(ChangeError::Unknown),
-            // Without an answer of a quorum just now; or somebody was faster.
+            // No quorum has answered recently, or another change came first.
             ClientWriteError::ForwardToLeader(_)
             | ClientWriteError::PreconditionFailed(_)
             | ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)) => {}

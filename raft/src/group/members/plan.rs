@@ -1,4 +1,4 @@
-//! Which single step brings the membership closer to what is wanted. Pure, so that every case can be tested.
+//! Plans the next single step of a membership change. Pure, so that every case can be tested.
 //!
 //! **Invariant**: a step never leaves the cluster without voters, nor with voters of which no majority answers.
 
@@ -69,8 +69,8 @@ impl Situation {
         }
     }
 
-    /// What the leader has to do by itself: end a joint membership that somebody left behind, note what has been `heard`
-    /// of members, and let a learner vote that has caught up.
+    /// The step that the leader takes unasked: end an unfinished joint membership, record what it has `heard` of
+    /// members, or promote a learner that has caught up.
     pub(super) fn duty(&self, known: impl Fn(NodeId, &Member) -> Option<Member>) -> Option<Step> {
         if let Some(step) = self.out_of_joint() {
             return Some(step);
@@ -90,7 +90,7 @@ impl Situation {
         Some(ChangeMembers::Batch(vec![set(*node_id, joined), ChangeMembers::AddVoterIds([*node_id].into())]))
     }
 
-    /// Checks that `node_id` can take leadership over: while it is handed over, nobody takes writes.
+    /// Checks that `node_id` can take leadership over: while it is handed over, no node takes writes.
     pub(super) fn check_successor(&self, node_id: NodeId) -> Result<(), ChangeError> {
         self.member(node_id)?;
         if !self.is_voter(node_id) {
@@ -121,7 +121,7 @@ impl Situation {
         match self.membership.get_node(&node_id) {
             None => Ok(Some(ChangeMembers::AddNodes([(node_id, member.clone())].into()))),
             Some(known) if member.store_id.is_empty() || known.store_id == member.store_id => Ok(None),
-            // The id was kept for a node whose store nobody knew yet.
+            // The id was reserved for a node whose store was not yet known.
             Some(known) if known.store_id.is_empty() && !self.is_voter(node_id) => {
                 Ok(Some(set(node_id, member.clone())))
             }

@@ -1,3 +1,5 @@
+//! Receiving snapshots when a sender falls silent or the disk is full.
+
 use std::path::Path;
 
 use tidemark_storage::{

@@ -146,7 +146,7 @@ impl Inode {
     fn lose_power(&mut self, random: &mut SmallRng) {
         let changes = std::mem::take(&mut self.pending);
         let survivors = Survivors::choose(random, changes.len());
-        // A length that is lost takes the data behind it with it, so in half of the cuts all lengths survive.
+        // A length that is lost takes the data after it with it, so in half of the cuts all lengths survive.
         let keeps_lengths = random.random_bool(0.5);
         for (position, change) in changes.iter().enumerate() {
             let keeps = keeps_lengths && matches!(change, Pending::Length(_));

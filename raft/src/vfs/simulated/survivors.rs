@@ -1,4 +1,4 @@
-//! What is left of a series of changes that were not synced when the power went.
+//! Chooses which unsynced changes survive a power cut.
 
 use rand::{RngExt, rngs::SmallRng};
 
@@ -17,7 +17,7 @@ pub enum Survivors {
 }
 
 impl Survivors {
-    /// Chooses a pattern for so many changes.
+    /// Chooses a pattern for the given number of changes.
     pub fn choose(random: &mut SmallRng, changes: usize) -> Self {
         let at = random.random_range(0..=changes);
         match random.random_range(0..8) {

@@ -1,5 +1,5 @@
-//! Applies what a leader knows about parts of boundaries: nothing is left to deliver there. That no event waits there for
-//! another delivery is checked, for it would never come.
+//! Applies the leader's report that a range of a boundary has nothing left to deliver. Checks that no retry waits
+//! in the range, because it would never be delivered.
 
 use tidemark_storage::{EventId, Position};
 
@@ -12,7 +12,7 @@ use crate::{
     state::State,
 };
 
-/// Settled ranges that one command joins: a few milliseconds, for which everybody waits.
+/// Settled ranges that one command joins: a few milliseconds, during which later commands wait.
 const RANGES_MAX: usize = 512;
 
 pub(crate) fn apply(

@@ -1,4 +1,5 @@
-//! Applies the creation of a consumer group: it has a place in its boundary from here on, whoever consumes.
+//! Applies the creation of a consumer group, which from then on has a position in its boundary, with or without
+//! consumers.
 
 use tidemark_storage::Position;
 

@@ -14,7 +14,7 @@ use crate::{
     state::State,
 };
 
-/// Rows that one step removes: a few milliseconds, for which everybody waits.
+/// Rows that one step removes: a few milliseconds, during which later commands wait.
 const ROWS_MAX: usize = 512;
 
 pub(crate) fn apply(

@@ -16,7 +16,7 @@ use crate::{
     stored_event::Event,
 };
 
-/// Events that one step removes: a few milliseconds, for which everybody waits.
+/// Events that one step removes: a few milliseconds, during which later commands wait.
 const EVENTS_MAX: usize = 512;
 
 /// Bytes of events that one step reads before it removes them.

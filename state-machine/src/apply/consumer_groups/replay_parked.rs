@@ -10,7 +10,7 @@ use crate::{
     state::State,
 };
 
-/// Events that one command replays: a few milliseconds, for which everybody waits.
+/// Events that one command replays: a few milliseconds, during which later commands wait.
 const EVENTS_MAX: usize = 256;
 
 pub(crate) fn apply(
@@ -28,7 +28,7 @@ pub(crate) fn apply(
     let (events, next) = places.parked(range.first, range.last, EVENTS_MAX.min(room as usize))?;
     for position in &events {
         places.purge(*position);
-        // One that has expired is delivered to nobody.
+        // An expired event is not delivered.
         if places.has_event(*position)? {
             places.unsettle(*position)?;
             places.put_retry(&Retry { position: *position, attempts: 0, not_before_ms: now_ms })?;

@@ -1,5 +1,5 @@
-//! Applies what became of deliveries: each by itself, so that one that is refused holds up no other. Attempts are counted
-//! here, so nobody forgets them.
+//! Applies acks, nacks and parks one by one, so that a refused one blocks no other. Attempts are counted here, so
+//! the count survives a failover.
 
 use tidemark_storage::{EventId, Position};
 

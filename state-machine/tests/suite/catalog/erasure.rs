@@ -1,4 +1,4 @@
-//! What is left of a boundary that was deleted: nothing. And of its neighbours: everything.
+//! Erasing a deleted boundary removes all of its rows and none of its neighbours'.
 
 use tidemark_state_machine::{
     AppendOutcome, ChangeScheduledOutcome, CheckedHistory, CreateGroupOutcome, CreateIndexOutcome,
@@ -37,7 +37,7 @@ fn keyed(life: &BoundaryLife, key: &str, label: &str) -> AppendRequest {
     }
 }
 
-/// Depends on nothing that anybody writes.
+/// Depends on a fact that no save changes.
 fn conditional(run: &Run, life: &BoundaryLife, number: u64) -> AppendRequest {
     let tag = Tag { key: "nothing".into(), operator: Operator::Eq, value: "x".into() };
     let query = Query { criteria: vec![Criterion { tags: vec![tag] }] };
@@ -357,7 +357,7 @@ fn entries_of_indexes_go_in_the_background() {
     assert_eq!(full.run.replica.index_entries().len(), 2 * own + 2 * full.run.catalog().len() + 1);
 }
 
-/// Each step of an erasure told them, and they looked through all boundaries each time, for which apply waited.
+/// Each step of an erasure woke the index backfill, which then went through all boundaries while apply waited.
 #[test]
 fn whoever_removes_entries_of_indexes_is_told_once_when_the_boundary_is_gone() {
     let mut full = Full::deactivated();
@@ -521,7 +521,7 @@ fn an_entry_may_fill_deactivate_and_erase() {
     let duty = run.duty();
     let orders = run.open(definition("orders"));
     run.assert_takes_events(&orders);
-    // Saves, end and erasure in one chunk: the counters of the chunk must not come back behind it.
+    // Saves, end and erasure in one chunk: the counters of the chunk must not come back after it.
     let to_event = |event: CatalogEvent| vec![event.to_event("label".into(), Bytes::new())];
     let end = run.admin_request(to_event(CatalogEvent::Deactivated(orders.clone())));
     let first_event_id = run.next_id();

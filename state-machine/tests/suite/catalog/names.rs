@@ -36,7 +36,7 @@ fn two_names_with_one_hash_never_get_in_each_others_way() {
     assert_eq!(read::boundary_by_name(&*run.replica.snapshot(), other).expect("readable"), None);
     run.assert_takes_events(&first);
     run.delete(&first, &duty);
-    // Whoever still knows the deleted one must not read the events of another.
+    // A client that still knows the deleted one must not read the events of another.
     assert_eq!(run.change(&changes[0]), collides);
     run.open(definition(taken));
 }

@@ -131,7 +131,7 @@ fn floors_and_deletions_go_in_bounded_steps() {
         (steps, left) = (steps + 1, now);
         match outcome {
             FloorOutcome::Advanced { more: true, floor } => assert!(floor < events[1_999]),
-            // The event at 2,000 begins right behind, and it is settled.
+            // The event at 2,000 begins right after, and it is settled.
             FloorOutcome::Advanced { more: false, floor } => break assert_eq!(floor, events[2_000]),
             other => panic!("{other:?}"),
         }
