@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The log stops waiting for a member that has its snapshot and makes no progress for this time.
-const PATIENCE: Duration = Duration::from_secs(60);
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Between two messages to a member that only receives a snapshot.
 const NEWS_INTERVAL: Duration = Duration::from_millis(100);
@@ -54,18 +54,18 @@ impl CatchUps {
                     if reached > *index {
                         (*index, *since) = (reached, Instant::now());
                     }
-                    reached < recent && since.elapsed() < PATIENCE
+                    reached < recent && since.elapsed() < STALL_TIMEOUT
                 }
             }
         });
     }
 
     /// A member that catches up and has not got all entries up to `upto`.
-    pub(crate) fn behind(&self, upto: u64) -> Option<NodeId> {
-        let is_behind = |place: &Place| match place {
+    pub(crate) fn lagging(&self, upto: u64) -> Option<NodeId> {
+        let lags = |place: &Place| match place {
             Place::Receives { index } | Place::Follows { index, .. } => *index < upto,
         };
-        self.places.lock().iter().find(|(_, place)| is_behind(place)).map(|(member, _)| *member)
+        self.places.lock().iter().find(|(_, place)| lags(place)).map(|(member, _)| *member)
     }
 
     /// Waits a moment if `member` is receiving a snapshot. openraft tells it of every commit meanwhile, each time on a new stream,
@@ -145,7 +145,7 @@ mod tests {
         matched: &BTreeMap<NodeId, Option<LogId>>,
     ) -> Option<NodeId> {
         catch_ups.follow(upto, matched);
-        catch_ups.behind(upto)
+        catch_ups.lagging(upto)
     }
 
     #[tokio::test(start_paused = true)]
@@ -154,13 +154,13 @@ mod tests {
         let transfer = catch_ups.begin(MEMBER, 100);
         assert_eq!(waits_for(&catch_ups, 200, &matched(0)), None, "it may be down");
         take(&transfer, 1).await;
-        tokio::time::sleep(10 * PATIENCE).await;
+        tokio::time::sleep(10 * STALL_TIMEOUT).await;
         assert_eq!(waits_for(&catch_ups, 200, &matched(0)), Some(MEMBER), "a snapshot may take long");
         assert_eq!(waits_for(&catch_ups, 100, &matched(0)), None, "the snapshot has all of that");
         transfer.complete();
         for index in [100, 150, 199] {
             assert_eq!(waits_for(&catch_ups, 200, &matched(index)), Some(MEMBER));
-            tokio::time::sleep(PATIENCE * 2 / 3).await;
+            tokio::time::sleep(STALL_TIMEOUT * 2 / 3).await;
         }
         assert_eq!(waits_for(&catch_ups, 200, &matched(200)), None);
         assert_eq!(
@@ -177,10 +177,10 @@ mod tests {
         take(&transfer, 3).await;
         transfer.complete();
         catch_ups.follow(200, &matched(180));
-        assert_eq!(catch_ups.behind(150), None);
-        assert_eq!(catch_ups.behind(190), Some(MEMBER));
+        assert_eq!(catch_ups.lagging(150), None);
+        assert_eq!(catch_ups.lagging(190), Some(MEMBER));
         catch_ups.follow(210, &matched(210));
-        assert_eq!(catch_ups.behind(1_000), None, "it had everything when the log was short");
+        assert_eq!(catch_ups.lagging(1_000), None, "it had everything when the log was short");
     }
 
     #[tokio::test(start_paused = true)]
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_log_waits_for_nobody_who_does_not_come_further() {
+    async fn the_log_stops_waiting_for_a_member_without_progress() {
         let catch_ups = Arc::<CatchUps>::default();
         let failed = catch_ups.begin(MEMBER, 100);
         take(&failed, 3).await;
@@ -211,7 +211,7 @@ mod tests {
         take(&transfer, 3).await;
         transfer.complete();
         assert_eq!(waits_for(&catch_ups, 200, &matched(100)), Some(MEMBER));
-        tokio::time::sleep(PATIENCE).await;
+        tokio::time::sleep(STALL_TIMEOUT).await;
         assert_eq!(waits_for(&catch_ups, 200, &matched(100)), None);
 
         let removed = catch_ups.begin(MEMBER, 100);

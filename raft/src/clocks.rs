@@ -153,7 +153,7 @@ mod tests {
     fn a_majority_that_agrees_needs_no_other_voter() {
         assert!(clocks(&[(1, 10), (2, 500)], 3).agree(500));
         assert!(!clocks(&[(1, 10), (2, 600)], 3).agree(500), "the third one decides");
-        assert!(clocks(&[(1, 10), (2, 600), (3, 9_000)], 3).agree(500), "there is nobody else to ask");
+        assert!(clocks(&[(1, 10), (2, 600), (3, 9_000)], 3).agree(500), "all voters were heard");
         assert!(!clocks(&[(1, 10)], 3).agree(500));
     }
 

@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_is_on_its_way_to_another_cluster_belongs_to_nobody() {
+    fn a_directory_that_is_on_its_way_to_another_cluster_is_refused() {
         let (disk, dir) = (SimulatedDisk::new(1), Path::new("/data"));
         let vfs = disk.vfs();
         files::create_directory(&vfs, dir).unwrap();

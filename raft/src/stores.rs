@@ -121,7 +121,7 @@ mod tests {
         let stores = stores();
         assert_eq!(stores.check_caller(2, [2; 16]), Ok(()));
         assert_eq!(stores.check_caller(2, [9; 16]), Err(Foreign));
-        assert_eq!(stores.check_caller(3, [9; 16]), Ok(()), "nobody has heard yet what store it has");
+        assert_eq!(stores.check_caller(3, [9; 16]), Ok(()), "its store is not known yet");
         assert_eq!(stores.check_caller(4, [9; 16]), Ok(()), "a newer membership may have it");
     }
 

@@ -38,8 +38,8 @@ fn small_log(end: End) -> (BTreeMap<PathBuf, Vec<u8>>, Content) {
             Step::Vote { term: 2, committed: true },
             Step::Truncate { entries: 1 },
             Step::Append { term: 2, entries: 3, bytes: 201 },
-            Step::Commit { behind: 1 },
-            Step::Purge { behind: 3 },
+            Step::Commit { from_end: 1 },
+            Step::Purge { from_end: 3 },
             Step::Append { term: 2, entries: 5, bytes: 170 },
             Step::Append { term: 2, entries: 1, bytes: 33 },
         ];

@@ -261,7 +261,7 @@ fn a_failed_sync_is_final() {
 }
 
 #[test]
-fn everything_queued_behind_a_fault_is_told() {
+fn everything_queued_after_a_fault_is_told() {
     simulate(async {
         let disk = SimulatedDisk::new(1);
         let mut log = SegmentLog::open(simulated_options(&disk, 4096)).unwrap();

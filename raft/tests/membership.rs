@@ -214,7 +214,7 @@ async fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_joint_membership_that_a_crash_left_behind_is_ended_by_the_next_leader() {
+async fn a_joint_membership_that_a_crash_left_is_ended_by_the_next_leader() {
     let mut group = Group::start().await;
     group.until_leader().await;
     let members = group.raft(1).status().members;

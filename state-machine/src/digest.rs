@@ -99,8 +99,8 @@ pub fn digest(source: &(impl Read + ?Sized)) -> Result<StateDigest, Fault> {
     // Index entries can be most of a database, so they are passed over, not read and dropped.
     let index_entries = tables::table_range(tables::INDEX_ENTRIES);
     let before = KeyRange { lower: None, upper: index_entries.lower };
-    let behind = KeyRange { lower: index_entries.upper, upper: None };
-    for range in [before, behind] {
+    let after = KeyRange { lower: index_entries.upper, upper: None };
+    for range in [before, after] {
         source.scan(&range, Direction::Ascending, &mut |key, value| {
             digest.add(key, value);
             ControlFlow::Continue(())

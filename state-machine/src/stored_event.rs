@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn the_outline_is_what_decoding_the_event_gives() {
+    fn the_header_is_what_decoding_the_event_gives() {
         let with = from_sequencer();
         let without = StoredEvent { attributes: Vec::new(), expires_at_ms: Some(7), ..with.clone() };
         for stored in [with, without, StoredEvent::default()] {

@@ -88,8 +88,8 @@ pub(crate) fn find(
     boundary: BoundaryHash,
     first: Position,
 ) -> Result<Option<WriteContext>, Fault> {
-    let behind = tables::just_after(&tables::write_contexts_key(boundary, first.parts().1));
-    let range = KeyRange::new(tables::write_contexts_key(boundary, EventId::ZERO), behind);
+    let upper = tables::just_after(&tables::write_contexts_key(boundary, first.parts().1));
+    let range = KeyRange::new(tables::write_contexts_key(boundary, EventId::ZERO), upper);
     let wanted = tables::encode_position(first);
     let mut found = None;
     source.scan(&range, Direction::Descending, &mut |key, value| {

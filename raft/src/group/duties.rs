@@ -144,9 +144,9 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
 
     /// Whether the log has to stay as it is, for a member that would need another snapshot otherwise.
     async fn waits(&mut self, upto: u64) -> bool {
-        let behind = self.replica.catch_ups.behind(upto);
-        let waited_for = std::mem::replace(&mut self.waits_for, behind);
-        let Some(member) = behind else { return false };
+        let lagging = self.replica.catch_ups.lagging(upto);
+        let waited_for = std::mem::replace(&mut self.waits_for, lagging);
+        let Some(member) = lagging else { return false };
         if !self.has_room().await {
             tracing::warn!(
                 member,
@@ -156,7 +156,7 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
             self.replica.catch_ups.give_up();
             return false;
         }
-        if waited_for != behind {
+        if waited_for != lagging {
             tracing::info!(member, "keeping the log for a member that is catching up");
         }
         true

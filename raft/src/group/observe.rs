@@ -113,7 +113,7 @@ pub(super) fn count_elections<RT: AsyncRuntime>(
 
 /// Time between two checks for a fault. The metrics change with every entry, and callers that wait for entries get
 /// a fault of consensus anyway.
-const FAULT_LOOK: Duration = Duration::from_millis(20);
+const FAULT_POLL: Duration = Duration::from_millis(20);
 
 pub(super) fn watch_fault<RT: AsyncRuntime>(
     environment: &Environment,
@@ -137,7 +137,7 @@ pub(super) fn watch_fault<RT: AsyncRuntime>(
                 return;
             }
             let changed = async {
-                tokio::time::sleep(FAULT_LOOK).await;
+                tokio::time::sleep(FAULT_POLL).await;
                 metrics.changed().await
             };
             tokio::select! {

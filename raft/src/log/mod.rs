@@ -68,7 +68,7 @@ pub const APPEND_BODY_BYTES: u64 = 2 << 20;
 const QUEUE_BYTES_MAX: u64 = 64 << 20;
 
 /// Maximum size of one write batch, in bytes.
-const DRAIN_BYTES_MAX: u64 = 8 << 20;
+const BATCH_BYTES_MAX: u64 = 8 << 20;
 
 /// After this long without requests a mark is written.
 const MARK_AFTER_QUIET: Duration = Duration::from_millis(100);

@@ -430,7 +430,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_written_end_is_behind_the_last_byte_that_is_not_zero() {
+    fn the_written_end_is_after_the_last_byte_that_is_not_zero() {
         for length in [0, 1, 4095, 4096, 4097, 3 * 4096 + 5] {
             assert_eq!(written_end(&vec![0; length]), 0, "{length} zeros");
             for last in [0, 1, 4, 4095, 4096, 8191, 12_292].into_iter().filter(|last| *last < length) {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tidemark_state_machine::seeded;
 
 use super::{
-    Action, Clock, DRAIN_BYTES_MAX, Error,
+    Action, BATCH_BYTES_MAX, Clock, Error,
     files::{Active, Files},
     index::{IndexedSegment, Place},
     queue::Request,
@@ -116,7 +116,7 @@ impl LogWriter {
 
     /// Takes what is queued.
     pub(super) fn take(&mut self) -> Option<WriteBatch> {
-        let requests = self.shared.queue.take(DRAIN_BYTES_MAX);
+        let requests = self.shared.queue.take(BATCH_BYTES_MAX);
         let must_sync = |request: &Request| match request {
             Request::Append { .. } => !seeded!(CountsUnsynced),
             Request::Vote { .. } | Request::Purge { .. } | Request::Flush { .. } | Request::Close { .. } => {

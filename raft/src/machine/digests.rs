@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_digest_that_is_being_computed_is_waited_for_although_a_snapshot_came_behind_it() {
+    async fn a_digest_that_is_being_computed_is_waited_for_although_a_snapshot_came_after_it() {
         let digests = Digests::new(0);
         with(&digests, 1, None);
         digests.skip(20);

@@ -73,7 +73,7 @@ mod tests {
         let first = client.describe(DescribeRequest::default());
         tokio::time::timeout(Duration::from_millis(10), first).await.expect_err("it is given up");
         tokio::time::sleep(later).await;
-        let refused = client.describe(DescribeRequest::default()).await.expect_err("nobody listens");
+        let refused = client.describe(DescribeRequest::default()).await.expect_err("no server listens");
         tidemark_proto::with_causes(refused.message(), &refused)
     }
 

@@ -225,9 +225,9 @@ pub(crate) fn transfer_result<RT: AsyncRuntime>(
             expected: vote(changed.expected)?,
             actual: vote(changed.actual)?,
         }),
-        Answer::LogNotFlushed(behind) => Err(TransferLeaderError::LogNotFlushed {
-            expected: log_id(behind.expected),
-            actual: log_id(behind.actual),
+        Answer::LogNotFlushed(unflushed) => Err(TransferLeaderError::LogNotFlushed {
+            expected: log_id(unflushed.expected),
+            actual: log_id(unflushed.actual),
         }),
     })
 }

@@ -76,7 +76,7 @@ pub(crate) struct Receiver {
 const LAST_BLOCK: Duration = Duration::from_secs(2);
 
 /// Time between two checks whether it has arrived.
-const LAST_BLOCK_LOOK: Duration = Duration::from_millis(10);
+const LAST_BLOCK_POLL: Duration = Duration::from_millis(10);
 
 fn refused(why: impl Into<String>) -> PeerError {
     PeerError::Refused(why.into())
@@ -161,7 +161,7 @@ impl Receiver {
             let databases = Arc::clone(&self.databases);
             match environment.blocking(move || databases.create_fresh()).await {
                 Err(Error::Usage(Usage::InUse(_))) if Instant::now() < give_up => {
-                    tokio::time::sleep(LAST_BLOCK_LOOK).await;
+                    tokio::time::sleep(LAST_BLOCK_POLL).await;
                 }
                 created => return created.map_err(storage),
             }

@@ -27,8 +27,8 @@ impl Rows {
     pub(crate) fn new(view: Arc<dyn Snapshot>) -> Self {
         let index_entries = tables::table_range(tables::INDEX_ENTRIES);
         let before = KeyRange { lower: None, upper: index_entries.lower };
-        let behind = KeyRange { lower: index_entries.upper, upper: None };
-        Self { view, rest: [before, behind].into(), digest: DigestBuilder::new(), events: 0 }
+        let after = KeyRange { lower: index_entries.upper, upper: None };
+        Self { view, rest: [before, after].into(), digest: DigestBuilder::new(), events: 0 }
     }
 
     /// The rows of one boundary, and those that say which state they are of.

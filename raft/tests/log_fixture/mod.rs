@@ -289,13 +289,13 @@ impl Recorder {
                 let last = content.entries.get(&next.wrapping_sub(1)).map(|entry| entry.log_id);
                 truncate_after(&mut self.log, last.or(content.purged)).await
             }
-            Step::Commit { behind } => {
-                let Some(upto) = self.id_behind(behind) else { return Ok(()) };
+            Step::Commit { from_end } => {
+                let Some(upto) = self.id_from_end(from_end) else { return Ok(()) };
                 self.history.changes.push(Change::Committed(upto));
                 save_committed(&mut self.log, upto).await
             }
-            Step::Purge { behind } => {
-                let Some(upto) = self.id_behind(behind) else { return Ok(()) };
+            Step::Purge { from_end } => {
+                let Some(upto) = self.id_from_end(from_end) else { return Ok(()) };
                 self.history.changes.push(Change::Purge(upto));
                 purge(&mut self.log, upto).await
             }
@@ -339,10 +339,10 @@ impl Recorder {
     }
 
     /// The id of the entry at this distance from the end of the log, unless it was purged.
-    fn id_behind(&self, behind: u64) -> Option<LogId> {
+    fn id_from_end(&self, from_end: u64) -> Option<LogId> {
         let content = self.history.content_after(self.history.changes.len());
         let last = content.entries.keys().next_back()?;
-        let index = last.saturating_sub(behind);
+        let index = last.saturating_sub(from_end);
         let committed = content.committed.map_or(0, |committed| committed.index);
         content.entries.get(&index.max(committed)).map(|entry| entry.log_id)
     }
@@ -360,9 +360,9 @@ pub enum Step {
     /// Cuts off this many entries, as far as they are not committed.
     Truncate { entries: u64 },
     /// Commits all but this many entries.
-    Commit { behind: u64 },
+    Commit { from_end: u64 },
     /// Purges all but this many entries.
-    Purge { behind: u64 },
+    Purge { from_end: u64 },
     /// Purges beyond the end, as after the install of a snapshot.
     Install { term: u64, ahead: u64 },
     /// Waits for everything.

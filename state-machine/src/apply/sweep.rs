@@ -40,7 +40,7 @@ pub(super) fn apply(state: &mut State<'_>, sweep: &Sweep) -> Result<Outcome, Fau
 
 /// Removes schedule rows; gives how many.
 fn remove_happened(state: &mut State<'_>, now_ms: u64) -> Result<usize, Fault> {
-    let range = behind(happened_until(now_ms), &state.cache.swept.schedule);
+    let range = after_removed(happened_until(now_ms), &state.cache.swept.schedule);
     let rows = some_keys(&state.overlay, &range, ROWS_MAX)?;
     for row in &rows {
         let (_, key) = tables::parse_schedule_key(row)?;
@@ -60,7 +60,7 @@ fn remove_happened(state: &mut State<'_>, now_ms: u64) -> Result<usize, Fault> {
 /// Removes events; whether there may be more.
 fn remove_expired(state: &mut State<'_>, now_ms: u64, room: usize) -> Result<bool, Fault> {
     let until_ms = if seeded!(SweepsAhead) { now_ms + 1_000 } else { now_ms };
-    let range = behind(expired_until(until_ms), &state.cache.swept.expiry);
+    let range = after_removed(expired_until(until_ms), &state.cache.swept.expiry);
     let rows = some_keys(&state.overlay, &range, room)?;
     let mut bytes = 0;
     for row in &rows {
@@ -86,7 +86,7 @@ fn remove_expired(state: &mut State<'_>, now_ms: u64, room: usize) -> Result<boo
 
 /// Removes outcomes of conditional events; whether there may be more.
 fn remove_forgotten(state: &mut State<'_>, now_ms: u64) -> Result<bool, Fault> {
-    let range = behind(forgotten_until(now_ms), &state.cache.swept.outcomes);
+    let range = after_removed(forgotten_until(now_ms), &state.cache.swept.outcomes);
     let rows = some_keys(&state.overlay, &range, OUTCOMES_MAX)?;
     for row in &rows {
         let (_, Expiring::Outcome(key)) = tables::parse_expiry_key(row)? else {
@@ -108,7 +108,7 @@ fn keeps_rows(state: &mut State<'_>, boundary: BoundaryHash) -> Result<bool, Fau
 
 /// The part of `range` after the last removed key. No row is added before that key, and the engine need not skip
 /// the deletion markers there.
-fn behind(mut range: KeyRange, removed: &Bytes) -> KeyRange {
+fn after_removed(mut range: KeyRange, removed: &Bytes) -> KeyRange {
     range.lower = range.lower.max(Some(removed.clone()));
     range
 }

@@ -103,8 +103,8 @@ pub(crate) fn unlist(
 ) -> Result<(), Fault> {
     // The ids of an entry follow each other, so its list is the last one that begins no later than the save.
     let list_of = |first_event_id| List { expires_at_ms: expired_at_ms, first_event_id };
-    let behind = written_id.checked_add(1).unwrap_or(EventId::MAX);
-    let range = KeyRange::new(list_of(EventId::ZERO).key(), list_of(behind).key());
+    let next_id = written_id.checked_add(1).unwrap_or(EventId::MAX);
+    let range = KeyRange::new(list_of(EventId::ZERO).key(), list_of(next_id).key());
     let mut found = None;
     state.overlay.scan(&range, Direction::Descending, &mut |physical, value| {
         found = Some((Bytes::copy_from_slice(physical), Bytes::copy_from_slice(value)));

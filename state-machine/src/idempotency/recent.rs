@@ -27,7 +27,7 @@ const KEYS_MAX: usize = 16_384;
 
 /// Keys that are older than the clock by more than this are looked up in the store. The margin covers a save's
 /// travel time from the client.
-const BEHIND_MS: u64 = 1_000;
+const LAG_MS: u64 = 1_000;
 
 /// Clocks of clients may be ahead by this much.
 const AHEAD_MS: u64 = 3_600_000;
@@ -79,7 +79,7 @@ struct Span {
 impl Span {
     fn read(overlay: &Overlay<'_>, boundary: BoundaryHash, now_ms: u64) -> Result<Self, Fault> {
         let end_ms = now_ms.saturating_add(2 * AHEAD_MS);
-        let covers = first_at(now_ms.saturating_sub(BEHIND_MS))..first_at(end_ms);
+        let covers = first_at(now_ms.saturating_sub(LAG_MS))..first_at(end_ms);
         let mut span = Self { covers, keys: Vec::new(), renew_at_ms: now_ms.saturating_add(AHEAD_MS) };
         let physical = |number: KeyNumber| {
             tables::idempotency_key(&IdempotencyKey { boundary, key_hash: number.to_be_bytes() })

@@ -162,8 +162,8 @@ fn decode_number(bytes: &[u8], complement: u8) -> Option<(Value<'static>, &[u8])
     let (exponent, mut rest) = decode_exponent(bytes, complement)?;
     let mut digits = String::new();
     loop {
-        let (byte, behind) = rest.split_first()?;
-        rest = behind;
+        let (byte, remaining) = rest.split_first()?;
+        rest = remaining;
         let (pair, goes_on) = ((byte ^ complement) / 2, (byte ^ complement) % 2 == 1);
         if pair > 99 || (digits.is_empty() && pair < 10) {
             return None;

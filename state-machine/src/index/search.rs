@@ -348,11 +348,11 @@ impl List {
     /// bucket.
     fn read_around(&mut self, source: &(impl Read + ?Sized), from: Position) -> Result<(), Fault> {
         let last = Position { prepare_position: i64::MAX, ..from };
-        let Some(behind) = step(from, Direction::Ascending).filter(|behind| *behind <= last) else {
+        let Some(following) = step(from, Direction::Ascending).filter(|following| *following <= last) else {
             return Ok(());
         };
         let mut taken = Ok(());
-        source.scan(&self.range(behind, last), Direction::Ascending, &mut |physical_key, value| {
+        source.scan(&self.range(following, last), Direction::Ascending, &mut |physical_key, value| {
             taken = self.take(physical_key, value, from, Direction::Descending);
             ControlFlow::Break(())
         })?;

@@ -57,8 +57,8 @@ impl<'a> Decimal<'a> {
         } else {
             (integer, fraction, integer.len() as i128 - 1)
         };
-        let tail = without_zeros_behind(tail);
-        let head = if tail.is_empty() { without_zeros_behind(head) } else { head };
+        let tail = without_trailing_zeros(tail);
+        let head = if tail.is_empty() { without_trailing_zeros(head) } else { head };
         if head.is_empty() {
             return Self { negative: false, exponent: 0, head, tail };
         }
@@ -186,7 +186,7 @@ fn parse_exponent(text: &[u8]) -> Option<i128> {
     Some(if negative { -absolute } else { absolute })
 }
 
-fn without_zeros_behind(digits: &[u8]) -> &[u8] {
+fn without_trailing_zeros(digits: &[u8]) -> &[u8] {
     let zeros = digits.iter().rev().take_while(|digit| **digit == b'0').count();
     &digits[..digits.len() - zeros]
 }

@@ -68,8 +68,8 @@ impl Postings {
             let mut numbers = Vec::new();
             for hash in hashes_of_operand(&tag.value) {
                 if let Some(posted) = postings.get(&hash) {
-                    let behind = posted.partition_point(|number| *number < from);
-                    numbers.extend(posted.range(behind..));
+                    let start = posted.partition_point(|number| *number < from);
+                    numbers.extend(posted.range(start..));
                 }
             }
             numbers.sort_unstable();

@@ -315,8 +315,8 @@ fn a_boundary_lives_dies_and_lives_again() {
         assert_eq!(run.append(vec![fenced]), [lost]);
     }
 
-    let nobodys = Fence { epoch: EventId::ZERO, ..duty.clone() };
-    assert_eq!(run.erase(&first, &nobodys), EraseOutcome::LeaseLost);
+    let unknown = Fence { epoch: EventId::ZERO, ..duty.clone() };
+    assert_eq!(run.erase(&first, &unknown), EraseOutcome::LeaseLost);
     assert_eq!(run.boundary("orders").erasure, Some(Erasure::START), "without the lease nothing goes");
     run.erase_all(&first, &duty);
     assert_eq!(run.boundary("orders").erasure, Some(Erasure::Done));
@@ -372,8 +372,8 @@ fn in_every_state() -> Vec<(&'static str, Run, BoundaryLife)> {
     let mut add = |state, until: usize| {
         let mut run = Run::bootstrapped();
         let duty = run.duty();
-        let nobodys = life("orders", run.next_id());
-        let orders = if until == 0 { nobodys } else { run.create(definition("orders")) };
+        let unknown = life("orders", run.next_id());
+        let orders = if until == 0 { unknown } else { run.create(definition("orders")) };
         let events = [
             CatalogEvent::Activated(orders.clone()),
             CatalogEvent::Deactivated(orders.clone()),

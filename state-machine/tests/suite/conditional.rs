@@ -292,7 +292,7 @@ impl Run {
         let reference = &mut self.inner.reference;
         let bucket = Bucket::new(reference.clock_ms / reference.width_ms).expect("in range");
         let key = EventKey { boundary: BoundaryHash::of(NAME), bucket, event_id };
-        assert_eq!(position, key.position(), "it comes behind everything that has happened");
+        assert_eq!(position, key.position(), "it comes after everything that has happened");
         let mut event = Event::decode(key, known.event.stored.clone()).expect("encoded by a test");
         event.stored.expires_at_ms = known.event.ttl_ms.map(|ttl_ms| reference.clock_ms + ttl_ms.get());
         reference.events.push(event);
@@ -444,7 +444,7 @@ fn random_histories_have_events_of_every_fate() {
 }
 
 #[test]
-fn a_look_finds_so_many_events_at_most_and_leaves_long_searches_to_others() {
+fn a_search_finds_a_bounded_number_of_events_and_leaves_long_searches_to_others() {
     let mut run = Run::new(1);
     let query = |value: &str| {
         let tag = Tag { key: "n".into(), operator: Operator::Eq, value: value.into() };

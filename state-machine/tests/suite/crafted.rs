@@ -155,7 +155,7 @@ fn a_batch_that_was_not_committed_is_forgotten() {
 
 #[test]
 #[should_panic(expected = "a digest covers the state at its own entry")]
-fn nothing_is_applied_behind_a_digest_in_its_chunk() {
+fn nothing_is_applied_after_a_digest_in_its_chunk() {
     let replica = Replica::new();
     let mut machine = StateMachine::new();
     let mut chunk = machine.begin(&*replica.db).expect("readable");

@@ -62,7 +62,7 @@ pub enum Step {
 /// How the leader numbers a command.
 #[derive(Clone, Copy, Debug)]
 pub enum Ids {
-    Behind { gap: u64 },
+    After { gap: u64 },
     Stale { back: u64 },
 }
 
@@ -130,8 +130,8 @@ fn ahead() -> impl Strategy<Value = i64> {
 
 fn ids() -> impl Strategy<Value = Ids> {
     prop_oneof![
-        8 => Just(Ids::Behind { gap: 0 }),
-        2 => (1u64..9).prop_map(|gap| Ids::Behind { gap }),
+        8 => Just(Ids::After { gap: 0 }),
+        2 => (1u64..9).prop_map(|gap| Ids::After { gap }),
         1 => (0u64..4).prop_map(|back| Ids::Stale { back }),
     ]
 }
@@ -208,7 +208,7 @@ fn install_of(state: &Reference, step: &Step) -> Option<Install> {
     let Step::Install { name, width, retention, ahead_ms, gap } = step else { return None };
     Some(Install {
         time_ms: stamp(state, *ahead_ms),
-        event_id: first_id(state, Ids::Behind { gap: *gap }),
+        event_id: first_id(state, Ids::After { gap: *gap }),
         definition: BoundaryDefinition {
             name: NAMES[*name].into(),
             time_bucket_ms: WIDTHS_MS[*width],
@@ -262,7 +262,7 @@ fn change(
 
 fn first_id(state: &Reference, ids: Ids) -> EventId {
     let id = match ids {
-        Ids::Behind { gap } => state.last_id + 1 + gap,
+        Ids::After { gap } => state.last_id + 1 + gap,
         Ids::Stale { back } => state.last_id.saturating_sub(back),
     };
     EventId::new(id).expect("in range")

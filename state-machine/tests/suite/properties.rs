@@ -124,7 +124,7 @@ proptest! {
                         let woken = replica.last.woken.as_ref();
                         prop_assert!(woken.is_none_or(|woken| woken.contains(&boundary.hash())), "{}", position);
                         prop_assert!(position > newest_before, "{} came after {}", position, newest_before);
-                        prop_assert!(position > frontier_before, "{} is not behind {}", position, frontier_before);
+                        prop_assert!(position > frontier_before, "{} is not after {}", position, frontier_before);
                     }
                 }
             }

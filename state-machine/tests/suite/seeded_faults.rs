@@ -117,7 +117,7 @@ fn a_renewal_under_another_epoch_is_found() {
 }
 
 #[test]
-fn a_save_behind_no_fence_is_found() {
+fn a_save_whose_fence_is_not_checked_is_found() {
     caught_by_leases("no-fence");
 }
 
@@ -231,7 +231,7 @@ fn what_is_shown_before_its_time_is_found() {
 }
 
 #[test]
-fn what_is_shown_behind_its_time_is_found() {
+fn an_event_shown_after_its_expiry_is_found() {
     caught_by_reference("shows-expired");
 }
 
@@ -284,7 +284,7 @@ fn entry_with_taken_ids() -> Outcome {
 }
 
 #[test]
-fn ids_that_nobody_checks_are_given_twice() {
+fn unchecked_ids_are_given_twice() {
     assert!(matches!(entry_with_taken_ids(), Outcome::StaleBatch { .. }));
     let _planted = SeededFault::IdsUnchecked.plant();
     let Outcome::AppendBatch(outcomes) = entry_with_taken_ids() else { panic!("the batch was applied") };

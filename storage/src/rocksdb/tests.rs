@@ -303,9 +303,9 @@ fn a_manifest_with_a_hole_is_damaged() {
         }
         drop(db);
         let whole = files(&path);
-        for behind in &ends[..ends.len() - 2] {
+        for record_end in &ends[..ends.len() - 2] {
             let mut database = whole.clone();
-            let sector = behind.next_multiple_of(512);
+            let sector = record_end.next_multiple_of(512);
             database.get_mut(Path::new(&name)).expect("there")[sector..sector + 512].fill(0);
             restore(&path, &database);
             engine(Mode::Disk).inspect(&path).map(drop).expect_err("a sector is lost");

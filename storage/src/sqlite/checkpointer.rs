@@ -27,11 +27,11 @@ const LEFT_PAGES_MAX: i64 = 64;
 
 /// How long commits wait for readers at first. The time doubles after each unsuccessful wait, but stays shorter
 /// than leases and requests last.
-const PATIENCE_MIN: Duration = Duration::from_secs(1);
-const PATIENCE_MAX: Duration = Duration::from_secs(5);
+const READER_WAIT_MIN: Duration = Duration::from_secs(1);
+const READER_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// How long commits wait for readers when the urgency is low.
-const PATIENCE_BRIEF: Duration = Duration::from_millis(50);
+const READER_WAIT_BRIEF: Duration = Duration::from_millis(50);
 
 const POLL: Duration = Duration::from_millis(5);
 
@@ -65,7 +65,7 @@ pub(super) struct Progress {
 impl Checkpointer {
     pub(super) fn open(file: &Path) -> Result<Self> {
         let connection = connection::checkpointer(file)?;
-        Ok(Self { connection, file: file.to_owned(), patience: PATIENCE_MIN, gave_up_at: None })
+        Ok(Self { connection, file: file.to_owned(), patience: READER_WAIT_MIN, gave_up_at: None })
     }
 
     /// Takes nearly all of the WAL into the file while commits go on.
@@ -93,14 +93,15 @@ impl Checkpointer {
         loop {
             let progress = self.run("PRAGMA wal_checkpoint(TRUNCATE)")?;
             if progress.is_empty {
-                self.patience = (2 * began.elapsed()).clamp(PATIENCE_MIN, PATIENCE_MAX);
+                self.patience = (2 * began.elapsed()).clamp(READER_WAIT_MIN, READER_WAIT_MAX);
                 return Ok(progress);
             }
-            if !self.may_wait_for(readers) || urgency == Urgency::Low && began.elapsed() >= PATIENCE_BRIEF {
+            if !self.may_wait_for(readers) || urgency == Urgency::Low && began.elapsed() >= READER_WAIT_BRIEF
+            {
                 return Ok(progress);
             }
             if began.elapsed() >= self.patience {
-                self.patience = (2 * self.patience).min(PATIENCE_MAX);
+                self.patience = (2 * self.patience).min(READER_WAIT_MAX);
                 self.gave_up_at = Some(Instant::now());
                 return Ok(progress);
             }
@@ -111,7 +112,7 @@ impl Checkpointer {
     /// Whether all readers may end soon.
     pub(super) fn may_wait_for(&self, readers: &Readers) -> bool {
         readers.all(|view| {
-            !view.is_copy && Some(view.began) > self.gave_up_at && view.began.elapsed() < PATIENCE_MAX
+            !view.is_copy && Some(view.began) > self.gave_up_at && view.began.elapsed() < READER_WAIT_MAX
         })
     }
 

@@ -41,7 +41,7 @@ use crate::{
 const DUTY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A change that cannot be made at the moment is tried again after this long.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The leader waits at most this long for a demoted member to end its duties.
 const GIVES_BACK_WITHIN: Duration = Duration::from_secs(1);
@@ -143,7 +143,7 @@ impl<RT: AsyncRuntime> Members<RT> {
                     Err(_) => {}
                 }
             }
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 
@@ -248,7 +248,7 @@ impl<RT: AsyncRuntime> Members<RT> {
                 tracing::error!(%error, "consensus refused a planned change of the members; this is a bug");
             }
         }
-        tokio::time::sleep(LOOK_AGAIN).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
         Ok(())
     }
 }

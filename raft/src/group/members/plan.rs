@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn no_majority_that_is_silent_is_left_behind() {
+    fn no_change_leaves_a_silent_majority() {
         let mut two_of_three = situation(&[&[1, 2, 3]], &[1, 2, 3]);
         two_of_three.heard.remove(&3);
         let refused = ChangeError::NoMajority { answering: 1, voters: 2 };

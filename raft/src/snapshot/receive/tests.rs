@@ -28,7 +28,7 @@ struct NoTransport;
 
 impl Transport for NoTransport {
     fn connect(&self, _target: &PeerAddress, _lane: Lane) -> Arc<dyn Peer> {
-        unreachable!("nobody is asked")
+        unreachable!("no member is called")
     }
 }
 

@@ -359,7 +359,7 @@ fn entries_of_indexes_go_in_the_background() {
 
 /// Each step of an erasure woke the index backfill, which then went through all boundaries while apply waited.
 #[test]
-fn whoever_removes_entries_of_indexes_is_told_once_when_the_boundary_is_gone() {
+fn the_index_backfill_is_woken_once_when_the_boundary_is_gone() {
     let mut full = Full::deactivated();
     while full.erase() == (EraseOutcome::Erased { more: true }) {
         assert!(!full.run.replica.last.indexes_changed);

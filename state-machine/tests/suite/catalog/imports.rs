@@ -59,7 +59,7 @@ fn row(boundary: &str, at_ms: i64, number: i64, expires_at_ms: Option<u64>) -> (
 }
 
 #[test]
-fn an_import_ends_when_the_clock_is_where_it_was_and_new_ids_come_behind_it() {
+fn an_import_ends_when_the_clock_is_where_it_was_and_new_ids_come_after_it() {
     let mut run = Run::bootstrapped();
     let orders = run.begin_import();
     let rows = vec![row("orders", 400, 7, None), row("orders", 2_000, 600, None)];
@@ -107,14 +107,14 @@ fn a_repeated_row_does_no_harm_and_one_that_cannot_be_is_refused_with_all_others
 /// What the janitor has removed is not looked for again, so a replica that has just started would find what another one
 /// passes over: neither may be there.
 #[test]
-fn nothing_is_put_in_front_of_what_time_has_passed() {
+fn no_schedule_or_expiry_row_is_put_before_the_clock() {
     let mut run = Run::bootstrapped();
     let orders = run.begin_import();
     let (over, later) = (row("orders", 400, 7, Some(900)), row("orders", 400, 8, Some(1_500)));
     let to_come = row("orders", 1_400, 9, None);
     let rows = vec![over.clone(), later.clone(), to_come.clone(), row("orders", 500, 10, None)];
     assert_eq!(run.import(&orders, rows), ImportOutcome::Done);
-    assert_eq!(run.get(&over.0), None, "nobody will ever see it");
+    assert_eq!(run.get(&over.0), None, "it would never be visible");
     let key = tables::parse_event_key(&later.0).expect("a key");
     assert!(run.get(&tables::expiry_key(1_500, &Expiring::Event(key))).is_some());
     let key = tables::parse_event_key(&to_come.0).expect("a key");
@@ -123,7 +123,7 @@ fn nothing_is_put_in_front_of_what_time_has_passed() {
     run.time_ms = 1_600;
     let sweep = Command::Sweep(Sweep { time_ms: run.time_ms });
     assert_eq!(run.apply(&sweep), Outcome::Swept { more: false });
-    assert_eq!(run.get(&later.0), None, "it is removed although nobody can read the boundary yet");
+    assert_eq!(run.get(&later.0), None, "it is removed although the boundary is not readable yet");
     let ended = CatalogEvent::Imported { life: orders.clone(), clock_ms: 1_600, removed_to: Position::NONE };
     run.change(&ended).expect("it is time");
     run.change(&CatalogEvent::Activated(orders)).expect("it is provisioned");

@@ -74,7 +74,7 @@ fn nothing_is_settled_beyond_the_frontier() {
 }
 
 #[test]
-fn a_boundary_has_so_many_groups_and_they_are_listed_in_pages() {
+fn a_boundary_has_a_limited_number_of_groups_and_they_are_listed_in_pages() {
     let mut run = Run::new();
     for number in 0..GROUPS_MAX {
         run.created(definition(&format!("group {number:03}")));
