@@ -1,4 +1,4 @@
-//! Which data directory belongs to which member, as the membership says.
+//! Checks that each member has the data directory that the membership records for it.
 //!
 //! A member whose directory was wiped has forgotten what it voted for and what it acknowledged. If it came back under
 //! its old id, entries that a quorum has could get lost. So members show each other their stores, and one that is not

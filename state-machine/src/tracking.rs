@@ -1,4 +1,5 @@
-//! How far other logs have been taken over: one row per boundary and source, written with the events that it led to.
+//! Tracks how far other logs have been processed: one row per boundary and source, written with the resulting
+//! events.
 //!
 //! A process manager or importer that reads one log and writes another gives the position it has read to with each
 //! save. The save commits only if that moves the source forward, so a crash between two saves neither loses an event

@@ -1,7 +1,7 @@
 //! The ordered key-value contract: one flat, ordered byte keyspace per replica.
 //!
-//! Every engine promises the same, and the contract suite (`suite`) proves it. The traits are object safe,
-//! so that a snapshot install can swap one database for another behind an `Arc<dyn Db>`.
+//! Every engine promises the same, and the contract suite (`suite`) proves it. The traits are object safe, so that
+//! a snapshot install can swap one database for another in an `Arc<dyn Db>`.
 
 use std::{fmt, ops::ControlFlow, path::Path, sync::Arc};
 

@@ -1,9 +1,9 @@
 //! The ordered key-value contract of Tidemark, its engines, and the layout of everything stored.
 //!
-//! One flat, ordered byte keyspace per replica, behind [`Db`]. RocksDB (feature `rocksdb`) and SQLite (feature
-//! `sqlite`) serve users; the model is the oracle of the property tests and the engine of the simulator. This crate
-//! sees bytes only: it owns the event key, the table tags and the encodings of the metadata rows, and knows nothing
-//! of Raft, of the network or of the stored events' contents.
+//! One flat, ordered byte keyspace per replica, accessed through [`Db`]. RocksDB (feature `rocksdb`) and SQLite
+//! (feature `sqlite`) serve users; the model is the oracle of the property tests and the engine of the simulator.
+//! This crate sees bytes only: it owns the event key, the table tags and the encodings of the metadata rows, and
+//! knows nothing of Raft, of the network or of the stored events' contents.
 //!
 //! **Invariant**: the Raft log is the only write-ahead log. No engine has one of its own that a user could
 //! switch on; what a commit without a flush loses in a crash, the Raft log replays.

@@ -1,4 +1,4 @@
-//! Where a real node runs its tasks and its blocking work.
+//! The executor of a real node: runs tasks and blocking work on tokio.
 
 use futures::future::BoxFuture;
 use tokio::runtime::Handle;

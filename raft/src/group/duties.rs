@@ -1,4 +1,4 @@
-//! What every member does beside consensus: flush the database, cut the log, build indexes.
+//! The background duties of every member: flush the database, purge the log, build indexes.
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 

@@ -104,7 +104,7 @@ impl LogWriter {
         self.shared.clone()
     }
 
-    /// One whole round. Errors are final and have been told to everyone when this returns.
+    /// One whole round. Errors are final and have reached all waiters when this returns.
     pub(super) fn step(&mut self) -> Next {
         let Some(mut batch) = self.take() else { return Next::Continue };
         let result = self.write(&mut batch).and_then(|()| match batch.durability() {

@@ -1,4 +1,4 @@
-//! How a gRPC channel to a member connects.
+//! Connects a gRPC channel to a member, with a time-out and without reusing stale attempts.
 
 use std::{future::Future, io, time::Duration};
 

@@ -1,4 +1,4 @@
-//! What an event of the catalog does to the row of its boundary.
+//! Checks an event of the catalog against the row of its boundary, and updates the row.
 
 use prost::Message;
 use tidemark_proto::record::StoredEvent;

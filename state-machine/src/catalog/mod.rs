@@ -1,8 +1,9 @@
 //! The catalog: which boundaries there are, as events of a boundary of its own.
 //!
-//! Every change is an event in `tidemark_admin`, written like anyone's events: under observations, so that two changes
-//! of one boundary cannot both be based on the same state. From these events apply derives the rows of the boundaries,
-//! which everything else goes by. A change that does not fit to the row is refused, whatever its observations say.
+//! Every change is an event in `tidemark_admin`, written like any other event: under observations, so that two
+//! changes of one boundary cannot both be based on the same state. From these events apply derives the rows of the
+//! boundaries, which everything else goes by. A change that does not fit to the row is refused, whatever its
+//! observations say.
 //!
 //! ```text
 //!            Created              Activated               Deactivated               Deleted

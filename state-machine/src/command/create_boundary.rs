@@ -1,4 +1,4 @@
-//! How boundaries were created before there was a catalog.
+//! The command that created boundaries before there was a catalog.
 
 use tidemark_proto::record;
 use tidemark_storage::EventId;

@@ -50,8 +50,8 @@ pub use retention::removable;
 pub(crate) use rows::is_intact;
 pub use rows::{Group, GroupProgress, Parked, Retry, SettledRange};
 
-/// Groups of one boundary, those included whose rows are being removed. Each is delivered every event, so many more
-/// would cost more than the boundary itself.
+/// Maximum number of groups of one boundary, including those whose rows are being removed. Each gets every event,
+/// so a much higher limit would cost more than the boundary itself.
 pub const GROUPS_MAX: usize = 256;
 
 /// Settled ranges that a group keeps above its floor: some 3 MiB. Joined in time they are fewer than `max_in_flight`; a

@@ -26,7 +26,7 @@
 //!
 //! ```text
 //! -63 <= e <= 63   one byte, 80 + e: 41 to bf
-//! e > 63           bf + n, then e in n big-endian bytes without zeros in front: c0 to cf
+//! e > 63           bf + n, then e in n big-endian bytes without leading zeros: c0 to cf
 //! e < -63          41 - n, then the complement of -e in n such bytes: 31 to 40
 //! ```
 //!
@@ -322,7 +322,7 @@ mod tests {
             &[][..],
             &[0x00],
             &[0x22],
-            // No digits; a first pair with a zero in front; a last pair of zeros; a pair above 99.
+            // No digits; a first pair with a leading zero; a last pair of zeros; a pair above 99.
             &[0x22, 0x80],
             &[0x22, 0x80, 0x12],
             &[0x22, 0x80, 0x15, 0x00],

@@ -1,4 +1,4 @@
-//! Which indexes narrow a query down, and to which parts of them.
+//! The query planner: chooses the indexes for a query, and the key ranges in them.
 //!
 //! Each criterion is planned by itself. An index helps a criterion if tags compare its first fields with `eq`, or if
 //! tags bound its first field that is not compared so. A text that reads like a number is equal to a text and to a

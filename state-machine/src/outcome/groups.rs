@@ -1,4 +1,4 @@
-//! What the commands of consumer groups answer.
+//! The outcomes of the commands of consumer groups.
 
 use tidemark_storage::Position;
 

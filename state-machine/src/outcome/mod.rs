@@ -1,4 +1,4 @@
-//! What applying a command answers, alike on every replica.
+//! The outcomes of commands, which are the same on every replica.
 //!
 //! A rejection is a value here and nothing is written for it; a [`crate::Fault`] is something else, it stops the
 //! node.

@@ -22,7 +22,7 @@ pub(crate) fn rfc3339(time_ms: u64) -> String {
     text.map(char::from).iter().collect()
 }
 
-/// Writes `number` over all of `place`, with zeros in front.
+/// Writes `number` over all of `place`, with leading zeros.
 fn write_digits(mut number: i64, place: &mut [u8]) {
     for digit in place.iter_mut().rev() {
         *digit = b'0' + (number % 10) as u8;

@@ -1,4 +1,4 @@
-//! How much one search may look at.
+//! Limits the number of rows that one search reads.
 //!
 //! Time is up to the caller: nothing in this crate reads a clock.
 

@@ -1,4 +1,4 @@
-//! How a query is answered: which indexes each criterion uses.
+//! Explains a query: which indexes each criterion uses.
 
 use tidemark_storage::Read;
 

@@ -1,4 +1,4 @@
-//! Which events of a window may match a query, without looking at the events.
+//! Finds the events of a window that may match a query, without reading the events.
 
 use super::{
     columns::{Beginning, Columns},

@@ -1,4 +1,4 @@
-//! Which events of a window have a certain value in a field, for the fields that queries compare with `eq`.
+//! Posting lists of a window: its events by value, for the fields that queries compare with `eq`.
 //!
 //! A posting is under the hash of the value's encoding: values of the same hash share one, so the evaluator checks
 //! each event. A field gets postings when a query asks for it first.

@@ -189,7 +189,7 @@ mod tests {
         }
     }
 
-    /// Node 1 leads; everybody answers and has the whole log.
+    /// Node 1 leads; every member answers and has the whole log.
     fn situation(configs: &[&[NodeId]], members: &[NodeId]) -> Situation {
         let configs = configs.iter().map(|voters| voters.iter().copied().collect()).collect();
         let nodes: BTreeMap<NodeId, Member> = members.iter().map(|id| (*id, member(*id))).collect();
