@@ -11,7 +11,7 @@ use std::{
 
 use clap::Args;
 use serde_json::json;
-use tidemark_server::certificates::Authority;
+use tidemark_server::certificate_authority::Authority;
 
 use crate::{
     exit::CliError,

@@ -4,7 +4,7 @@ use std::{path::PathBuf, process::ExitCode};
 
 use tidemark_client::Error;
 use tidemark_local_cluster::ProcessError;
-use tidemark_server::{certificates::CertificateError, config::ConfigError, node::RestoreError};
+use tidemark_server::{certificate_authority::CertificateError, config::ConfigError, node::RestoreError};
 
 use crate::api::may_succeed_later;
 

@@ -22,14 +22,14 @@ use tidemark_proto::record::{LocalIndexRow, LocalIndexesRow, StoredEvent};
 use tidemark_state_machine::{
     AppendOutcome, Boundary, BoundaryState, CheckedHistory, Command, Observation, Outcome, StateMachine,
     WriteContext,
-    boundary::IDEMPOTENCY_RETENTION_MS_DEFAULT,
-    command::{AppendBatch, AppendRequest, BoundaryDefinition, Due, EventToAppend},
+    boundary::{BoundaryDefinition, IDEMPOTENCY_RETENTION_MS_DEFAULT},
+    command::{AppendBatch, AppendRequest, Due, EventToAppend},
     query::{Criterion, Operator, Query, Tag},
     read,
 };
 use tidemark_storage::{
     Batch, BoundaryHash, Db, Durability, EngineOptions, EventId, Position, by_name,
-    event_repository::{ClockMs, encode_clock, encode_last_id},
+    metadata::{ClockMs, encode_clock, encode_last_id},
     tables,
 };
 

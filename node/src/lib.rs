@@ -30,6 +30,12 @@ pub mod leader {
         leader_tasks::{conditional_events as conditional, feature_level as features, janitor},
         write_path::*,
     };
+
+    #[doc(hidden)]
+    pub use tidemark_server::write_path::{
+        GroupRequest as GroupWork, HistoryCheckOptions as CheckerOptions, UnstampedCommand as Single,
+        WriteAnswer as Answer, WritePath as Checker, WriteRequest as Work,
+    };
 }
 
 /// Logs and metrics.

@@ -14,10 +14,12 @@ use tidemark_node::{
     node::{Node, StartError},
 };
 use tidemark_proto::peer::{DescribeRequest, DescribeResponse};
-use tidemark_raft::network::{
-    Lane, PeerAddress, PeerError, Transport,
-    grpc::{GrpcOptions, GrpcTransport, PeerIdentity},
-    tls::{Certificates, Pem},
+use tidemark_raft::{
+    network::{
+        grpc::{GrpcOptions, GrpcTransport, PeerIdentity},
+        tls::{Certificates, Pem},
+    },
+    peer::{Lane, PeerAddress, PeerError, Transport},
 };
 
 const DAY: Duration = Duration::from_secs(86_400);

@@ -55,6 +55,3 @@ pub mod certificate_authority;
 
 /// The version of this release.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
-
-#[doc(hidden)]
-pub use certificate_authority as certificates;

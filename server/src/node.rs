@@ -37,12 +37,12 @@ use self::{
     descriptors::Descriptors,
     listeners::{serve_clients, serve_metrics, serve_peers},
     options::{
-        checker_options, engine, grpc_options, half_of_the_cores, nats_source, relay_options,
+        engine, grpc_options, half_of_the_cores, history_check_options, nats_source, relay_options,
         sequencer_options,
     },
-    peer_handler::NodeUpcalls,
-    raft_group::{GroupParts, start_group},
-    threads::Consensus,
+    peer_handler::NodePeerHandler,
+    raft_group::{RaftGroupParts, start_group},
+    threads::ConsensusThreads,
 };
 use crate::{
     api::{Api, Parts, join::Admissions},
@@ -54,7 +54,7 @@ use crate::{
     reads::Readiness,
     relay::{self, Source},
     relay_status::RelayStates,
-    write_path::{Checker, Router, Sequencer},
+    write_path::{Router, Sequencer, WritePath},
 };
 
 pub use descriptors::raise_descriptor_limit;
@@ -161,7 +161,7 @@ pub struct Node {
     executor: TokioExecutor,
     client_tasks: TokioExecutor,
     /// Consensus has threads of its own, so that client load cannot starve heartbeats.
-    consensus: Mutex<Option<Consensus>>,
+    consensus: Mutex<Option<ConsensusThreads>>,
     shutdown_timeout: Duration,
     memory_dir: Option<PathBuf>,
 }
@@ -221,10 +221,10 @@ impl Node {
             None => None,
         };
         let advertised = addresses::advertised(&config, &clients).to_string();
-        let consensus = Consensus::start(half_of_the_cores(config.server.raft_threads))?;
+        let consensus = ConsensusThreads::start(half_of_the_cores(config.server.raft_threads))?;
         let grpc = grpc_options(&config)?;
         let group =
-            GroupParts { data_dir, engine, advertised: advertised.clone(), grpc: grpc.clone(), clock };
+            RaftGroupParts { data_dir, engine, advertised: advertised.clone(), grpc: grpc.clone(), clock };
         let supervisor = Supervisor::default();
         let executor = consensus.executor(consensus.runtime().handle().clone(), &supervisor);
         let starting = Box::pin(start_group(config.clone(), group, executor.clone()));
@@ -256,18 +256,19 @@ impl Node {
 
         let (readiness, readiness_receiver) = watch::channel(Readiness::Recovering);
         let sequencer = Sequencer::start(raft.clone(), &environment, sequencer_options(&config));
-        let checker = Checker::start(raft.clone(), &environment, sequencer, checker_options(&config));
-        janitor::start(raft.clone(), &environment, checker.clone());
-        conditional_events::start(raft.clone(), &environment, checker.clone());
-        feature_level::start(raft.clone(), &environment, checker.clone());
-        let router = Arc::new(Router::new(raft.clone(), environment.clone(), checker));
+        let write_path =
+            WritePath::start(raft.clone(), &environment, sequencer, history_check_options(&config));
+        janitor::start(raft.clone(), &environment, write_path.clone());
+        conditional_events::start(raft.clone(), &environment, write_path.clone());
+        feature_level::start(raft.clone(), &environment, write_path.clone());
+        let router = Arc::new(Router::new(raft.clone(), environment.clone(), write_path));
         let lease_options = lease_holder::Options {
             duration: Duration::from_millis(config.leases.duration_ms),
             renew_every: Duration::from_millis(config.leases.renew_ms),
         };
         let leases =
             LeaseHolder::start(raft.clone(), Arc::clone(&router), environment.clone(), lease_options);
-        let catalog = catalog::start(&raft, &environment, router.checker(), &router, &leases);
+        let catalog = catalog::start(&raft, &environment, router.write_path(), &router, &leases);
         let relays = Arc::<RelayStates>::default();
         // What relays and requests do is done by the threads of clients, not by those of consensus.
         let client_tasks = consensus.executor(tokio::runtime::Handle::current(), &supervisor);
@@ -286,7 +287,7 @@ impl Node {
             request_timeout: Duration::from_millis(config.server.request_timeout_ms),
             client_address: advertised,
         }));
-        raft.serve_upcalls(Arc::new(NodeUpcalls { api: Arc::downgrade(&api) }));
+        raft.set_peer_handler(Arc::new(NodePeerHandler { api: Arc::downgrade(&api) }));
         let sources = metrics::Sources {
             raft: raft.clone(),
             api: Arc::clone(&api),

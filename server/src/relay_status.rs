@@ -63,7 +63,7 @@ impl RelayStates {
     }
 
     /// Shows a relay until the guard is dropped.
-    pub(crate) fn show(self: &Arc<Self>, boundary: &str, epoch: u64, mode: RelayMode) -> Shown {
+    pub(crate) fn show(self: &Arc<Self>, boundary: &str, epoch: u64, mode: RelayMode) -> RelayStatusGuard {
         let state = State {
             epoch,
             mode,
@@ -73,18 +73,18 @@ impl RelayStates {
             last_error: String::new(),
         };
         self.all.lock().insert(boundary.to_owned(), state);
-        Shown { states: Arc::clone(self), boundary: boundary.to_owned(), epoch }
+        RelayStatusGuard { states: Arc::clone(self), boundary: boundary.to_owned(), epoch }
     }
 }
 
 /// A relay that is shown.
-pub(crate) struct Shown {
+pub(crate) struct RelayStatusGuard {
     states: Arc<RelayStates>,
     boundary: String,
     epoch: u64,
 }
 
-impl Shown {
+impl RelayStatusGuard {
     fn change(&self, change: impl FnOnce(&mut State)) {
         let mut all = self.states.all.lock();
         if let Some(state) = all.get_mut(&self.boundary).filter(|state| state.epoch == self.epoch) {
@@ -117,7 +117,7 @@ impl Shown {
     }
 }
 
-impl Drop for Shown {
+impl Drop for RelayStatusGuard {
     fn drop(&mut self) {
         let mut all = self.states.all.lock();
         // A later grant is another relay.

@@ -77,9 +77,9 @@ mod tests {
     use super::*;
 
     #[derive(Default)]
-    struct Hands(AtomicU64);
+    struct ManualClock(AtomicU64);
 
-    impl Clock for Hands {
+    impl Clock for ManualClock {
         fn wall_ms(&self) -> u64 {
             0
         }
@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn keys_end_a_search() {
-        let mut budget = ScanBudget::new(Arc::<Hands>::default(), 1_000, 1);
+        let mut budget = ScanBudget::new(Arc::<ManualClock>::default(), 1_000, 1);
         assert_eq!(spend_all(&mut budget), 1_000);
         assert_eq!((budget.ended_by(), budget.keys()), (Some(Bound::Keys), 1_000));
         assert!(!budget.spend(), "what has ended does not go on");
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn time_ends_a_search_at_the_next_look() {
-        let clock = Arc::<Hands>::default();
+        let clock = Arc::<ManualClock>::default();
         let mut budget = ScanBudget::new(clock.clone(), 1_000, 5);
         assert!(budget.spend());
         clock.0.store(5, Ordering::Relaxed);

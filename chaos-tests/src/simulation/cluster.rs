@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_node::{
     api::Api,
-    leader::{Answer, Work},
+    leader::{WriteAnswer, WriteRequest},
 };
 use tidemark_proto::ApiError;
 use tidemark_raft::{environment::Executor, log_id_to_record, types::Payload};
@@ -111,9 +111,9 @@ impl Cluster {
     pub async fn submit(
         &self,
         node: u64,
-        work: Work,
+        work: WriteRequest,
         deadline: Instant,
-    ) -> Result<Result<Answer, ApiError>, NoAnswer> {
+    ) -> Result<Result<WriteAnswer, ApiError>, NoAnswer> {
         let submit = move |running: Running| async move { running.router.submit(work, deadline).await };
         self.run(node, deadline, submit).await
     }

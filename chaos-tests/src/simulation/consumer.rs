@@ -11,7 +11,7 @@ use tidemark_proto::{
 };
 use tidemark_raft::{
     environment::Executor,
-    network::{PeerError, Stream},
+    peer::{PeerError, Stream},
 };
 use tokio::time::Instant;
 

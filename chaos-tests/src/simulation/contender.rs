@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use tidemark_node::leader::{Answer, Single, Work};
+use tidemark_node::leader::{UnstampedCommand, WriteAnswer, WriteRequest};
 use tidemark_proto::Retry;
 use tidemark_state_machine::{
     AcquireLeaseOutcome, LeaseName,
@@ -43,7 +43,7 @@ impl Contender {
     pub(super) async fn run(mut self, until: Instant) {
         while Instant::now() < until {
             self.pause().await;
-            let acquire = Single::AcquireLease(AcquireLease {
+            let acquire = UnstampedCommand::AcquireLease(AcquireLease {
                 time_ms: 0,
                 event_id: EventId::ZERO,
                 lease: lease(),
@@ -71,21 +71,21 @@ impl Contender {
         let (time_ms, holder) = (0, self.holder);
         let fence = Fence { lease: lease(), epoch: EventId::new(epoch).expect("it was granted") };
         if self.random.random_bool(0.8) {
-            let renew = Single::RenewLeases(RenewLeases { time_ms, holder, leases: vec![fence] });
+            let renew = UnstampedCommand::RenewLeases(RenewLeases { time_ms, holder, leases: vec![fence] });
             self.ask(renew, LeaseAnswer::Renewed { epoch }).await;
         } else {
-            let release = Single::ReleaseLease(ReleaseLease { time_ms, holder, lease: fence });
+            let release = UnstampedCommand::ReleaseLease(ReleaseLease { time_ms, holder, lease: fence });
             self.ask(release, LeaseAnswer::Released { epoch }).await;
         }
     }
 
     /// Makes a request to any node, and notes the answer. `effect` is what the request does if it does anything.
-    async fn ask(&mut self, request: Single, effect: LeaseAnswer) -> Option<LeaseAnswer> {
+    async fn ask(&mut self, request: UnstampedCommand, effect: LeaseAnswer) -> Option<LeaseAnswer> {
         let node = self.random.random_range(1..=self.cluster.count());
         let (began, deadline) = (self.cluster.now(), Instant::now() + ATTEMPT);
-        let submitted = self.cluster.submit(node, Work::Single(request), deadline).await;
+        let submitted = self.cluster.submit(node, WriteRequest::Single(request), deadline).await;
         let (ended, answer) = match submitted {
-            Ok(Ok(Answer::Refused(error)) | Err(error)) => match error.retryable() {
+            Ok(Ok(WriteAnswer::Refused(error)) | Err(error)) => match error.retryable() {
                 Retry::WithIdempotencyKey => (None, effect),
                 Retry::Never | Retry::AtOnce | Retry::AfterBackoff => return None,
             },
@@ -100,16 +100,16 @@ impl Contender {
 }
 
 /// Interprets the answer to a request that was to have this effect.
-fn told(answer: &Answer, effect: LeaseAnswer) -> LeaseAnswer {
+fn told(answer: &WriteAnswer, effect: LeaseAnswer) -> LeaseAnswer {
     let is_done = match answer {
-        Answer::AcquireLease(AcquireLeaseOutcome::Granted(lease)) => {
+        WriteAnswer::AcquireLease(AcquireLeaseOutcome::Granted(lease)) => {
             return LeaseAnswer::Granted { epoch: lease.epoch.get() };
         }
-        Answer::AcquireLease(AcquireLeaseOutcome::Held { lease, .. }) => {
+        WriteAnswer::AcquireLease(AcquireLeaseOutcome::Held { lease, .. }) => {
             return LeaseAnswer::Held { epoch: lease.epoch.get() };
         }
-        Answer::RenewLeases(renewed) => renewed == &[true],
-        Answer::ReleaseLease(released) => *released,
+        WriteAnswer::RenewLeases(renewed) => renewed == &[true],
+        WriteAnswer::ReleaseLease(released) => *released,
         other => panic!("{other:?} is not an answer to a lease request"),
     };
     match effect {

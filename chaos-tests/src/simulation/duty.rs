@@ -8,7 +8,7 @@ use prost::Message;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_node::{
     catalog::Catalog,
-    leader::{Answer, Router, Work},
+    leader::{Router, WriteAnswer, WriteRequest},
     lease_holder::{self, HeldLease, LeaseHolder},
 };
 use tidemark_proto::{ApiError, record::StoredEvent};
@@ -119,11 +119,12 @@ impl Duty {
             fence: Some(held.fence()),
         };
         // Whether it was written shows at the end.
-        let answer = self.router.submit(Work::Append(Arc::new(request)), Instant::now() + PERSISTS).await;
+        let answer =
+            self.router.submit(WriteRequest::Append(Arc::new(request)), Instant::now() + PERSISTS).await;
         let is_refused = matches!(
             answer,
-            Ok(Answer::Refused(ApiError::LeaseLost)
-                | Answer::Append(AppendOutcome::Rejected(AppendRejection::LeaseLost)))
+            Ok(WriteAnswer::Refused(ApiError::LeaseLost)
+                | WriteAnswer::Append(AppendOutcome::Rejected(AppendRejection::LeaseLost)))
         );
         if is_refused {
             self.trace.note(What::Refused(Held { node: self.node, epoch: epoch.get() }));

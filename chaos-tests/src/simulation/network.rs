@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use tidemark_raft::network::{Lane, Peer, PeerAddress, PeerError, Transport};
+use tidemark_raft::peer::{Lane, Peer, PeerAddress, PeerError, Transport};
 use tokio::{sync::watch, time::Instant};
 
 use super::{

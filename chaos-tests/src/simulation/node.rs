@@ -16,7 +16,9 @@ use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_node::{
     api::{Api, Parts, Readiness, limits::Limits},
     catalog,
-    leader::{Checker, CheckerOptions, ClockOptions, Router, Sequencer, SequencerOptions, accept, janitor},
+    leader::{
+        ClockOptions, HistoryCheckOptions, Router, Sequencer, SequencerOptions, WritePath, accept, janitor,
+    },
     lease_holder::LeaseHolder,
 };
 use tidemark_proto::peer;
@@ -24,7 +26,8 @@ use tidemark_raft::{
     Handle, Identity, Leadership, Retention, Role, SimulatedRuntime, Timing, cluster_id,
     environment::{Environment, Executor},
     log::Driver,
-    network::{PeerError, Stream, service::Upcalls},
+    network::service::PeerHandler,
+    peer::{PeerError, Stream},
     vfs::SimulatedDisk,
 };
 use tidemark_storage::model::{ModelDisk, ModelEngine};
@@ -231,14 +234,17 @@ impl Node {
         let readiness = Arc::new(readiness);
         let limits = Limits::DEFAULT;
         let sequencer = Sequencer::start(raft.clone(), &environment, self.sequencer_options(&limits, &raft));
-        let options =
-            CheckerOptions { threads: 1, scan_keys: limits.check_scan_keys, scan_ms: limits.check_scan_ms };
-        let checker = Checker::start(raft.clone(), &environment, sequencer, options);
-        janitor::start(raft.clone(), &environment, checker.clone());
-        let router = Arc::new(Router::new(raft.clone(), environment.clone(), checker));
+        let options = HistoryCheckOptions {
+            threads: 1,
+            scan_keys: limits.check_scan_keys,
+            scan_ms: limits.check_scan_ms,
+        };
+        let write_path = WritePath::start(raft.clone(), &environment, sequencer, options);
+        janitor::start(raft.clone(), &environment, write_path.clone());
+        let router = Arc::new(Router::new(raft.clone(), environment.clone(), write_path));
         let leases =
             LeaseHolder::start(raft.clone(), Arc::clone(&router), environment.clone(), LEASES.clone());
-        let catalog = catalog::start(&raft, &environment, router.checker(), &router, &leases);
+        let catalog = catalog::start(&raft, &environment, router.write_path(), &router, &leases);
         let duty = Duty {
             node: self.inner.id,
             router: Arc::clone(&router),
@@ -261,7 +267,7 @@ impl Node {
             client_address: format!("client-{}", self.inner.id),
         }));
         let (node, trace) = (self.inner.id, self.inner.trace.clone());
-        raft.serve_upcalls(Arc::new(SimulatedUpcalls { node, trace, api: Arc::downgrade(&api) }));
+        raft.set_peer_handler(Arc::new(SimulatedUpcalls { node, trace, api: Arc::downgrade(&api) }));
         let (recovering, served) = (raft.clone(), Arc::clone(&readiness));
         executor.spawn(Box::pin(async move {
             recovering.wait_for_recovery().await;
@@ -394,12 +400,12 @@ impl SimulatedUpcalls {
 }
 
 #[async_trait]
-impl Upcalls for SimulatedUpcalls {
+impl PeerHandler for SimulatedUpcalls {
     async fn forward(
         &self,
         requests: Stream<peer::ForwardRequest>,
     ) -> Result<Stream<Result<peer::ForwardResponse, PeerError>>, PeerError> {
-        Ok(accept(self.api()?.checker().clone(), requests))
+        Ok(accept(self.api()?.write_path().clone(), requests))
     }
 
     async fn describe(&self) -> Result<peer::DescribeResponse, PeerError> {

@@ -8,7 +8,7 @@ use futures::{FutureExt, StreamExt, future::BoxFuture};
 use tidemark_proto::peer;
 use tidemark_raft::{
     environment::Executor,
-    network::{Peer, PeerError, Stream},
+    peer::{Peer, PeerError, Stream},
 };
 use tokio::{
     sync::{mpsc, oneshot},

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use prost::Message;
 use tidemark_proto::{record, v1};
 use tidemark_raft::backup::{Damage, ReadError, Reader};
-use tidemark_server::api::index_to_message;
+use tidemark_server::convert::index_to_message;
 use tidemark_state_machine::{
-    Boundary, BoundaryState, Event, Fault, command::Retention, conditional::is_pending,
+    Boundary, BoundaryState, Event, Fault, boundary::Retention, conditional::is_pending,
     digest::DigestBuilder, index::CreatedIndex, positions::is_of_subscriber,
 };
 use tidemark_storage::{

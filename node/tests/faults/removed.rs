@@ -8,9 +8,9 @@ use tidemark_proto::{
     peer,
     v1::{RemoveMember, change_members_request::Change},
 };
-use tidemark_raft::network::{
-    Lane, PeerAddress, PeerError, Transport,
-    grpc::{GrpcOptions, GrpcTransport, PeerIdentity},
+use tidemark_raft::{
+    network::grpc::{GrpcOptions, GrpcTransport, PeerIdentity},
+    peer::{Lane, PeerAddress, PeerError, Transport},
 };
 
 use crate::{PATIENCE, any_engine, client, create, end_of, order, processes, processes_with};

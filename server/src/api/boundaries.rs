@@ -6,11 +6,11 @@ use bytes::Bytes;
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     Boundary, BoundaryState, Fault,
-    catalog::{ADMIN_BOUNDARY, CatalogEvent, Life},
-    command::{BoundaryDefinition, Retention},
+    boundary::{BoundaryDefinition, Retention},
+    catalog::{ADMIN_BOUNDARY, BoundaryLife, CatalogEvent},
+    consumer_group::{self, GROUPS_MAX},
     counters::{Counters, counters},
-    group::{self, GROUPS_MAX},
-    read::{self, Beginnings},
+    read::{self, FirstVisiblePositions},
 };
 use tidemark_storage::{BoundaryHash, EventId, Position, contract::Db};
 use tokio::time::Instant;
@@ -268,8 +268,8 @@ pub(super) fn existing<'b>(known: Option<&'b Boundary>, name: &str) -> Result<&'
         .ok_or_else(|| ApiError::BoundaryUnknown { boundary: name.to_owned() })
 }
 
-pub(super) fn life(boundary: &Boundary) -> Life {
-    Life { name: boundary.definition.name.clone(), incarnation: boundary.incarnation }
+pub(super) fn life(boundary: &Boundary) -> BoundaryLife {
+    BoundaryLife { name: boundary.definition.name.clone(), incarnation: boundary.incarnation }
 }
 
 /// What the boundary is right behind `event`, which is at `position`.
@@ -294,7 +294,7 @@ fn begun(definition: BoundaryDefinition, state: BoundaryState, position: Positio
 
 fn describe(
     db: &dyn Db,
-    beginnings: &Beginnings,
+    beginnings: &FirstVisiblePositions,
     name: &str,
 ) -> Result<Option<(Boundary, v1::BoundaryStatistics)>, Fault> {
     let snapshot = db.snapshot()?;
@@ -306,7 +306,7 @@ fn describe(
         BoundaryState::Active => beginnings.ends(&*snapshot, &boundary)?,
         _ => None,
     };
-    let groups = group::groups(&*snapshot, hash, "", GROUPS_MAX)?.groups;
+    let groups = consumer_group::groups(&*snapshot, hash, "", GROUPS_MAX)?.groups;
     let groups = groups.iter().filter(|group| !group.is_deleted).count();
     let statistics = v1::BoundaryStatistics {
         events,

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use tidemark_proto::{ApiError, peer, v1};
-use tidemark_raft::{MemberStatus, Role, clocks::Clocks, network::PeerError};
+use tidemark_raft::{MemberStatus, Role, clocks::Clocks, peer::PeerError};
 use tokio::time::Instant;
 
 use super::Api;
-use crate::write_path::{Answer, Single, Work};
+use crate::write_path::{UnstampedCommand, WriteAnswer, WriteRequest};
 
 /// A member that does not describe itself within this time is shown as unreachable.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(800);
@@ -55,13 +55,13 @@ impl Api {
 
     /// By how many milliseconds the time that this node stamps is ahead of `clocks`, if it leads and they are known.
     pub(crate) fn stamp_offset_ms(&self, clocks: &Clocks) -> Option<i64> {
-        let leading = self.checker().leading().borrow().clone()?;
+        let leading = self.write_path().leading().borrow().clone()?;
         clocks.ahead_ms(leading.clock.now_ms())
     }
 
     /// How fast the time runs that this node stamps, in percent: 100 unless it is corrected. Nothing unless it leads.
     pub fn stamp_speed_percent(&self) -> Option<u32> {
-        let leading = self.checker().leading().borrow().clone()?;
+        let leading = self.write_path().leading().borrow().clone()?;
         Some(leading.clock.speed_percent())
     }
 
@@ -92,7 +92,7 @@ impl Api {
             leader_id: status.leader.unwrap_or(0),
             term: status.term,
             members,
-            max_clock_offset_ms: self.checker().clock_options().offset_max_ms(),
+            max_clock_offset_ms: self.write_path().clock_options().offset_max_ms(),
             feature_level: self.raft.progress().borrow().feature_level,
         }
     }
@@ -172,9 +172,13 @@ impl Api {
         let deadline = Instant::now() + timeout;
         self.reads.serving(deadline).await?;
         let digest_id = self.environment.random.next_u64();
-        let index = match self.router.submit(Work::Single(Single::Digest(digest_id)), deadline).await? {
-            Answer::Digest(log_id) => log_id.index,
-            Answer::Refused(error) => return Err(error),
+        let index = match self
+            .router
+            .submit(WriteRequest::Single(UnstampedCommand::Digest(digest_id)), deadline)
+            .await?
+        {
+            WriteAnswer::Digest(log_id) => log_id.index,
+            WriteAnswer::Refused(error) => return Err(error),
             _ => {
                 return Err(ApiError::Internal { what: "match an answer to a digest".to_owned() });
             }

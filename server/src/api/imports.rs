@@ -3,8 +3,9 @@
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     Boundary, BoundaryState, ImportOutcome, ImportRejection,
+    boundary::BoundaryDefinition,
     catalog::CatalogEvent,
-    command::{BoundaryDefinition, IMPORTED_ID_MAX, ImportRows},
+    command::{IMPORTED_ID_MAX, ImportRows},
 };
 use tidemark_storage::{BoundaryHash, EventId, Position};
 use tokio::time::Instant;
@@ -16,7 +17,7 @@ use super::{
 };
 use crate::{
     convert::{errors, position_from_message},
-    write_path::{Answer, Single, Work},
+    write_path::{UnstampedCommand, WriteAnswer, WriteRequest},
 };
 
 impl Api {
@@ -73,7 +74,7 @@ impl Api {
             let id = EventId::new(id).ok().filter(|id| id.get() <= IMPORTED_ID_MAX);
             id.ok_or_else(|| ApiError::invalid(field, format!("is more than {IMPORTED_ID_MAX}")))
         };
-        let work = Work::Single(Single::ImportRows(ImportRows {
+        let work = WriteRequest::Single(UnstampedCommand::ImportRows(ImportRows {
             time_ms: 0,
             boundary: BoundaryHash::of(&request.boundary),
             incarnation: id("incarnation", request.incarnation)?,
@@ -81,9 +82,9 @@ impl Api {
             rows: request.rows.into_iter().map(|row| (row.key, row.value)).collect(),
         }));
         match self.router.submit(work, deadline).await? {
-            Answer::Import(ImportOutcome::Done) => Ok(v1::ImportRowsResponse {}),
-            Answer::Import(ImportOutcome::Outdated) => Err(not_importing(&request.boundary)),
-            Answer::Import(ImportOutcome::Rejected { row, why }) => {
+            WriteAnswer::Import(ImportOutcome::Done) => Ok(v1::ImportRowsResponse {}),
+            WriteAnswer::Import(ImportOutcome::Outdated) => Err(not_importing(&request.boundary)),
+            WriteAnswer::Import(ImportOutcome::Rejected { row, why }) => {
                 let why = match why {
                     ImportRejection::Malformed => "is none that this boundary can have",
                     ImportRejection::Conflict => {
@@ -92,7 +93,7 @@ impl Api {
                 };
                 Err(ApiError::invalid(format!("rows[{row}]"), why))
             }
-            Answer::Refused(error) => Err(error),
+            WriteAnswer::Refused(error) => Err(error),
             _ => Err(ApiError::Internal { what: "match an answer to an import".to_owned() }),
         }
     }

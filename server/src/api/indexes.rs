@@ -6,7 +6,7 @@ use tidemark_state_machine::{
     command::{CreateIndex, DropIndex},
     index::{
         BoundaryIndexes, CreatedIndex, attribute_index_name,
-        fill::{Built, built},
+        backfill::{BackfillProgress, built},
         type_index_name,
     },
 };
@@ -17,7 +17,7 @@ use super::{Api, validate};
 use crate::{
     convert::{errors, event, index_to_message},
     reads::ReadLevel,
-    write_path::{Answer, Single, Work},
+    write_path::{UnstampedCommand, WriteAnswer, WriteRequest},
 };
 
 impl Api {
@@ -35,7 +35,7 @@ impl Api {
         let definition = validate::create_index(&request, &self.limits)?;
         let index = definition.name.clone();
         let make = |incarnation| {
-            Work::Single(Single::CreateIndex(CreateIndex {
+            WriteRequest::Single(UnstampedCommand::CreateIndex(CreateIndex {
                 time_ms: 0,
                 event_id: EventId::ZERO,
                 boundary: BoundaryHash::of(&request.boundary),
@@ -44,14 +44,14 @@ impl Api {
             }))
         };
         match self.change_index(&request.boundary, &index, deadline, make).await? {
-            Answer::CreateIndex(
+            WriteAnswer::CreateIndex(
                 CreateIndexOutcome::Created(created) | CreateIndexOutcome::AlreadyExists(created),
             ) => {
                 // As this node has it, which may be behind; then nothing is indexed yet.
                 let shown =
                     self.indexes(&request.boundary, ReadLevel::Local, deadline).await.unwrap_or_default();
                 let shown = shown.into_iter().find(|shown| name_of(shown) == index);
-                let unbuilt = Built::Building { events_scanned: 0, percent: 0 };
+                let unbuilt = BackfillProgress::Building { events_scanned: 0, percent: 0 };
                 Ok(v1::CreateIndexResponse {
                     index: Some(shown.unwrap_or_else(|| created_message(&created, unbuilt))),
                 })
@@ -72,7 +72,7 @@ impl Api {
     ) -> Result<v1::DropIndexResponse, ApiError> {
         validate::index_name(&request.boundary, &request.name, &self.limits)?;
         let make = |incarnation| {
-            Work::Single(Single::DropIndex(DropIndex {
+            WriteRequest::Single(UnstampedCommand::DropIndex(DropIndex {
                 time_ms: 0,
                 boundary: BoundaryHash::of(&request.boundary),
                 incarnation,
@@ -80,7 +80,7 @@ impl Api {
             }))
         };
         match self.change_index(&request.boundary, &request.name, deadline, make).await? {
-            Answer::DropIndex(DropIndexOutcome::Dropped) => Ok(v1::DropIndexResponse {}),
+            WriteAnswer::DropIndex(DropIndexOutcome::Dropped) => Ok(v1::DropIndexResponse {}),
             _ => Err(ApiError::Internal { what: "match an answer to the dropping of an index".to_owned() }),
         }
     }
@@ -126,18 +126,18 @@ impl Api {
         boundary: &str,
         index: &str,
         deadline: Instant,
-        make: impl Fn(EventId) -> Work,
-    ) -> Result<Answer, ApiError> {
+        make: impl Fn(EventId) -> WriteRequest,
+    ) -> Result<WriteAnswer, ApiError> {
         self.reads.serving(deadline).await?;
         let named = |error| errors::with_boundary(errors::with_index(error, index), boundary);
         let make = &make;
         let submit = |incarnation| async move {
             match self.router.submit(make(incarnation), deadline).await? {
-                Answer::CreateIndex(CreateIndexOutcome::Rejected(rejection))
-                | Answer::DropIndex(DropIndexOutcome::Rejected(rejection)) => {
+                WriteAnswer::CreateIndex(CreateIndexOutcome::Rejected(rejection))
+                | WriteAnswer::DropIndex(DropIndexOutcome::Rejected(rejection)) => {
                     Err(errors::index_rejection(rejection, boundary, index))
                 }
-                Answer::Refused(error) => Err(error),
+                WriteAnswer::Refused(error) => Err(error),
                 answer => Ok(answer),
             }
         };
@@ -161,7 +161,11 @@ impl Api {
     }
 }
 
-fn messages(indexes: &BoundaryIndexes, built: &[Built], boundary_created_ms: u64) -> Vec<v1::Index> {
+fn messages(
+    indexes: &BoundaryIndexes,
+    built: &[BackfillProgress],
+    boundary_created_ms: u64,
+) -> Vec<v1::Index> {
     let (of_type, rest) = built.split_first().expect("every boundary has an index on the event type");
     let attributes = indexes.attributes().count();
     let created = indexes.created().iter().zip(&rest[attributes..]);
@@ -183,21 +187,28 @@ fn name_of(index: &v1::Index) -> &str {
     index.definition.as_ref().map_or("", |definition| &definition.name)
 }
 
-fn created_message(index: &CreatedIndex, built: Built) -> v1::Index {
+fn created_message(index: &CreatedIndex, built: BackfillProgress) -> v1::Index {
     message(index_to_message(&index.definition), false, built, index.created_at_ms)
 }
 
-fn built_in(name: String, key: &str, built: Built, created_at_ms: u64) -> v1::Index {
+fn built_in(name: String, key: &str, built: BackfillProgress, created_at_ms: u64) -> v1::Index {
     let field = v1::IndexField { json_key: key.to_owned(), value_type: v1::IndexValueType::Any.into() };
     let definition =
         v1::IndexDefinition { name, fields: vec![field], conditions: vec![], condition_combinator: 0 };
     message(definition, true, built, created_at_ms)
 }
 
-fn message(definition: v1::IndexDefinition, built_in: bool, built: Built, created_at_ms: u64) -> v1::Index {
+fn message(
+    definition: v1::IndexDefinition,
+    built_in: bool,
+    built: BackfillProgress,
+    created_at_ms: u64,
+) -> v1::Index {
     let (state, events_scanned, percent) = match built {
-        Built::Ready => (v1::IndexState::Ready, 0, 100),
-        Built::Building { events_scanned, percent } => (v1::IndexState::Building, events_scanned, percent),
+        BackfillProgress::Ready => (v1::IndexState::Ready, 0, 100),
+        BackfillProgress::Building { events_scanned, percent } => {
+            (v1::IndexState::Building, events_scanned, percent)
+        }
     };
     v1::Index {
         definition: Some(definition),

@@ -8,16 +8,16 @@ use tidemark_proto::{
     v1::{self, change_members_request::Change},
 };
 use tidemark_raft::{
-    Leadership, MemberChange, MemberStatus, error::ChangeError, network::StoreId, types::Member,
+    Leadership, MemberChange, MemberStatus, error::ChangeError, stores::StoreId, types::Member,
 };
 use tidemark_state_machine::command::GiveNodeIds;
 use tokio::time::Instant;
 
 use super::Api;
-use crate::write_path::{self, Answer, Single, Work};
+use crate::write_path::{self, UnstampedCommand, WriteAnswer, WriteRequest};
 
 /// A node that was wrong about the leader looks again after this long, or when it learns of a change.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// So long a leader that has just begun may take to note its own address.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -55,7 +55,7 @@ impl Api {
             if Instant::now() >= deadline {
                 return Err(last);
             }
-            let retry_at = deadline.min(Instant::now() + LOOK_AGAIN);
+            let retry_at = deadline.min(Instant::now() + POLL_INTERVAL);
             tokio::select! {
                 changed = leadership.changed() => if changed.is_err() { return Err(ApiError::Stopping) },
                 () = tokio::time::sleep_until(retry_at) => {}
@@ -203,9 +203,9 @@ impl Api {
     /// Gives so many new ids, keeps those that members have from being given, and answers the largest one.
     async fn give_node_ids(&self, count: u32, deadline: Instant) -> Result<u64, ApiError> {
         let above = self.raft.status().members.iter().map(|member| member.node_id).max().unwrap_or(0);
-        let work = Work::Single(Single::GiveNodeIds(GiveNodeIds { above, count }));
-        match self.checker().submit(work, deadline).await.map_err(write_path::api_error)? {
-            Answer::GaveNodeIds { last_id } => Ok(last_id),
+        let work = WriteRequest::Single(UnstampedCommand::GiveNodeIds(GiveNodeIds { above, count }));
+        match self.write_path().submit(work, deadline).await.map_err(write_path::api_error)? {
+            WriteAnswer::GaveNodeIds { last_id } => Ok(last_id),
             _ => Err(ApiError::Internal { what: "match an answer to node ids".to_owned() }),
         }
     }
@@ -225,7 +225,7 @@ impl Api {
                 );
                 return Err(ApiError::MembersUnchanged { why });
             }
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }

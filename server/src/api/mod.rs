@@ -37,7 +37,7 @@ use crate::{
     reads::{Readiness, StateReader},
     relay_status::RelayStates,
     subscriptions::Subscriptions,
-    write_path::{Checker, Router},
+    write_path::{Router, WritePath},
 };
 
 pub use backup::BackupStream;
@@ -117,8 +117,8 @@ impl Api {
         ));
         let subscriptions =
             Subscriptions::new(Arc::clone(&reads), Arc::clone(&router), Arc::clone(&background), leases);
-        let checker = router.checker().clone();
-        let groups = Groups::start(raft.clone(), environment.clone(), &*background, checker);
+        let write_path = router.write_path().clone();
+        let groups = Groups::start(raft.clone(), environment.clone(), &*background, write_path);
         Self {
             raft,
             router,
@@ -149,8 +149,13 @@ impl Api {
     }
 
     /// The local way into the log, for what other nodes forward.
-    pub fn checker(&self) -> &Checker {
-        self.router.checker()
+    pub fn write_path(&self) -> &WritePath {
+        self.router.write_path()
+    }
+
+    #[doc(hidden)]
+    pub fn checker(&self) -> &WritePath {
+        self.write_path()
     }
 
     /// What tests of single parts stand on.
@@ -205,6 +210,3 @@ impl Api {
         u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX)
     }
 }
-
-#[doc(hidden)]
-pub use crate::convert::index_to_message;

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     convert::{errors, write_result},
-    write_path::{Answer, Work},
+    write_path::{WriteAnswer, WriteRequest},
 };
 
 /// A save after the checks that need no state.
@@ -89,9 +89,9 @@ impl Api {
                 {
                     return write_result(outcome, name, conditional);
                 }
-                match self.router.submit(Work::Append(request), deadline).await? {
-                    Answer::Append(outcome) => write_result(outcome, name, conditional),
-                    Answer::Refused(error) => Err(error),
+                match self.router.submit(WriteRequest::Append(request), deadline).await? {
+                    WriteAnswer::Append(outcome) => write_result(outcome, name, conditional),
+                    WriteAnswer::Refused(error) => Err(error),
                     _ => Err(ApiError::Internal { what: "match an answer to a save".to_owned() }),
                 }
             }

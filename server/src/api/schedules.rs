@@ -17,7 +17,7 @@ use super::{Api, page::PageSize, validate};
 use crate::{
     config::limits::GRPC_MESSAGE_BYTES,
     convert::{event, position_to_message},
-    write_path::{Answer, Single, Work},
+    write_path::{UnstampedCommand, WriteAnswer, WriteRequest},
 };
 
 /// What a page holds beside its events, in bytes at most.
@@ -141,12 +141,16 @@ impl Api {
                 event,
                 deliver_at_ms,
             };
-            match self.router.submit(Work::Single(Single::ChangeScheduled(change)), deadline).await? {
-                Answer::ChangeScheduled(ChangeScheduledOutcome::Rejected(
+            match self
+                .router
+                .submit(WriteRequest::Single(UnstampedCommand::ChangeScheduled(change)), deadline)
+                .await?
+            {
+                WriteAnswer::ChangeScheduled(ChangeScheduledOutcome::Rejected(
                     ScheduleRejection::BoundaryGone,
                 )) => Err(ApiError::BoundaryNotInstalled { boundary: boundary.to_owned() }),
-                Answer::ChangeScheduled(outcome) => Ok(outcome),
-                Answer::Refused(error) => Err(error),
+                WriteAnswer::ChangeScheduled(outcome) => Ok(outcome),
+                WriteAnswer::Refused(error) => Err(error),
                 _ => {
                     Err(ApiError::Internal { what: "match an answer to a change of the schedule".to_owned() })
                 }

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::{
     convert::errors,
-    write_path::{Answer, Router, Work},
+    write_path::{Router, WriteAnswer, WriteRequest},
 };
 
 /// A save of `event` about the boundary `name`, whose latest event in the catalog is at `changed_at`.
@@ -46,12 +46,14 @@ pub(crate) async fn write(
     name: &str,
     deadline: Instant,
 ) -> Result<Position, ApiError> {
-    match router.submit(Work::Append(Arc::new(request)), deadline).await? {
-        Answer::Append(AppendOutcome::Written(written) | AppendOutcome::AlreadyApplied(written)) => {
+    match router.submit(WriteRequest::Append(Arc::new(request)), deadline).await? {
+        WriteAnswer::Append(AppendOutcome::Written(written) | AppendOutcome::AlreadyApplied(written)) => {
             Ok(written.first)
         }
-        Answer::Append(AppendOutcome::Rejected(rejection)) => Err(errors::append_rejection(rejection, name)),
-        Answer::Refused(error) => Err(errors::with_boundary(error, name)),
+        WriteAnswer::Append(AppendOutcome::Rejected(rejection)) => {
+            Err(errors::append_rejection(rejection, name))
+        }
+        WriteAnswer::Refused(error) => Err(errors::with_boundary(error, name)),
         _ => Err(ApiError::Internal { what: "match an answer to a change of the catalog".to_owned() }),
     }
 }

@@ -33,14 +33,14 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 pub struct Catalog {
     raft: Handle,
     environment: Environment,
-    known: RwLock<Known>,
+    known: RwLock<KnownBoundaries>,
     /// One reads at a time.
     reading: Mutex<()>,
     changes: watch::Sender<u64>,
 }
 
 #[derive(Default)]
-struct Known {
+struct KnownBoundaries {
     boundaries: HashMap<String, Arc<Boundary>>,
     /// Those that wait for provisioning or for their data to be removed, by their latest event.
     unfinished: BTreeMap<Position, Arc<Boundary>>,
@@ -50,7 +50,7 @@ struct Known {
     has_no_first_keys: bool,
 }
 
-impl Known {
+impl KnownBoundaries {
     /// `boundary` is what is known of `name` now; nothing: it is deleted.
     fn learn(&mut self, name: String, boundary: Option<Boundary>) {
         if let Some(before) = self.boundaries.remove(&name) {
@@ -137,7 +137,7 @@ impl Catalog {
     async fn take_over_some(&self) -> Result<bool, Fault> {
         let upto = self.known.read().upto;
         let db = self.raft.database();
-        let news = self.environment.blocking(move || read_news(&*db, upto)).await?;
+        let news = self.environment.blocking(move || read_changes(&*db, upto)).await?;
         if news.upto == upto {
             return Ok(false);
         }
@@ -155,15 +155,15 @@ impl Catalog {
 }
 
 /// What changed behind a place in the catalog.
-struct News {
+struct CatalogChanges {
     boundaries: BTreeMap<String, Option<Boundary>>,
     upto: Option<Position>,
     has_no_first_keys: bool,
 }
 
-fn read_news(db: &dyn Db, after: Option<Position>) -> Result<News, Fault> {
+fn read_changes(db: &dyn Db, after: Option<Position>) -> Result<CatalogChanges, Fault> {
     let snapshot = db.snapshot()?;
-    let mut news = News { boundaries: BTreeMap::new(), upto: after, has_no_first_keys: false };
+    let mut news = CatalogChanges { boundaries: BTreeMap::new(), upto: after, has_no_first_keys: false };
     if after.is_none() {
         let Some(admin) = read::boundary(&*snapshot, admin_hash())? else { return Ok(news) };
         news.boundaries.insert(ADMIN_BOUNDARY.to_owned(), Some(admin));
@@ -179,7 +179,7 @@ fn read_news(db: &dyn Db, after: Option<Position>) -> Result<News, Fault> {
 }
 
 /// Notes the names in the next events.
-fn read_page(snapshot: &dyn Snapshot, news: &mut News) -> Result<(), Fault> {
+fn read_page(snapshot: &dyn Snapshot, news: &mut CatalogChanges) -> Result<(), Fault> {
     let hash = admin_hash();
     let lower = news.upto.map_or_else(|| key::boundary_lower(hash), |upto| key::position_upper(hash, upto));
     let range = KeyRange::new(lower, key::boundary_upper(hash));

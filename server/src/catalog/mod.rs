@@ -17,7 +17,7 @@ use tidemark_raft::{Handle, environment::Environment};
 use crate::{
     leader_tasks::catalog_bootstrap,
     lease_holder::LeaseHolder,
-    write_path::{Checker, Router},
+    write_path::{Router, WritePath},
 };
 
 /// Starts everything that the catalog needs on a node: following it, its beginning if this node leads, and provisioning if
@@ -25,12 +25,12 @@ use crate::{
 pub fn start(
     raft: &Handle,
     environment: &Environment,
-    checker: &Checker,
+    write_path: &WritePath,
     router: &Arc<Router>,
     leases: &LeaseHolder,
 ) -> Arc<Catalog> {
     let catalog = Catalog::follow(raft.clone(), environment.clone());
-    catalog_bootstrap::start(raft.clone(), environment, checker.clone());
+    catalog_bootstrap::start(raft.clone(), environment, write_path.clone());
     provisioning::start(&provisioning::Parts {
         raft: raft.clone(),
         environment: environment.clone(),

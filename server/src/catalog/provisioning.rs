@@ -11,7 +11,7 @@ use tidemark_proto::ApiError;
 use tidemark_raft::{Handle, environment::Environment};
 use tidemark_state_machine::{
     Boundary, BoundaryState, EraseOutcome, Fault, LeaseName,
-    catalog::{CatalogEvent, Life},
+    catalog::{BoundaryLife, CatalogEvent},
     command::EraseBoundary,
     read,
 };
@@ -20,7 +20,7 @@ use tokio::{sync::Semaphore, time::Instant};
 use super::{Catalog, catalog_request, change};
 use crate::{
     lease_holder::{HeldLease, LeaseHolder},
-    write_path::{Answer, Router, Single, Work},
+    write_path::{Router, UnstampedCommand, WriteAnswer, WriteRequest},
 };
 
 /// Boundaries that are worked on at once.
@@ -33,7 +33,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// How long one command may take.
-const PATIENCE: Duration = Duration::from_secs(5);
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What the duty works with.
 #[derive(Clone)]
@@ -121,7 +121,7 @@ impl Duty {
                 Stuck::LeaseLost => return Err(()),
                 // Whatever happened is behind this.
                 Stuck::Outdated => {
-                    let _ = self.parts.raft.read_barrier(Instant::now() + PATIENCE).await;
+                    let _ = self.parts.raft.read_barrier(Instant::now() + STEP_TIMEOUT).await;
                 }
                 Stuck::Unavailable(error) => tracing::debug!(boundary = name, %error, "provisioning waits"),
                 Stuck::Fault(fault) => tracing::error!(boundary = name, %fault, "provisioning waits"),
@@ -141,7 +141,7 @@ impl Duty {
             return Err(Stuck::LeaseLost);
         }
         let Some(boundary) = self.look_up(name).await? else { return Ok(false) };
-        let life = Life { name: name.to_owned(), incarnation: boundary.incarnation };
+        let life = BoundaryLife { name: name.to_owned(), incarnation: boundary.incarnation };
         let event = match boundary.state {
             BoundaryState::Provisioning => match unfit(&boundary) {
                 None => CatalogEvent::Activated(life),
@@ -174,7 +174,7 @@ impl Duty {
         let saved = event.to_event(label.to_string(), Bytes::from(by.to_string()));
         let mut request = catalog_request(admin.incarnation, saved, event.name(), boundary.changed_at);
         request.fence = Some(self.held.fence());
-        match change::write(&self.parts.router, request, event.name(), Instant::now() + PATIENCE).await {
+        match change::write(&self.parts.router, request, event.name(), Instant::now() + STEP_TIMEOUT).await {
             Ok(_) => {
                 tracing::info!(boundary = event.name(), what = event.event_type(), "the catalog changed");
                 Ok(())
@@ -192,19 +192,19 @@ impl Duty {
             if !self.held.is_valid() {
                 return Err(Stuck::LeaseLost);
             }
-            let work = Work::Single(Single::EraseBoundary(EraseBoundary {
+            let work = WriteRequest::Single(UnstampedCommand::EraseBoundary(EraseBoundary {
                 time_ms: 0,
                 boundary: boundary.hash(),
                 incarnation: boundary.incarnation,
                 fence: self.held.fence(),
             }));
-            let step = self.parts.router.submit(work, Instant::now() + PATIENCE);
+            let step = self.parts.router.submit(work, Instant::now() + STEP_TIMEOUT);
             match self.parts.environment.in_turn(step).await {
-                Ok(Answer::EraseBoundary(EraseOutcome::Erased { more: false })) => return Ok(()),
-                Ok(Answer::EraseBoundary(EraseOutcome::Erased { more: true })) => {}
-                Ok(Answer::EraseBoundary(EraseOutcome::Outdated)) => return Err(Stuck::Outdated),
-                Ok(Answer::EraseBoundary(EraseOutcome::LeaseLost)) => return Err(Stuck::LeaseLost),
-                Ok(Answer::Refused(error)) | Err(error) => return Err(Stuck::Unavailable(error)),
+                Ok(WriteAnswer::EraseBoundary(EraseOutcome::Erased { more: false })) => return Ok(()),
+                Ok(WriteAnswer::EraseBoundary(EraseOutcome::Erased { more: true })) => {}
+                Ok(WriteAnswer::EraseBoundary(EraseOutcome::Outdated)) => return Err(Stuck::Outdated),
+                Ok(WriteAnswer::EraseBoundary(EraseOutcome::LeaseLost)) => return Err(Stuck::LeaseLost),
+                Ok(WriteAnswer::Refused(error)) | Err(error) => return Err(Stuck::Unavailable(error)),
                 Ok(_) => return Err(Stuck::Unavailable(mismatch())),
             }
         }

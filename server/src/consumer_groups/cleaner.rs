@@ -9,8 +9,9 @@ use tidemark_raft::{
 };
 use tidemark_state_machine::{
     Boundary, BoundaryState, DeleteGroupOutcome, Fault, Group, RemoveSettledOutcome,
-    command::{DeleteGroup, RemoveSettled, Retention},
-    group::{self, GROUPS_MAX},
+    boundary::Retention,
+    command::{DeleteGroup, RemoveSettled},
+    consumer_group::{self, GROUPS_MAX},
     read,
 };
 use tidemark_storage::{BoundaryHash, Direction, EventId, KeyRange, Position, Snapshot};
@@ -19,7 +20,7 @@ use tokio::{sync::watch, time::Instant};
 use super::{Groups, Shared};
 use crate::{
     leader_tasks::{LeaderTask, Term, while_leading},
-    write_path::{Answer, Checker, GroupAnswer, GroupWork, Single, Work},
+    write_path::{GroupAnswer, GroupRequest, UnstampedCommand, WriteAnswer, WritePath, WriteRequest},
 };
 
 /// Between two rounds: nobody sees what is left meanwhile.
@@ -30,19 +31,19 @@ const ROUND_PAUSE: Duration = Duration::from_secs(2);
 const FULL_ROUND_PAUSE: Duration = Duration::from_secs(60);
 
 /// How long one step may take.
-const PATIENCE: Duration = Duration::from_secs(5);
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Boundaries that are looked at together.
 const BOUNDARIES_AT_ONCE: usize = 256;
 
 /// Starts it.
 pub(super) fn start(groups: Groups, executor: &dyn Executor) {
-    let Shared { raft, environment, checker, .. } = groups.shared.clone();
+    let Shared { raft, environment, write_path, .. } = groups.shared.clone();
     let (leadership, catalog_changes) = (raft.leadership(), raft.catalog_changes());
     let cleaner = Cleaner {
         raft,
         environment,
-        checker,
+        write_path,
         groups,
         catalog_changes,
         cleaned_index: None,
@@ -55,7 +56,7 @@ pub(super) fn start(groups: Groups, executor: &dyn Executor) {
 struct Cleaner {
     raft: Handle,
     environment: Environment,
-    checker: Checker,
+    write_path: WritePath,
     groups: Groups,
     catalog_changes: watch::Receiver<u64>,
     /// The applied index at the start of the last round.
@@ -68,10 +69,10 @@ struct Cleaner {
 
 /// What is left to do in some boundaries, each with the incarnation of its boundary.
 #[derive(Default)]
-struct Left {
-    removals: Vec<(GroupWork, EventId)>,
+struct Leftovers {
+    removals: Vec<(GroupRequest, EventId)>,
     /// Groups whose floors keep events from being removed. Only the task of a group moves its floor.
-    behind: Vec<(Group, EventId, Position)>,
+    lagging: Vec<(Group, EventId, Position)>,
 }
 
 impl LeaderTask for Cleaner {
@@ -109,13 +110,13 @@ impl Cleaner {
         let (mut from, mut forgetting) = (None, Vec::new());
         loop {
             let db = self.raft.database();
-            let look = move || {
+            let search = move || {
                 let snapshot = db.snapshot()?;
                 let page = read::boundaries(&*snapshot, from, BOUNDARIES_AT_ONCE)?;
                 let left = left(&*snapshot, &page.boundaries)?;
                 Ok::<_, Fault>((left, page))
             };
-            let (left, page) = self.environment.blocking(look).await?;
+            let (left, page) = self.environment.blocking(search).await?;
             forgetting.extend(page.boundaries.iter().filter(|known| forgets(known)).map(Boundary::hash));
             self.clean(left).await;
             match page.next {
@@ -128,20 +129,20 @@ impl Cleaner {
     /// Looks at some boundaries; gives those again that are still there.
     async fn short_round(&self, boundaries: &[BoundaryHash]) -> Result<Vec<BoundaryHash>, Fault> {
         let (db, hashes) = (self.raft.database(), boundaries.to_vec());
-        let look = move || {
+        let search = move || {
             let snapshot = db.snapshot()?;
             let known = hashes.iter().map(|hash| read::boundary(&*snapshot, *hash));
             let known: Vec<_> = known.filter_map(Result::transpose).collect::<Result<_, _>>()?;
             let left = left(&*snapshot, &known)?;
             Ok::<_, Fault>((left, known))
         };
-        let (left, known) = self.environment.blocking(look).await?;
+        let (left, known) = self.environment.blocking(search).await?;
         self.clean(left).await;
         Ok(known.iter().filter(|known| forgets(known)).map(Boundary::hash).collect())
     }
 
-    async fn clean(&self, left: Left) {
-        for (group, incarnation, floor) in left.behind {
+    async fn clean(&self, left: Leftovers) {
+        for (group, incarnation, floor) in left.lagging {
             self.groups.catch_up(&group, incarnation, floor).await;
         }
         for (work, incarnation) in left.removals {
@@ -150,12 +151,14 @@ impl Cleaner {
     }
 
     /// Repeats one step until nothing is left.
-    async fn finish(&self, work: GroupWork) {
+    async fn finish(&self, work: GroupRequest) {
         loop {
-            let step =
-                self.checker.submit(Work::Single(Single::Group(work.clone())), Instant::now() + PATIENCE);
+            let step = self.write_path.submit(
+                WriteRequest::Single(UnstampedCommand::Group(work.clone())),
+                Instant::now() + STEP_TIMEOUT,
+            );
             match self.environment.in_turn(step).await {
-                Ok(Answer::Group(
+                Ok(WriteAnswer::Group(
                     GroupAnswer::Deleted(DeleteGroupOutcome::Deleted { more: true })
                     | GroupAnswer::RemovedSettled(RemoveSettledOutcome::Removed { more: true }),
                 )) => {}
@@ -174,27 +177,27 @@ fn forgets(boundary: &Boundary) -> bool {
 }
 
 /// What is left to remove in some boundaries.
-fn left(snapshot: &dyn Snapshot, boundaries: &[Boundary]) -> Result<Left, Fault> {
-    let mut left = Left::default();
+fn left(snapshot: &dyn Snapshot, boundaries: &[Boundary]) -> Result<Leftovers, Fault> {
+    let mut left = Leftovers::default();
     for boundary in boundaries.iter().filter(|boundary| boundary.state == BoundaryState::Active) {
         let incarnation = boundary.incarnation;
         let last = if forgets(boundary) { read::last(snapshot, boundary)? } else { None };
-        for group in group::groups(snapshot, boundary.hash(), "", GROUPS_MAX)?.groups {
+        for group in consumer_group::groups(snapshot, boundary.hash(), "", GROUPS_MAX)?.groups {
             if group.is_deleted {
                 let delete = DeleteGroup { time_ms: 0, group: group.life };
-                left.removals.push((GroupWork::Delete(delete), incarnation));
+                left.removals.push((GroupRequest::Delete(delete), incarnation));
             } else if let Some(last) = last
-                && let Some(progress) = group::progress(snapshot, &group.life)?
+                && let Some(progress) = consumer_group::progress(snapshot, &group.life)?
                 && (progress.floor < last || progress.retries > 0)
             {
-                left.behind.push((group, incarnation, progress.floor));
+                left.lagging.push((group, incarnation, progress.floor));
             }
         }
-        if let Some(range) = group::removable(snapshot, boundary)?
+        if let Some(range) = consumer_group::removable(snapshot, boundary)?
             && has_rows(snapshot, &range)?
         {
             let remove = RemoveSettled { time_ms: 0, boundary: boundary.hash(), incarnation };
-            left.removals.push((GroupWork::RemoveSettled(remove), incarnation));
+            left.removals.push((GroupRequest::RemoveSettled(remove), incarnation));
         }
     }
     Ok(left)

@@ -10,7 +10,7 @@ mod skipped;
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidemark_state_machine::{
-    GroupDefinition, SettleOutcome, SettleRejection, command::Verdict, group::Retry, seeded,
+    GroupDefinition, SettleOutcome, SettleRejection, command::Verdict, consumer_group::Retry, seeded,
 };
 use tidemark_storage::Position;
 
@@ -75,7 +75,7 @@ impl Open {
 
 /// The open events with one value of the field that orders the group.
 #[derive(Debug, Default)]
-struct Line {
+struct KeyQueue {
     events: BTreeSet<Position>,
     busy: usize,
     /// The one that can be delivered now.
@@ -107,7 +107,7 @@ pub(super) struct Advance {
 }
 
 /// The deliveries of one group.
-pub(super) struct Book {
+pub(super) struct DeliveryTracker {
     definition: GroupDefinition,
     floor: Position,
     cursor: Position,
@@ -119,7 +119,7 @@ pub(super) struct Book {
     waiting: BTreeSet<(u64, Position)>,
     held: BTreeSet<(u64, Position)>,
     consumers: BTreeMap<ConsumerId, BTreeSet<Position>>,
-    lines: BTreeMap<Key, Line>,
+    lines: BTreeMap<Key, KeyQueue>,
     skipped: Skipped,
     /// Events that may expire, unless they are busy.
     checks: BTreeSet<(u64, Position)>,
@@ -128,11 +128,11 @@ pub(super) struct Book {
     rows: usize,
     /// What was settled above the floor and not joined yet.
     settled: BTreeSet<Position>,
-    /// What has stopped being open since [`Self::begin_look`].
+    /// What has stopped being open since [`Self::begin_fetch`].
     closed: BTreeSet<Position>,
 }
 
-impl Book {
+impl DeliveryTracker {
     /// A book that knows nothing beyond `floor`.
     pub(super) fn new(definition: GroupDefinition, floor: Position) -> Self {
         Self {
@@ -165,7 +165,7 @@ impl Book {
         self.open.len()
     }
 
-    /// Whether the event at `position` is open here, or has stopped being so since [`Self::begin_look`].
+    /// Whether the event at `position` is open here, or has stopped being so since [`Self::begin_fetch`].
     pub(super) fn knows(&self, position: Position) -> bool {
         self.open.contains_key(&position) || self.closed.contains(&position)
     }
@@ -191,7 +191,7 @@ impl Book {
     }
 
     /// A view of the state is taken now: what is closed from here on may be open in it.
-    pub(super) fn begin_look(&mut self) {
+    pub(super) fn begin_fetch(&mut self) {
         self.closed.clear();
     }
 
@@ -218,7 +218,7 @@ impl Book {
     }
 
     /// Everything up to `cursor` was looked at; `passed` ends settled ranges on the way.
-    pub(super) fn looked_to(&mut self, cursor: Position, passed: impl IntoIterator<Item = Position>) {
+    pub(super) fn fetched_to(&mut self, cursor: Position, passed: impl IntoIterator<Item = Position>) {
         self.cursor = self.cursor.max(cursor);
         passed.into_iter().for_each(|settled| self.note_settled(settled));
     }
@@ -566,13 +566,8 @@ impl Book {
 const NOBODY: ConsumerId = 0;
 
 /// The next place behind `position`.
-pub(super) fn behind(position: Position) -> Position {
+pub(super) fn just_after(position: Position) -> Position {
     Position { prepare_position: position.prepare_position.saturating_add(1), ..position }
-}
-
-/// The last place before `position`. Ids begin at 1.
-pub(super) fn before(position: Position) -> Position {
-    Position { prepare_position: (position.prepare_position - 1).max(0), ..position }
 }
 
 #[cfg(test)]

@@ -11,11 +11,11 @@ const TAG_BYTES: usize = 24;
 const POSITION_BYTES: usize = 16;
 
 /// Makes and reads the tags of one consumer.
-pub(super) struct Tags {
+pub(super) struct DeliveryTags {
     secret: [u8; 32],
 }
 
-impl Tags {
+impl DeliveryTags {
     /// Tags under a secret that no other consumer has.
     pub(super) fn new(secret: [[u8; 16]; 2]) -> Self {
         let mut whole = [0; 32];
@@ -46,7 +46,7 @@ mod tests {
 
     #[test]
     fn a_tag_is_known_to_its_consumer_alone() {
-        let (one, other) = (Tags::new([[1; 16]; 2]), Tags::new([[2; 16]; 2]));
+        let (one, other) = (DeliveryTags::new([[1; 16]; 2]), DeliveryTags::new([[2; 16]; 2]));
         let position = Position { commit_position: 7, prepare_position: 9 };
         let tag = one.tag(position);
         assert_eq!(tag.len(), TAG_BYTES);

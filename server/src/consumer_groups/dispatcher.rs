@@ -19,7 +19,7 @@ use std::{
 use futures::future::BoxFuture;
 use tidemark_proto::{ApiError, v1};
 use tidemark_raft::{Handle, Leadership, environment::Environment, wake_ups::Listener};
-use tidemark_state_machine::{Group, group::Retry, read::Asked};
+use tidemark_state_machine::{Group, consumer_group::Retry, read::PreparedQuery};
 use tidemark_storage::{EventId, Position};
 use tokio::{
     sync::{mpsc, watch},
@@ -27,22 +27,24 @@ use tokio::{
 };
 
 use self::{
-    fetching::Looked,
+    fetching::Fetched,
     late::{Checked, Late},
     messages::CREDIT_MAX,
     settling::{Advanced, Pending, Queued, Settled},
 };
 use super::{
-    Ended,
-    deliveries::{Book, ConsumerId},
+    TaskEnd,
+    deliveries::{ConsumerId, DeliveryTracker},
     holds_for,
     settler::Settler,
     stats::GroupStats,
 };
-use crate::write_path::{Checker, LeaderClock};
+use crate::write_path::{LeaderClock, WritePath};
 
 pub(super) use self::fetching::SENDS_FOR;
-pub(super) use self::messages::{Claims, Conduct, Consumer, Live, Message, Said};
+pub(super) use self::messages::{
+    ClaimedDeliveries, Conduct, Consumer, ConsumerVerdict, GroupActivity, Message,
+};
 
 /// After a look that failed, and while all consumers that want something are busy reading.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -55,7 +57,7 @@ const WATCHDOG: Duration = Duration::from_secs(10);
 pub(super) struct Shared {
     pub(super) raft: Handle,
     pub(super) environment: Environment,
-    pub(super) checker: Checker,
+    pub(super) write_path: WritePath,
     pub(super) settler: Settler,
     pub(super) stats: Arc<GroupStats>,
 }
@@ -67,12 +69,12 @@ pub(super) struct Dispatcher {
     leadership: watch::Receiver<Leadership>,
     group: Group,
     incarnation: EventId,
-    asked: Option<Arc<Asked>>,
+    asked: Option<Arc<PreparedQuery>>,
     clock: LeaderClock,
     inbox: mpsc::Receiver<Message>,
     listener: Listener,
-    ended: Arc<OnceLock<Ended>>,
-    book: Book,
+    ended: Arc<OnceLock<TaskEnd>>,
+    tracker: DeliveryTracker,
     consumers: BTreeMap<ConsumerId, Consumer>,
     last_served: ConsumerId,
     /// Nothing is sent before: consumers of an earlier leader may still be at it.
@@ -90,9 +92,9 @@ pub(super) struct Dispatcher {
     /// The search goes on to the end even without a consumer.
     catches_up: bool,
     sends_until: Option<Instant>,
-    look: Option<BoxFuture<'static, Looked>>,
-    look_not_before: Instant,
-    looked_at: Instant,
+    fetch: Option<BoxFuture<'static, Fetched>>,
+    fetch_not_before: Instant,
+    fetched_at: Instant,
     queue: VecDeque<Queued>,
     pending: BTreeMap<u64, Pending>,
     next_request: u64,
@@ -118,7 +120,7 @@ pub(super) struct Start {
     pub(super) quiet: Duration,
     pub(super) inbox: mpsc::Receiver<Message>,
     /// Present once it has ended.
-    pub(super) ended: Arc<OnceLock<Ended>>,
+    pub(super) ended: Arc<OnceLock<TaskEnd>>,
 }
 
 impl Dispatcher {
@@ -128,11 +130,11 @@ impl Dispatcher {
         Self {
             term,
             leadership: shared.raft.leadership(),
-            asked: group.definition.query.clone().map(|query| Arc::new(Asked::new(query))),
+            asked: group.definition.query.clone().map(|query| Arc::new(PreparedQuery::new(query))),
             inbox,
             listener: shared.raft.listen(group.life.boundary),
             ended,
-            book: Book::new(group.definition.clone(), floor),
+            tracker: DeliveryTracker::new(group.definition.clone(), floor),
             consumers: BTreeMap::new(),
             last_served: 0,
             quiet_until_ms: clock.now_ms() + u64::try_from(quiet.as_millis()).unwrap_or(u64::MAX / 4),
@@ -143,9 +145,9 @@ impl Dispatcher {
             must_search: true,
             catches_up: false,
             sends_until: None,
-            look: None,
-            look_not_before: now,
-            looked_at: now,
+            fetch: None,
+            fetch_not_before: now,
+            fetched_at: now,
             queue: VecDeque::new(),
             pending: BTreeMap::new(),
             next_request: 0,
@@ -174,7 +176,7 @@ impl Dispatcher {
         }
         let consumed_until = Instant::now() + holds_for(&self.group.definition);
         // Only this task says so, and consumers look when their channels are closed, which is next.
-        let _ = self.ended.set(Ended { why, consumed_until });
+        let _ = self.ended.set(TaskEnd { why, consumed_until });
     }
 
     async fn serve(&mut self) -> ApiError {
@@ -186,7 +188,7 @@ impl Dispatcher {
             self.start_settling();
             self.start_checking();
             self.start_advancing();
-            self.start_looking();
+            self.start_fetch();
             let wake = self.next_wake();
             tokio::select! {
                 message = self.inbox.recv() => match message {
@@ -203,8 +205,8 @@ impl Dispatcher {
                         return why;
                     }
                 }
-                looked = finished(&mut self.look) => {
-                    if let Err(why) = self.looked(looked) {
+                fetched = finished(&mut self.fetch) => {
+                    if let Err(why) = self.fetched(fetched) {
                         return why;
                     }
                 }
@@ -229,9 +231,11 @@ impl Dispatcher {
     /// Takes back what consumers had for too long, and lets go what waited long enough.
     fn pass_time(&mut self) {
         let now_ms = self.clock.now_ms();
-        self.book.wake(now_ms);
-        for (position, attempt) in self.book.expire(now_ms) {
-            if let Some(consumer) = self.book.missed_by(position).and_then(|id| self.consumers.get_mut(&id)) {
+        self.tracker.wake(now_ms);
+        for (position, attempt) in self.tracker.expire(now_ms) {
+            if let Some(consumer) =
+                self.tracker.missed_by(position).and_then(|id| self.consumers.get_mut(&id))
+            {
                 consumer.conduct = Conduct::Silent;
             }
             self.failed(position, attempt, None, "it was not acknowledged in time");
@@ -257,9 +261,9 @@ impl Dispatcher {
             Message::Search => self.catches_up = true,
             Message::Leave(id) => {
                 if self.consumers.remove(&id).is_some_and(|consumer| consumer.conduct == Conduct::Leaving) {
-                    self.book.release_all(id);
+                    self.tracker.release_all(id);
                 }
-                for (position, attempt) in self.book.leave(id) {
+                for (position, attempt) in self.tracker.leave(id) {
                     self.failed(position, attempt, Some(0), "its consumer was disconnected");
                 }
             }
@@ -270,24 +274,24 @@ impl Dispatcher {
         }
     }
 
-    fn heard(&mut self, id: ConsumerId, said: &Said) {
+    fn heard(&mut self, id: ConsumerId, said: &ConsumerVerdict) {
         let Some(consumer) = self.consumers.get_mut(&id) else { return };
         consumer.active_until_ms = self.clock.now_ms() + self.group.definition.ack_timeout_ms;
-        if matches!(said, Said::Release) {
+        if matches!(said, ConsumerVerdict::Release) {
             (consumer.conduct, consumer.credit) = (Conduct::Leaving, 0);
         } else if consumer.conduct == Conduct::Silent {
             consumer.conduct = Conduct::Answers;
         }
     }
 
-    fn live(&self) -> Live {
+    fn live(&self) -> GroupActivity {
         let consumers = self.consumers.iter().map(|(id, consumer)| v1::Consumer {
             name: consumer.name.clone(),
             node_id: consumer.node_id,
-            in_flight: self.book.held_by(*id) as u64,
+            in_flight: self.tracker.held_by(*id) as u64,
         });
-        Live {
-            in_flight: self.book.held() as u64,
+        GroupActivity {
+            in_flight: self.tracker.held() as u64,
             delivered: self.delivered,
             redelivered: self.redelivered,
             consumers: consumers.collect(),
@@ -302,20 +306,20 @@ impl Dispatcher {
         let is_quiet = now_ms < self.quiet_until_ms;
         // An event may wait for a consumer that asks for nothing more.
         let active = self.consumers.values().map(|consumer| consumer.active_until_ms);
-        let check = self.book.checks().next().filter(|_| self.look.is_none());
+        let check = self.tracker.checks().next().filter(|_| self.fetch.is_none());
         let wakes = [
-            self.book.next_ms().map(at),
+            self.tracker.next_ms().map(at),
             active.filter(|until_ms| *until_ms > now_ms).min().map(at),
             check.map(|(at_ms, _)| {
-                at(at_ms.min(now_ms + WATCHDOG.as_secs() * 1_000)).max(self.look_not_before)
+                at(at_ms.min(now_ms + WATCHDOG.as_secs() * 1_000)).max(self.fetch_not_before)
             }),
             is_quiet.then(|| at(self.quiet_until_ms)),
             is_stuck.then(|| now + PAUSE),
             (self.may_advance && self.advance.is_none()).then_some(self.advance_not_before),
-            (self.look.is_none() && self.look_not_before > now).then_some(self.look_not_before),
-            self.read_retries_at.filter(|_| self.look.is_none()).map(|at| at.max(self.look_not_before)),
+            (self.fetch.is_none() && self.fetch_not_before > now).then_some(self.fetch_not_before),
+            self.read_retries_at.filter(|_| self.fetch.is_none()).map(|at| at.max(self.fetch_not_before)),
         ];
-        let watchdog = if self.look.is_some() { now + WATCHDOG } else { self.looked_at + WATCHDOG };
+        let watchdog = if self.fetch.is_some() { now + WATCHDOG } else { self.fetched_at + WATCHDOG };
         wakes.into_iter().flatten().fold(watchdog, Instant::min)
     }
 }

@@ -8,14 +8,14 @@ use tidemark_proto::v1;
 use tidemark_raft::environment::Clock;
 use tidemark_state_machine::{
     Boundary, BoundaryState, Event, Fault, Group, GroupLife, GroupProgress,
+    consumer_group::{self, Retry},
     counters::counters,
-    group::{self, Retry},
     query::fields::Fields,
-    read::{self, Asked, Budget, PageRequest},
+    read::{self, Budget, PageRequest, PreparedQuery},
 };
 use tidemark_storage::{Direction, EventId, Position, Read};
 
-use super::deliveries::{Key, before, behind};
+use super::deliveries::{Key, just_after};
 use crate::{convert::event, scan_budget::ScanBudget};
 
 /// Events that one look finds.
@@ -34,11 +34,11 @@ const BYTES_MAX: usize = 256 << 10;
 const RANGES_MAX: usize = 256;
 
 /// What to look for.
-pub(super) struct Request {
+pub(super) struct FetchRequest {
     pub(super) life: GroupLife,
     /// Of its boundary.
     pub(super) incarnation: EventId,
-    pub(super) asked: Option<Arc<Asked>>,
+    pub(super) asked: Option<Arc<PreparedQuery>>,
     /// The field that orders the group.
     pub(super) ordered_by: Option<String>,
     /// Open events behind it and behind the floor are looked for; none: they are not.
@@ -57,7 +57,7 @@ pub(super) struct Body {
 }
 
 /// What was found.
-pub(super) struct Found {
+pub(super) struct FetchResult {
     pub(super) progress: GroupProgress,
     /// Events by their positions; nothing for one that was wanted and is there no more.
     pub(super) bodies: BTreeMap<Position, Option<Body>>,
@@ -73,18 +73,18 @@ pub(super) struct Found {
 }
 
 /// Looks at `source`; nothing if this life of the group is over.
-pub(super) fn look(
+pub(super) fn fetch(
     source: &(impl Read + ?Sized),
-    request: &Request,
+    request: &FetchRequest,
     clock: &Arc<dyn Clock>,
-) -> Result<Option<Found>, Fault> {
+) -> Result<Option<FetchResult>, Fault> {
     let Some((boundary, _, progress)) = living(source, &request.life, request.incarnation)? else {
         return Ok(None);
     };
     // Whoever served the group before may have moved the floor since this search was planned. No range says any more that
     // what lies below it is settled.
     let after = request.after.map(|after| after.max(progress.floor));
-    let mut found = Found {
+    let mut found = FetchResult {
         progress,
         bodies: BTreeMap::new(),
         open: Vec::new(),
@@ -94,7 +94,7 @@ pub(super) fn look(
         retries: None,
     };
     if request.with_retries {
-        found.retries = Some(group::retries(source, &request.life)?);
+        found.retries = Some(consumer_group::retries(source, &request.life)?);
     }
     let mut bytes = 0;
     for position in &request.wanted {
@@ -126,32 +126,35 @@ pub(super) fn living(
     else {
         return Ok(None);
     };
-    let group = group::group(source, life.boundary, &life.name)?;
+    let group = consumer_group::group(source, life.boundary, &life.name)?;
     let Some(group) = group.filter(|known| known.life == *life && !known.is_deleted) else {
         return Ok(None);
     };
-    Ok(group::progress(source, life)?.map(|progress| (boundary, group, progress)))
+    Ok(consumer_group::progress(source, life)?.map(|progress| (boundary, group, progress)))
 }
 
 /// Looks for open events between the settled ranges behind the cursor.
 fn search(
     source: &(impl Read + ?Sized),
     boundary: &Boundary,
-    request: &Request,
+    request: &FetchRequest,
     bytes_max: usize,
     budget: &mut dyn Budget,
-    found: &mut Found,
+    found: &mut FetchResult,
 ) -> Result<(), Fault> {
     let mut bytes = 0;
     for _ in 0..RANGES_MAX {
-        let range = group::settled(source, &request.life, behind(found.cursor), 1)?.ranges.first().copied();
+        let range = consumer_group::settled(source, &request.life, just_after(found.cursor), 1)?
+            .ranges
+            .first()
+            .copied();
         if let Some(range) = range.filter(|range| range.after <= found.cursor) {
             found.cursor = range.to;
             found.passed.push(range.to);
             continue;
         }
         let page = PageRequest {
-            from: Some(behind(found.cursor)),
+            from: Some(just_after(found.cursor)),
             until: range.map(|range| range.after),
             direction: Direction::Ascending,
             count_max: CANDIDATES_MAX - found.open.len(),
@@ -166,7 +169,7 @@ fn search(
             found.bodies.insert(position, Some(to_body(event, request.ordered_by.as_deref())?));
         }
         if let Some(next) = page.next {
-            found.cursor = found.cursor.max(before(next));
+            found.cursor = found.cursor.max(next.just_before());
             found.more = true;
             return Ok(());
         }
@@ -238,7 +241,7 @@ pub(crate) fn describe(
     group: &Group,
     clock: &Arc<dyn Clock>,
 ) -> Result<Option<Described>, Fault> {
-    let request = |asked| Request {
+    let request = |asked| FetchRequest {
         life: group.life.clone(),
         incarnation: boundary.incarnation,
         asked,
@@ -247,9 +250,9 @@ pub(crate) fn describe(
         wanted: Vec::new(),
         with_retries: false,
     };
-    let Some(progress) = group::progress(source, &group.life)? else { return Ok(None) };
-    let all = Request { after: Some(progress.floor), ..request(None) };
-    let Some(all) = look(source, &all, clock)? else { return Ok(None) };
+    let Some(progress) = consumer_group::progress(source, &group.life)? else { return Ok(None) };
+    let all = FetchRequest { after: Some(progress.floor), ..request(None) };
+    let Some(all) = fetch(source, &all, clock)? else { return Ok(None) };
     let mut backlog = all.open.len() as u64;
     if all.more {
         let events = counters(source, boundary.hash())?.events;
@@ -260,15 +263,15 @@ pub(crate) fn describe(
     let matching = match group.definition.query.clone() {
         None => all,
         Some(query) => {
-            let asked = Some(Arc::new(Asked::new(query)));
-            let matching = Request { after: Some(progress.floor), ..request(asked) };
-            let Some(matching) = look(source, &matching, clock)? else { return Ok(None) };
+            let asked = Some(Arc::new(PreparedQuery::new(query)));
+            let matching = FetchRequest { after: Some(progress.floor), ..request(asked) };
+            let Some(matching) = fetch(source, &matching, clock)? else { return Ok(None) };
             matching
         }
     };
     let retry = match progress.retries {
         0 => None,
-        _ => group::retries(source, &group.life)?.first().map(|retry| retry.position),
+        _ => consumer_group::retries(source, &group.life)?.first().map(|retry| retry.position),
     };
     let first = matching.open.first().copied().or(matching.more.then_some(matching.cursor));
     let oldest = [first, retry].into_iter().flatten().min();

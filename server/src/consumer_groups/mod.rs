@@ -28,7 +28,9 @@ use tidemark_raft::{
     Handle, Leadership,
     environment::{Environment, Executor},
 };
-use tidemark_state_machine::{Fault, Group, GroupDefinition, GroupLife, group::definition::Ordering, seeded};
+use tidemark_state_machine::{
+    Fault, Group, GroupDefinition, GroupLife, consumer_group::definition::Ordering, seeded,
+};
 use tidemark_storage::{BoundaryHash, EventId, Position};
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -36,10 +38,10 @@ use tokio::{
 };
 
 use self::{
-    dispatcher::{Dispatcher, Live, Message, SENDS_FOR, Shared, Start},
+    dispatcher::{Dispatcher, GroupActivity, Message, SENDS_FOR, Shared, Start},
     settler::Settler,
 };
-use crate::write_path::{Checker, LeaderClock, Leading};
+use crate::write_path::{ActiveLeadership, LeaderClock, WritePath};
 
 pub(crate) use fetch::{describe, event_at};
 pub(crate) use session::{ConsumeStream, HEARTBEAT, Opening, Requests};
@@ -53,7 +55,7 @@ const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The beginning of a leadership.
 #[derive(Clone)]
-struct Began {
+struct LeadershipStart {
     term: u64,
     at: Instant,
     /// All groups go by the clock that stamps the entries of this leadership.
@@ -63,7 +65,7 @@ struct Began {
 }
 
 /// The end of a group's task.
-struct Ended {
+struct TaskEnd {
     why: ApiError,
     /// Until then its consumers may still be at the events that they got.
     consumed_until: Instant,
@@ -71,14 +73,14 @@ struct Ended {
 
 /// The task of a group.
 #[derive(Clone)]
-struct Running {
+struct GroupTask {
     term: u64,
     inbox: mpsc::Sender<Message>,
     /// Present once it has ended.
-    ended: Arc<OnceLock<Ended>>,
+    ended: Arc<OnceLock<TaskEnd>>,
 }
 
-impl Running {
+impl GroupTask {
     /// How long its consumers may still be at events of the group; nothing while it serves them.
     fn consumed_for(&self) -> Option<Duration> {
         let until = self.ended.get().map(|ended| ended.consumed_until);
@@ -90,13 +92,13 @@ impl Running {
 /// One life of a group. Its epoch alone does not name it: a boundary that came from elsewhere brings the epochs of its groups
 /// along, and may be there more than once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Served {
+struct GroupKey {
     boundary: BoundaryHash,
     incarnation: EventId,
     epoch: EventId,
 }
 
-impl Served {
+impl GroupKey {
     fn of(group: &GroupLife, incarnation: EventId) -> Self {
         if seeded!(GroupsByEpochAlone) {
             return Self { boundary: BoundaryHash(0), incarnation: EventId::ZERO, epoch: group.epoch };
@@ -109,8 +111,8 @@ impl Served {
 #[derive(Clone)]
 pub(crate) struct Groups {
     shared: Shared,
-    began: watch::Receiver<Option<Began>>,
-    running: Arc<Mutex<BTreeMap<Served, Running>>>,
+    began: watch::Receiver<Option<LeadershipStart>>,
+    running: Arc<Mutex<BTreeMap<GroupKey, GroupTask>>>,
     last_consumer: Arc<AtomicU64>,
 }
 
@@ -120,12 +122,12 @@ impl Groups {
         raft: Handle,
         environment: Environment,
         background: &dyn Executor,
-        checker: Checker,
+        write_path: WritePath,
     ) -> Self {
-        let settler = Settler::start(raft.clone(), checker.clone(), background);
+        let settler = Settler::start(raft.clone(), write_path.clone(), background);
         let (began, receiver) = watch::channel(None);
-        background.spawn(Box::pin(follow(raft.clone(), checker.leading(), began)));
-        let shared = Shared { raft, environment, checker, settler, stats: Arc::default() };
+        background.spawn(Box::pin(follow(raft.clone(), write_path.leading(), began)));
+        let shared = Shared { raft, environment, write_path, settler, stats: Arc::default() };
         let groups = Self { shared, began: receiver, running: Arc::default(), last_consumer: Arc::default() };
         cleaner::start(groups.clone(), background);
         groups
@@ -139,7 +141,7 @@ impl Groups {
         group: &Group,
         incarnation: EventId,
         floor: Position,
-    ) -> Result<Running, ApiError> {
+    ) -> Result<GroupTask, ApiError> {
         let (mut began, mut leadership) = (self.began.clone(), self.shared.raft.leadership());
         let began = tokio::select! {
             began = began.wait_for(|began| began.as_ref().is_some_and(|began| began.term >= term)) => {
@@ -151,16 +153,16 @@ impl Groups {
         let began = began.filter(|began| began.term == term).ok_or(ApiError::NotLeader { leader: None })?;
         let mut all = self.running.lock();
         all.retain(|_, running| running.term == term && running.consumed_for() != Some(Duration::ZERO));
-        let served = Served::of(&group.life, incarnation);
+        let key = GroupKey::of(&group.life, incarnation);
         let mut quiet = quiet(group, incarnation, &began);
-        if let Some(running) = all.get(&served) {
+        if let Some(running) = all.get(&key) {
             match running.consumed_for() {
                 None => return Ok(running.clone()),
                 Some(left) => quiet = quiet.max(left),
             }
         }
         let (inbox, messages) = mpsc::channel(INBOX);
-        let running = Running { term, inbox, ended: Arc::default() };
+        let running = GroupTask { term, inbox, ended: Arc::default() };
         let dispatcher = Dispatcher::new(
             self.shared.clone(),
             Start {
@@ -175,7 +177,7 @@ impl Groups {
             },
         );
         self.shared.environment.executor.spawn(Box::pin(dispatcher.run()));
-        all.insert(served, running.clone());
+        all.insert(key, running.clone());
         Ok(running)
     }
 
@@ -189,9 +191,9 @@ impl Groups {
     }
 
     /// What a group does at the moment; nothing if nobody has consumed it since this node leads.
-    pub(crate) async fn live(&self, group: &GroupLife, incarnation: EventId) -> Live {
-        let running = self.running.lock().get(&Served::of(group, incarnation)).cloned();
-        let Some(running) = running else { return Live::default() };
+    pub(crate) async fn live(&self, group: &GroupLife, incarnation: EventId) -> GroupActivity {
+        let running = self.running.lock().get(&GroupKey::of(group, incarnation)).cloned();
+        let Some(running) = running else { return GroupActivity::default() };
         let described = async {
             let (reply, answer) = oneshot::channel();
             running.inbox.send(Message::Describe(reply)).await.ok()?;
@@ -221,7 +223,7 @@ fn holds_for(definition: &GroupDefinition) -> Duration {
 
 /// How long nothing is sent to consumers of a group, for those of an earlier leader, which may have sent for a moment longer,
 /// may still be at the events that they got.
-fn quiet(group: &Group, incarnation: EventId, began: &Began) -> Duration {
+fn quiet(group: &Group, incarnation: EventId, began: &LeadershipStart) -> Duration {
     let is_new = group.life.epoch.max(incarnation).get() > began.last_event_id;
     let holds_for = holds_for(&group.definition);
     if is_new || holds_for.is_zero() {
@@ -233,18 +235,18 @@ fn quiet(group: &Group, incarnation: EventId, began: &Began) -> Duration {
 /// Notes when each leadership of this node begins.
 async fn follow(
     raft: Handle,
-    mut leading: watch::Receiver<Option<Leading>>,
-    began: watch::Sender<Option<Began>>,
+    mut leading: watch::Receiver<Option<ActiveLeadership>>,
+    began: watch::Sender<Option<LeadershipStart>>,
 ) {
     loop {
         let current = leading.borrow_and_update().clone();
-        if let Some(Leading { term, clock, .. }) = current {
+        if let Some(ActiveLeadership { term, clock, .. }) = current {
             began.send_if_modified(|began| {
                 let is_new = began.as_ref().is_none_or(|began| began.term != term);
                 if is_new {
                     let progress = *raft.progress().borrow();
                     let last_event_id = progress.last_event_id;
-                    *began = Some(Began { term, at: Instant::now(), clock, last_event_id });
+                    *began = Some(LeadershipStart { term, at: Instant::now(), clock, last_event_id });
                 }
                 is_new
             });
@@ -261,8 +263,8 @@ pub(crate) fn find(
     boundary: BoundaryHash,
     name: &str,
 ) -> Result<Option<(Group, Position)>, Fault> {
-    let group = tidemark_state_machine::group::group(source, boundary, name)?;
+    let group = tidemark_state_machine::consumer_group::group(source, boundary, name)?;
     let Some(group) = group.filter(|group| !group.is_deleted) else { return Ok(None) };
-    let progress = tidemark_state_machine::group::progress(source, &group.life)?;
+    let progress = tidemark_state_machine::consumer_group::progress(source, &group.life)?;
     Ok(progress.map(|progress| (group, progress.floor)))
 }

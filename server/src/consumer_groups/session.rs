@@ -12,7 +12,7 @@ use futures::{
 };
 use tidemark_proto::{ApiError, v1};
 use tidemark_raft::environment::Executor;
-use tidemark_state_machine::{Group, group::REASON_BYTES_MAX};
+use tidemark_state_machine::{Group, consumer_group::REASON_BYTES_MAX};
 use tidemark_storage::{EventId, Position};
 use tokio::{
     sync::{mpsc, oneshot},
@@ -20,10 +20,10 @@ use tokio::{
 };
 
 use super::{
-    Ended, Groups,
+    Groups, TaskEnd,
     deliveries::ConsumerId,
-    delivery_tags::Tags,
-    dispatcher::{Claims, Conduct, Consumer, Message, Said},
+    delivery_tags::DeliveryTags,
+    dispatcher::{ClaimedDeliveries, Conduct, Consumer, ConsumerVerdict, Message},
     stats::GroupStats,
 };
 
@@ -79,11 +79,11 @@ pub(crate) struct Session {
     membership: Option<Membership>,
     inbox: mpsc::Sender<Message>,
     id: ConsumerId,
-    tags: Arc<Tags>,
+    tags: Arc<DeliveryTags>,
     requests: Requests,
     deliveries: mpsc::Receiver<Vec<v1::Delivery>>,
     answers: FuturesUnordered<BoxFuture<'static, v1::SettleResponse>>,
-    ended: Arc<OnceLock<Ended>>,
+    ended: Arc<OnceLock<TaskEnd>>,
     /// Why it ends once its last answers are sent.
     ending: Option<ApiError>,
     sent_at: Instant,
@@ -96,7 +96,7 @@ impl Groups {
     pub(crate) async fn consume(&self, opening: Opening, requests: Requests) -> Result<Session, ApiError> {
         let running = self.serve(opening.term, &opening.group, opening.incarnation, opening.floor).await?;
         let environment = &self.shared.environment;
-        let tags = Arc::new(Tags::new([environment.random_id(), environment.random_id()]));
+        let tags = Arc::new(DeliveryTags::new([environment.random_id(), environment.random_id()]));
         let (sender, deliveries) = mpsc::channel(BATCHES_QUEUED);
         let consumer = Consumer {
             name: opening.consumer_name,
@@ -199,15 +199,15 @@ impl Session {
 
     async fn settle(&mut self, request: v1::SettleRequest) -> Result<(), ApiError> {
         let said = match request.verdict {
-            Some(v1::settle_request::Verdict::Ack(v1::Ack {})) => Said::Ack,
+            Some(v1::settle_request::Verdict::Ack(v1::Ack {})) => ConsumerVerdict::Ack,
             Some(v1::settle_request::Verdict::Nack(v1::Nack { delay_ms, reason })) => {
-                Said::Nack { delay_ms, reason: cut(reason) }
+                ConsumerVerdict::Nack { delay_ms, reason: cut(reason) }
             }
-            Some(v1::settle_request::Verdict::Extend(v1::Extend {})) => Said::Extend,
+            Some(v1::settle_request::Verdict::Extend(v1::Extend {})) => ConsumerVerdict::Extend,
             Some(v1::settle_request::Verdict::Park(v1::Park { reason })) => {
-                Said::Park { reason: cut(reason) }
+                ConsumerVerdict::Park { reason: cut(reason) }
             }
-            Some(v1::settle_request::Verdict::Release(v1::Release {})) => Said::Release,
+            Some(v1::settle_request::Verdict::Release(v1::Release {})) => ConsumerVerdict::Release,
             None => return Err(ApiError::invalid("settle.verdict", "is missing")),
         };
         let tags = request.deliveries.iter();
@@ -215,7 +215,7 @@ impl Session {
         let claimed = known.iter().zip(&request.deliveries);
         let deliveries = claimed.filter_map(|(known, tag)| known.map(|position| (position, tag.attempt)));
         let (reply, answer) = oneshot::channel();
-        let claims = Claims { deliveries: deliveries.collect(), said, reply };
+        let claims = ClaimedDeliveries { deliveries: deliveries.collect(), said, reply };
         // Without an answer nobody knows what became of them.
         let _ = self.inbox.send(Message::Settle(self.id, claims)).await;
         let answered = answer.map(move |answered| {

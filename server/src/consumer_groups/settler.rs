@@ -14,7 +14,9 @@ use tokio::{
     time::Instant,
 };
 
-use crate::write_path::{Answer, Checker, GroupAnswer, GroupWork, Single, SubmitError, Work};
+use crate::write_path::{
+    GroupAnswer, GroupRequest, SubmitError, UnstampedCommand, WriteAnswer, WritePath, WriteRequest,
+};
 
 /// Groups whose settlements go into one command. Each brings at most [`SETTLEMENTS_MAX`].
 const GROUPS_AT_ONCE: usize = 8;
@@ -45,9 +47,9 @@ pub(super) struct Settler {
 }
 
 impl Settler {
-    pub(super) fn start(raft: Handle, checker: Checker, executor: &dyn Executor) -> Self {
+    pub(super) fn start(raft: Handle, write_path: WritePath, executor: &dyn Executor) -> Self {
         let (inbox, waiting) = mpsc::channel(WAITING);
-        executor.spawn(Box::pin(run(raft, checker, waiting)));
+        executor.spawn(Box::pin(run(raft, write_path, waiting)));
         Self { inbox }
     }
 
@@ -65,7 +67,7 @@ impl Settler {
     }
 }
 
-async fn run(raft: Handle, checker: Checker, mut inbox: mpsc::Receiver<Waiting>) {
+async fn run(raft: Handle, write_path: WritePath, mut inbox: mpsc::Receiver<Waiting>) {
     let mut waiting = Vec::new();
     while inbox.recv_many(&mut waiting, GROUPS_AT_ONCE).await > 0 {
         let term = waiting.iter().map(|waiting| waiting.term).max().unwrap_or(0);
@@ -73,8 +75,8 @@ async fn run(raft: Handle, checker: Checker, mut inbox: mpsc::Receiver<Waiting>)
         waiting.retain(|waiting| waiting.term == term);
         let groups = waiting.iter().map(|waiting| waiting.group.clone()).collect();
         let incarnations = waiting.iter().map(|waiting| waiting.incarnation).collect();
-        let work = GroupWork::Settle { term, settle: Settle { time_ms: 0, groups } };
-        let outcomes = submit(&checker, work.within(incarnations, &raft)).await;
+        let work = GroupRequest::Settle { term, settle: Settle { time_ms: 0, groups } };
+        let outcomes = submit(&write_path, work.within(incarnations, &raft)).await;
         let outcomes = outcomes.filter(|outcomes| outcomes.len() == waiting.len()).unwrap_or_default();
         for (waiting, outcome) in std::mem::take(&mut waiting).into_iter().zip(outcomes) {
             // The group may be served no more.
@@ -83,11 +85,11 @@ async fn run(raft: Handle, checker: Checker, mut inbox: mpsc::Receiver<Waiting>)
     }
 }
 
-async fn submit(checker: &Checker, settle: GroupWork) -> Option<Vec<GroupSettled>> {
+async fn submit(write_path: &WritePath, settle: GroupRequest) -> Option<Vec<GroupSettled>> {
     loop {
-        let work = Work::Single(Single::Group(settle.clone()));
-        match checker.submit(work, Instant::now() + QUEUE_TIMEOUT).await {
-            Ok(Answer::Group(GroupAnswer::Settled(outcomes))) => return Some(outcomes),
+        let work = WriteRequest::Single(UnstampedCommand::Group(settle.clone()));
+        match write_path.submit(work, Instant::now() + QUEUE_TIMEOUT).await {
+            Ok(WriteAnswer::Group(GroupAnswer::Settled(outcomes))) => return Some(outcomes),
             // Nothing was written.
             Err(SubmitError::QueueFull { .. } | SubmitError::Expired) => {
                 tokio::time::sleep(QUEUE_PAUSE).await;

@@ -9,14 +9,14 @@ use std::{collections::BTreeMap, ops::Bound};
 use tidemark_storage::Position;
 
 use super::{
-    deliveries::{Book, ConsumerId},
+    deliveries::{ConsumerId, DeliveryTracker},
     dispatcher::{Conduct, Consumer},
 };
 
 /// The consumers of a group at one moment.
 pub(super) struct Turns<'a> {
     pub(super) consumers: &'a BTreeMap<ConsumerId, Consumer>,
-    pub(super) book: &'a Book,
+    pub(super) tracker: &'a DeliveryTracker,
     pub(super) last_served: ConsumerId,
     pub(super) now_ms: u64,
 }
@@ -27,10 +27,11 @@ impl Turns<'_> {
         let later = self.consumers.range((Bound::Excluded(self.last_served), Bound::Unbounded));
         let in_turn = later.chain(self.consumers.range(..=self.last_served));
         let takers = in_turn.filter(|(_, consumer)| consumer.can_take());
-        let missed_by = self.book.missed_by(position);
+        let missed_by = self.tracker.missed_by(position);
         let is_other = |(id, _): &(&ConsumerId, &Consumer)| Some(**id) != missed_by;
         let trusted = takers.clone().filter(is_other).find(|(id, consumer)| {
-            !self.hangs(consumer) || self.book.held_by(**id) == 0 && self.book.can_spare_attempt(position)
+            !self.hangs(consumer)
+                || self.tracker.held_by(**id) == 0 && self.tracker.can_spare_attempt(position)
         });
         if let Some((id, _)) = trusted {
             return Some(*id);
@@ -54,7 +55,7 @@ impl Turns<'_> {
     fn works(&self, id: ConsumerId, consumer: &Consumer) -> bool {
         let is_active = self.now_ms < consumer.active_until_ms;
         match consumer.conduct {
-            Conduct::Answers => is_active || self.book.held_by(id) > 0,
+            Conduct::Answers => is_active || self.tracker.held_by(id) > 0,
             Conduct::Silent => is_active,
             Conduct::Leaving => false,
         }
@@ -69,31 +70,36 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::consumer_groups::delivery_tags::Tags;
+    use crate::consumer_groups::delivery_tags::DeliveryTags;
 
     const NOW_MS: u64 = 60_000;
 
     /// Who gets an event whose time ran out at consumer 1. Each consumer has a conduct, credit, and the end of its activity.
     fn taker(consumers: [(Conduct, u32, u64); 2]) -> Option<ConsumerId> {
         let event = Position { commit_position: 1, prepare_position: 1 };
-        let mut book = Book::new(GroupDefinition::new("billing"), Position::START);
-        book.found(event, None);
-        book.deliver(event, 1, 0);
-        book.expire(NOW_MS);
+        let mut tracker = DeliveryTracker::new(GroupDefinition::new("billing"), Position::START);
+        tracker.found(event, None);
+        tracker.deliver(event, 1, 0);
+        tracker.expire(NOW_MS);
         let failed = Verdict::Nack { attempt: 1, retry_at_ms: 0, reason: String::new() };
-        book.settled(event, &failed, SettleOutcome::Done, NOW_MS);
+        tracker.settled(event, &failed, SettleOutcome::Done, NOW_MS);
         let (deliveries, _received) = mpsc::channel(1);
         let consumers = consumers.map(|(conduct, credit, active_until_ms)| Consumer {
             name: String::new(),
             node_id: 1,
             credit,
-            tags: Arc::new(Tags::new([[0; 16]; 2])),
+            tags: Arc::new(DeliveryTags::new([[0; 16]; 2])),
             deliveries: deliveries.clone(),
             conduct,
             active_until_ms,
         });
-        Turns { consumers: &(1..).zip(consumers).collect(), book: &book, last_served: 0, now_ms: NOW_MS }
-            .taker(event)
+        Turns {
+            consumers: &(1..).zip(consumers).collect(),
+            tracker: &tracker,
+            last_served: 0,
+            now_ms: NOW_MS,
+        }
+        .taker(event)
     }
 
     #[test]

@@ -4,7 +4,7 @@ use tidemark_proto::{ApiError, LimitKind, with_causes};
 use tidemark_raft::error::BarrierError;
 use tidemark_state_machine::{
     AppendRejection, Boundary, BoundaryState, CatalogRejection, Fault, GroupRejection, IndexRejection,
-    group::GROUPS_MAX, index::definition::CREATED_MAX, outcome::DELAY_MS_MAX,
+    consumer_group::GROUPS_MAX, index::definition::CREATED_MAX, outcome::DELAY_MS_MAX,
 };
 use tidemark_storage::Position;
 

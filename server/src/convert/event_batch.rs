@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use prost::{Message, encoding};
 use tidemark_proto::v1;
-use tidemark_state_machine::{Fault, stored_event::PassedOn};
+use tidemark_state_machine::{Fault, stored_event::EncodedEvent};
 use tidemark_storage::EventKey;
 
 use super::{
@@ -56,7 +56,7 @@ pub(crate) fn batch(rows: Vec<(EventKey, Bytes)>) -> Result<v1::EventBatch, Faul
 }
 
 fn sent(key: EventKey, value: Bytes) -> Result<Sent, Fault> {
-    let stored = PassedOn::decode_from(&key, value)?;
+    let stored = EncodedEvent::decode_from(&key, value)?;
     Ok(Sent {
         position: Some(position_to_message(key.position())),
         content_type: stored.content_type(),

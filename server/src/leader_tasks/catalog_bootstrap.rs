@@ -7,24 +7,24 @@ use tidemark_state_machine::{catalog::admin_hash, read};
 use tokio::time::Instant;
 
 use super::{LeaderTask, Term, while_leading};
-use crate::write_path::{Checker, Single, Work};
+use crate::write_path::{UnstampedCommand, WritePath, WriteRequest};
 
 /// How long one attempt may take.
-const PATIENCE: Duration = Duration::from_secs(5);
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Between two attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 
-pub(crate) fn start(raft: Handle, environment: &Environment, checker: Checker) {
+pub(crate) fn start(raft: Handle, environment: &Environment, write_path: WritePath) {
     let leadership = raft.leadership();
-    let task = CatalogBootstrap { raft, environment: environment.clone(), checker };
+    let task = CatalogBootstrap { raft, environment: environment.clone(), write_path };
     environment.executor.spawn(Box::pin(while_leading(leadership, task)));
 }
 
 struct CatalogBootstrap {
     raft: Handle,
     environment: Environment,
-    checker: Checker,
+    write_path: WritePath,
 }
 
 impl LeaderTask for CatalogBootstrap {
@@ -34,8 +34,8 @@ impl LeaderTask for CatalogBootstrap {
             // The row of a boundary is never removed.
             Ok(Some(_)) => return ControlFlow::Break(()),
             Ok(None) => {
-                let request = Work::Single(Single::Bootstrap);
-                if let Err(error) = self.checker.submit(request, Instant::now() + PATIENCE).await {
+                let request = WriteRequest::Single(UnstampedCommand::Bootstrap);
+                if let Err(error) = self.write_path.submit(request, Instant::now() + STEP_TIMEOUT).await {
                     tracing::debug!(%error, "could not begin the catalog");
                 }
             }

@@ -22,10 +22,12 @@ use tokio::{
 };
 
 use super::{LeaderTask, Term, while_leading};
-use crate::write_path::{Answer, Checker, Single, SubmitError, Work, fields_that_help};
+use crate::write_path::{
+    SubmitError, UnstampedCommand, WriteAnswer, WritePath, WriteRequest, fields_that_help,
+};
 
 /// How long an entry, or the check of one event, may take.
-const PATIENCE: Duration = Duration::from_secs(30);
+const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Keys that the check of an event may look at together with others: so many take about a millisecond.
 const SHORT_SEARCH_KEYS: u64 = 1_000;
@@ -43,20 +45,20 @@ const PAUSE: Duration = Duration::from_millis(20);
 const LONG_PAUSE: Duration = Duration::from_secs(10);
 
 /// Starts the duty on a node.
-pub fn start(raft: Handle, environment: &Environment, checker: Checker) {
-    let looker = Looker { raft, environment: environment.clone(), checker };
-    let long = Arc::new(Long {
+pub fn start(raft: Handle, environment: &Environment, write_path: WritePath) {
+    let checker = ConditionChecker { raft, environment: environment.clone(), write_path };
+    let long = Arc::new(SlowChecks {
         events: Mutex::default(),
         turns: Semaphore::new(LONG_AT_ONCE),
         is_over: Notify::new(),
     });
-    let duty = Duty { looker, long, term: 0, nothing_before_ms: 0 };
-    environment.executor.spawn(Box::pin(while_leading(duty.looker.raft.leadership(), duty)));
+    let task = ConditionalEvents { checker, long, term: 0, nothing_before_ms: 0 };
+    environment.executor.spawn(Box::pin(while_leading(task.checker.raft.leadership(), task)));
 }
 
-struct Duty {
-    looker: Looker,
-    long: Arc<Long>,
+struct ConditionalEvents {
+    checker: ConditionChecker,
+    long: Arc<SlowChecks>,
     /// The leadership that the next field is about.
     term: u64,
     /// Everything is decided that came due before.
@@ -64,7 +66,7 @@ struct Duty {
 }
 
 /// Events that are looked at by themselves.
-struct Long {
+struct SlowChecks {
     events: Mutex<BTreeSet<ConditionalKey>>,
     turns: Semaphore,
     /// Rung when there is one less.
@@ -73,31 +75,31 @@ struct Long {
 
 /// What looks at events and says what is to become of them.
 #[derive(Clone)]
-struct Looker {
+struct ConditionChecker {
     raft: Handle,
     environment: Environment,
-    checker: Checker,
+    write_path: WritePath,
 }
 
 /// What is left after events were looked at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Left {
+enum Remaining {
     /// Nothing, or what is looked at by itself.
     Nothing,
     /// Events to be looked at again, after a pause.
     Some(Duration),
 }
 
-impl LeaderTask for Duty {
+impl LeaderTask for ConditionalEvents {
     async fn round(&mut self, term: &mut Term) -> ControlFlow<()> {
-        let mut ended_waits = self.looker.raft.ended_waits();
+        let mut ended_waits = self.checker.raft.ended_waits();
         ended_waits.mark_unchanged();
         if term.number != self.term {
             (self.term, self.nothing_before_ms) = (term.number, 0);
         }
-        let pause = match self.look_at_all().await {
-            Left::Some(pause) => Some(pause),
-            Left::Nothing => None,
+        let pause = match self.check_all_due().await {
+            Remaining::Some(pause) => Some(pause),
+            Remaining::Nothing => None,
         };
         tokio::select! {
             () = term.ended() => {}
@@ -109,67 +111,67 @@ impl LeaderTask for Duty {
     }
 }
 
-impl Duty {
+impl ConditionalEvents {
     /// Decides about everything that is due.
-    async fn look_at_all(&mut self) -> Left {
+    async fn check_all_due(&mut self) -> Remaining {
         let mut from = due::look_from(self.nothing_before_ms);
-        let (mut left, mut began_at_ms) = (Left::Nothing, None);
+        let (mut remaining, mut began_at_ms) = (Remaining::Nothing, None);
         loop {
-            let found = match self.look(from).await {
+            let found = match self.read_due(from).await {
                 Ok(found) => found,
                 Err(fault) => {
                     tracing::error!(%fault, "cannot read which conditional events are due");
-                    return Left::Some(LONG_PAUSE);
+                    return Remaining::Some(LONG_PAUSE);
                 }
             };
             let began_at_ms = *began_at_ms.get_or_insert(found.clock_ms);
             if !found.resolutions.is_empty()
-                && let some @ Left::Some(_) = self.looker.resolve(found.resolutions).await
+                && let some @ Remaining::Some(_) = self.checker.resolve(found.resolutions).await
             {
-                left = some;
+                remaining = some;
             }
             for event in found.long {
-                if !self.look_by_itself(event) {
-                    left = Left::Some(LONG_PAUSE);
+                if !self.start_slow_check(event) {
+                    remaining = Remaining::Some(LONG_PAUSE);
                 }
             }
             if let Some(next) = found.next {
                 from = next;
                 continue;
             }
-            if left == Left::Nothing && self.long.events.lock().is_empty() {
+            if remaining == Remaining::Nothing && self.long.events.lock().is_empty() {
                 // Whatever is added comes due behind the clock.
                 self.nothing_before_ms = began_at_ms + 1;
             }
-            return left;
+            return remaining;
         }
     }
 
-    async fn look(&self, from: Bytes) -> Result<DueEvents, Fault> {
-        let (db, long) = (self.looker.raft.database(), Arc::clone(&self.long));
+    async fn read_due(&self, from: Bytes) -> Result<DueEvents, Fault> {
+        let (db, long) = (self.checker.raft.database(), Arc::clone(&self.long));
         let is_known = move |event: &ConditionalKey| long.events.lock().contains(event);
-        let look = move || due::due_events(&*db.snapshot()?, &from, SHORT_SEARCH_KEYS, is_known);
-        self.looker.environment.blocking(look).await
+        let read_due = move || due::due_events(&*db.snapshot()?, &from, SHORT_SEARCH_KEYS, is_known);
+        self.checker.environment.blocking(read_due).await
     }
 
     /// Begins to look at an event by itself; whether there was room for that.
-    fn look_by_itself(&self, event: ConditionalKey) -> bool {
+    fn start_slow_check(&self, event: ConditionalKey) -> bool {
         let mut events = self.long.events.lock();
         if events.len() >= LONG_MAX {
             return false;
         }
         events.insert(event);
-        let (looker, long) = (self.looker.clone(), Arc::clone(&self.long));
-        self.looker.environment.executor.spawn(Box::pin(async move {
-            while looker.leads() {
-                let looked = match long.turns.acquire().await {
-                    Ok(_turn) => looker.look_long(event).await,
+        let (checker, long) = (self.checker.clone(), Arc::clone(&self.long));
+        self.checker.environment.executor.spawn(Box::pin(async move {
+            while checker.leads() {
+                let remaining = match long.turns.acquire().await {
+                    Ok(_turn) => checker.check_slowly(event).await,
                     // Nobody closes it.
-                    Err(_) => Left::Nothing,
+                    Err(_) => Remaining::Nothing,
                 };
-                match looked {
-                    Left::Nothing => break,
-                    Left::Some(pause) => tokio::time::sleep(pause).await,
+                match remaining {
+                    Remaining::Nothing => break,
+                    Remaining::Some(pause) => tokio::time::sleep(pause).await,
                 }
             }
             long.events.lock().remove(&event);
@@ -179,32 +181,32 @@ impl Duty {
     }
 }
 
-impl Looker {
+impl ConditionChecker {
     fn leads(&self) -> bool {
         matches!(*self.raft.leadership().borrow(), Leadership::Ready { .. })
     }
 
     /// Looks at an event whose check takes long.
-    async fn look_long(&self, event: ConditionalKey) -> Left {
+    async fn check_slowly(&self, event: ConditionalKey) -> Remaining {
         let db = self.raft.database();
         let request = self.environment.blocking(move || due::request_of(&*db, &event)).await;
         let request = match request {
             Ok(Some(request)) => request,
-            Ok(None) => return Left::Nothing,
+            Ok(None) => return Remaining::Nothing,
             Err(fault) => {
                 tracing::error!(%fault, "cannot read a conditional event");
-                return Left::Some(LONG_PAUSE);
+                return Remaining::Some(LONG_PAUSE);
             }
         };
-        let checked = self.checker.check_history(request.clone(), Instant::now() + PATIENCE).await;
+        let checked = self.write_path.check_history(request.clone(), Instant::now() + STEP_TIMEOUT).await;
         let Ok(Some(found)) = checked else {
-            return Left::Some(LONG_PAUSE);
+            return Remaining::Some(LONG_PAUSE);
         };
         if let Some(verdict) = due::verdict(&found) {
             return self.resolve(vec![Resolution { event, verdict }]).await;
         }
         // Otherwise its boundary is being deleted.
-        let HistoryCheck::OverBudget { observation_index } = found else { return Left::Nothing };
+        let HistoryCheck::OverBudget { observation_index } = found else { return Remaining::Nothing };
         tracing::warn!(
             boundary = %event.boundary,
             handle = event.handle.get(),
@@ -212,19 +214,25 @@ impl Looker {
             fields = fields_that_help(&request, observation_index).join(", "),
             "an event waits because its fire_if takes too long to check: create an index"
         );
-        Left::Some(LONG_PAUSE)
+        Remaining::Some(LONG_PAUSE)
     }
 
-    async fn resolve(&self, resolutions: Vec<Resolution>) -> Left {
-        match self.checker.submit(Work::Single(Single::Resolve(resolutions)), Instant::now() + PATIENCE).await
+    async fn resolve(&self, resolutions: Vec<Resolution>) -> Remaining {
+        match self
+            .write_path
+            .submit(
+                WriteRequest::Single(UnstampedCommand::Resolve(resolutions)),
+                Instant::now() + STEP_TIMEOUT,
+            )
+            .await
         {
-            Ok(Answer::Resolved(outcomes)) if !outcomes.contains(&ResolutionOutcome::Undecided) => {
-                Left::Nothing
+            Ok(WriteAnswer::Resolved(outcomes)) if !outcomes.contains(&ResolutionOutcome::Undecided) => {
+                Remaining::Nothing
             }
-            Ok(_) | Err(SubmitError::TailTooLong) => Left::Some(PAUSE),
+            Ok(_) | Err(SubmitError::TailTooLong) => Remaining::Some(PAUSE),
             Err(error) => {
                 tracing::debug!(%error, "could not decide about conditional events");
-                Left::Some(PAUSE)
+                Remaining::Some(PAUSE)
             }
         }
     }

@@ -9,22 +9,24 @@ use tidemark_raft::{Handle, environment::Environment};
 use tokio::time::Instant;
 
 use super::{LeaderTask, Term, while_leading};
-use crate::write_path::{Checker, Single, Work, feature_levels::levels};
+use crate::write_path::{UnstampedCommand, WritePath, WriteRequest, feature_levels::levels};
 
 /// A leader looks this often whether all members have been upgraded.
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long the entry may take.
-const PATIENCE: Duration = Duration::from_secs(5);
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Starts the duty of a node.
-pub fn start(raft: Handle, environment: &Environment, checker: Checker) {
-    environment.executor.spawn(Box::pin(while_leading(raft.leadership(), LevelAgreement { raft, checker })));
+pub fn start(raft: Handle, environment: &Environment, write_path: WritePath) {
+    environment
+        .executor
+        .spawn(Box::pin(while_leading(raft.leadership(), LevelAgreement { raft, write_path })));
 }
 
 struct LevelAgreement {
     raft: Handle,
-    checker: Checker,
+    write_path: WritePath,
 }
 
 impl LeaderTask for LevelAgreement {
@@ -36,13 +38,13 @@ impl LeaderTask for LevelAgreement {
         }
         let common = levels(&self.raft).map(|(_, level)| level).min().unwrap_or(0);
         if common > agreed {
-            let work = Work::Single(Single::RaiseFeatureLevel(common));
-            match self.checker.submit(work, Instant::now() + PATIENCE).await {
+            let work = WriteRequest::Single(UnstampedCommand::RaiseFeatureLevel(common));
+            match self.write_path.submit(work, Instant::now() + STEP_TIMEOUT).await {
                 Ok(_) => tracing::info!(level = common, "all members support a new feature level"),
                 Err(error) => tracing::debug!(%error, "could not raise the feature level"),
             }
         }
-        tokio::time::sleep(LOOK_AGAIN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         ControlFlow::Continue(())
     }
 }

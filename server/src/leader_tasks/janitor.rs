@@ -8,34 +8,36 @@ use tidemark_state_machine::seeded;
 use tokio::time::Instant;
 
 use super::{LeaderTask, Term, while_leading};
-use crate::write_path::{Answer, Checker, Leading, Single, SubmitError, Work};
+use crate::write_path::{
+    ActiveLeadership, SubmitError, UnstampedCommand, WriteAnswer, WritePath, WriteRequest,
+};
 
 /// How long one step may take.
-const PATIENCE: Duration = Duration::from_secs(5);
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Between two rounds: what comes due one by one is removed together.
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
 
 /// Starts the janitor of a node.
-pub fn start(raft: Handle, environment: &Environment, checker: Checker) {
-    let janitor = Janitor { raft, environment: environment.clone(), checker };
+pub fn start(raft: Handle, environment: &Environment, write_path: WritePath) {
+    let janitor = Janitor { raft, environment: environment.clone(), write_path };
     environment.executor.spawn(Box::pin(while_leading(janitor.raft.leadership(), janitor)));
 }
 
 struct Janitor {
     raft: Handle,
     environment: Environment,
-    checker: Checker,
+    write_path: WritePath,
 }
 
 impl LeaderTask for Janitor {
     async fn round(&mut self, term: &mut Term) -> ControlFlow<()> {
         tokio::time::sleep(ROUND_PAUSE).await;
-        let (mut leading, mut left_rows) = (self.checker.leading(), self.raft.left_rows());
+        let (mut leading, mut left_rows) = (self.write_path.leading(), self.raft.left_rows());
         left_rows.mark_unchanged();
         // Events go for good only after other members have confirmed the time that this node stamps.
         let may_remove =
-            |leading: &Option<Leading>| leading.as_ref().is_some_and(|leading| leading.may_remove);
+            |leading: &Option<ActiveLeadership>| leading.as_ref().is_some_and(|leading| leading.may_remove);
         tokio::select! {
             biased;
             () = term.ended() => return ControlFlow::Continue(()),
@@ -58,9 +60,11 @@ impl Janitor {
     /// gone. Whether that succeeded.
     async fn sweep(&self) -> bool {
         loop {
-            let step = self.checker.submit(Work::Single(Single::Sweep), Instant::now() + PATIENCE);
+            let step = self
+                .write_path
+                .submit(WriteRequest::Single(UnstampedCommand::Sweep), Instant::now() + STEP_TIMEOUT);
             match self.environment.in_turn(step).await {
-                Ok(Answer::Swept { more: true }) => {}
+                Ok(WriteAnswer::Swept { more: true }) => {}
                 Ok(_) => return true,
                 Err(SubmitError::Stopping) => return true,
                 Err(error) => {

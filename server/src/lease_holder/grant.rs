@@ -120,9 +120,9 @@ mod tests {
     use super::*;
 
     #[derive(Default)]
-    struct Hands(AtomicU64);
+    struct ManualClock(AtomicU64);
 
-    impl Clock for Hands {
+    impl Clock for ManualClock {
         fn wall_ms(&self) -> u64 {
             0
         }
@@ -132,8 +132,8 @@ mod tests {
         }
     }
 
-    fn held(until_ms: u64) -> (HeldLease, Arc<Hands>) {
-        let clock = Arc::new(Hands::default());
+    fn held(until_ms: u64) -> (HeldLease, Arc<ManualClock>) {
+        let clock = Arc::new(ManualClock::default());
         let fence = Fence { lease: LeaseName::duty("d"), epoch: EventId::ZERO };
         (HeldLease::new(fence, clock.clone(), Duration::from_millis(until_ms)), clock)
     }

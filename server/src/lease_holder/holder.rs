@@ -21,7 +21,7 @@ use tidemark_storage::EventId;
 use tokio::time::Instant;
 
 use super::grant::{self, HeldLease, belief};
-use crate::write_path::{Answer, Router, Single, Work};
+use crate::write_path::{Router, UnstampedCommand, WriteAnswer, WriteRequest};
 
 /// Leases renewed by one command.
 const RENEWED_AT_ONCE: usize = 1_000;
@@ -126,7 +126,7 @@ impl LeaseHolder {
         if inner.stopping.load(Ordering::Relaxed) {
             return Err(ApiError::Stopping.into());
         }
-        let work = Work::Single(Single::AcquireLease(AcquireLease {
+        let work = WriteRequest::Single(UnstampedCommand::AcquireLease(AcquireLease {
             time_ms: 0,
             event_id: EventId::ZERO,
             lease: name.clone(),
@@ -135,14 +135,14 @@ impl LeaseHolder {
         }));
         let until = grant::now(&*inner.environment.clock) + belief(inner.options.duration);
         let lease = match inner.router.submit(work, self.patience()).await? {
-            Answer::AcquireLease(AcquireLeaseOutcome::Granted(lease)) => lease,
-            Answer::AcquireLease(AcquireLeaseOutcome::Held { lease, remaining_ms }) => {
+            WriteAnswer::AcquireLease(AcquireLeaseOutcome::Granted(lease)) => lease,
+            WriteAnswer::AcquireLease(AcquireLeaseOutcome::Held { lease, remaining_ms }) => {
                 return Err(AcquireError::Held { lease, remaining_ms });
             }
-            Answer::AcquireLease(AcquireLeaseOutcome::Rejected(rejection)) => {
+            WriteAnswer::AcquireLease(AcquireLeaseOutcome::Rejected(rejection)) => {
                 return Err(AcquireError::Rejected(rejection));
             }
-            Answer::Refused(error) => return Err(error.into()),
+            WriteAnswer::Refused(error) => return Err(error.into()),
             other => return Err(mismatch(&other).into()),
         };
         let fence = lease::Fence { lease: name.clone(), epoch: lease.epoch };
@@ -168,7 +168,7 @@ impl LeaseHolder {
                 all.remove(held.name());
             }
         }
-        let work = Work::Single(Single::ReleaseLease(ReleaseLease {
+        let work = WriteRequest::Single(UnstampedCommand::ReleaseLease(ReleaseLease {
             time_ms: 0,
             holder: inner.holder,
             lease: held.fence(),
@@ -215,14 +215,14 @@ impl LeaseHolder {
 
     async fn renew_some(&self, held: &[HeldLease]) -> bool {
         let inner = &self.inner;
-        let work = Work::Single(Single::RenewLeases(RenewLeases {
+        let work = WriteRequest::Single(UnstampedCommand::RenewLeases(RenewLeases {
             time_ms: 0,
             holder: inner.holder,
             leases: held.iter().map(HeldLease::fence).collect(),
         }));
         let until = grant::now(&*inner.environment.clock) + belief(inner.options.duration);
         let renewed = match inner.router.submit(work, self.patience()).await {
-            Ok(Answer::RenewLeases(renewed)) if renewed.len() == held.len() => renewed,
+            Ok(WriteAnswer::RenewLeases(renewed)) if renewed.len() == held.len() => renewed,
             Ok(other) => {
                 tracing::warn!(error = %mismatch(&other), "could not renew leases");
                 return false;
@@ -260,9 +260,9 @@ impl Inner {
     }
 }
 
-fn mismatch(answer: &Answer) -> ApiError {
+fn mismatch(answer: &WriteAnswer) -> ApiError {
     match answer {
-        Answer::Refused(error) => error.clone(),
+        WriteAnswer::Refused(error) => error.clone(),
         _ => ApiError::Internal { what: "match an answer to a command about leases".to_owned() },
     }
 }

@@ -152,8 +152,8 @@ impl Readings {
     }
 
     fn entries(&self, page: &mut Page<'_>) -> fmt::Result {
-        let checker = self.sources.api.checker();
-        let (requests, bytes) = checker.queue();
+        let write_path = self.sources.api.write_path();
+        let (requests, bytes) = write_path.queue();
         page.gauge(
             "tidemark_queued_requests",
             "Saves and other writes that wait for an entry",
@@ -164,7 +164,7 @@ impl Readings {
             "Size of the writes that wait or are in entries not yet applied; limits.queue_bytes bounds it",
             bytes as u64,
         )?;
-        let stats = checker.sequencer_stats();
+        let stats = write_path.sequencer_stats();
         let (entries, events) = (stats.entries.load(Ordering::Relaxed), stats.events.load(Ordering::Relaxed));
         page.counter(
             "tidemark_proposed_entries",
@@ -351,7 +351,7 @@ impl Readings {
         page.metric(
             "tidemark_tick_lateness_seconds",
             "How late the leader moved the clock for what came due or expired, with no entry on its way",
-            &self.sources.api.checker().sequencer_stats().tick_lateness_seconds,
+            &self.sources.api.write_path().sequencer_stats().tick_lateness_seconds,
         )
     }
 }

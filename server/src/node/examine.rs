@@ -8,7 +8,7 @@ use tidemark_raft::{
 };
 use tidemark_storage::EngineOptions;
 
-use super::{StartError, raft_group::GROUP};
+use super::{StartError, raft_group::RAFT_GROUP};
 
 /// Reads everything in `dir` and changes nothing, whichever engine of this build the node has. Blocks on disk.
 ///
@@ -19,5 +19,5 @@ pub fn examine(dir: &Path) -> Result<Examination, StartError> {
     let engines = tidemark_storage::available().iter();
     let engines = engines.map(|name| tidemark_storage::by_name(name, &EngineOptions::default()));
     let engines = engines.collect::<Result<Vec<_>, _>>().map_err(StartError::Engine)?;
-    Ok(examination::examine(&RealVfs, &engines, dir, GROUP))
+    Ok(examination::examine(&RealVfs, &engines, dir, RAFT_GROUP))
 }

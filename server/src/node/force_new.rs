@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tidemark_raft::{
-    Forced,
+    ForceNewReport,
     environment::{Environment, SystemClock, SystemRandom, TokioExecutor},
     network::grpc::{GrpcTransport, PeerIdentity},
     vfs::RealVfs,
@@ -12,7 +12,7 @@ use tidemark_raft::{
 use super::{
     StartError,
     options::{engine, grpc_options},
-    raft_group::GROUP,
+    raft_group::RAFT_GROUP,
 };
 use crate::config::Config;
 
@@ -21,9 +21,9 @@ use crate::config::Config;
 /// # Errors
 ///
 /// [`StartError`] when the node runs, or its directory is damaged, unreadable or empty.
-pub async fn force_new(config: &Config) -> Result<Forced, StartError> {
+pub async fn force_new(config: &Config) -> Result<ForceNewReport, StartError> {
     // Nobody is called.
-    let nobody = PeerIdentity { cluster_id: [0; 16], group_id: GROUP, node_id: 0 };
+    let nobody = PeerIdentity { cluster_id: [0; 16], group_id: RAFT_GROUP, node_id: 0 };
     let environment = Environment {
         clock: Arc::new(SystemClock::default()),
         random: Arc::new(SystemRandom),
@@ -31,5 +31,5 @@ pub async fn force_new(config: &Config) -> Result<Forced, StartError> {
         transport: Arc::new(GrpcTransport::new(nobody, grpc_options(config)?)),
         executor: Arc::new(TokioExecutor::new(tokio::runtime::Handle::current())),
     };
-    Ok(tidemark_raft::force_new(&config.data_dir, GROUP, engine(config)?, environment).await?)
+    Ok(tidemark_raft::force_new(&config.data_dir, RAFT_GROUP, engine(config)?, environment).await?)
 }

@@ -9,7 +9,7 @@ use super::{StartError, certificate_files, descriptors::Descriptors};
 use crate::{
     config::{Config, Engine as EngineName},
     relay::{self, Source},
-    write_path::{CheckerOptions, ClockOptions, SequencerOptions},
+    write_path::{ClockOptions, HistoryCheckOptions, SequencerOptions},
 };
 
 /// Rows of a snapshot that travel together.
@@ -59,9 +59,13 @@ pub(super) fn sequencer_options(config: &Config) -> SequencerOptions {
     }
 }
 
-pub(super) fn checker_options(config: &Config) -> CheckerOptions {
+pub(super) fn history_check_options(config: &Config) -> HistoryCheckOptions {
     let threads = half_of_the_cores(config.sequencer.history_check_threads);
-    CheckerOptions { threads, scan_keys: config.limits.check_scan_keys, scan_ms: config.limits.check_scan_ms }
+    HistoryCheckOptions {
+        threads,
+        scan_keys: config.limits.check_scan_keys,
+        scan_ms: config.limits.check_scan_ms,
+    }
 }
 
 /// What a number of threads in the configuration means.

@@ -4,29 +4,32 @@ use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use tidemark_proto::peer;
-use tidemark_raft::network::{PeerError, Stream, service::Upcalls};
+use tidemark_raft::{
+    network::service::PeerHandler,
+    peer::{PeerError, Stream},
+};
 
 use crate::{api::Api, write_path::accept};
 
 /// Answers from the [`Api`].
-pub(super) struct NodeUpcalls {
+pub(super) struct NodePeerHandler {
     /// Weak, for the API holds the group that holds this.
     pub(super) api: Weak<Api>,
 }
 
-impl NodeUpcalls {
+impl NodePeerHandler {
     fn api(&self) -> Result<Arc<Api>, PeerError> {
         self.api.upgrade().ok_or_else(|| PeerError::Unavailable("the node is stopping".to_owned()))
     }
 }
 
 #[async_trait]
-impl Upcalls for NodeUpcalls {
+impl PeerHandler for NodePeerHandler {
     async fn forward(
         &self,
         requests: Stream<peer::ForwardRequest>,
     ) -> Result<Stream<Result<peer::ForwardResponse, PeerError>>, PeerError> {
-        Ok(accept(self.api()?.checker().clone(), requests))
+        Ok(accept(self.api()?.write_path().clone(), requests))
     }
 
     async fn describe(&self) -> Result<peer::DescribeResponse, PeerError> {

@@ -20,10 +20,10 @@ use super::{
 use crate::config::Config;
 
 /// Its number.
-pub(super) const GROUP: u32 = 0;
+pub(super) const RAFT_GROUP: u32 = 0;
 
 /// What the Raft group is started with, besides the configuration.
-pub(super) struct GroupParts {
+pub(super) struct RaftGroupParts {
     pub(super) data_dir: PathBuf,
     pub(super) engine: Arc<dyn Engine>,
     pub(super) advertised: String,
@@ -34,7 +34,7 @@ pub(super) struct GroupParts {
 /// Starts the group as the member that the directory knows, that the configuration names, or that joins.
 pub(super) async fn start_group(
     config: Config,
-    parts: GroupParts,
+    parts: RaftGroupParts,
     executor: TokioExecutor,
 ) -> Result<(Handle, Environment), StartError> {
     let vfs = Arc::new(RealVfs);
@@ -53,7 +53,7 @@ pub(super) async fn start_group(
         None => Identity::load_or_create(&*vfs, &*random, &parts.data_dir, founders.cluster_id, node_id)?,
     };
     let node_id = identity.node_id;
-    let peer_identity = PeerIdentity { cluster_id: identity.cluster_id, group_id: GROUP, node_id };
+    let peer_identity = PeerIdentity { cluster_id: identity.cluster_id, group_id: RAFT_GROUP, node_id };
     let environment = Environment {
         clock,
         random,
@@ -72,7 +72,7 @@ pub(super) async fn start_group(
     let options = tidemark_raft::Options {
         data_dir: parts.data_dir,
         identity,
-        group_id: GROUP,
+        group_id: RAFT_GROUP,
         initial_members,
         client_address: parts.advertised,
         engine: parts.engine,

@@ -8,7 +8,7 @@ use super::{
     StartError,
     founders::Founders,
     options::{engine, segment_bytes},
-    raft_group::GROUP,
+    raft_group::RAFT_GROUP,
 };
 use crate::config::{Config, Engine};
 
@@ -45,7 +45,7 @@ pub fn restore<R: Read>(
         data_dir: config.data_dir.clone(),
         node_id: config.node_id(),
         cluster: cluster_id,
-        group_id: GROUP,
+        group_id: RAFT_GROUP,
         members,
         engine: engine(config)?,
         segment_bytes: segment_bytes(config),

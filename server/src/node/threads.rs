@@ -28,7 +28,7 @@ pub fn start_runtime(builder: &mut tokio::runtime::Builder) -> io::Result<Runtim
 }
 
 /// The threads of consensus.
-pub(super) struct Consensus {
+pub(super) struct ConsensusThreads {
     /// Until this is dropped.
     runtimes: Option<Runtimes>,
 }
@@ -47,7 +47,7 @@ impl Runtimes {
     }
 }
 
-impl Consensus {
+impl ConsensusThreads {
     pub(super) fn start(threads: usize) -> Result<Self, StartError> {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         let consensus =
@@ -97,7 +97,7 @@ impl Consensus {
     }
 }
 
-impl Drop for Consensus {
+impl Drop for ConsensusThreads {
     /// A start that failed, or a node that nobody stopped. The process may end next, and RocksDB aborts one that ends while a
     /// database is being closed: so this waits, too, on a thread that belongs to no runtime.
     fn drop(&mut self) {

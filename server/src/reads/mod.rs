@@ -19,7 +19,7 @@ use tidemark_raft::{
 };
 use tidemark_state_machine::{
     Boundary, BoundaryState, Fault,
-    read::{self, Beginnings},
+    read::{self, FirstVisiblePositions},
 };
 use tidemark_storage::{Snapshot, contract::Db};
 use tokio::{sync::watch, time::Instant};
@@ -43,7 +43,7 @@ pub(crate) struct StateReader {
     catalog: Arc<Catalog>,
     limits: Limits,
     readiness: watch::Receiver<Readiness>,
-    first_visible: Arc<Beginnings>,
+    first_visible: Arc<FirstVisiblePositions>,
     stats: ReadStats,
 }
 
@@ -75,7 +75,7 @@ impl StateReader {
     }
 
     /// Where the visible events of each boundary begin. All readers of the node share it.
-    pub(crate) fn first_visible(&self) -> Arc<Beginnings> {
+    pub(crate) fn first_visible(&self) -> Arc<FirstVisiblePositions> {
         Arc::clone(&self.first_visible)
     }
 

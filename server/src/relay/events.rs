@@ -25,7 +25,8 @@ use super::{
     stream::{message_bytes_max, removal},
 };
 use crate::{
-    api::Api, config::RelayMode, convert::position_from_message, lease_holder::HeldLease, relay_status::Shown,
+    api::Api, config::RelayMode, convert::position_from_message, lease_holder::HeldLease,
+    relay_status::RelayStatusGuard,
 };
 
 /// Messages that wait for their acknowledgement.
@@ -63,7 +64,7 @@ pub(super) struct EventRelay {
     /// The name of the stream.
     pub(super) stream: String,
     held: HeldLease,
-    shown: Shown,
+    shown: RelayStatusGuard,
     /// The stream has everything up to here.
     reached: watch::Sender<Position>,
     /// The end of the stream at the last acknowledgement.

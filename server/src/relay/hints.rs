@@ -9,7 +9,7 @@ use tidemark_state_machine::Boundary;
 use tidemark_storage::BoundaryHash;
 
 use super::{BACKOFF_MAX, BACKOFF_MIN, Shared, Stop, message};
-use crate::{config::RelayMode, lease_holder::HeldLease, relay_status::Shown};
+use crate::{config::RelayMode, lease_holder::HeldLease, relay_status::RelayStatusGuard};
 
 /// Between two hints of a boundary: what changes meanwhile is one.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -55,7 +55,12 @@ async fn made_again(connections: &mut tokio::sync::watch::Receiver<Option<u64>>)
     std::future::pending().await
 }
 
-async fn publish(shared: &Shared, held: &HeldLease, subject: &str, shown: &Shown) -> Result<(), Stop> {
+async fn publish(
+    shared: &Shared,
+    held: &HeldLease,
+    subject: &str,
+    shown: &RelayStatusGuard,
+) -> Result<(), Stop> {
     shared.connected(shown).await;
     if !held.is_valid() {
         return Err(Stop::LeaseLost);

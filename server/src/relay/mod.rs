@@ -34,7 +34,7 @@ use crate::{
     api::Api,
     catalog::Catalog,
     lease_holder::{HeldLease, LeaseHolder},
-    relay_status::Shown,
+    relay_status::RelayStatusGuard,
 };
 
 /// After a failure, at first.
@@ -114,7 +114,7 @@ impl Shared {
     }
 
     /// Waits for a connection, and shows that it does.
-    async fn connected(&self, shown: &Shown) {
+    async fn connected(&self, shown: &RelayStatusGuard) {
         if !self.connection.is_there() {
             shown.failed(RelayState::Connecting, self.connection.problem());
             self.connection.there().await;

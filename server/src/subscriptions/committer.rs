@@ -16,7 +16,7 @@ use tokio::{
     time::Instant,
 };
 
-use crate::write_path::{Answer, Router, Single, Work};
+use crate::write_path::{Router, UnstampedCommand, WriteAnswer, WriteRequest};
 
 /// Positions of one command.
 const COMMITS_AT_ONCE: usize = 1_000;
@@ -65,9 +65,12 @@ async fn run(router: Arc<Router>, mut inbox: mpsc::Receiver<Waiting>) {
         let Some(deadline) = waiting.iter().map(|waiting| waiting.deadline).max() else { continue };
         let commits = merged(&waiting);
         let command = CommitPositions { time_ms: 0, commits: commits.clone() };
-        let answer = match router.submit(Work::Single(Single::CommitPositions(command)), deadline).await {
-            Ok(Answer::CommitPositions(outcomes)) if outcomes.len() == commits.len() => Ok(outcomes),
-            Ok(Answer::Refused(error)) | Err(error) => Err(error),
+        let answer = match router
+            .submit(WriteRequest::Single(UnstampedCommand::CommitPositions(command)), deadline)
+            .await
+        {
+            Ok(WriteAnswer::CommitPositions(outcomes)) if outcomes.len() == commits.len() => Ok(outcomes),
+            Ok(WriteAnswer::Refused(error)) | Err(error) => Err(error),
             Ok(_) => Err(ApiError::Internal { what: "match an answer to positions".to_owned() }),
         };
         let all = std::mem::take(&mut waiting);
@@ -80,17 +83,17 @@ async fn run(router: Arc<Router>, mut inbox: mpsc::Receiver<Waiting>) {
     }
 }
 
-type Who = (BoundaryHash, EventId, PositionReader);
+type ReaderKey = (BoundaryHash, EventId, PositionReader);
 
-fn who(commit: &PositionCommit) -> Who {
+fn reader_key(commit: &PositionCommit) -> ReaderKey {
     (commit.boundary, commit.incarnation, commit.reader.clone())
 }
 
 /// The furthest position of each reader.
 fn merged(waiting: &[Waiting]) -> Vec<PositionCommit> {
-    let mut furthest = BTreeMap::<Who, &PositionCommit>::new();
+    let mut furthest = BTreeMap::<ReaderKey, &PositionCommit>::new();
     for Waiting { commit, .. } in waiting {
-        let known = furthest.entry(who(commit)).or_insert(commit);
+        let known = furthest.entry(reader_key(commit)).or_insert(commit);
         if commit.position > known.position {
             *known = commit;
         }
@@ -101,10 +104,11 @@ fn merged(waiting: &[Waiting]) -> Vec<PositionCommit> {
 /// Answers those who wait by what became of the furthest position of their reader, and returns those who have to be asked
 /// for by themselves: that one went too far, and theirs did not.
 fn reply(all: Vec<Waiting>, commits: &[PositionCommit], outcomes: &[PositionOutcome]) -> Vec<Waiting> {
-    let outcomes: BTreeMap<Who, &PositionOutcome> = commits.iter().map(who).zip(outcomes).collect();
+    let outcomes: BTreeMap<ReaderKey, &PositionOutcome> =
+        commits.iter().map(reader_key).zip(outcomes).collect();
     let mut again = Vec::new();
     for waiting in all {
-        let stored = match outcomes.get(&who(&waiting.commit)) {
+        let stored = match outcomes.get(&reader_key(&waiting.commit)) {
             Some(PositionOutcome::Committed(stored)) => Ok(Ok(*stored)),
             Some(PositionOutcome::Rejected(PositionRejection::Beyond { frontier }))
                 if waiting.commit.position <= *frontier =>

@@ -17,31 +17,31 @@ const ASK_EVERY: Duration = Duration::from_secs(2);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Asks for a quorum now and then, for all subscriptions of a node together, while there are any.
-pub(super) struct QuorumWatch {
+pub(super) struct ConnectivityWatch {
     raft: Handle,
     background: Arc<dyn Executor>,
     shared: Arc<Mutex<Option<watch::Sender<bool>>>>,
 }
 
-impl QuorumWatch {
+impl ConnectivityWatch {
     pub(super) fn new(raft: Handle, background: Arc<dyn Executor>) -> Self {
         Self { raft, background, shared: Arc::default() }
     }
 
     /// Takes part until it is dropped. `is_proven`: there was a quorum just now.
-    pub(super) fn join(&self, is_proven: bool) -> InQuorum {
+    pub(super) fn join(&self, is_proven: bool) -> Connectivity {
         let mut shared = self.shared.lock();
         if let Some(cut_off) = &*shared {
             if is_proven {
                 cut_off.send_if_modified(std::mem::take);
             }
-            return InQuorum { cut_off: cut_off.subscribe() };
+            return Connectivity { cut_off: cut_off.subscribe() };
         }
         let (sender, cut_off) = watch::channel(false);
         *shared = Some(sender);
         let (raft, shared) = (self.raft.clone(), Arc::clone(&self.shared));
         self.background.spawn(Box::pin(ask_regularly(raft, shared)));
-        InQuorum { cut_off }
+        Connectivity { cut_off }
     }
 }
 
@@ -71,11 +71,11 @@ async fn ask_regularly(raft: Handle, shared: Arc<Mutex<Option<watch::Sender<bool
 }
 
 /// What one subscription knows of it.
-pub(super) struct InQuorum {
+pub(super) struct Connectivity {
     cut_off: watch::Receiver<bool>,
 }
 
-impl InQuorum {
+impl Connectivity {
     pub(super) fn is_cut_off(&self) -> bool {
         *self.cut_off.borrow()
     }

@@ -7,7 +7,7 @@ use tidemark_raft::environment::Executor;
 use tidemark_state_machine::LeaseName;
 use tokio::{sync::oneshot, time::Instant};
 
-use super::registry::{NameHere, Registry};
+use super::registry::{LocalName, Registry};
 use crate::lease_holder::{AcquireError, HeldLease, LeaseHolder};
 
 /// The lease of a name; given back when this is dropped.
@@ -16,7 +16,7 @@ pub(super) struct ExclusiveName {
     leases: LeaseHolder,
     executor: Arc<dyn Executor>,
     /// Free for others of this node only after the lease was given back.
-    here: Option<NameHere>,
+    here: Option<LocalName>,
 }
 
 impl ExclusiveName {
@@ -30,7 +30,7 @@ impl ExclusiveName {
     ) -> Result<Self, ApiError> {
         let subscriber = lease.name().to_owned();
         // This node would be granted again what it holds already.
-        let Some(here) = NameHere::reserve(registry, lease.clone()) else {
+        let Some(here) = LocalName::reserve(registry, lease.clone()) else {
             let (node_id, remaining_ms) = (leases.holder().node_id, leases.duration_ms());
             return Err(ApiError::SubscriberBusy { subscriber, node_id, remaining_ms });
         };

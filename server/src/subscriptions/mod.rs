@@ -21,7 +21,7 @@ use tidemark_state_machine::{
     Boundary, LeaseName, PositionRejection,
     command::PositionCommit,
     positions::{self, PositionReader},
-    read::Asked,
+    read::PreparedQuery,
     seeded,
 };
 use tidemark_storage::{BoundaryHash, EventId, Position};
@@ -29,7 +29,7 @@ use tokio::time::Instant;
 
 use self::{
     committer::Committer,
-    connectivity::QuorumWatch,
+    connectivity::ConnectivityWatch,
     exclusive_name::ExclusiveName,
     reader::{Cursor, Reader},
     registry::{Registration, Registry},
@@ -49,18 +49,18 @@ pub(crate) struct Subscriptions {
     registry: Arc<Registry>,
     leases: LeaseHolder,
     committer: Committer,
-    quorum: QuorumWatch,
+    connectivity: ConnectivityWatch,
     background: Arc<dyn Executor>,
 }
 
 /// The life of a boundary that somebody is subscribed to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Subject {
+pub(crate) struct SubscribedBoundary {
     pub(crate) boundary: String,
     incarnation: EventId,
 }
 
-impl Subject {
+impl SubscribedBoundary {
     fn hash(&self) -> BoundaryHash {
         BoundaryHash::of(&self.boundary)
     }
@@ -81,7 +81,7 @@ impl Subscriptions {
             registry: Arc::default(),
             leases,
             committer: Committer::start(router, &*background),
-            quorum: QuorumWatch::new(reads.raft().clone(), Arc::clone(&background)),
+            connectivity: ConnectivityWatch::new(reads.raft().clone(), Arc::clone(&background)),
             background,
             reads,
         }
@@ -99,7 +99,7 @@ impl Subscriptions {
         wanted: &ValidSubscription,
         deadline: Instant,
     ) -> Result<SubscriptionStream, ApiError> {
-        let subject = Subject { boundary: wanted.boundary.clone(), incarnation };
+        let subject = SubscribedBoundary { boundary: wanted.boundary.clone(), incarnation };
         let name = match &wanted.subscriber {
             Some(name) => match self.take_name(&subject, name, deadline).await {
                 Ok(name) => Some(name),
@@ -131,14 +131,14 @@ impl Subscriptions {
         let reader = Reader {
             reads: Arc::clone(&self.reads),
             subject,
-            asked: wanted.query.clone().map(|query| Arc::new(Asked::new(query))),
-            cursor: after.map_or(Cursor::Latest, Cursor::behind),
+            asked: wanted.query.clone().map(|query| Arc::new(PreparedQuery::new(query))),
+            cursor: after.map_or(Cursor::Latest, Cursor::after),
             listener,
             name,
-            quorum: match wanted.level {
+            connectivity: match wanted.level {
                 ReadLevel::Local => None,
-                ReadLevel::AtLeast(_) => Some(self.quorum.join(wanted.resume)),
-                ReadLevel::Linearizable => Some(self.quorum.join(true)),
+                ReadLevel::AtLeast(_) => Some(self.connectivity.join(wanted.resume)),
+                ReadLevel::Linearizable => Some(self.connectivity.join(true)),
             },
             heartbeat: wanted.heartbeat,
             registration: Some(registration),
@@ -147,7 +147,7 @@ impl Subscriptions {
     }
 
     /// Checks that no other incarnation has followed, as far as this node has applied.
-    async fn check_current(&self, subject: &Subject, deadline: Instant) -> Result<(), ApiError> {
+    async fn check_current(&self, subject: &SubscribedBoundary, deadline: Instant) -> Result<(), ApiError> {
         let current = self
             .reads
             .read(&subject.boundary, ReadLevel::Local, deadline, |_, boundary| Ok(boundary.incarnation));
@@ -158,15 +158,15 @@ impl Subscriptions {
     pub(crate) fn follow(&self, boundary: &Boundary, after: Position) -> SubscriptionStream {
         let reader = Reader {
             reads: Arc::clone(&self.reads),
-            subject: Subject {
+            subject: SubscribedBoundary {
                 boundary: boundary.definition.name.clone(),
                 incarnation: boundary.incarnation,
             },
             asked: None,
-            cursor: Cursor::behind(after),
+            cursor: Cursor::after(after),
             listener: self.reads.raft().listen(boundary.hash()),
             name: None,
-            quorum: None,
+            connectivity: None,
             heartbeat: FOLLOW_HEARTBEAT,
             registration: None,
         };
@@ -201,7 +201,7 @@ impl Subscriptions {
     async fn begin(
         &self,
         wanted: &ValidSubscription,
-        subject: &Subject,
+        subject: &SubscribedBoundary,
         deadline: Instant,
     ) -> Result<Option<Position>, ApiError> {
         let Some(name) = wanted.subscriber.clone().filter(|_| wanted.resume) else {
@@ -221,7 +221,7 @@ impl Subscriptions {
     /// Makes sure that nobody else in the cluster is subscribed under this name.
     async fn take_name(
         &self,
-        subject: &Subject,
+        subject: &SubscribedBoundary,
         name: &str,
         deadline: Instant,
     ) -> Result<ExclusiveName, ApiError> {

@@ -17,13 +17,15 @@ use tidemark_proto::{ApiError, v1};
 use tidemark_raft::wake_ups::Listener;
 use tidemark_state_machine::{
     Boundary,
-    read::{self, Asked, Page, PageRequest},
+    read::{self, Page, PageRequest, PreparedQuery},
     seeded,
 };
 use tidemark_storage::{Direction, EventKey, Position, Snapshot};
 use tokio::time::Instant;
 
-use super::{Subject, connectivity::InQuorum, exclusive_name::ExclusiveName, registry::Registration};
+use super::{
+    SubscribedBoundary, connectivity::Connectivity, exclusive_name::ExclusiveName, registry::Registration,
+};
 use crate::{
     convert::{errors, event_batch, position_to_message},
     reads::{ReadLevel, StateReader},
@@ -54,7 +56,7 @@ pub(super) enum Cursor {
     /// The latest match is to be looked for.
     Latest,
     /// Among everything that comes in order.
-    Behind {
+    After {
         /// The next read begins here, itself included.
         from: Position,
         /// Everything up to here was sent, or does not match.
@@ -63,21 +65,21 @@ pub(super) enum Cursor {
 }
 
 impl Cursor {
-    pub(super) fn behind(position: Position) -> Self {
-        Self::Behind { from: position, seen: position }
+    pub(super) fn after(position: Position) -> Self {
+        Self::After { from: position, seen: position }
     }
 }
 
 /// A subscription that runs.
 pub(super) struct Reader {
     pub(super) reads: Arc<StateReader>,
-    pub(super) subject: Subject,
-    pub(super) asked: Option<Arc<Asked>>,
+    pub(super) subject: SubscribedBoundary,
+    pub(super) asked: Option<Arc<PreparedQuery>>,
     pub(super) cursor: Cursor,
     pub(super) listener: Listener,
     pub(super) name: Option<ExclusiveName>,
     /// Absent if it does not matter.
-    pub(super) quorum: Option<InQuorum>,
+    pub(super) connectivity: Option<Connectivity>,
     pub(super) heartbeat: Duration,
     /// Absent if it is nobody's who could be shown.
     pub(super) registration: Option<Registration>,
@@ -97,10 +99,10 @@ impl Reader {
             reader: self,
             due: Some(first),
             ahead: None,
-            is_behind: true,
+            is_catching_up: true,
             must_read: true,
             heartbeat_at: now,
-            look_at: now,
+            watchdog_at: now,
         };
         let messages = futures::stream::unfold(Some(running), |running| async {
             let mut running = running?;
@@ -123,18 +125,18 @@ struct Running {
     /// To be sent next, whatever else there is.
     due: Option<Item>,
     /// The next look, which goes on while what the one before found is being sent.
-    ahead: Option<Pin<Box<MaybeDone<Looking>>>>,
+    ahead: Option<Pin<Box<MaybeDone<PendingBatch>>>>,
     /// Since it has last been told that it has everything, more came than one batch.
-    is_behind: bool,
+    is_catching_up: bool,
     must_read: bool,
     /// If nothing is sent until then.
     heartbeat_at: Instant,
     /// If nothing is read until then.
-    look_at: Instant,
+    watchdog_at: Instant,
 }
 
 /// What a look at the state found, and where the cursor is behind it.
-struct Look {
+struct Batch {
     cursor: Cursor,
     /// Everything up to here was looked at.
     reached: Position,
@@ -147,9 +149,9 @@ struct Look {
     clock_ms: u64,
 }
 
-type Looking = BoxFuture<'static, Result<Look, ApiError>>;
+type PendingBatch = BoxFuture<'static, Result<Batch, ApiError>>;
 
-impl Look {
+impl Batch {
     /// A batch is checked whole before any of it is sent.
     fn new(mut cursor: Cursor, page: Page, clock_ms: u64) -> Result<Self, ApiError> {
         let (reached, is_all) = (cursor.reached(&page), page.next.is_none());
@@ -196,7 +198,7 @@ impl Running {
     }
 
     fn heartbeat(&mut self) -> Option<Item> {
-        let Cursor::Behind { seen, .. } = self.reader.cursor else { return None };
+        let Cursor::After { seen, .. } = self.reader.cursor else { return None };
         (Instant::now() >= self.heartbeat_at).then(|| {
             self.sent();
             Item::Heartbeat(v1::Heartbeat { position: Some(position_to_message(seen)) })
@@ -207,10 +209,10 @@ impl Running {
     async fn wait(&mut self) -> Result<(), ApiError> {
         tokio::select! {
             () = self.reader.listener.woken() => self.must_read = true,
-            () = tokio::time::sleep_until(self.look_at.min(self.heartbeat_at)) => {
-                self.must_read = Instant::now() >= self.look_at;
+            () = tokio::time::sleep_until(self.watchdog_at.min(self.heartbeat_at)) => {
+                self.must_read = Instant::now() >= self.watchdog_at;
             }
-            error = ended(&self.reader.reads, &self.reader.name, &mut self.reader.quorum) => return Err(error),
+            error = ended(&self.reader.reads, &self.reader.name, &mut self.reader.connectivity) => return Err(error),
         }
         Ok(())
     }
@@ -234,15 +236,15 @@ impl Running {
             registration.advanced(look.reached, look.events);
         }
         self.must_read = !look.is_all;
-        self.is_behind |= !look.is_all;
+        self.is_catching_up |= !look.is_all;
         if look.is_all {
-            if std::mem::take(&mut self.is_behind) {
+            if std::mem::take(&mut self.is_catching_up) {
                 let position = Some(position_to_message(look.reached));
                 self.due = Some(Item::CaughtUp(v1::CaughtUp { position, clock_ms: look.clock_ms }));
             }
-        } else if let Cursor::Behind { from, .. } = look.cursor {
+        } else if let Cursor::After { from, .. } = look.cursor {
             self.begins_to_read();
-            let mut ahead = Box::pin(maybe_done(self.reader.look_from(from)));
+            let mut ahead = Box::pin(maybe_done(self.reader.read_from(from)));
             // It begins when it is first asked for.
             let _ = futures::poll!(ahead.as_mut());
             self.ahead = Some(ahead);
@@ -252,12 +254,16 @@ impl Running {
 
     fn begins_to_read(&mut self) {
         self.reader.listener.take();
-        self.look_at = self.together(WATCHDOG);
+        self.watchdog_at = self.together(WATCHDOG);
     }
 }
 
 /// Waits until the subscription must end, and says why.
-async fn ended(reads: &StateReader, name: &Option<ExclusiveName>, quorum: &mut Option<InQuorum>) -> ApiError {
+async fn ended(
+    reads: &StateReader,
+    name: &Option<ExclusiveName>,
+    connectivity: &mut Option<Connectivity>,
+) -> ApiError {
     let lost = async {
         match name {
             Some(name) if !seeded!(ServesWithoutLease) => name.lease().lost().await,
@@ -265,8 +271,8 @@ async fn ended(reads: &StateReader, name: &Option<ExclusiveName>, quorum: &mut O
         }
     };
     let cut_off = async {
-        match quorum {
-            Some(quorum) => quorum.cut_off().await,
+        match connectivity {
+            Some(connectivity) => connectivity.cut_off().await,
             None => std::future::pending().await,
         }
     };
@@ -286,7 +292,7 @@ impl Reader {
         if self.name.as_ref().is_some_and(|name| !name.lease().is_valid()) && !seeded!(ServesWithoutLease) {
             return Err(ApiError::LeaseLost);
         }
-        if self.quorum.as_ref().is_some_and(InQuorum::is_cut_off) {
+        if self.connectivity.as_ref().is_some_and(Connectivity::is_cut_off) {
             return Err(ApiError::NoQuorum);
         }
         let lives = self.reads.is_active(&self.subject.boundary, self.subject.incarnation);
@@ -294,15 +300,15 @@ impl Reader {
     }
 
     /// What comes next from where the cursor is.
-    async fn look(&self) -> Result<Look, ApiError> {
+    async fn look(&self) -> Result<Batch, ApiError> {
         match self.cursor {
             Cursor::Latest => self.latest().await,
-            Cursor::Behind { from, .. } => self.look_from(from).await,
+            Cursor::After { from, .. } => self.read_from(from).await,
         }
     }
 
     /// What comes next from `from` on. The batch is made where it is read, so that sending the one before is not held up.
-    fn look_from(&self, from: Position) -> Looking {
+    fn read_from(&self, from: Position) -> PendingBatch {
         let cursor = self.cursor;
         let request = PageRequest {
             from: Some(from),
@@ -311,12 +317,12 @@ impl Reader {
             count_max: BATCH_EVENTS,
             bytes_max: BATCH_BYTES,
         };
-        let look = self.view(request, move |page, clock_ms| Look::new(cursor, page, clock_ms));
+        let look = self.view(request, move |page, clock_ms| Batch::new(cursor, page, clock_ms));
         async { look.await? }.boxed()
     }
 
     /// The latest match as a batch of its own, which ends where the first view ended.
-    async fn latest(&self) -> Result<Look, ApiError> {
+    async fn latest(&self) -> Result<Batch, ApiError> {
         let mut request = PageRequest {
             from: None,
             until: None,
@@ -333,7 +339,7 @@ impl Reader {
             self.check()?;
             page = self.view(request, |page, _| page).await?;
         }
-        Look::new(Cursor::Latest, Page { next: None, frontier, ..page }, clock_ms)
+        Batch::new(Cursor::Latest, Page { next: None, frontier, ..page }, clock_ms)
     }
 
     /// Reads a page and gives what `make` makes of it and of the clock of its view.
@@ -376,10 +382,10 @@ impl Cursor {
     fn reached(self, page: &Page) -> Position {
         let before = match self {
             Self::Latest => Position::START,
-            Self::Behind { seen, .. } => seen,
+            Self::After { seen, .. } => seen,
         };
         let last = page.events.last().map_or(before, |(key, _)| key.position());
-        let mut looked_at = page.next.map_or(page.frontier, right_before);
+        let mut looked_at = page.next.map_or(page.frontier, Position::just_before);
         if seeded!(CursorAhead) {
             looked_at.prepare_position += 1;
         }
@@ -391,7 +397,7 @@ impl Cursor {
         let reached = self.reached(&page);
         let (mut last, mut is_first) = match *self {
             Self::Latest => (Position::NONE, false),
-            Self::Behind { seen, .. } => (seen, true),
+            Self::After { seen, .. } => (seen, true),
         };
         let mut rows = Vec::with_capacity(page.events.len());
         for (key, value) in page.events {
@@ -407,14 +413,9 @@ impl Cursor {
             last = position;
             rows.push((key, value));
         }
-        *self = Self::Behind { from: page.next.unwrap_or(reached), seen: reached };
+        *self = Self::After { from: page.next.unwrap_or(reached), seen: reached };
         Ok(rows)
     }
-}
-
-/// The last place before `position`. Ids begin at 1.
-fn right_before(position: Position) -> Position {
-    Position { prepare_position: (position.prepare_position - 1).max(0), ..position }
 }
 
 #[cfg(test)]
@@ -444,33 +445,33 @@ mod tests {
 
     #[test]
     fn the_event_at_the_cursor_is_left_out_and_the_cursor_ends_at_the_frontier() {
-        let mut cursor = Cursor::behind(at(5, 5));
+        let mut cursor = Cursor::after(at(5, 5));
         assert_eq!(sent(&mut cursor, page(&[(5, 5), (6, 6)], None, at(9, 8))), [at(6, 6)]);
-        assert_eq!(cursor, Cursor::behind(at(9, 8)));
+        assert_eq!(cursor, Cursor::after(at(9, 8)));
     }
 
     #[test]
     fn a_page_that_ended_early_goes_on_at_its_next_one() {
-        let mut cursor = Cursor::behind(at(5, 5));
+        let mut cursor = Cursor::after(at(5, 5));
         assert_eq!(sent(&mut cursor, page(&[(6, 6)], Some(at(7, 9)), at(9, 20))), [at(6, 6)]);
-        assert_eq!(cursor, Cursor::Behind { from: at(7, 9), seen: at(7, 8) });
+        assert_eq!(cursor, Cursor::After { from: at(7, 9), seen: at(7, 8) });
         assert_eq!(sent(&mut cursor, page(&[(7, 9)], None, at(9, 20))), [at(7, 9)]);
-        assert_eq!(cursor, Cursor::behind(at(9, 20)));
+        assert_eq!(cursor, Cursor::after(at(9, 20)));
     }
 
     #[test]
     fn a_cursor_that_is_ahead_of_the_view_stays_where_it_is() {
-        let mut cursor = Cursor::behind(at(50, 50));
+        let mut cursor = Cursor::after(at(50, 50));
         assert_eq!(sent(&mut cursor, page(&[], None, at(9, 8))), []);
-        assert_eq!(cursor, Cursor::behind(at(50, 50)));
+        assert_eq!(cursor, Cursor::after(at(50, 50)));
     }
 
     #[test]
     fn a_page_out_of_order_sends_nothing_and_moves_nothing() {
         for wrong in [&[(4, 4)][..], &[(6, 6), (6, 6)], &[(7, 7), (6, 6)], &[(6, 6), (5, 5)]] {
-            let mut cursor = Cursor::behind(at(5, 5));
+            let mut cursor = Cursor::after(at(5, 5));
             assert!(cursor.advance(page(wrong, None, at(9, 8))).is_err(), "{wrong:?}");
-            assert_eq!(cursor, Cursor::behind(at(5, 5)));
+            assert_eq!(cursor, Cursor::after(at(5, 5)));
         }
     }
 
@@ -478,9 +479,9 @@ mod tests {
     fn the_latest_match_is_sent_once_and_the_rest_comes_behind_the_frontier() {
         let mut cursor = Cursor::Latest;
         assert_eq!(sent(&mut cursor, page(&[(3, 3)], None, at(9, 8))), [at(3, 3)]);
-        assert_eq!(cursor, Cursor::behind(at(9, 8)));
+        assert_eq!(cursor, Cursor::after(at(9, 8)));
         let mut cursor = Cursor::Latest;
         assert_eq!(sent(&mut cursor, page(&[], None, at(9, 8))), []);
-        assert_eq!(cursor, Cursor::behind(at(9, 8)));
+        assert_eq!(cursor, Cursor::after(at(9, 8)));
     }
 }

@@ -13,12 +13,12 @@ use tidemark_proto::v1;
 use tidemark_state_machine::LeaseName;
 use tidemark_storage::Position;
 
-use super::Subject;
+use super::SubscribedBoundary;
 
 /// All subscriptions of a node.
 #[derive(Default)]
 pub(crate) struct Registry {
-    all: Mutex<BTreeMap<u64, Arc<Active>>>,
+    all: Mutex<BTreeMap<u64, Arc<ActiveSubscription>>>,
     next: AtomicU64,
     /// Of all subscriptions since the node started.
     events_sent: AtomicU64,
@@ -27,7 +27,7 @@ pub(crate) struct Registry {
 
 impl Registry {
     /// All, in the order in which they began.
-    pub(crate) fn all(&self) -> Vec<Arc<Active>> {
+    pub(crate) fn all(&self) -> Vec<Arc<ActiveSubscription>> {
         self.all.lock().values().cloned().collect()
     }
 
@@ -38,7 +38,7 @@ impl Registry {
 }
 
 /// A subscription while it runs.
-pub(crate) struct Active {
+pub(crate) struct ActiveSubscription {
     /// Counts the subscriptions of this node.
     pub(crate) id: u64,
     pub(crate) description: Description,
@@ -47,7 +47,7 @@ pub(crate) struct Active {
 
 /// What does not change.
 pub(crate) struct Description {
-    pub(crate) subject: Subject,
+    pub(crate) subject: SubscribedBoundary,
     /// Empty: without a name.
     pub(crate) subscriber: String,
     /// Of the name's lease; 0 without one.
@@ -64,7 +64,7 @@ pub(crate) struct State {
     pub(crate) events_sent: u64,
 }
 
-impl Active {
+impl ActiveSubscription {
     pub(crate) fn state(&self) -> State {
         *self.state.lock()
     }
@@ -74,14 +74,14 @@ impl Active {
 pub(super) struct Registration {
     registry: Arc<Registry>,
     id: u64,
-    active: Arc<Active>,
+    active: Arc<ActiveSubscription>,
 }
 
 impl Registration {
     pub(super) fn new(registry: Arc<Registry>, description: Description, after: Option<Position>) -> Self {
         let id = registry.next.fetch_add(1, Ordering::Relaxed);
         let state = Mutex::new(State { position: after, events_sent: 0 });
-        let active = Arc::new(Active { id, description, state });
+        let active = Arc::new(ActiveSubscription { id, description, state });
         registry.all.lock().insert(id, Arc::clone(&active));
         Self { registry, id, active }
     }
@@ -102,12 +102,12 @@ impl Drop for Registration {
 }
 
 /// A name that is taken at this node.
-pub(super) struct NameHere {
+pub(super) struct LocalName {
     registry: Arc<Registry>,
     name: LeaseName,
 }
 
-impl NameHere {
+impl LocalName {
     /// Nothing if somebody has it.
     pub(super) fn reserve(registry: &Arc<Registry>, name: LeaseName) -> Option<Self> {
         let reserved = registry.names.lock().insert(name.clone());
@@ -115,7 +115,7 @@ impl NameHere {
     }
 }
 
-impl Drop for NameHere {
+impl Drop for LocalName {
     fn drop(&mut self) {
         self.registry.names.lock().remove(&self.name);
     }

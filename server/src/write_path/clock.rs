@@ -2,7 +2,7 @@
 //!
 //! A jump of the wall clock on a running leader changes nothing, and stamps never go back. Other members' clocks tell whether
 //! the reading was right, and afterwards whether the clock still is: if not, it runs a little faster or slower until it is
-//! ([`guard`]).
+//! ([`monitor`]).
 
 pub(super) mod monitor;
 mod slew;
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tidemark_raft::{clocks::Clocks, environment::Clock};
 use tidemark_state_machine::seeded;
 
-use self::slew::{Course, first_ms};
+use self::slew::{SlewedClock, first_ms};
 
 /// How far clocks are trusted; see `raft` in the configuration.
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ impl ClockOptions {
 
 /// A leadership of this node that stamps.
 #[derive(Clone)]
-pub(crate) struct Leading {
+pub(crate) struct ActiveLeadership {
     pub(crate) term: u64,
     pub(crate) clock: LeaderClock,
     /// Nothing speaks against removing what has expired by this clock.
@@ -47,7 +47,7 @@ pub(crate) struct Leading {
 #[derive(Clone)]
 pub(crate) struct LeaderClock {
     clock: Arc<dyn Clock>,
-    course: Arc<Mutex<Course>>,
+    slewed: Arc<Mutex<SlewedClock>>,
     last_ms: u64,
 }
 
@@ -65,8 +65,8 @@ impl LeaderClock {
         } else {
             first_ms(own_ms, applied_ms, clocks, options.offset_max_ms())
         };
-        let course = Course::new(start_ms, clock.monotonic());
-        Self { course: Arc::new(Mutex::new(course)), last_ms: start_ms, clock }
+        let slewed = SlewedClock::new(start_ms, clock.monotonic());
+        Self { slewed: Arc::new(Mutex::new(slewed)), last_ms: start_ms, clock }
     }
 
     /// The stamp of the next entry, milliseconds since 1970.
@@ -83,7 +83,7 @@ impl LeaderClock {
     /// How long it takes until stamps have reached `moment_ms`.
     pub(crate) fn until(&self, moment_ms: u64) -> Duration {
         let left = Duration::from_millis(moment_ms.saturating_sub(self.now_ms()));
-        self.course.lock().pace().takes(left)
+        self.slewed.lock().pace().takes(left)
     }
 
     /// The time by this clock.
@@ -91,17 +91,17 @@ impl LeaderClock {
         if seeded!(StampsWallTime) {
             return self.clock.wall_ms();
         }
-        self.course.lock().at_ms(self.clock.monotonic())
+        self.slewed.lock().at_ms(self.clock.monotonic())
     }
 
     /// How fast it runs, in percent of the monotonic clock.
     pub(crate) fn speed_percent(&self) -> u32 {
-        self.course.lock().pace().percent()
+        self.slewed.lock().pace().percent()
     }
 
     /// Makes the clock run towards those of the others, if it is too far from them. By how many milliseconds it is ahead.
     fn steer(&self, clocks: &Clocks, offset_max_ms: u64) -> Option<i64> {
-        self.course.lock().steer(self.clock.monotonic(), clocks, offset_max_ms)
+        self.slewed.lock().steer(self.clock.monotonic(), clocks, offset_max_ms)
     }
 }
 

@@ -14,7 +14,7 @@ use tidemark_storage::EventId;
 
 /// A change of consumer groups; stamped when it enters the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum GroupWork {
+pub enum GroupRequest {
     /// The creation of a group.
     Create(CreateGroup),
     /// The deletion of a group, or of its next rows.
@@ -48,7 +48,7 @@ pub enum GroupWork {
     },
 }
 
-/// What became of a [`GroupWork`].
+/// What became of a [`GroupRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupAnswer {
     /// Of a creation.
@@ -65,7 +65,7 @@ pub enum GroupAnswer {
     Advanced(Vec<FloorOutcome>),
 }
 
-impl GroupWork {
+impl GroupRequest {
     /// Limits the work to these incarnations, one for each group that it names, if all members can apply that.
     pub(crate) fn within(self, incarnations: Vec<EventId>, raft: &Handle) -> Self {
         if raft.progress().borrow().feature_level < FEATURE_LEVEL_INCARNATIONS {

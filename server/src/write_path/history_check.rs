@@ -23,12 +23,12 @@ use tidemark_state_machine::{
 use tokio::time::Instant;
 
 use self::{
-    attempt::Told,
+    attempt::AttemptResult,
     lanes::{Checked, Lanes},
-    repeats::Repeats,
+    repeats::AttemptsByKey,
 };
 use super::{
-    request::{Answer, SubmitError, Work},
+    request::{SubmitError, WriteAnswer, WriteRequest},
     sequencer::{Sequencer, idempotency_key},
 };
 
@@ -50,7 +50,7 @@ pub(super) struct HistoryChecker {
     raft: Handle,
     sequencer: Sequencer,
     lanes: Lanes,
-    repeats: Arc<Repeats>,
+    repeats: Arc<AttemptsByKey>,
     options: Options,
 }
 
@@ -82,7 +82,7 @@ impl HistoryChecker {
         &self,
         mut request: AppendRequest,
         deadline: Instant,
-    ) -> Result<Answer, SubmitError> {
+    ) -> Result<WriteAnswer, SubmitError> {
         // A repeat must not overtake this attempt, also if the caller goes away meanwhile.
         let mut turn = match idempotency_key(&request) {
             Some(key) => Some(self.repeats.enter(key, deadline).await.ok_or(SubmitError::Expired)?),
@@ -99,28 +99,30 @@ impl HistoryChecker {
             let (told, returned) = waiting.answer().await;
             turn = returned;
             let checked = match told {
-                Told::Answered(answer) => match retry(&mut request, answer) {
+                AttemptResult::Answered(answer) => match retry(&mut request, answer) {
                     Some(answer) => return answer,
                     None => continue,
                 },
-                Told::Checked(Checked::Found(HistoryCheck::OverBudget { .. })) => {
+                AttemptResult::Checked(Checked::Found(HistoryCheck::OverBudget { .. })) => {
                     let (returned, checked) = self.lanes.check_long(request, deadline).await?;
                     request = returned;
                     checked
                 }
-                Told::Checked(checked) => checked,
+                AttemptResult::Checked(checked) => checked,
             };
             let rejection = match checked {
                 Checked::Found(HistoryCheck::Holds(checked)) => {
                     request.checked = Some(checked);
-                    let answer =
-                        self.sequencer.submit(Work::Append(Arc::new(request.clone())), deadline).await;
+                    let answer = self
+                        .sequencer
+                        .submit(WriteRequest::Append(Arc::new(request.clone())), deadline)
+                        .await;
                     match retry(&mut request, answer) {
                         Some(answer) => return answer,
                         None => continue,
                     }
                 }
-                Checked::Found(HistoryCheck::Recorded(answer)) => return Ok(Answer::Append(answer)),
+                Checked::Found(HistoryCheck::Recorded(answer)) => return Ok(WriteAnswer::Append(answer)),
                 Checked::Found(HistoryCheck::Differs { observation_index, expected, actual }) => {
                     AppendRejection::ContextConflict { observation_index, expected, actual }
                 }
@@ -136,7 +138,7 @@ impl HistoryChecker {
                 Checked::Failed => return Err(SubmitError::Stopping),
             };
             if confirmed || seeded!(ConflictWithoutBarrier) {
-                return Ok(Answer::Append(AppendOutcome::Rejected(rejection)));
+                return Ok(WriteAnswer::Append(AppendOutcome::Rejected(rejection)));
             }
             if let Err(error) = self.raft.read_barrier(deadline).await {
                 tracing::debug!(%error, "a conflict cannot be confirmed");
@@ -151,11 +153,11 @@ impl HistoryChecker {
 /// The answer, unless the context has to be checked again.
 fn retry(
     request: &mut AppendRequest,
-    answer: Result<Answer, SubmitError>,
-) -> Option<Result<Answer, SubmitError>> {
+    answer: Result<WriteAnswer, SubmitError>,
+) -> Option<Result<WriteAnswer, SubmitError>> {
     match answer {
         // What was observed has expired meanwhile: only the history tells what is the latest now.
-        Ok(Answer::Append(AppendOutcome::Rejected(AppendRejection::ContextOutdated))) => {
+        Ok(WriteAnswer::Append(AppendOutcome::Rejected(AppendRejection::ContextOutdated))) => {
             request.checked = None;
             None
         }

@@ -1,7 +1,7 @@
 //! A request on its way into the log.
 //!
-//! On the leader: `router → Checker → history_check → sequencer`. A request without a context skips the history check.
-//! On another node: `router → forwarding`, which reaches the leader's [`Checker`].
+//! On the leader: `router → WritePath → history_check → sequencer`. A request without a context skips the history check.
+//! On another node: `router → forwarding`, which reaches the leader's [`WritePath`].
 
 mod clock;
 mod disk_space;
@@ -13,16 +13,16 @@ mod router;
 mod sequencer;
 
 pub use clock::ClockOptions;
-pub(crate) use clock::{LeaderClock, Leading};
+pub(crate) use clock::{ActiveLeadership, LeaderClock};
 pub use forwarding::accept;
-pub use group_request::{GroupAnswer, GroupWork};
-pub use history_check::Options as CheckerOptions;
+pub use group_request::{GroupAnswer, GroupRequest};
+pub use history_check::Options as HistoryCheckOptions;
 pub(crate) use history_check::fields_that_help;
-pub use request::{Answer, SubmitError, Work};
+pub use request::{SubmitError, WriteAnswer, WriteRequest};
 pub use router::Router;
 pub(crate) use router::api_error;
 pub(crate) use sequencer::feature_levels;
-pub use sequencer::{Options as SequencerOptions, Sequencer, SequencerStats, Single};
+pub use sequencer::{Options as SequencerOptions, Sequencer, SequencerStats, UnstampedCommand};
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ use self::{history_check::HistoryChecker, sequencer::size};
 
 /// A cheap, cloneable handle: the way into the sequencer for saves with and without a context.
 #[derive(Clone)]
-pub struct Checker {
+pub struct WritePath {
     inner: Arc<Inner>,
 }
 
@@ -44,13 +44,13 @@ struct Inner {
     history: HistoryChecker,
 }
 
-impl Checker {
+impl WritePath {
     /// Starts the check in front of `sequencer`.
     pub fn start(
         raft: Handle,
         environment: &Environment,
         sequencer: Sequencer,
-        options: CheckerOptions,
+        options: HistoryCheckOptions,
     ) -> Self {
         let history = HistoryChecker::start(raft.clone(), environment, sequencer.clone(), options);
         Self { inner: Arc::new(Inner { raft, sequencer, history }) }
@@ -67,7 +67,7 @@ impl Checker {
     }
 
     /// The leadership under which this node stamps, if it does; changes are announced.
-    pub(crate) fn leading(&self) -> watch::Receiver<Option<Leading>> {
+    pub(crate) fn leading(&self) -> watch::Receiver<Option<ActiveLeadership>> {
         self.inner.sequencer.leading()
     }
 
@@ -81,7 +81,7 @@ impl Checker {
     /// # Errors
     ///
     /// [`SubmitError`]; anything but `Unknown` means that nothing was written.
-    pub async fn submit(&self, work: Work, deadline: Instant) -> Result<Answer, SubmitError> {
+    pub async fn submit(&self, work: WriteRequest, deadline: Instant) -> Result<WriteAnswer, SubmitError> {
         let _admission = if disk_space::needs_room(&work) {
             match self.inner.raft.space().admit(size(&work) as u64, deadline).await {
                 Ok(admission) => Some(admission),
@@ -91,10 +91,12 @@ impl Checker {
             None
         };
         match work {
-            Work::Append(request) if request.context.is_some() => {
+            WriteRequest::Append(request) if request.context.is_some() => {
                 Box::pin(self.inner.history.save(Arc::unwrap_or_clone(request), deadline)).await
             }
-            Work::Append(_) | Work::Single(_) => self.inner.sequencer.submit(work, deadline).await,
+            WriteRequest::Append(_) | WriteRequest::Single(_) => {
+                self.inner.sequencer.submit(work, deadline).await
+            }
         }
     }
 

@@ -9,21 +9,21 @@ use tidemark_state_machine::{
     EraseOutcome, ImportOutcome, PositionOutcome, ResolutionOutcome, command::AppendRequest,
 };
 
-use super::{group_request::GroupAnswer, sequencer::Single};
+use super::{group_request::GroupAnswer, sequencer::UnstampedCommand};
 
 /// Work for the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Work {
+pub enum WriteRequest {
     /// A validated save. Many share an entry. It is never copied on its way into the log: whoever waits for its answer keeps it
     /// for another leader.
     Append(Arc<AppendRequest>),
     /// Anything else.
-    Single(Single),
+    Single(UnstampedCommand),
 }
 
 /// What became of it.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Answer {
+pub enum WriteAnswer {
     /// Of a save.
     Append(AppendOutcome),
     /// The catalog has its boundary.

@@ -7,32 +7,37 @@ use tidemark_raft::{Handle, Leadership, environment::Environment};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
-    Checker,
+    WritePath,
     forwarding::Forwarder,
-    request::{Answer, SubmitError, Work},
+    request::{SubmitError, WriteAnswer, WriteRequest},
 };
 
 /// Any node takes any request; this is how it gets to the leader.
 pub struct Router {
     raft: Handle,
     leadership: watch::Receiver<Leadership>,
-    checker: Checker,
+    write_path: WritePath,
     forwarder: Forwarder,
 }
 
 /// A node that was wrong about the leader looks again after this long, or when it learns of a change.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Router {
-    /// A router to the group behind `raft`, whose local way into the log is `checker`.
-    pub fn new(raft: Handle, environment: Environment, checker: Checker) -> Self {
+    /// A router to the group behind `raft`, whose local way into the log is `write_path`.
+    pub fn new(raft: Handle, environment: Environment, write_path: WritePath) -> Self {
         let leadership = raft.leadership();
-        Self { forwarder: Forwarder::new(raft.clone(), environment), raft, leadership, checker }
+        Self { forwarder: Forwarder::new(raft.clone(), environment), raft, leadership, write_path }
     }
 
     /// The local way into the log.
-    pub fn checker(&self) -> &Checker {
-        &self.checker
+    pub fn write_path(&self) -> &WritePath {
+        &self.write_path
+    }
+
+    #[doc(hidden)]
+    pub fn checker(&self) -> &WritePath {
+        self.write_path()
     }
 
     /// Submits `work` to the leader and waits for its answer.
@@ -40,12 +45,12 @@ impl Router {
     /// # Errors
     ///
     /// [`ApiError`]; only `OutcomeUnknown` means that something may have been written.
-    pub async fn submit(&self, work: Work, deadline: Instant) -> Result<Answer, ApiError> {
+    pub async fn submit(&self, work: WriteRequest, deadline: Instant) -> Result<WriteAnswer, ApiError> {
         let mut leadership = self.leadership.clone();
         loop {
             let current = *leadership.borrow_and_update();
             let submitted = match current {
-                Leadership::Ready { .. } => self.checker.submit(work.clone(), deadline).await,
+                Leadership::Ready { .. } => self.write_path.submit(work.clone(), deadline).await,
                 Leadership::Following { leader } => {
                     self.forwarder.submit(leader, work.clone(), deadline).await
                 }
@@ -59,7 +64,7 @@ impl Router {
             if Instant::now() >= deadline {
                 return Err(self.no_leader(current));
             }
-            let retry_at = deadline.min(Instant::now() + LOOK_AGAIN);
+            let retry_at = deadline.min(Instant::now() + POLL_INTERVAL);
             tokio::select! {
                 changed = leadership.changed() => if changed.is_err() { return Err(ApiError::Stopping) },
                 () = tokio::time::sleep_until(retry_at) => {}

@@ -7,7 +7,7 @@
 pub(super) mod fair_queue;
 pub(crate) mod feature_levels;
 mod run;
-mod single;
+mod unstamped_command;
 
 use std::{
     sync::{
@@ -26,15 +26,15 @@ use tokio::{
     time::Instant,
 };
 
-use self::run::{Run, Shared};
+use self::run::{SequencerTask, Shared};
 use super::{
-    clock::{ClockOptions, Leading, monitor},
+    clock::{ActiveLeadership, ClockOptions, monitor},
     history_check::Attempt,
-    request::{Answer, SubmitError, Work},
+    request::{SubmitError, WriteAnswer, WriteRequest},
 };
 use crate::telemetry::durations::seconds;
 
-pub use self::single::Single;
+pub use self::unstamped_command::UnstampedCommand;
 
 /// Bounds of the queue and of entries; see `limits` and `sequencer` in the configuration.
 #[derive(Clone, Debug)]
@@ -99,14 +99,14 @@ impl Default for SequencerStats {
 
 /// Who waits for an answer.
 enum Reply {
-    Caller(oneshot::Sender<Result<Answer, SubmitError>>),
+    Caller(oneshot::Sender<Result<WriteAnswer, SubmitError>>),
     /// The caller of a save whose context was checked on its way here.
     Checked(Attempt),
 }
 
 impl Reply {
     /// The caller may have gone away.
-    fn send(self, answer: Result<Answer, SubmitError>) {
+    fn send(self, answer: Result<WriteAnswer, SubmitError>) {
         match self {
             Self::Caller(caller) => drop(caller.send(answer)),
             Self::Checked(attempt) => attempt.answer(answer),
@@ -122,14 +122,14 @@ impl Reply {
 }
 
 /// A part of the byte budget.
-struct Room {
+struct QueueShare {
     bytes: usize,
     permit: OwnedSemaphorePermit,
 }
 
 /// Room for a save whose context is being checked. The next entry waits a moment for it.
 pub(super) struct Reserved {
-    room: Room,
+    room: QueueShare,
     _checking: Checking,
 }
 
@@ -164,13 +164,13 @@ type QueuedSave = Submission<Arc<AppendRequest>>;
 /// A cheap, cloneable handle to the sequencer.
 #[derive(Clone)]
 pub struct Sequencer {
-    queue: mpsc::Sender<Submission<Work>>,
+    queue: mpsc::Sender<Submission<WriteRequest>>,
     bytes: Arc<Semaphore>,
     options: Arc<Options>,
     stats: Arc<SequencerStats>,
     /// Contexts that are being checked.
     checks: Arc<AtomicUsize>,
-    leading: watch::Receiver<Option<Leading>>,
+    leading: watch::Receiver<Option<ActiveLeadership>>,
 }
 
 fn append_size(request: &AppendRequest) -> usize {
@@ -182,10 +182,10 @@ fn append_size(request: &AppendRequest) -> usize {
     request.events.iter().map(event).sum::<usize>() + context + 64
 }
 
-pub(super) fn size(work: &Work) -> usize {
+pub(super) fn size(work: &WriteRequest) -> usize {
     match work {
-        Work::Append(request) => append_size(request),
-        Work::Single(single) => single.size(),
+        WriteRequest::Append(request) => append_size(request),
+        WriteRequest::Single(single) => single.size(),
     }
 }
 
@@ -204,7 +204,7 @@ impl Sequencer {
             checks: Arc::clone(&checks),
             leading,
         };
-        let run = Run::new(raft, environment.clone(), shared, inbox);
+        let run = SequencerTask::new(raft, environment.clone(), shared, inbox);
         environment.executor.spawn(Box::pin(run.run()));
         let bytes = Arc::new(Semaphore::new(options.queue_bytes));
         Self { queue, bytes, options, stats, checks, leading: is_leading }
@@ -223,7 +223,7 @@ impl Sequencer {
     }
 
     /// The leadership under which this node stamps, if it does; changes are announced.
-    pub(crate) fn leading(&self) -> watch::Receiver<Option<Leading>> {
+    pub(crate) fn leading(&self) -> watch::Receiver<Option<ActiveLeadership>> {
         self.leading.clone()
     }
 
@@ -237,8 +237,8 @@ impl Sequencer {
     /// # Errors
     ///
     /// [`SubmitError`]; anything but `Unknown` means that nothing was written.
-    pub async fn submit(&self, work: Work, deadline: Instant) -> Result<Answer, SubmitError> {
-        let Room { bytes, permit } = self.reserve(size(&work), deadline).await?;
+    pub async fn submit(&self, work: WriteRequest, deadline: Instant) -> Result<WriteAnswer, SubmitError> {
+        let QueueShare { bytes, permit } = self.reserve(size(&work), deadline).await?;
         let (reply, answer) = oneshot::channel();
         let (reply, queued_at) = (Reply::Caller(reply), Instant::now());
         match tokio::time::timeout_at(deadline, self.queue.reserve()).await {
@@ -265,12 +265,12 @@ impl Sequencer {
         Ok(Reserved { room, _checking: Checking::begin(&self.checks) })
     }
 
-    async fn reserve(&self, bytes: usize, deadline: Instant) -> Result<Room, SubmitError> {
+    async fn reserve(&self, bytes: usize, deadline: Instant) -> Result<QueueShare, SubmitError> {
         // A request larger than the whole budget may still pass, alone.
         let budget = u32::try_from(bytes.min(self.options.queue_bytes)).unwrap_or(u32::MAX);
         let permit = Arc::clone(&self.bytes).acquire_many_owned(budget);
         match tokio::time::timeout_at(deadline, permit).await {
-            Ok(permit) => Ok(Room { bytes, permit: permit.map_err(|_| SubmitError::Stopping)? }),
+            Ok(permit) => Ok(QueueShare { bytes, permit: permit.map_err(|_| SubmitError::Stopping)? }),
             Err(_) => Err(self.full("queue_bytes", self.options.queue_bytes, bytes)),
         }
     }
@@ -283,9 +283,9 @@ impl Sequencer {
         attempt: Attempt,
     ) -> Result<(), Attempt> {
         let Ok(place) = self.queue.try_reserve() else { return Err(attempt) };
-        let Room { bytes, permit } = reserved.room;
+        let QueueShare { bytes, permit } = reserved.room;
         place.send(Submission {
-            work: Work::Append(Arc::new(request)),
+            work: WriteRequest::Append(Arc::new(request)),
             bytes,
             deadline: attempt.deadline(),
             queued_at: Instant::now(),

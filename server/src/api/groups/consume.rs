@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// While no leader is known, it is looked for again after this long at the latest.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Api {
     /// Serves a consumer. What is wrong with it is said by the first item, for a client may send nothing before it has got
@@ -57,7 +57,7 @@ impl Api {
                 }
                 Leadership::Preparing | Leadership::Unknown => {}
             }
-            if let Ok(Err(_)) = tokio::time::timeout(LOOK_AGAIN, leadership.changed()).await {
+            if let Ok(Err(_)) = tokio::time::timeout(POLL_INTERVAL, leadership.changed()).await {
                 return Err(ApiError::Stopping);
             }
         }

@@ -8,7 +8,7 @@ use tidemark_proto::{ApiError, peer, v1};
 use tidemark_raft::Leadership;
 use tidemark_state_machine::{
     Fault, Group,
-    group::{self, GROUPS_MAX, definition::Ordering},
+    consumer_group::{self, GROUPS_MAX, definition::Ordering},
 };
 use tokio::time::Instant;
 
@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// A node that was wrong about the leader looks again after this long.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Api {
     /// One consumer group, with what it does at the moment.
@@ -80,7 +80,7 @@ impl Api {
                 let Some((group, _)) = consumer_groups::find(snapshot, boundary.hash(), &name)? else {
                     return Ok(None);
                 };
-                let page = group::parked(snapshot, &group.life, from, count)?;
+                let page = consumer_group::parked(snapshot, &group.life, from, count)?;
                 let events = page.parked.into_iter().map(|parked| {
                     Ok::<_, Fault>(v1::ParkedEvent {
                         event: consumer_groups::event_at(snapshot, boundary, parked.position)?,
@@ -130,9 +130,9 @@ impl Api {
             };
             match described {
                 Err(ApiError::NotLeader { .. } | ApiError::NoQuorum)
-                    if Instant::now() + LOOK_AGAIN < deadline =>
+                    if Instant::now() + POLL_INTERVAL < deadline =>
                 {
-                    if let Ok(Err(_)) = tokio::time::timeout(LOOK_AGAIN, leadership.changed()).await {
+                    if let Ok(Err(_)) = tokio::time::timeout(POLL_INTERVAL, leadership.changed()).await {
                         return Err(ApiError::Stopping);
                     }
                 }
@@ -201,8 +201,8 @@ impl Api {
         let found =
             self.reads.read(boundary, ReadLevel::Linearizable, deadline, move |snapshot, boundary| {
                 let mut found = match name.as_str() {
-                    "" => group::groups(snapshot, boundary.hash(), "", GROUPS_MAX)?.groups,
-                    name => group::group(snapshot, boundary.hash(), name)?.into_iter().collect(),
+                    "" => consumer_group::groups(snapshot, boundary.hash(), "", GROUPS_MAX)?.groups,
+                    name => consumer_group::group(snapshot, boundary.hash(), name)?.into_iter().collect(),
                 };
                 found.retain(|group| !group.is_deleted);
                 let described = found.into_iter().map(|group| {

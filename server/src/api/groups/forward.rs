@@ -13,7 +13,7 @@ use prost::Message;
 use tidemark_proto::{ApiError, peer, v1};
 use tidemark_raft::{
     Leadership,
-    network::{PeerError, Stream},
+    peer::{PeerError, Stream},
 };
 use tokio::sync::watch;
 

@@ -23,7 +23,7 @@ use crate::{
     consumer_groups,
     convert::{errors, position_to_message},
     reads::ReadLevel,
-    write_path::{Answer, GroupAnswer, GroupWork, Single, Work},
+    write_path::{GroupAnswer, GroupRequest, UnstampedCommand, WriteAnswer, WriteRequest},
 };
 
 /// The rows of a deleted group are gone soon; whoever creates it again asks again after this long.
@@ -80,15 +80,15 @@ impl Api {
                 definition: wanted.definition.clone(),
                 start: wanted.after,
             };
-            let work = Work::Single(Single::Group(GroupWork::Create(create)));
+            let work = WriteRequest::Single(UnstampedCommand::Group(GroupRequest::Create(create)));
             let error = match self.router.submit(work, deadline).await? {
-                Answer::Group(GroupAnswer::Created(
+                WriteAnswer::Group(GroupAnswer::Created(
                     CreateGroupOutcome::Created(group) | CreateGroupOutcome::AlreadyExists(group),
                 )) => return Ok(group),
-                Answer::Group(GroupAnswer::Created(CreateGroupOutcome::Rejected(rejection))) => {
+                WriteAnswer::Group(GroupAnswer::Created(CreateGroupOutcome::Rejected(rejection))) => {
                     errors::group_rejection(rejection, "", "")
                 }
-                Answer::Refused(error) => error,
+                WriteAnswer::Refused(error) => error,
                 _ => return Err(mismatch()),
             };
             match error {
@@ -118,15 +118,15 @@ impl Api {
         let FoundGroup { life, incarnation, .. } =
             self.find_group(&request.boundary, &request.name, deadline).await?;
         loop {
-            let delete = GroupWork::Delete(DeleteGroup { time_ms: 0, group: life.clone() });
+            let delete = GroupRequest::Delete(DeleteGroup { time_ms: 0, group: life.clone() });
             let delete = delete.within(vec![incarnation], &self.raft);
-            match self.router.submit(Work::Single(Single::Group(delete)), deadline).await? {
-                Answer::Group(GroupAnswer::Deleted(DeleteGroupOutcome::Deleted { more: true })) => {}
+            match self.router.submit(WriteRequest::Single(UnstampedCommand::Group(delete)), deadline).await? {
+                WriteAnswer::Group(GroupAnswer::Deleted(DeleteGroupOutcome::Deleted { more: true })) => {}
                 // Gone: somebody else was faster.
-                Answer::Group(GroupAnswer::Deleted(
+                WriteAnswer::Group(GroupAnswer::Deleted(
                     DeleteGroupOutcome::Deleted { more: false } | DeleteGroupOutcome::GroupGone,
                 )) => return Ok(v1::DeleteGroupResponse {}),
-                Answer::Refused(error) => return Err(error),
+                WriteAnswer::Refused(error) => return Err(error),
                 _ => return Err(mismatch()),
             }
         }
@@ -146,7 +146,7 @@ impl Api {
         validate::group_of(&request.boundary, "group", &request.group, &self.limits)?;
         let range = validate::parked_range(request.first.as_ref(), request.last.as_ref())?;
         let found = self.find_group(&request.boundary, &request.group, deadline).await?;
-        let (replayed, next) = self.change_parked(found, range, GroupWork::Replay, deadline).await?;
+        let (replayed, next) = self.change_parked(found, range, GroupRequest::Replay, deadline).await?;
         Ok(v1::ReplayParkedResponse { replayed, next_position: next.map(position_to_message) })
     }
 
@@ -163,7 +163,7 @@ impl Api {
         validate::group_of(&request.boundary, "group", &request.group, &self.limits)?;
         let range = validate::parked_range(request.first.as_ref(), request.last.as_ref())?;
         let found = self.find_group(&request.boundary, &request.group, deadline).await?;
-        let (purged, _) = self.change_parked(found, range, GroupWork::Purge, deadline).await?;
+        let (purged, _) = self.change_parked(found, range, GroupRequest::Purge, deadline).await?;
         Ok(v1::PurgeParkedResponse { purged })
     }
 
@@ -172,7 +172,7 @@ impl Api {
         &self,
         FoundGroup { life: group, incarnation, frontier }: FoundGroup,
         range: ValidParkedRange,
-        work: fn(ParkedRange) -> GroupWork,
+        work: fn(ParkedRange) -> GroupRequest,
         deadline: Instant,
     ) -> Result<(u64, Option<Position>), ApiError> {
         let (mut changed, mut first) = (0, range.first);
@@ -181,18 +181,18 @@ impl Api {
         loop {
             let range = ParkedRange { time_ms: 0, group: group.clone(), first, last };
             let work = work(range).within(vec![incarnation], &self.raft);
-            match self.router.submit(Work::Single(Single::Group(work)), deadline).await? {
-                Answer::Group(GroupAnswer::Parked(ParkedOutcome::Done { count, next })) => {
+            match self.router.submit(WriteRequest::Single(UnstampedCommand::Group(work)), deadline).await? {
+                WriteAnswer::Group(GroupAnswer::Parked(ParkedOutcome::Done { count, next })) => {
                     changed += u64::from(count);
                     match next {
                         Some(next) if count > 0 => first = next,
                         next => return Ok((changed, next)),
                     }
                 }
-                Answer::Group(GroupAnswer::Parked(ParkedOutcome::GroupGone)) => {
+                WriteAnswer::Group(GroupAnswer::Parked(ParkedOutcome::GroupGone)) => {
                     return Err(unknown(&group.name));
                 }
-                Answer::Refused(error) => return Err(error),
+                WriteAnswer::Refused(error) => return Err(error),
                 _ => return Err(mismatch()),
             }
         }

@@ -2,7 +2,7 @@
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::read::{
-    self, Asked, CriterionExplanation, Latest, Way, explain, fields_to_index, latest_match,
+    self, AccessPath, CriterionExplanation, Latest, PreparedQuery, explain, fields_to_index, latest_match,
 };
 use tidemark_storage::Position;
 use tokio::time::Instant;
@@ -27,7 +27,7 @@ impl Api {
         deadline: Instant,
     ) -> Result<v1::ExplainQueryResponse, ApiError> {
         let (query, level) = validate::explain_query(&request, &self.limits)?;
-        let asked = Asked::new(query.clone());
+        let asked = PreparedQuery::new(query.clone());
         let budgets = self.reads.read_budgets();
         let explained = self.reads.read(&request.boundary, level, deadline, move |snapshot, boundary| {
             let mut budget = budgets();
@@ -37,7 +37,7 @@ impl Api {
             Ok((plans, latest, budget.keys()))
         });
         let ((plans, latest, keys_examined), state) = explained.await?;
-        let needs_scan = plans.iter().any(|plan| plan.way == Way::Scan);
+        let needs_scan = plans.iter().any(|plan| plan.way == AccessPath::Scan);
         let mut advised_fields = if needs_scan { fields_to_index(&query) } else { Vec::new() };
         advised_fields.truncate(ADVISED_FIELDS_MAX);
         let (plans, next_index) =
@@ -56,10 +56,10 @@ impl Api {
 
 fn plan_message(plan: CriterionExplanation) -> v1::CriterionPlan {
     let description = match plan.way {
-        Way::Scan => "all events of the boundary are looked at",
-        Way::Seek => "events with these values are looked at, the newest first",
-        Way::Intersect => "events that are in all of these indexes are looked at, the newest first",
-        Way::Range => "entries of a range of values are sorted, then their events are looked at",
+        AccessPath::Scan => "all events of the boundary are looked at",
+        AccessPath::Seek => "events with these values are looked at, the newest first",
+        AccessPath::Intersect => "events that are in all of these indexes are looked at, the newest first",
+        AccessPath::Range => "entries of a range of values are sorted, then their events are looked at",
     };
     v1::CriterionPlan {
         criterion: Some(criterion_to_message(&plan.criterion)),

@@ -6,7 +6,7 @@ use prost::Message;
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     query::Query,
-    read::{self, Asked, Latest, latest_matches},
+    read::{self, Latest, PreparedQuery, latest_matches},
 };
 use tidemark_storage::Position;
 use tokio::time::Instant;
@@ -46,7 +46,7 @@ impl Api {
     ) -> Result<v1::GetLatestByCriteriaResponse, ApiError> {
         let valid = validate::get_latest(&request, &self.limits)?;
         let queries = Arc::new(valid.queries);
-        let asked: Vec<Asked> = queries.iter().cloned().map(Asked::new).collect();
+        let asked: Vec<PreparedQuery> = queries.iter().cloned().map(PreparedQuery::new).collect();
         let (size, from_index) = (self.page_size(request.count), request.from_index as usize);
         let budgets = self.reads.read_budgets();
         let found = self.reads.read(&valid.boundary, valid.level, deadline, move |snapshot, boundary| {

@@ -3,7 +3,7 @@
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     Event, Fault,
-    read::{Asked, Page, PageRequest},
+    read::{Page, PageRequest, PreparedQuery},
 };
 use tidemark_storage::Position;
 use tokio::time::Instant;
@@ -33,7 +33,7 @@ impl Api {
             count_max: read.count as usize,
             bytes_max: size.bytes,
         };
-        let asked = read.query.map(Asked::new);
+        let asked = read.query.map(PreparedQuery::new);
         let (beginnings, budget) = (self.reads.first_visible(), self.reads.read_budgets());
         let page = self.reads.read(&read.boundary, read.level, deadline, move |snapshot, boundary| {
             beginnings.read_events(snapshot, boundary, &request, asked.as_ref(), &mut budget())

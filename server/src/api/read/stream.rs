@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use futures::{StreamExt, stream::BoxStream};
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::read::{Asked, Page, PageRequest};
+use tidemark_state_machine::read::{Page, PageRequest, PreparedQuery};
 use tidemark_storage::{Direction, EventId, Position};
 use tokio::time::Instant;
 
@@ -37,7 +37,7 @@ const VIEW_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 struct Reading {
     api: Arc<Api>,
     request: ValidStream,
-    asked: Option<Arc<Asked>>,
+    asked: Option<Arc<PreparedQuery>>,
     /// Of the first view; the read ends there.
     end: Option<Position>,
     /// Of the first view; the read does not go on in another one.
@@ -62,7 +62,7 @@ impl Api {
         let request = validate::read_events(request, &self.limits)?;
         let reading = Reading {
             api: Arc::clone(self),
-            asked: request.query.clone().map(|query| Arc::new(Asked::new(query))),
+            asked: request.query.clone().map(|query| Arc::new(PreparedQuery::new(query))),
             end: None,
             incarnation: None,
             next: request.from,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use prost::Message;
 use tidemark_proto::{ApiError, peer, v1};
-use tidemark_raft::{MemberStatus, network::PeerError};
+use tidemark_raft::{MemberStatus, peer::PeerError};
 use tidemark_state_machine::{
     Boundary, BoundaryState, CommittedPosition, Fault, PositionReader, positions, read,
 };
@@ -18,7 +18,7 @@ use crate::{
     config::RelayMode,
     convert::{errors, event, position_to_message},
     relay_status as relay,
-    subscriptions::registry::Active,
+    subscriptions::registry::ActiveSubscription,
 };
 
 /// A member that does not answer within this time is named in the answer instead.
@@ -244,7 +244,7 @@ fn describe_relays(db: &dyn Db, relays: Vec<(String, relay::State)>) -> Result<V
 fn describe(
     db: &dyn Db,
     node_id: u64,
-    all: &[std::sync::Arc<Active>],
+    all: &[std::sync::Arc<ActiveSubscription>],
 ) -> Result<Vec<v1::Subscription>, Fault> {
     let snapshot = db.snapshot()?;
     let clock_ms = read::clock_ms(&*snapshot)?;

@@ -1,12 +1,9 @@
 //! Checks the definition of a boundary that is to be created.
 
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::{
-    boundary::{
-        DESCRIPTION_BYTES_MAX, IDEMPOTENCY_RETENTION_MS_DEFAULT, IDEMPOTENCY_RETENTION_MS_MAX,
-        NAME_BYTES_MAX, TIME_BUCKET_MS_MAX, is_valid_name,
-    },
-    command::{BoundaryDefinition, Retention},
+use tidemark_state_machine::boundary::{
+    BoundaryDefinition, DESCRIPTION_BYTES_MAX, IDEMPOTENCY_RETENTION_MS_DEFAULT,
+    IDEMPOTENCY_RETENTION_MS_MAX, NAME_BYTES_MAX, Retention, TIME_BUCKET_MS_MAX, is_valid_name,
 };
 
 use super::field::Field;

@@ -3,7 +3,7 @@
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     GroupDefinition,
-    group::definition::{GroupDefinitionError, Ordering},
+    consumer_group::definition::{GroupDefinitionError, Ordering},
 };
 use tidemark_storage::Position;
 

@@ -2,12 +2,12 @@
 
 use tidemark_storage::Position;
 
-use super::{Advance, Book, JOINED_AT, before, behind};
+use super::{Advance, DeliveryTracker, JOINED_AT, just_after};
 
 /// Floors and joined ranges that one command advances for a group.
 const ADVANCES_MAX: usize = 64;
 
-impl Book {
+impl DeliveryTracker {
     /// Where nothing is left to deliver and the state does not know it yet.
     pub(in crate::consumer_groups) fn advances(&self) -> Vec<Advance> {
         let mut advances = Vec::new();
@@ -22,7 +22,7 @@ impl Book {
         }
         let mut joined_to = end.max(self.floor);
         while advances.len() < ADVANCES_MAX
-            && let Some(first) = self.settled.range(behind(joined_to)..).next()
+            && let Some(first) = self.settled.range(just_after(joined_to)..).next()
             && *first <= self.known_to()
         {
             let hole = self.open.range(..*first).next_back().map(|(position, _)| *position);
@@ -35,8 +35,8 @@ impl Book {
 
     /// How far nothing is open behind `position`. Events that wait are known ahead of the cursor, but not what lies between.
     fn end_behind(&self, position: Position) -> Position {
-        let next = self.open.range(behind(position)..).next();
-        next.map_or(self.known_to(), |(open, _)| before(*open).min(self.known_to()))
+        let next = self.open.range(just_after(position)..).next();
+        next.map_or(self.known_to(), |(open, _)| open.just_before().min(self.known_to()))
     }
 
     /// The state has taken `advance` over, and has its floor there.

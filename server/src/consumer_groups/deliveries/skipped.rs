@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tidemark_storage::Position;
 
-use super::{Book, Key, Open, before};
+use super::{DeliveryTracker, Key, Open};
 
 /// With fewer open events the book skips nothing.
 pub(super) const CROWDED_AT: usize = 10_000;
@@ -49,7 +49,7 @@ impl Skipped {
     }
 }
 
-impl Book {
+impl DeliveryTracker {
     /// From now on the state keeps as many settled ranges as skipped events make necessary.
     pub(in crate::consumer_groups) fn allow_skipping(&mut self) {
         self.skipped.is_allowed = true;
@@ -63,8 +63,8 @@ impl Book {
         }
         let skips = self.skipped.is_allowed && self.has_enough(key);
         if skips {
-            self.skipped.spans.insert(key, Span { after: before(position), to: position });
-            self.skipped.after.get_or_insert(before(position));
+            self.skipped.spans.insert(key, Span { after: position.just_before(), to: position });
+            self.skipped.after.get_or_insert(position.just_before());
         }
         skips
     }
@@ -90,7 +90,7 @@ impl Book {
                 continue;
             }
             if self.has_enough(key) {
-                stopped.entry(key).or_insert(before(position));
+                stopped.entry(key).or_insert(position.just_before());
             } else {
                 self.insert(position, Open::new(Some(key)));
             }

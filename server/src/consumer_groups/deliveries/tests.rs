@@ -3,7 +3,7 @@ use super::{
     *,
 };
 
-impl Book {
+impl DeliveryTracker {
     fn deliverable(&self, count_max: usize) -> Vec<Position> {
         self.offered().take(count_max).collect()
     }
@@ -13,16 +13,16 @@ fn at(id: i64) -> Position {
     Position { commit_position: 1, prepare_position: id }
 }
 
-fn book(definition: GroupDefinition) -> Book {
-    Book::new(definition, at(0))
+fn tracker(definition: GroupDefinition) -> DeliveryTracker {
+    DeliveryTracker::new(definition, at(0))
 }
 
 /// A book that has found the events 1 to `count`, without a key.
-fn found(definition: GroupDefinition, count: i64) -> Book {
-    let mut book = book(definition);
-    (1..=count).for_each(|id| book.found(at(id), None));
-    book.looked_to(at(count), []);
-    book
+fn found(definition: GroupDefinition, count: i64) -> DeliveryTracker {
+    let mut tracker = tracker(definition);
+    (1..=count).for_each(|id| tracker.found(at(id), None));
+    tracker.fetched_to(at(count), []);
+    tracker
 }
 
 fn usual() -> GroupDefinition {
@@ -33,105 +33,105 @@ fn nack(attempt: u32, retry_at_ms: u64) -> Verdict {
     Verdict::Nack { attempt, retry_at_ms, reason: String::new() }
 }
 
-fn ack(book: &mut Book, id: i64, attempt: u32, consumer: ConsumerId) {
-    assert_eq!(book.settle(at(id), attempt, consumer, &Verdict::Ack), Ruling::Propose);
-    book.settled(at(id), &Verdict::Ack, SettleOutcome::Done, 0);
+fn ack(tracker: &mut DeliveryTracker, id: i64, attempt: u32, consumer: ConsumerId) {
+    assert_eq!(tracker.settle(at(id), attempt, consumer, &Verdict::Ack), Ruling::Propose);
+    tracker.settled(at(id), &Verdict::Ack, SettleOutcome::Done, 0);
 }
 
 #[test]
 fn an_event_is_with_one_consumer_until_it_fails() {
-    let mut book = found(usual(), 2);
-    assert_eq!(book.deliver(at(1), 1, 0), 1);
-    assert_eq!(book.deliverable(10), [at(2)]);
-    assert_eq!(book.settle(at(1), 1, 2, &Verdict::Ack), Ruling::Stale, "it is another one's");
-    assert_eq!(book.settle(at(1), 2, 1, &Verdict::Ack), Ruling::Stale, "it is another attempt");
-    assert_eq!(book.settle(at(1), 1, 1, &nack(1, 50)), Ruling::Propose);
-    assert_eq!(book.settle(at(1), 1, 1, &Verdict::Ack), Ruling::Ask, "one is on its way");
-    book.settled(at(1), &nack(1, 50), SettleOutcome::Done, 0);
-    book.wake(49);
-    assert_eq!((book.deliverable(10), book.next_ms()), (vec![at(2)], Some(50)));
-    book.wake(50);
-    assert_eq!(book.deliverable(10), [at(1), at(2)], "what was delivered before comes first");
-    assert_eq!(book.deliver(at(1), 2, 50), 2);
+    let mut tracker = found(usual(), 2);
+    assert_eq!(tracker.deliver(at(1), 1, 0), 1);
+    assert_eq!(tracker.deliverable(10), [at(2)]);
+    assert_eq!(tracker.settle(at(1), 1, 2, &Verdict::Ack), Ruling::Stale, "it is another one's");
+    assert_eq!(tracker.settle(at(1), 2, 1, &Verdict::Ack), Ruling::Stale, "it is another attempt");
+    assert_eq!(tracker.settle(at(1), 1, 1, &nack(1, 50)), Ruling::Propose);
+    assert_eq!(tracker.settle(at(1), 1, 1, &Verdict::Ack), Ruling::Ask, "one is on its way");
+    tracker.settled(at(1), &nack(1, 50), SettleOutcome::Done, 0);
+    tracker.wake(49);
+    assert_eq!((tracker.deliverable(10), tracker.next_ms()), (vec![at(2)], Some(50)));
+    tracker.wake(50);
+    assert_eq!(tracker.deliverable(10), [at(1), at(2)], "what was delivered before comes first");
+    assert_eq!(tracker.deliver(at(1), 2, 50), 2);
 }
 
 #[test]
 fn a_late_acknowledgement_counts_until_somebody_else_has_the_event() {
-    let mut book = found(usual(), 1);
-    book.deliver(at(1), 1, 0);
-    assert_eq!(book.expire(29_999), []);
-    assert_eq!(book.expire(30_000), [(at(1), 1)]);
-    book.settled(at(1), &nack(1, 31_000), SettleOutcome::Done, 30_000);
-    assert_eq!(book.settle(at(1), 1, 1, &Verdict::Ack), Ruling::Propose);
-    book.settled(at(1), &Verdict::Ack, SettleOutcome::Done, 30_000);
-    assert_eq!(book.settle(at(1), 1, 1, &Verdict::Ack), Ruling::Closed);
-    assert_eq!((book.open(), book.rows(), book.next_ms()), (0, 0, None));
+    let mut tracker = found(usual(), 1);
+    tracker.deliver(at(1), 1, 0);
+    assert_eq!(tracker.expire(29_999), []);
+    assert_eq!(tracker.expire(30_000), [(at(1), 1)]);
+    tracker.settled(at(1), &nack(1, 31_000), SettleOutcome::Done, 30_000);
+    assert_eq!(tracker.settle(at(1), 1, 1, &Verdict::Ack), Ruling::Propose);
+    tracker.settled(at(1), &Verdict::Ack, SettleOutcome::Done, 30_000);
+    assert_eq!(tracker.settle(at(1), 1, 1, &Verdict::Ack), Ruling::Closed);
+    assert_eq!((tracker.open(), tracker.rows(), tracker.next_ms()), (0, 0, None));
 }
 
 /// A consumer said that it had failed, and then that it was done after all. The log took both, the book only the first, and
 /// the event was delivered again although it was settled.
 #[test]
 fn of_two_verdicts_on_one_delivery_the_log_decides() {
-    let mut book = found(usual(), 2);
-    book.deliver(at(1), 1, 0);
-    assert_eq!(book.settle(at(1), 1, 1, &nack(1, 0)), Ruling::Propose);
-    assert_eq!(book.settle(at(1), 1, 1, &Verdict::Ack), Ruling::Ask);
-    book.settled(at(1), &nack(1, 0), SettleOutcome::Done, 0);
-    book.asked(at(1), &Verdict::Ack, SettleOutcome::Done, 0);
-    book.wake(0);
-    assert_eq!(book.deliverable(10), [at(2)]);
+    let mut tracker = found(usual(), 2);
+    tracker.deliver(at(1), 1, 0);
+    assert_eq!(tracker.settle(at(1), 1, 1, &nack(1, 0)), Ruling::Propose);
+    assert_eq!(tracker.settle(at(1), 1, 1, &Verdict::Ack), Ruling::Ask);
+    tracker.settled(at(1), &nack(1, 0), SettleOutcome::Done, 0);
+    tracker.asked(at(1), &Verdict::Ack, SettleOutcome::Done, 0);
+    tracker.wake(0);
+    assert_eq!(tracker.deliverable(10), [at(2)]);
 
     // The other way round, the second one has nothing to say any more, wherever the event is by then.
-    book.deliver(at(2), 1, 0);
-    assert_eq!(book.settle(at(2), 1, 1, &nack(1, 0)), Ruling::Propose);
-    assert_eq!(book.settle(at(2), 1, 1, &nack(1, 0)), Ruling::Ask);
-    book.settled(at(2), &nack(1, 0), SettleOutcome::Done, 0);
-    book.wake(0);
-    assert_eq!(book.deliver(at(2), 2, 0), 2);
-    book.asked(at(2), &nack(1, 0), SettleOutcome::Rejected(SettleRejection::Stale { attempts: 1 }), 0);
-    assert_eq!((book.held_by(2), book.deliverable(10)), (1, vec![]));
+    tracker.deliver(at(2), 1, 0);
+    assert_eq!(tracker.settle(at(2), 1, 1, &nack(1, 0)), Ruling::Propose);
+    assert_eq!(tracker.settle(at(2), 1, 1, &nack(1, 0)), Ruling::Ask);
+    tracker.settled(at(2), &nack(1, 0), SettleOutcome::Done, 0);
+    tracker.wake(0);
+    assert_eq!(tracker.deliver(at(2), 2, 0), 2);
+    tracker.asked(at(2), &nack(1, 0), SettleOutcome::Rejected(SettleRejection::Stale { attempts: 1 }), 0);
+    assert_eq!((tracker.held_by(2), tracker.deliverable(10)), (1, vec![]));
 }
 
 #[test]
 fn time_can_be_extended_by_whoever_has_the_event() {
-    let mut book = found(usual(), 1);
-    book.deliver(at(1), 1, 0);
-    assert_eq!(book.extend(at(1), 1, 2, 20_000), Ruling::Stale);
-    assert_eq!(book.extend(at(1), 1, 1, 20_000), Ruling::Done);
-    assert_eq!(book.expire(49_999), []);
-    assert_eq!(book.expire(50_000), [(at(1), 1)]);
+    let mut tracker = found(usual(), 1);
+    tracker.deliver(at(1), 1, 0);
+    assert_eq!(tracker.extend(at(1), 1, 2, 20_000), Ruling::Stale);
+    assert_eq!(tracker.extend(at(1), 1, 1, 20_000), Ruling::Done);
+    assert_eq!(tracker.expire(49_999), []);
+    assert_eq!(tracker.expire(50_000), [(at(1), 1)]);
 }
 
 #[test]
 fn what_is_in_flight_or_waits_is_bounded_and_what_waits_is_delivered_all_the_same() {
-    let mut book = found(GroupDefinition { max_in_flight: 2, ..usual() }, 5);
-    book.deliver(at(1), 1, 0);
-    book.deliver(at(2), 1, 0);
-    assert_eq!(book.deliverable(10), []);
-    assert_eq!(book.settle(at(1), 1, 1, &nack(1, 5)), Ruling::Propose);
-    book.settled(at(1), &nack(1, 5), SettleOutcome::Done, 0);
-    assert_eq!(book.deliverable(10), []);
-    book.wake(5);
-    assert_eq!(book.deliverable(10), [at(1)]);
-    book.deliver(at(1), 1, 5);
-    ack(&mut book, 1, 2, 1);
-    assert_eq!(book.deliverable(1), [at(3)]);
+    let mut tracker = found(GroupDefinition { max_in_flight: 2, ..usual() }, 5);
+    tracker.deliver(at(1), 1, 0);
+    tracker.deliver(at(2), 1, 0);
+    assert_eq!(tracker.deliverable(10), []);
+    assert_eq!(tracker.settle(at(1), 1, 1, &nack(1, 5)), Ruling::Propose);
+    tracker.settled(at(1), &nack(1, 5), SettleOutcome::Done, 0);
+    assert_eq!(tracker.deliverable(10), []);
+    tracker.wake(5);
+    assert_eq!(tracker.deliverable(10), [at(1)]);
+    tracker.deliver(at(1), 1, 5);
+    ack(&mut tracker, 1, 2, 1);
+    assert_eq!(tracker.deliverable(1), [at(3)]);
 }
 
 #[test]
 fn the_floor_stops_in_front_of_the_first_open_event() {
-    let mut book = found(usual(), 5);
-    (1..=5).for_each(|id| assert_eq!(book.deliver(at(id), 1, 0), 1));
-    assert_eq!(book.advances(), []);
-    ack(&mut book, 2, 1, 1);
-    assert_eq!(book.advances(), []);
-    ack(&mut book, 1, 1, 1);
+    let mut tracker = found(usual(), 5);
+    (1..=5).for_each(|id| assert_eq!(tracker.deliver(at(id), 1, 0), 1));
+    assert_eq!(tracker.advances(), []);
+    ack(&mut tracker, 2, 1, 1);
+    assert_eq!(tracker.advances(), []);
+    ack(&mut tracker, 1, 1, 1);
     let advance = Advance { after: None, to: at(2) };
-    assert_eq!(book.advances(), [advance]);
-    book.advanced(advance, at(2));
-    assert_eq!(book.advances(), []);
-    (3..=5).for_each(|id| ack(&mut book, id, 1, 1));
-    assert_eq!(book.advances(), [Advance { after: None, to: at(5) }]);
+    assert_eq!(tracker.advances(), [advance]);
+    tracker.advanced(advance, at(2));
+    assert_eq!(tracker.advances(), []);
+    (3..=5).for_each(|id| ack(&mut tracker, id, 1, 1));
+    assert_eq!(tracker.advances(), [Advance { after: None, to: at(5) }]);
 }
 
 /// A new leader knows at once which events wait for another delivery, and looks for all others from the floor on. When
@@ -139,137 +139,137 @@ fn the_floor_stops_in_front_of_the_first_open_event() {
 /// at. They were never delivered.
 #[test]
 fn the_floor_does_not_pass_what_was_not_looked_at() {
-    let mut book = found(usual(), 2);
+    let mut tracker = found(usual(), 2);
     let ahead = |id| Retry { position: at(id), attempts: 1, not_before_ms: 0 };
-    book.waits(&ahead(9), None);
-    (1..=2).for_each(|id| assert_eq!(book.deliver(at(id), 1, 0), 1));
-    (1..=2).for_each(|id| ack(&mut book, id, 1, 1));
-    assert_eq!(book.advances(), [Advance { after: None, to: at(2) }]);
+    tracker.waits(&ahead(9), None);
+    (1..=2).for_each(|id| assert_eq!(tracker.deliver(at(id), 1, 0), 1));
+    (1..=2).for_each(|id| ack(&mut tracker, id, 1, 1));
+    assert_eq!(tracker.advances(), [Advance { after: None, to: at(2) }]);
 
     // Nor are events joined with it that were settled ahead.
-    let mut book = found(usual(), 1);
+    let mut tracker = found(usual(), 1);
     for id in (10..).step_by(2).take(JOINED_AT) {
-        book.waits(&ahead(id), None);
-        book.wake(0);
-        assert_eq!(book.deliver(at(id), 1, 0), 2);
-        ack(&mut book, id, 2, 1);
+        tracker.waits(&ahead(id), None);
+        tracker.wake(0);
+        assert_eq!(tracker.deliver(at(id), 1, 0), 2);
+        ack(&mut tracker, id, 2, 1);
     }
-    assert_eq!(book.advances(), []);
+    assert_eq!(tracker.advances(), []);
 }
 
 /// As above: an event that was settled ahead of the search was found again by a look whose view was older, and delivered
 /// after its settlement was confirmed.
 #[test]
 fn an_old_view_does_not_find_what_was_settled_since() {
-    let mut book = found(usual(), 1);
-    book.waits(&Retry { position: at(9), attempts: 1, not_before_ms: 0 }, None);
-    book.wake(0);
-    book.deliver(at(9), 1, 0);
-    book.begin_look();
-    ack(&mut book, 9, 2, 1);
-    book.found(at(9), None);
-    assert_eq!(book.deliverable(10), [at(1)]);
+    let mut tracker = found(usual(), 1);
+    tracker.waits(&Retry { position: at(9), attempts: 1, not_before_ms: 0 }, None);
+    tracker.wake(0);
+    tracker.deliver(at(9), 1, 0);
+    tracker.begin_fetch();
+    ack(&mut tracker, 9, 2, 1);
+    tracker.found(at(9), None);
+    assert_eq!(tracker.deliverable(10), [at(1)]);
 }
 
 #[test]
 fn a_clock_that_goes_on_is_no_reason_to_write() {
-    let mut book = found(usual(), 0);
-    book.looked_to(Position { commit_position: 9, prepare_position: 0 }, []);
-    assert_eq!(book.advances(), []);
-    book.looked_to(Position { commit_position: 9, prepare_position: 7 }, []);
-    assert_eq!(book.advances().len(), 1, "events that do not match are behind it");
+    let mut tracker = found(usual(), 0);
+    tracker.fetched_to(Position { commit_position: 9, prepare_position: 0 }, []);
+    assert_eq!(tracker.advances(), []);
+    tracker.fetched_to(Position { commit_position: 9, prepare_position: 7 }, []);
+    assert_eq!(tracker.advances().len(), 1, "events that do not match are behind it");
 }
 
 #[test]
 fn what_is_settled_behind_an_open_event_is_joined() {
     let count = JOINED_AT as i64 + 2;
-    let mut book = found(usual(), count);
-    (1..=count).for_each(|id| assert_eq!(book.deliver(at(id), 1, 0), 1));
-    (2..count).filter(|id| *id != 100).for_each(|id| ack(&mut book, id, 1, 1));
-    assert_eq!(book.advances(), [], "there are not enough of them yet");
-    ack(&mut book, count, 1, 1);
+    let mut tracker = found(usual(), count);
+    (1..=count).for_each(|id| assert_eq!(tracker.deliver(at(id), 1, 0), 1));
+    (2..count).filter(|id| *id != 100).for_each(|id| ack(&mut tracker, id, 1, 1));
+    assert_eq!(tracker.advances(), [], "there are not enough of them yet");
+    ack(&mut tracker, count, 1, 1);
     let (first, second) =
         (Advance { after: Some(at(1)), to: at(99) }, Advance { after: Some(at(100)), to: at(count) });
-    assert_eq!(book.advances(), [first, second]);
-    book.advanced(first, at(0));
-    book.advanced(second, at(0));
-    assert_eq!(book.advances(), []);
+    assert_eq!(tracker.advances(), [first, second]);
+    tracker.advanced(first, at(0));
+    tracker.advanced(second, at(0));
+    assert_eq!(tracker.advances(), []);
 }
 
 #[test]
 fn of_one_value_one_event_is_delivered_at_a_time_and_in_order() {
-    let mut book = book(usual());
+    let mut tracker = tracker(usual());
     let (red, blue) = (Some([1; 16]), Some([2; 16]));
     for (id, key) in [(1, red), (2, red), (3, blue), (4, red), (5, None), (6, None)] {
-        book.found(at(id), key);
+        tracker.found(at(id), key);
     }
-    assert_eq!(book.deliverable(10), [at(1), at(3), at(5), at(6)]);
-    book.deliver(at(1), 1, 0);
-    assert_eq!(book.settle(at(1), 1, 1, &nack(1, 50)), Ruling::Propose);
-    book.settled(at(1), &nack(1, 50), SettleOutcome::Done, 0);
+    assert_eq!(tracker.deliverable(10), [at(1), at(3), at(5), at(6)]);
+    tracker.deliver(at(1), 1, 0);
+    assert_eq!(tracker.settle(at(1), 1, 1, &nack(1, 50)), Ruling::Propose);
+    tracker.settled(at(1), &nack(1, 50), SettleOutcome::Done, 0);
     assert_eq!(
-        book.deliverable(10),
+        tracker.deliverable(10),
         [at(3), at(5), at(6)],
         "the first one waits, and so does what is behind it"
     );
-    book.wake(50);
-    book.deliver(at(1), 1, 50);
-    ack(&mut book, 1, 2, 1);
-    assert_eq!(book.deliverable(10), [at(2), at(3), at(5), at(6)]);
-    book.deliver(at(2), 1, 50);
+    tracker.wake(50);
+    tracker.deliver(at(1), 1, 50);
+    ack(&mut tracker, 1, 2, 1);
+    assert_eq!(tracker.deliverable(10), [at(2), at(3), at(5), at(6)]);
+    tracker.deliver(at(2), 1, 50);
     // One that is replayed waits until no other one of its value is with a consumer.
-    book.waits(&Retry { position: at(0), attempts: 0, not_before_ms: 0 }, red);
-    book.wake(50);
-    assert_eq!(book.deliverable(10), [at(3), at(5), at(6)]);
-    ack(&mut book, 2, 1, 1);
-    assert_eq!(book.deliverable(10), [at(0), at(3), at(5), at(6)]);
+    tracker.waits(&Retry { position: at(0), attempts: 0, not_before_ms: 0 }, red);
+    tracker.wake(50);
+    assert_eq!(tracker.deliverable(10), [at(3), at(5), at(6)]);
+    ack(&mut tracker, 2, 1, 1);
+    assert_eq!(tracker.deliverable(10), [at(0), at(3), at(5), at(6)]);
 }
 
 #[test]
 fn a_consumer_that_leaves_gives_everything_back() {
-    let mut book = found(usual(), 3);
-    book.deliver(at(1), 1, 0);
-    book.deliver(at(2), 2, 0);
-    book.deliver(at(3), 1, 0);
-    assert_eq!((book.held_by(1), book.held()), (2, 3));
-    assert_eq!(book.leave(1), [(at(1), 1), (at(3), 1)]);
-    assert_eq!((book.held_by(1), book.held()), (0, 1));
-    assert_eq!(book.leave(1), []);
+    let mut tracker = found(usual(), 3);
+    tracker.deliver(at(1), 1, 0);
+    tracker.deliver(at(2), 2, 0);
+    tracker.deliver(at(3), 1, 0);
+    assert_eq!((tracker.held_by(1), tracker.held()), (2, 3));
+    assert_eq!(tracker.leave(1), [(at(1), 1), (at(3), 1)]);
+    assert_eq!((tracker.held_by(1), tracker.held()), (0, 1));
+    assert_eq!(tracker.leave(1), []);
 }
 
 #[test]
 fn a_row_of_an_old_view_does_not_open_what_was_settled_since() {
-    let mut book = found(usual(), 1);
+    let mut tracker = found(usual(), 1);
     let retry = Retry { position: at(1), attempts: 1, not_before_ms: 0 };
-    book.begin_look();
-    book.deliver(at(1), 1, 0);
-    ack(&mut book, 1, 1, 1);
-    book.waits(&retry, None);
-    assert_eq!(book.open(), 0);
-    book.begin_look();
-    book.waits(&retry, None);
-    assert_eq!((book.open(), book.rows()), (1, 1), "it was replayed");
+    tracker.begin_fetch();
+    tracker.deliver(at(1), 1, 0);
+    ack(&mut tracker, 1, 1, 1);
+    tracker.waits(&retry, None);
+    assert_eq!(tracker.open(), 0);
+    tracker.begin_fetch();
+    tracker.waits(&retry, None);
+    assert_eq!((tracker.open(), tracker.rows()), (1, 1), "it was replayed");
 }
 
 #[test]
 fn an_event_that_cannot_be_noted_comes_again_later() {
-    let mut book = found(usual(), 1);
-    book.deliver(at(1), 1, 0);
-    assert_eq!(book.leave(1), [(at(1), 1)]);
-    book.settled(at(1), &nack(1, 0), SettleOutcome::Rejected(SettleRejection::Full), 0);
-    assert_eq!(book.deliverable(10), []);
-    book.wake(FULL_PAUSE_MS);
-    assert_eq!(book.deliver(at(1), 1, FULL_PAUSE_MS), 1);
+    let mut tracker = found(usual(), 1);
+    tracker.deliver(at(1), 1, 0);
+    assert_eq!(tracker.leave(1), [(at(1), 1)]);
+    tracker.settled(at(1), &nack(1, 0), SettleOutcome::Rejected(SettleRejection::Full), 0);
+    assert_eq!(tracker.deliverable(10), []);
+    tracker.wake(FULL_PAUSE_MS);
+    assert_eq!(tracker.deliver(at(1), 1, FULL_PAUSE_MS), 1);
 }
 
 #[test]
 fn an_event_that_has_expired_is_settled_where_it_waits() {
-    let mut book = found(usual(), 1);
-    assert!(!book.gone(at(1)), "the state knows nothing of it");
-    book.waits(&Retry { position: at(0), attempts: 1, not_before_ms: 0 }, None);
-    assert!(book.gone(at(0)));
-    book.settled(at(0), &Verdict::Ack, SettleOutcome::EventGone, 0);
-    assert_eq!((book.open(), book.rows()), (0, 0));
+    let mut tracker = found(usual(), 1);
+    assert!(!tracker.gone(at(1)), "the state knows nothing of it");
+    tracker.waits(&Retry { position: at(0), attempts: 1, not_before_ms: 0 }, None);
+    assert!(tracker.gone(at(0)));
+    tracker.settled(at(0), &Verdict::Ack, SettleOutcome::EventGone, 0);
+    assert_eq!((tracker.open(), tracker.rows()), (0, 0));
 }
 
 /// The search stopped at 20,000 open events, so a value that waited with so many held up all others.
@@ -278,34 +278,34 @@ fn skipped_events_come_in_order_and_no_advance_passes_them() {
     const COUNT: i64 = 30_000;
     // Every other event is of the value 0, which waits until the others are done.
     let key = |id: i64| [if id % 2 == 1 { 0 } else { 1 + (id * id / 7 % 5) as u8 }; 16];
-    let mut book = book(usual());
-    book.allow_skipping();
-    (1..=COUNT).for_each(|id| book.found(at(id), Some(key(id))));
-    book.looked_to(at(COUNT), []);
-    book.deliver(at(1), 2, 0);
+    let mut tracker = tracker(usual());
+    tracker.allow_skipping();
+    (1..=COUNT).for_each(|id| tracker.found(at(id), Some(key(id))));
+    tracker.fetched_to(at(COUNT), []);
+    tracker.deliver(at(1), 2, 0);
     let mut unsettled: BTreeSet<i64> = (1..=COUNT).collect();
     let mut last = BTreeMap::new();
     while !unsettled.is_empty() {
-        assert!(book.open() <= CROWDED_AT + 6 * LINE_MIN);
-        if let Some(after) = book.refill_after() {
+        assert!(tracker.open() <= CROWDED_AT + 6 * LINE_MIN);
+        if let Some(after) = tracker.refill_after() {
             let read: Vec<_> = unsettled.range(after.prepare_position + 1..).take(64).copied().collect();
-            book.begin_look();
-            book.refill(after, at(*read.last().unwrap()), read.iter().map(|id| (at(*id), key(*id))));
-            for advance in book.advances() {
+            tracker.begin_fetch();
+            tracker.refill(after, at(*read.last().unwrap()), read.iter().map(|id| (at(*id), key(*id))));
+            for advance in tracker.advances() {
                 let from = advance.after.map_or(0, |after| after.prepare_position);
                 assert!(unsettled.range(from + 1..).next().is_none_or(|id| at(*id) > advance.to));
             }
-        } else if let Some(position) = book.deliverable(10).pop() {
+        } else if let Some(position) = tracker.deliverable(10).pop() {
             let id = position.prepare_position;
             assert!(last.insert(key(id), id) < Some(id), "{id} is out of order");
-            book.deliver(position, 1, 0);
-            ack(&mut book, id, 1, 1);
+            tracker.deliver(position, 1, 0);
+            ack(&mut tracker, id, 1, 1);
             unsettled.remove(&id);
         } else {
             assert!(unsettled.iter().all(|id| id % 2 == 1), "another value is held up");
-            ack(&mut book, 1, 1, 2);
+            ack(&mut tracker, 1, 1, 2);
             unsettled.remove(&1);
         }
     }
-    assert_eq!(book.advances(), [Advance { after: None, to: at(COUNT) }]);
+    assert_eq!(tracker.advances(), [Advance { after: None, to: at(COUNT) }]);
 }

@@ -6,7 +6,7 @@ use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     Fault,
     command::{FEATURE_LEVEL_INCARNATIONS, Settlement, Verdict},
-    group::definition::Ordering,
+    consumer_group::definition::Ordering,
 };
 use tidemark_storage::Position;
 use tokio::time::Instant;
@@ -15,7 +15,7 @@ use super::{Dispatcher, PAUSE, WATCHDOG, settling::Queued};
 use crate::{
     consumer_groups::{
         deliveries::{ConsumerId, Key},
-        fetch::{self, Body, CANDIDATES_MAX, Found, look},
+        fetch::{self, Body, CANDIDATES_MAX, FetchResult, fetch},
         turns::Turns,
     },
     convert::errors,
@@ -33,13 +33,13 @@ const CHECK_PAUSE_MS: u64 = 250;
 /// Below feature level 10 the book cannot skip events, and the search stops at so many open ones.
 const OPEN_MAX: usize = 20_000;
 
-pub(super) struct Looked {
+pub(super) struct Fetched {
     /// Events may be sent until then.
     sends_until: Option<Instant>,
     /// It searched after this position for skipped events, not after the cursor.
     refill_after: Option<Position>,
     /// Nothing: the barrier failed.
-    found: Option<Result<Option<Found>, Fault>>,
+    found: Option<Result<Option<FetchResult>, Fault>>,
 }
 
 impl Dispatcher {
@@ -52,23 +52,23 @@ impl Dispatcher {
         self.read_retries_at.get_or_insert_with(|| Instant::now() + PAUSE);
     }
 
-    pub(super) fn start_looking(&mut self) {
+    pub(super) fn start_fetch(&mut self) {
         let now = Instant::now();
-        if self.look.is_some() || now < self.look_not_before {
+        if self.fetch.is_some() || now < self.fetch_not_before {
             return;
         }
-        let is_late = now >= self.looked_at + WATCHDOG;
+        let is_late = now >= self.fetched_at + WATCHDOG;
         let wanted = self.wanted();
         let with_retries = self.read_retries_at.is_some_and(|at| at <= now);
         let counts = self.must_count && self.settle.is_none() && self.queue.is_empty();
         let skips = self.shared.raft.progress().borrow().feature_level >= FEATURE_LEVEL_INCARNATIONS;
         if skips {
-            self.book.allow_skipping();
+            self.tracker.allow_skipping();
         }
-        let has_room = self.book.fresh() < CANDIDATES_MAX && (skips || self.book.open() < OPEN_MAX);
+        let has_room = self.tracker.fresh() < CANDIDATES_MAX && (skips || self.tracker.open() < OPEN_MAX);
         let may_search =
             self.is_complete && has_room && (!self.consumers.is_empty() || self.catches_up || is_late);
-        let refill_after = may_search.then(|| self.book.refill_after()).flatten();
+        let refill_after = may_search.then(|| self.tracker.refill_after()).flatten();
         let searches = may_search && (self.must_search || is_late || refill_after.is_some());
         self.catches_up &= searches || !self.is_complete;
         if wanted.is_empty() && !searches && !with_retries && !counts && !is_late {
@@ -81,9 +81,9 @@ impl Dispatcher {
         if with_retries {
             self.read_retries_at = None;
         }
-        self.looked_at = now;
-        self.book.begin_look();
-        let request = fetch::Request {
+        self.fetched_at = now;
+        self.tracker.begin_fetch();
+        let request = fetch::FetchRequest {
             life: self.group.life.clone(),
             incarnation: self.incarnation,
             asked: self.asked.clone(),
@@ -91,13 +91,13 @@ impl Dispatcher {
                 Ordering::Unordered => None,
                 Ordering::ByKey(field) => Some(field.clone()),
             },
-            after: searches.then(|| refill_after.unwrap_or(self.book.cursor())),
+            after: searches.then(|| refill_after.unwrap_or(self.tracker.cursor())),
             wanted,
             with_retries,
         };
         let sends_until = self.sends_until.filter(|until| now + SENDS_FOR / 2 < *until);
         let (raft, environment) = (self.shared.raft.clone(), self.shared.environment.clone());
-        self.look = Some(Box::pin(async move {
+        self.fetch = Some(Box::pin(async move {
             let sends_until = match sends_until {
                 Some(until) => until,
                 // Barriers of groups that begin at the same time are one. What it confirms may be as old as its beginning.
@@ -105,13 +105,13 @@ impl Dispatcher {
                     Ok(()) => now + SENDS_FOR,
                     Err(error) => {
                         tracing::debug!(%error, "cannot confirm the leadership to consumers");
-                        return Looked { sends_until: None, refill_after, found: None };
+                        return Fetched { sends_until: None, refill_after, found: None };
                     }
                 },
             };
             let (db, clock) = (raft.database(), Arc::clone(&environment.clock));
-            let found = environment.blocking(move || look(&*db.snapshot()?, &request, &clock)).await;
-            Looked { sends_until: Some(sends_until), refill_after, found: Some(found) }
+            let found = environment.blocking(move || fetch(&*db.snapshot()?, &request, &clock)).await;
+            Fetched { sends_until: Some(sends_until), refill_after, found: Some(found) }
         }));
     }
 
@@ -122,29 +122,29 @@ impl Dispatcher {
         if self.is_open() {
             let takers = self.consumers.values().filter(|consumer| consumer.can_take());
             let credit = takers.map(|consumer| consumer.credit as usize).fold(0, usize::saturating_add);
-            let taken = self.book.offered().filter(|position| self.taker(*position, now_ms).is_some());
+            let taken = self.tracker.offered().filter(|position| self.taker(*position, now_ms).is_some());
             wanted.extend(taken.take(credit.min(CANDIDATES_MAX)));
         }
-        let due = self.book.checks().take_while(|(at_ms, _)| *at_ms <= now_ms);
+        let due = self.tracker.checks().take_while(|(at_ms, _)| *at_ms <= now_ms);
         wanted.extend(due.take(CANDIDATES_MAX).map(|(_, position)| position));
         wanted
     }
 
     fn taker(&self, position: Position, now_ms: u64) -> Option<ConsumerId> {
-        Turns { consumers: &self.consumers, book: &self.book, last_served: self.last_served, now_ms }
+        Turns { consumers: &self.consumers, tracker: &self.tracker, last_served: self.last_served, now_ms }
             .taker(position)
     }
 
-    pub(super) fn looked(&mut self, looked: Looked) -> Result<(), ApiError> {
-        self.sends_until = looked.sends_until;
-        let found = match looked.found {
+    pub(super) fn fetched(&mut self, fetched: Fetched) -> Result<(), ApiError> {
+        self.sends_until = fetched.sends_until;
+        let found = match fetched.found {
             Some(Ok(Some(found))) => found,
             Some(Ok(None)) => return Err(self.gone()),
             Some(Err(fault)) => return Err(errors::fault(&fault)),
             None => {
                 self.must_search = true;
                 self.read_retries_soon();
-                self.look_not_before = Instant::now() + PAUSE;
+                self.fetch_not_before = Instant::now() + PAUSE;
                 return Ok(());
             }
         };
@@ -152,38 +152,38 @@ impl Dispatcher {
             let is_by_key = self.group.definition.ordering != Ordering::Unordered;
             for retry in retries {
                 if !is_by_key {
-                    self.book.waits(retry, None);
-                } else if !self.book.knows(retry.position) {
+                    self.tracker.waits(retry, None);
+                } else if !self.tracker.knows(retry.position) {
                     self.unordered.insert(retry.position, *retry);
                 }
             }
         }
-        self.take_open(&found, looked.refill_after);
+        self.take_open(&found, fetched.refill_after);
         self.take_bodies(&found.bodies);
         self.is_complete |= self.read_retries_at.is_none() && self.unordered.is_empty();
         // Somebody has replayed events that were parked, or a failure is in the state and not yet known here.
-        if found.progress.retries as usize > self.book.rows() + self.unordered.len() {
+        if found.progress.retries as usize > self.tracker.rows() + self.unordered.len() {
             self.read_retries_soon();
         }
         self.must_count = self.settle.is_some() || !self.queue.is_empty();
-        self.book.wake(self.clock.now_ms());
+        self.tracker.wake(self.clock.now_ms());
         self.deliver(found.bodies);
         Ok(())
     }
 
-    fn take_open(&mut self, found: &Found, refill_after: Option<Position>) {
+    fn take_open(&mut self, found: &FetchResult, refill_after: Option<Position>) {
         let key = |position: &Position| -> Option<Key> { found.bodies.get(position)?.as_ref()?.key };
         if let Some(after) = refill_after {
             let events = found.open.iter().filter_map(|position| Some((*position, key(position)?)));
-            self.book.refill(after, found.cursor, events);
+            self.tracker.refill(after, found.cursor, events);
             self.may_advance = true;
             return;
         }
         for position in &found.open {
-            self.book.found(*position, key(position));
+            self.tracker.found(*position, key(position));
         }
-        if !found.open.is_empty() || !found.passed.is_empty() || found.cursor > self.book.cursor() {
-            self.book.looked_to(found.cursor, found.passed.iter().copied());
+        if !found.open.is_empty() || !found.passed.is_empty() || found.cursor > self.tracker.cursor() {
+            self.tracker.fetched_to(found.cursor, found.passed.iter().copied());
             self.may_advance = true;
         }
         self.must_search |= found.more;
@@ -193,12 +193,12 @@ impl Dispatcher {
         let soon_ms = self.clock.now_ms() + CHECK_PAUSE_MS;
         for (position, body) in bodies {
             if let Some(retry) = self.unordered.remove(position) {
-                self.book.waits(&retry, body.as_ref().and_then(|body| body.key));
+                self.tracker.waits(&retry, body.as_ref().and_then(|body| body.key));
             }
             let expires_at_ms = body.as_ref().map_or(Some(soon_ms), |body| body.expires_at_ms);
-            self.book.check_at(*position, expires_at_ms.map(|at_ms| at_ms.max(soon_ms)));
+            self.tracker.check_at(*position, expires_at_ms.map(|at_ms| at_ms.max(soon_ms)));
             self.may_advance |= body.is_none();
-            if body.is_none() && self.book.gone(*position) {
+            if body.is_none() && self.tracker.gone(*position) {
                 let settlement = Settlement { position: *position, verdict: Verdict::Ack };
                 self.queue.push_back(Queued { settlement, decides: true, asked_by: None });
             }
@@ -213,12 +213,14 @@ impl Dispatcher {
         let now_ms = self.clock.now_ms();
         let mut batches = BTreeMap::<ConsumerId, Vec<v1::Delivery>>::new();
         for (position, body) in bodies {
-            let Some(Body { event, .. }) = body.filter(|_| self.book.can_deliver(position)) else { continue };
+            let Some(Body { event, .. }) = body.filter(|_| self.tracker.can_deliver(position)) else {
+                continue;
+            };
             let Some(id) = self.taker(position, now_ms) else { continue };
             let Some(consumer) = self.consumers.get_mut(&id) else { break };
             self.last_served = id;
             consumer.credit -= 1;
-            let attempt = self.book.deliver(position, id, now_ms);
+            let attempt = self.tracker.deliver(position, id, now_ms);
             self.shared.stats.delivered(attempt);
             self.delivered += 1;
             self.redelivered += u64::from(attempt > 1);

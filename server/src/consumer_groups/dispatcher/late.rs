@@ -4,7 +4,7 @@
 use tidemark_proto::{ApiError, v1::SettleResult};
 use tidemark_state_machine::{
     Fault,
-    group::{self, Unfinished},
+    consumer_group::{self, Unfinished},
 };
 use tidemark_storage::Position;
 
@@ -39,8 +39,9 @@ impl Dispatcher {
             if living(&*snapshot, &life, incarnation)?.is_none() {
                 return Ok(None);
             }
-            let read =
-                |late: Late| group::unfinished(&*snapshot, &life, late.position).map(|state| (late, state));
+            let read = |late: Late| {
+                consumer_group::unfinished(&*snapshot, &life, late.position).map(|state| (late, state))
+            };
             batch.into_iter().map(read).collect::<Result<_, _>>().map(Some)
         };
         self.check = Some(Box::pin(async move { environment.blocking(check).await }));

@@ -6,7 +6,7 @@ use tidemark_proto::v1;
 use tidemark_storage::Position;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::consumer_groups::{deliveries::ConsumerId, delivery_tags::Tags};
+use crate::consumer_groups::{deliveries::ConsumerId, delivery_tags::DeliveryTags};
 
 /// Credit that a consumer can have.
 pub(super) const CREDIT_MAX: u32 = 1_000_000;
@@ -18,13 +18,13 @@ pub(in crate::consumer_groups) enum Message {
     /// So many more events may be sent.
     Credit(ConsumerId, u32),
     /// What became of some deliveries.
-    Settle(ConsumerId, Claims),
+    Settle(ConsumerId, ClaimedDeliveries),
     /// A consumer is gone.
     Leave(ConsumerId),
     /// The group is to look for open events even if it has no consumer.
     Search,
     /// What the group does at the moment.
-    Describe(oneshot::Sender<Live>),
+    Describe(oneshot::Sender<GroupActivity>),
 }
 
 /// One consumer.
@@ -32,7 +32,7 @@ pub(in crate::consumer_groups) struct Consumer {
     pub(in crate::consumer_groups) name: String,
     pub(in crate::consumer_groups) node_id: u64,
     pub(in crate::consumer_groups) credit: u32,
-    pub(in crate::consumer_groups) tags: Arc<Tags>,
+    pub(in crate::consumer_groups) tags: Arc<DeliveryTags>,
     pub(in crate::consumer_groups) deliveries: mpsc::Sender<Vec<v1::Delivery>>,
     pub(in crate::consumer_groups) conduct: Conduct,
     /// It has spoken lately, and counts as working until then even without credit or events.
@@ -56,17 +56,17 @@ impl Consumer {
 }
 
 /// Deliveries of which a consumer says something.
-pub(in crate::consumer_groups) struct Claims {
+pub(in crate::consumer_groups) struct ClaimedDeliveries {
     /// Positions and attempts.
     pub(in crate::consumer_groups) deliveries: Vec<(Position, u32)>,
-    pub(in crate::consumer_groups) said: Said,
+    pub(in crate::consumer_groups) said: ConsumerVerdict,
     /// One result for each; dropped if the outcome is unknown.
     pub(in crate::consumer_groups) reply: oneshot::Sender<Vec<v1::SettleResult>>,
 }
 
 /// What a consumer says.
 #[derive(Clone, Debug)]
-pub(in crate::consumer_groups) enum Said {
+pub(in crate::consumer_groups) enum ConsumerVerdict {
     Ack,
     Nack { delay_ms: Option<u64>, reason: String },
     Extend,
@@ -76,7 +76,7 @@ pub(in crate::consumer_groups) enum Said {
 
 /// What a group does at the moment.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Live {
+pub(crate) struct GroupActivity {
     /// Events that consumers have.
     pub(crate) in_flight: u64,
     /// Deliveries since this node leads.

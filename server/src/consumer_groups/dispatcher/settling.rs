@@ -6,18 +6,18 @@ use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     FloorOutcome, GroupSettled, SettleOutcome, SettleRejection,
     command::{AdvanceFloors, FloorAdvance, GroupSettlements, Settlement, Verdict},
-    group::definition::BACKOFF_MS_MAX,
+    consumer_group::definition::BACKOFF_MS_MAX,
 };
 use tidemark_storage::Position;
 use tokio::{sync::oneshot, time::Instant};
 
-use super::{Claims, Dispatcher, Late, Said};
+use super::{ClaimedDeliveries, ConsumerVerdict, Dispatcher, Late};
 use crate::{
     consumer_groups::{
         deliveries::{Advance, ConsumerId, Ruling},
         settler::SETTLEMENTS_MAX,
     },
-    write_path::{Answer, GroupAnswer, GroupWork, Single, Work},
+    write_path::{GroupAnswer, GroupRequest, UnstampedCommand, WriteAnswer, WriteRequest},
 };
 
 /// Between two advances of a floor: what is settled in between goes with the next one.
@@ -64,27 +64,27 @@ impl Dispatcher {
     }
 
     /// Looks at each delivery for itself: one that is refused holds up no other.
-    pub(super) fn claim(&mut self, consumer: ConsumerId, claims: Claims) {
+    pub(super) fn claim(&mut self, consumer: ConsumerId, claims: ClaimedDeliveries) {
         let request = self.next_request;
         self.next_request += 1;
         let (mut results, mut missing) = (Vec::with_capacity(claims.deliveries.len()), 0);
         for (index, (position, attempt)) in claims.deliveries.into_iter().enumerate() {
             let verdict = match &claims.said {
-                Said::Ack => Some(Verdict::Ack),
-                Said::Nack { delay_ms, reason } => Some(Verdict::Nack {
+                ConsumerVerdict::Ack => Some(Verdict::Ack),
+                ConsumerVerdict::Nack { delay_ms, reason } => Some(Verdict::Nack {
                     attempt,
                     retry_at_ms: self.retry_at(attempt, *delay_ms),
                     reason: reason.clone(),
                 }),
-                Said::Park { reason } => Some(Verdict::Park { attempt, reason: reason.clone() }),
-                Said::Extend | Said::Release => None,
+                ConsumerVerdict::Park { reason } => Some(Verdict::Park { attempt, reason: reason.clone() }),
+                ConsumerVerdict::Extend | ConsumerVerdict::Release => None,
             };
             let ruling = match &verdict {
-                Some(verdict) => self.book.settle(position, attempt, consumer, verdict),
-                None if matches!(claims.said, Said::Release) => {
-                    self.book.release(position, attempt, consumer)
+                Some(verdict) => self.tracker.settle(position, attempt, consumer, verdict),
+                None if matches!(claims.said, ConsumerVerdict::Release) => {
+                    self.tracker.release(position, attempt, consumer)
                 }
-                None => self.book.extend(position, attempt, consumer, self.clock.now_ms()),
+                None => self.tracker.extend(position, attempt, consumer, self.clock.now_ms()),
             };
             results.push(match ruling {
                 Ruling::Done => v1::SettleResult::Done,
@@ -93,7 +93,7 @@ impl Dispatcher {
             });
             if ruling == Ruling::Closed {
                 missing += 1;
-                let parks = matches!(claims.said, Said::Park { .. });
+                let parks = matches!(claims.said, ConsumerVerdict::Park { .. });
                 self.late.push_back(Late { position, parks, asked_by: (request, index) });
             } else if let (Ruling::Propose | Ruling::Ask, Some(verdict)) = (ruling, verdict) {
                 missing += 1;
@@ -139,9 +139,9 @@ impl Dispatcher {
             let Settlement { position, verdict } = &queued.settlement;
             self.shared.stats.settled(verdict, outcome);
             if queued.decides {
-                self.book.settled(*position, verdict, outcome, now_ms);
+                self.tracker.settled(*position, verdict, outcome, now_ms);
             } else {
-                self.book.asked(*position, verdict, outcome, now_ms);
+                self.tracker.asked(*position, verdict, outcome, now_ms);
             }
             let Some((request, index)) = queued.asked_by else { continue };
             if outcome == SettleOutcome::AlreadySettled {
@@ -170,7 +170,7 @@ impl Dispatcher {
         if self.advance.is_some() || !self.may_advance || Instant::now() < self.advance_not_before {
             return;
         }
-        let advances = self.book.advances();
+        let advances = self.tracker.advances();
         if advances.is_empty() {
             self.may_advance = false;
             return;
@@ -181,13 +181,13 @@ impl Dispatcher {
             to: advance.to,
         };
         let command = AdvanceFloors { time_ms: 0, advances: advances.iter().map(of_group).collect() };
-        let work = GroupWork::Advance { term: self.term, advance: command };
+        let work = GroupRequest::Advance { term: self.term, advance: command };
         let work = work.within(vec![self.incarnation; advances.len()], &self.shared.raft);
-        let work = Work::Single(Single::Group(work));
-        let checker = self.shared.checker.clone();
+        let work = WriteRequest::Single(UnstampedCommand::Group(work));
+        let write_path = self.shared.write_path.clone();
         self.advance = Some(Box::pin(async move {
-            match checker.submit(work, Instant::now() + ADVANCE_TIMEOUT).await {
-                Ok(Answer::Group(GroupAnswer::Advanced(outcomes))) => (advances, Some(outcomes)),
+            match write_path.submit(work, Instant::now() + ADVANCE_TIMEOUT).await {
+                Ok(WriteAnswer::Group(GroupAnswer::Advanced(outcomes))) => (advances, Some(outcomes)),
                 Ok(_) | Err(_) => (advances, None),
             }
         }));
@@ -201,7 +201,7 @@ impl Dispatcher {
         self.advance_not_before = Instant::now() + ADVANCE_PAUSE;
         for (advance, outcome) in advances.iter().zip(outcomes.unwrap_or_default()) {
             match outcome {
-                FloorOutcome::Advanced { floor, more: false } => self.book.advanced(*advance, floor),
+                FloorOutcome::Advanced { floor, more: false } => self.tracker.advanced(*advance, floor),
                 // Too many ranges for one step.
                 FloorOutcome::Advanced { more: true, .. } => self.advance_not_before = Instant::now(),
                 // Somebody has replayed an event that was parked there.

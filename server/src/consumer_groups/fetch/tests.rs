@@ -4,14 +4,15 @@ use bytes::Bytes;
 use tidemark_raft::environment::SystemClock;
 use tidemark_state_machine::{
     Command, CreateGroupOutcome, FloorOutcome, GroupDefinition, Outcome, StateMachine,
+    boundary::BoundaryDefinition,
     command::{
-        AdvanceFloors, AppendBatch, AppendRequest, BoundaryDefinition, CreateGroup, Due, EventToAppend,
-        FloorAdvance, GroupSettlements, Settle, Settlement, Verdict,
+        AdvanceFloors, AppendBatch, AppendRequest, CreateGroup, Due, EventToAppend, FloorAdvance,
+        GroupSettlements, Settle, Settlement, Verdict,
     },
 };
 use tidemark_storage::{
     Batch, BoundaryHash, Db, Durability, Engine, EventId,
-    event_repository::{ClockMs, encode_clock, encode_last_id},
+    metadata::{ClockMs, encode_clock, encode_last_id},
     model::{ModelDisk, ModelEngine},
     tables,
 };
@@ -125,7 +126,7 @@ fn what_lies_below_the_floor_is_not_open_whatever_floor_was_known() {
     let mut replica = Replica::new();
     replica.save(2, 3);
     let group = replica.create_group(5);
-    let request = Request {
+    let request = FetchRequest {
         life: group.clone(),
         incarnation: id(1),
         asked: None,
@@ -137,7 +138,7 @@ fn what_lies_below_the_floor_is_not_open_whatever_floor_was_known() {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
     let open = |replica: &Replica| {
         let snapshot = replica.db.snapshot().expect("readable");
-        let found = look(&*snapshot, &request, &clock).expect("readable").expect("the group is there");
+        let found = fetch(&*snapshot, &request, &clock).expect("readable").expect("the group is there");
         (found.open, found.cursor)
     };
     assert_eq!(open(&replica).0, [at(2), at(3), at(4)]);

@@ -6,7 +6,7 @@ use tidemark_raft::{Handle, clocks::Clocks, environment::Environment, types::Nod
 use tidemark_state_machine::seeded;
 use tokio::{sync::watch, time::Instant};
 
-use super::{ClockOptions, Leading};
+use super::{ActiveLeadership, ClockOptions};
 
 /// Between two looks. A clock at half speed gets closer by half of it.
 const LOOK_PAUSE: Duration = Duration::from_millis(250);
@@ -32,24 +32,30 @@ pub(in crate::write_path) fn start(
     raft: Handle,
     environment: &Environment,
     options: ClockOptions,
-    leading: watch::Sender<Option<Leading>>,
+    leading: watch::Sender<Option<ActiveLeadership>>,
 ) {
-    let guard =
-        Guard { raft, options, leading, wrong: BTreeSet::new(), is_steering: false, handed_over: None };
-    environment.executor.spawn(Box::pin(guard.run()));
+    let monitor = ClockMonitor {
+        raft,
+        options,
+        leading,
+        wrong: BTreeSet::new(),
+        is_steering: false,
+        handed_over: None,
+    };
+    environment.executor.spawn(Box::pin(monitor.run()));
 }
 
-struct Guard {
+struct ClockMonitor {
     raft: Handle,
     options: ClockOptions,
-    leading: watch::Sender<Option<Leading>>,
+    leading: watch::Sender<Option<ActiveLeadership>>,
     /// Members whose clocks are known to be wrong.
     wrong: BTreeSet<NodeId>,
     is_steering: bool,
     handed_over: Option<Instant>,
 }
 
-impl Guard {
+impl ClockMonitor {
     async fn run(mut self) {
         let mut changes = self.leading.subscribe();
         loop {
@@ -68,7 +74,7 @@ impl Guard {
         }
     }
 
-    async fn look(&mut self, leading: &Leading) {
+    async fn look(&mut self, leading: &ActiveLeadership) {
         let clocks = self.raft.clocks();
         let offset_max_ms = self.options.offset_max_ms();
         self.report_members(&clocks);

@@ -6,7 +6,7 @@ use tidemark_raft::clocks::Clocks;
 
 /// How fast a clock runs, compared with the monotonic one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Pace {
+pub(super) enum SlewRate {
     Even,
     /// A tenth faster. Holders of leases stop a fifth before their time, so that nobody has one beside them.
     Faster,
@@ -14,7 +14,7 @@ pub(super) enum Pace {
     Slower,
 }
 
-impl Pace {
+impl SlewRate {
     fn moves(self, passed: Duration) -> Duration {
         match self {
             Self::Even => passed,
@@ -45,12 +45,12 @@ impl Pace {
 
 /// A clock that runs by the monotonic one.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Course {
+pub(super) struct SlewedClock {
     /// Since 1970.
     from: Duration,
     /// By the monotonic clock.
     since: Duration,
-    pace: Pace,
+    pace: SlewRate,
 }
 
 /// The first time that a leadership stamps: that of the own clock, or the right one if the own one is wrong, but never before
@@ -60,13 +60,13 @@ pub(super) fn first_ms(own_ms: u64, applied_ms: u64, clocks: &Clocks, offset_max
     clocks.reference_ms().filter(is_wrong).unwrap_or(own_ms).max(applied_ms)
 }
 
-impl Course {
+impl SlewedClock {
     /// A clock that shows `start_ms` at `now`.
     pub(super) fn new(start_ms: u64, now: Duration) -> Self {
-        Self { from: Duration::from_millis(start_ms), since: now, pace: Pace::Even }
+        Self { from: Duration::from_millis(start_ms), since: now, pace: SlewRate::Even }
     }
 
-    pub(super) fn pace(&self) -> Pace {
+    pub(super) fn pace(&self) -> SlewRate {
         self.pace
     }
 
@@ -85,10 +85,10 @@ impl Course {
     pub(super) fn steer(&mut self, now: Duration, clocks: &Clocks, offset_max_ms: u64) -> Option<i64> {
         let ahead_ms = clocks.ahead_ms(self.at_ms(now))?;
         let pace = match ahead_ms.unsigned_abs() {
-            _ if !clocks.agree(offset_max_ms) => Pace::Even,
-            far if far > offset_max_ms && ahead_ms > 0 => Pace::Slower,
-            far if far > offset_max_ms => Pace::Faster,
-            far if far * 2 <= offset_max_ms => Pace::Even,
+            _ if !clocks.agree(offset_max_ms) => SlewRate::Even,
+            far if far > offset_max_ms && ahead_ms > 0 => SlewRate::Slower,
+            far if far > offset_max_ms => SlewRate::Faster,
+            far if far * 2 <= offset_max_ms => SlewRate::Even,
             _ => self.pace,
         };
         if pace != self.pace {
@@ -136,33 +136,33 @@ mod tests {
 
     #[test]
     fn a_clock_that_is_ahead_runs_at_half_speed_until_it_is_right() {
-        let mut course = Course::new(12_000, ms(0));
-        assert_eq!(course.steer(ms(0), &three([10_000; 3]), OFFSET_MAX_MS), Some(2_000));
-        assert_eq!(course.at_ms(ms(1_000)), 12_500);
-        assert_eq!(course.steer(ms(3_200), &three([13_200; 3]), OFFSET_MAX_MS), Some(400));
-        assert_eq!(course.pace(), Pace::Slower, "it would soon be wrong again");
-        assert_eq!(course.steer(ms(3_600), &three([13_600; 3]), OFFSET_MAX_MS), Some(200));
-        assert_eq!(course.at_ms(ms(4_600)), 14_800);
+        let mut slewed = SlewedClock::new(12_000, ms(0));
+        assert_eq!(slewed.steer(ms(0), &three([10_000; 3]), OFFSET_MAX_MS), Some(2_000));
+        assert_eq!(slewed.at_ms(ms(1_000)), 12_500);
+        assert_eq!(slewed.steer(ms(3_200), &three([13_200; 3]), OFFSET_MAX_MS), Some(400));
+        assert_eq!(slewed.pace(), SlewRate::Slower, "it would soon be wrong again");
+        assert_eq!(slewed.steer(ms(3_600), &three([13_600; 3]), OFFSET_MAX_MS), Some(200));
+        assert_eq!(slewed.at_ms(ms(4_600)), 14_800);
     }
 
     #[test]
     fn a_clock_that_is_behind_runs_a_tenth_faster() {
-        let mut course = Course::new(8_000, ms(0));
-        assert_eq!(course.steer(ms(0), &three([10_000; 3]), OFFSET_MAX_MS), Some(-2_000));
-        assert_eq!(course.at_ms(ms(1_000)), 9_100);
-        assert_eq!(course.pace().takes(ms(1_100)), ms(1_000) + Duration::from_nanos(1));
-        assert_eq!(course.pace().takes(Duration::ZERO), Duration::ZERO);
+        let mut slewed = SlewedClock::new(8_000, ms(0));
+        assert_eq!(slewed.steer(ms(0), &three([10_000; 3]), OFFSET_MAX_MS), Some(-2_000));
+        assert_eq!(slewed.at_ms(ms(1_000)), 9_100);
+        assert_eq!(slewed.pace().takes(ms(1_100)), ms(1_000) + Duration::from_nanos(1));
+        assert_eq!(slewed.pace().takes(Duration::ZERO), Duration::ZERO);
     }
 
     #[test]
     fn clocks_that_contradict_each_other_change_nothing() {
-        let mut course = Course::new(10_000, ms(0));
+        let mut slewed = SlewedClock::new(10_000, ms(0));
         let two = Clocks::new([(1, 10_000), (2, 2_000)].into(), [1, 2, 3].into());
-        assert_eq!(course.steer(ms(0), &two, OFFSET_MAX_MS), Some(8_000));
-        assert_eq!(course.pace(), Pace::Even);
+        assert_eq!(slewed.steer(ms(0), &two, OFFSET_MAX_MS), Some(8_000));
+        assert_eq!(slewed.pace(), SlewRate::Even);
         let all = three([10_000, 2_000, 2_001]);
-        course.steer(ms(0), &all, OFFSET_MAX_MS);
-        assert_eq!(course.pace(), Pace::Slower, "the third one decides");
+        slewed.steer(ms(0), &all, OFFSET_MAX_MS);
+        assert_eq!(slewed.pace(), SlewRate::Slower, "the third one decides");
     }
 
     proptest! {
@@ -174,17 +174,17 @@ mod tests {
         ) {
             let epoch_ms = 1_750_000_000_000_u64;
             let (mut now_ms, mut applied_ms) = (0, 0);
-            let mut course = Course::new(epoch_ms, ms(0));
+            let mut slewed = SlewedClock::new(epoch_ms, ms(0));
             for (passes_ms, leader, is_new) in steps {
                 now_ms += passes_ms;
                 let right_ms = epoch_ms + now_ms;
                 let clocks = [right_ms.saturating_add_signed(wrong), right_ms - 100, right_ms + 100];
                 if is_new {
                     let first = first_ms(clocks[leader], applied_ms, &three(clocks), OFFSET_MAX_MS);
-                    course = Course::new(first, ms(now_ms));
+                    slewed = SlewedClock::new(first, ms(now_ms));
                 }
-                course.steer(ms(now_ms), &three(clocks), OFFSET_MAX_MS);
-                let stamp_ms = course.at_ms(ms(now_ms));
+                slewed.steer(ms(now_ms), &three(clocks), OFFSET_MAX_MS);
+                let stamp_ms = slewed.at_ms(ms(now_ms));
                 prop_assert!(stamp_ms >= applied_ms, "the clock went back");
                 // The two that are right differ from the true time, too.
                 prop_assert!(stamp_ms.abs_diff(right_ms) <= OFFSET_MAX_MS + 100);
@@ -198,12 +198,12 @@ mod tests {
             steps in prop::collection::vec((0_u64..5_000, prop::array::uniform3(0_u64..100_000)), 1..40),
         ) {
             let (mut now, mut last_ms) = (ms(0), 0);
-            let mut course = Course::new(50_000, now);
+            let mut slewed = SlewedClock::new(50_000, now);
             for (passes_ms, clocks) in steps {
                 now += ms(passes_ms);
-                course.steer(now, &three(clocks), OFFSET_MAX_MS);
-                prop_assert!(course.at_ms(now) >= last_ms);
-                last_ms = course.at_ms(now);
+                slewed.steer(now, &three(clocks), OFFSET_MAX_MS);
+                prop_assert!(slewed.at_ms(now) >= last_ms);
+                last_ms = slewed.at_ms(now);
             }
         }
     }

@@ -8,7 +8,7 @@ use tidemark_proto::{
     UnknownCause,
     peer::{ForwardRequest, ForwardResponse},
 };
-use tidemark_raft::{Handle, Leadership, environment::Environment, network::Peer, types::NodeId};
+use tidemark_raft::{Handle, Leadership, environment::Environment, peer::Peer, types::NodeId};
 use tokio::{
     sync::{mpsc, oneshot, watch},
     time::Instant,
@@ -16,9 +16,9 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::codec::{decode_answer, encode_request};
-use crate::write_path::request::{Answer, SubmitError, Work};
+use crate::write_path::request::{SubmitError, WriteAnswer, WriteRequest};
 
-type Reply = oneshot::Sender<Result<Answer, SubmitError>>;
+type Reply = oneshot::Sender<Result<WriteAnswer, SubmitError>>;
 
 struct Outgoing {
     request: ForwardRequest,
@@ -52,9 +52,9 @@ impl Forwarder {
     pub(in crate::write_path) async fn submit(
         &self,
         leader: NodeId,
-        work: Work,
+        work: WriteRequest,
         deadline: Instant,
-    ) -> Result<Answer, SubmitError> {
+    ) -> Result<WriteAnswer, SubmitError> {
         let outgoing = self.link(leader).ok_or(SubmitError::NotLeader)?;
         let timeout = deadline.saturating_duration_since(Instant::now());
         let kind = encode_request(work).ok_or(SubmitError::NotLeader)?;
@@ -141,9 +141,7 @@ impl Session {
         mut self,
         first: Outgoing,
         inbox: &mut mpsc::Receiver<Outgoing>,
-        mut answers: tidemark_raft::network::Stream<
-            Result<ForwardResponse, tidemark_raft::network::PeerError>,
-        >,
+        mut answers: tidemark_raft::peer::Stream<Result<ForwardResponse, tidemark_raft::peer::PeerError>>,
         mut replaced: impl Future<Output = ()> + Unpin,
     ) {
         let mut open = self.send(first).await;

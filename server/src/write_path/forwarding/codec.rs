@@ -34,128 +34,144 @@ use tidemark_storage::BoundaryHash;
 use crate::{
     convert::errors,
     write_path::{
-        group_request::{GroupAnswer, GroupWork},
-        request::{Answer, SubmitError, Work},
-        sequencer::Single,
+        group_request::{GroupAnswer, GroupRequest},
+        request::{SubmitError, WriteAnswer, WriteRequest},
+        sequencer::UnstampedCommand,
     },
 };
 
 /// Nothing for what a leader does by itself.
-pub(super) fn encode_request(work: Work) -> Option<forward_request::Kind> {
+pub(super) fn encode_request(work: WriteRequest) -> Option<forward_request::Kind> {
     let single = match work {
-        Work::Append(request) => return Some(forward_request::Kind::Append(request.to_record())),
-        Work::Single(single) => single,
+        WriteRequest::Append(request) => return Some(forward_request::Kind::Append(request.to_record())),
+        WriteRequest::Single(single) => single,
     };
     Some(match single {
-        Single::Bootstrap
-        | Single::Sweep
-        | Single::Resolve(_)
-        | Single::GiveNodeIds(_)
-        | Single::RaiseFeatureLevel(_) => return None,
-        Single::ChangeScheduled(change) => forward_request::Kind::ChangeScheduled(change.to_record()),
-        Single::Digest(digest_id) => forward_request::Kind::Digest(record::Digest { digest_id }),
-        Single::CreateIndex(create) => forward_request::Kind::CreateIndex(create.to_record()),
-        Single::DropIndex(drop) => forward_request::Kind::DropIndex(drop.to_record()),
-        Single::EraseBoundary(erase) => forward_request::Kind::EraseBoundary(erase.to_record()),
-        Single::AcquireLease(acquire) => forward_request::Kind::AcquireLease(acquire.to_record()),
-        Single::RenewLeases(renew) => forward_request::Kind::RenewLeases(renew.to_record()),
-        Single::ReleaseLease(release) => forward_request::Kind::ReleaseLease(release.to_record()),
-        Single::CommitPositions(commit) => forward_request::Kind::CommitPositions(commit.to_record()),
-        Single::ImportRows(import) => forward_request::Kind::ImportRows(import.to_record()),
-        Single::Group(work) => return encode_group_request(work),
+        UnstampedCommand::Bootstrap
+        | UnstampedCommand::Sweep
+        | UnstampedCommand::Resolve(_)
+        | UnstampedCommand::GiveNodeIds(_)
+        | UnstampedCommand::RaiseFeatureLevel(_) => return None,
+        UnstampedCommand::ChangeScheduled(change) => {
+            forward_request::Kind::ChangeScheduled(change.to_record())
+        }
+        UnstampedCommand::Digest(digest_id) => forward_request::Kind::Digest(record::Digest { digest_id }),
+        UnstampedCommand::CreateIndex(create) => forward_request::Kind::CreateIndex(create.to_record()),
+        UnstampedCommand::DropIndex(drop) => forward_request::Kind::DropIndex(drop.to_record()),
+        UnstampedCommand::EraseBoundary(erase) => forward_request::Kind::EraseBoundary(erase.to_record()),
+        UnstampedCommand::AcquireLease(acquire) => forward_request::Kind::AcquireLease(acquire.to_record()),
+        UnstampedCommand::RenewLeases(renew) => forward_request::Kind::RenewLeases(renew.to_record()),
+        UnstampedCommand::ReleaseLease(release) => forward_request::Kind::ReleaseLease(release.to_record()),
+        UnstampedCommand::CommitPositions(commit) => {
+            forward_request::Kind::CommitPositions(commit.to_record())
+        }
+        UnstampedCommand::ImportRows(import) => forward_request::Kind::ImportRows(import.to_record()),
+        UnstampedCommand::Group(work) => return encode_group_request(work),
     })
 }
 
-pub(super) fn decode_request(kind: Option<forward_request::Kind>) -> Result<Work, ApiError> {
+pub(super) fn decode_request(kind: Option<forward_request::Kind>) -> Result<WriteRequest, ApiError> {
     let malformed = |what: String| ApiError::Internal { what: format!("read a forwarded request: {what}") };
     let single = match kind.ok_or_else(|| malformed("it is of no kind that this release knows".to_owned()))? {
         forward_request::Kind::Append(request) => {
             let request = AppendRequest::from_record(request);
             return request
-                .map(|request| Work::Append(Arc::new(request)))
+                .map(|request| WriteRequest::Append(Arc::new(request)))
                 .map_err(|error| malformed(error.to_string()));
         }
-        forward_request::Kind::Digest(digest) => Ok(Single::Digest(digest.digest_id)),
+        forward_request::Kind::Digest(digest) => Ok(UnstampedCommand::Digest(digest.digest_id)),
         forward_request::Kind::EraseBoundary(erase) => {
-            EraseBoundary::from_record(erase).map(Single::EraseBoundary)
+            EraseBoundary::from_record(erase).map(UnstampedCommand::EraseBoundary)
         }
         forward_request::Kind::ChangeScheduled(change) => {
-            ChangeScheduled::from_record(change).map(Single::ChangeScheduled)
+            ChangeScheduled::from_record(change).map(UnstampedCommand::ChangeScheduled)
         }
         forward_request::Kind::CreateIndex(create) => {
-            CreateIndex::from_record(create).map(Single::CreateIndex)
+            CreateIndex::from_record(create).map(UnstampedCommand::CreateIndex)
         }
-        forward_request::Kind::DropIndex(drop) => DropIndex::from_record(drop).map(Single::DropIndex),
+        forward_request::Kind::DropIndex(drop) => {
+            DropIndex::from_record(drop).map(UnstampedCommand::DropIndex)
+        }
         forward_request::Kind::AcquireLease(acquire) => {
-            AcquireLease::from_record(acquire).map(Single::AcquireLease)
+            AcquireLease::from_record(acquire).map(UnstampedCommand::AcquireLease)
         }
-        forward_request::Kind::RenewLeases(renew) => RenewLeases::from_record(renew).map(Single::RenewLeases),
+        forward_request::Kind::RenewLeases(renew) => {
+            RenewLeases::from_record(renew).map(UnstampedCommand::RenewLeases)
+        }
         forward_request::Kind::ReleaseLease(release) => {
-            ReleaseLease::from_record(release).map(Single::ReleaseLease)
+            ReleaseLease::from_record(release).map(UnstampedCommand::ReleaseLease)
         }
         forward_request::Kind::CommitPositions(commit) => {
-            CommitPositions::from_record(commit).map(Single::CommitPositions)
+            CommitPositions::from_record(commit).map(UnstampedCommand::CommitPositions)
         }
-        forward_request::Kind::ImportRows(import) => ImportRows::from_record(import).map(Single::ImportRows),
-        forward_request::Kind::ChangeGroups(change) => decode_group_change(change).map(Single::Group),
+        forward_request::Kind::ImportRows(import) => {
+            ImportRows::from_record(import).map(UnstampedCommand::ImportRows)
+        }
+        forward_request::Kind::ChangeGroups(change) => {
+            decode_group_change(change).map(UnstampedCommand::Group)
+        }
         forward_request::Kind::CreateGroup(create) => {
-            CreateGroup::from_record(create).map(GroupWork::Create).map(Single::Group)
+            CreateGroup::from_record(create).map(GroupRequest::Create).map(UnstampedCommand::Group)
         }
         forward_request::Kind::DeleteGroup(delete) => {
-            DeleteGroup::from_record(delete).map(GroupWork::Delete).map(Single::Group)
+            DeleteGroup::from_record(delete).map(GroupRequest::Delete).map(UnstampedCommand::Group)
         }
         forward_request::Kind::ReplayParked(range) => {
-            ParkedRange::from_record(range).map(GroupWork::Replay).map(Single::Group)
+            ParkedRange::from_record(range).map(GroupRequest::Replay).map(UnstampedCommand::Group)
         }
         forward_request::Kind::PurgeParked(range) => {
-            ParkedRange::from_record(range).map(GroupWork::Purge).map(Single::Group)
+            ParkedRange::from_record(range).map(GroupRequest::Purge).map(UnstampedCommand::Group)
         }
     };
-    single.map(Work::Single).map_err(|error| malformed(error.to_string()))
+    single.map(WriteRequest::Single).map_err(|error| malformed(error.to_string()))
 }
 
 /// The work as it is forwarded; nothing for what a leader does by itself.
-fn encode_group_request(request: GroupWork) -> Option<forward_request::Kind> {
+fn encode_group_request(request: GroupRequest) -> Option<forward_request::Kind> {
     Some(match request {
-        GroupWork::Create(create) => forward_request::Kind::CreateGroup(create.to_record()),
-        GroupWork::Delete(delete) => forward_request::Kind::DeleteGroup(delete.to_record()),
-        GroupWork::Replay(range) => forward_request::Kind::ReplayParked(range.to_record()),
-        GroupWork::Purge(range) => forward_request::Kind::PurgeParked(range.to_record()),
-        GroupWork::Change { term: None, change } => forward_request::Kind::ChangeGroups(change.to_record()),
-        GroupWork::RemoveSettled(_)
-        | GroupWork::Settle { .. }
-        | GroupWork::Advance { .. }
-        | GroupWork::Change { .. } => {
+        GroupRequest::Create(create) => forward_request::Kind::CreateGroup(create.to_record()),
+        GroupRequest::Delete(delete) => forward_request::Kind::DeleteGroup(delete.to_record()),
+        GroupRequest::Replay(range) => forward_request::Kind::ReplayParked(range.to_record()),
+        GroupRequest::Purge(range) => forward_request::Kind::PurgeParked(range.to_record()),
+        GroupRequest::Change { term: None, change } => {
+            forward_request::Kind::ChangeGroups(change.to_record())
+        }
+        GroupRequest::RemoveSettled(_)
+        | GroupRequest::Settle { .. }
+        | GroupRequest::Advance { .. }
+        | GroupRequest::Change { .. } => {
             return None;
         }
     })
 }
 
 /// Reads a change that another node has forwarded.
-fn decode_group_change(change: record::ChangeGroups) -> Result<GroupWork, Malformed> {
+fn decode_group_change(change: record::ChangeGroups) -> Result<GroupRequest, Malformed> {
     let change = ChangeGroups::from_record(change)?;
     match change.change {
         GroupChange::Delete(_) | GroupChange::Replay(_) | GroupChange::Purge(_) => {
-            Ok(GroupWork::Change { term: None, change })
+            Ok(GroupRequest::Change { term: None, change })
         }
         // Only the leader that delivered knows these.
         GroupChange::Settle(_) | GroupChange::Advance(_) => Err(Malformed::Group),
     }
 }
 
-pub(super) fn encode_answer(answer: Result<Answer, ApiError>) -> forward_response::Result {
+pub(super) fn encode_answer(answer: Result<WriteAnswer, ApiError>) -> forward_response::Result {
     answer.and_then(encode_result).unwrap_or_else(|error| {
         forward_response::Result::Error(Bytes::from(v1::Error::from(error).encode_to_vec()))
     })
 }
 
-fn encode_result(answer: Answer) -> Result<forward_response::Result, ApiError> {
+fn encode_result(answer: WriteAnswer) -> Result<forward_response::Result, ApiError> {
     match answer {
-        Answer::Append(AppendOutcome::Written(written)) => Ok(encode_append(written, false)),
-        Answer::Append(AppendOutcome::AlreadyApplied(written)) => Ok(encode_append(written, true)),
+        WriteAnswer::Append(AppendOutcome::Written(written)) => Ok(encode_append(written, false)),
+        WriteAnswer::Append(AppendOutcome::AlreadyApplied(written)) => Ok(encode_append(written, true)),
         // The node that asked knows the boundary's name and fills it in.
-        Answer::Append(AppendOutcome::Rejected(rejection)) => Err(errors::append_rejection(rejection, "")),
-        Answer::EraseBoundary(outcome) => {
+        WriteAnswer::Append(AppendOutcome::Rejected(rejection)) => {
+            Err(errors::append_rejection(rejection, ""))
+        }
+        WriteAnswer::EraseBoundary(outcome) => {
             let result = match outcome {
                 EraseOutcome::Erased { more } => erase_result::Result::Erased(more),
                 EraseOutcome::Outdated => erase_result::Result::Outdated(true),
@@ -163,39 +179,43 @@ fn encode_result(answer: Answer) -> Result<forward_response::Result, ApiError> {
             };
             Ok(forward_response::Result::EraseBoundary(EraseResult { result: Some(result) }))
         }
-        Answer::ChangeScheduled(outcome) => {
+        WriteAnswer::ChangeScheduled(outcome) => {
             let result = Some(encode_change(outcome));
             Ok(forward_response::Result::ChangeScheduled(ChangeScheduledResult { result }))
         }
-        Answer::Bootstrapped
-        | Answer::Swept { .. }
-        | Answer::Resolved(_)
-        | Answer::GaveNodeIds { .. }
-        | Answer::RaisedFeatureLevel(_) => {
+        WriteAnswer::Bootstrapped
+        | WriteAnswer::Swept { .. }
+        | WriteAnswer::Resolved(_)
+        | WriteAnswer::GaveNodeIds { .. }
+        | WriteAnswer::RaisedFeatureLevel(_) => {
             Err(ApiError::Internal { what: "answer what nobody can forward".to_owned() })
         }
-        Answer::CreateIndex(
+        WriteAnswer::CreateIndex(
             CreateIndexOutcome::Created(index) | CreateIndexOutcome::AlreadyExists(index),
         ) => Ok(forward_response::Result::Index(index.to_record())),
-        Answer::DropIndex(DropIndexOutcome::Dropped) => Ok(forward_response::Result::Dropped(Dropped {})),
-        Answer::CreateIndex(CreateIndexOutcome::Rejected(rejection))
-        | Answer::DropIndex(DropIndexOutcome::Rejected(rejection)) => {
+        WriteAnswer::DropIndex(DropIndexOutcome::Dropped) => {
+            Ok(forward_response::Result::Dropped(Dropped {}))
+        }
+        WriteAnswer::CreateIndex(CreateIndexOutcome::Rejected(rejection))
+        | WriteAnswer::DropIndex(DropIndexOutcome::Rejected(rejection)) => {
             Err(errors::index_rejection(rejection, "", ""))
         }
-        Answer::AcquireLease(outcome) => Ok(forward_response::Result::AcquireLease(AcquireLeaseResult {
-            result: Some(encode_acquisition(outcome)),
-        })),
-        Answer::RenewLeases(renewed) => {
+        WriteAnswer::AcquireLease(outcome) => {
+            Ok(forward_response::Result::AcquireLease(AcquireLeaseResult {
+                result: Some(encode_acquisition(outcome)),
+            }))
+        }
+        WriteAnswer::RenewLeases(renewed) => {
             Ok(forward_response::Result::RenewLeases(RenewLeasesResult { renewed }))
         }
-        Answer::ReleaseLease(released) => {
+        WriteAnswer::ReleaseLease(released) => {
             Ok(forward_response::Result::ReleaseLease(ReleaseLeaseResult { released }))
         }
-        Answer::CommitPositions(outcomes) => {
+        WriteAnswer::CommitPositions(outcomes) => {
             let results = outcomes.into_iter().map(encode_position).collect();
             Ok(forward_response::Result::CommitPositions(CommitPositionsResult { results }))
         }
-        Answer::Import(outcome) => {
+        WriteAnswer::Import(outcome) => {
             let result = match outcome {
                 ImportOutcome::Done => import_result::Result::Done(true),
                 ImportOutcome::Outdated => import_result::Result::Outdated(true),
@@ -206,29 +226,29 @@ fn encode_result(answer: Answer) -> Result<forward_response::Result, ApiError> {
             };
             Ok(forward_response::Result::Import(ImportResult { result: Some(result) }))
         }
-        Answer::Group(answer) => encode_group_answer(answer),
-        Answer::Digest(log_id) => {
+        WriteAnswer::Group(answer) => encode_group_answer(answer),
+        WriteAnswer::Digest(log_id) => {
             Ok(forward_response::Result::DigestAt(tidemark_raft::log_id_to_record(&log_id)))
         }
-        Answer::Refused(error) => Err(error),
+        WriteAnswer::Refused(error) => Err(error),
     }
 }
 
-pub(super) fn decode_answer(response: ForwardResponse) -> Result<Answer, SubmitError> {
+pub(super) fn decode_answer(response: ForwardResponse) -> Result<WriteAnswer, SubmitError> {
     let malformed = || SubmitError::Unknown(UnknownCause::LeadershipLost);
     Ok(match response.result.ok_or_else(malformed)? {
         forward_response::Result::Append(result) => {
             let place =
                 |place: Option<record::Position>| place.map(position_from_record).ok_or_else(malformed);
             let written = WrittenEvents { first: place(result.first)?, last: place(result.last)? };
-            Answer::Append(if result.already_applied {
+            WriteAnswer::Append(if result.already_applied {
                 AppendOutcome::AlreadyApplied(written)
             } else {
                 AppendOutcome::Written(written)
             })
         }
         forward_response::Result::EraseBoundary(result) => {
-            Answer::EraseBoundary(match result.result.ok_or_else(malformed)? {
+            WriteAnswer::EraseBoundary(match result.result.ok_or_else(malformed)? {
                 erase_result::Result::Erased(more) => EraseOutcome::Erased { more },
                 erase_result::Result::Outdated(_) => EraseOutcome::Outdated,
                 erase_result::Result::LeaseLost(_) => EraseOutcome::LeaseLost,
@@ -236,23 +256,23 @@ pub(super) fn decode_answer(response: ForwardResponse) -> Result<Answer, SubmitE
         }
         forward_response::Result::Index(row) => {
             let index = CreatedIndex::from_record(row).ok_or_else(malformed)?;
-            Answer::CreateIndex(CreateIndexOutcome::AlreadyExists(index))
+            WriteAnswer::CreateIndex(CreateIndexOutcome::AlreadyExists(index))
         }
-        forward_response::Result::Dropped(_) => Answer::DropIndex(DropIndexOutcome::Dropped),
+        forward_response::Result::Dropped(_) => WriteAnswer::DropIndex(DropIndexOutcome::Dropped),
         forward_response::Result::AcquireLease(result) => {
-            Answer::AcquireLease(decode_acquisition(result).ok_or_else(malformed)?)
+            WriteAnswer::AcquireLease(decode_acquisition(result).ok_or_else(malformed)?)
         }
-        forward_response::Result::RenewLeases(result) => Answer::RenewLeases(result.renewed),
-        forward_response::Result::ReleaseLease(result) => Answer::ReleaseLease(result.released),
+        forward_response::Result::RenewLeases(result) => WriteAnswer::RenewLeases(result.renewed),
+        forward_response::Result::ReleaseLease(result) => WriteAnswer::ReleaseLease(result.released),
         forward_response::Result::CommitPositions(result) => {
             let outcomes = result.results.into_iter().map(decode_position).collect::<Option<_>>();
-            Answer::CommitPositions(outcomes.ok_or_else(malformed)?)
+            WriteAnswer::CommitPositions(outcomes.ok_or_else(malformed)?)
         }
         forward_response::Result::ChangeScheduled(result) => {
-            Answer::ChangeScheduled(decode_change(result).ok_or_else(malformed)?)
+            WriteAnswer::ChangeScheduled(decode_change(result).ok_or_else(malformed)?)
         }
         forward_response::Result::Import(result) => {
-            Answer::Import(match result.result.ok_or_else(malformed)? {
+            WriteAnswer::Import(match result.result.ok_or_else(malformed)? {
                 import_result::Result::Done(_) => ImportOutcome::Done,
                 import_result::Result::Outdated(_) => ImportOutcome::Outdated,
                 import_result::Result::Rejected(peer::ImportRejection { row, conflict }) => {
@@ -262,22 +282,22 @@ pub(super) fn decode_answer(response: ForwardResponse) -> Result<Answer, SubmitE
             })
         }
         forward_response::Result::Group(result) => {
-            Answer::Group(decode_created(result).ok_or_else(malformed)?)
+            WriteAnswer::Group(decode_created(result).ok_or_else(malformed)?)
         }
         forward_response::Result::DeleteGroup(result) => {
-            Answer::Group(decode_deleted(result).ok_or_else(malformed)?)
+            WriteAnswer::Group(decode_deleted(result).ok_or_else(malformed)?)
         }
         forward_response::Result::Parked(result) => {
-            Answer::Group(decode_parked(result).ok_or_else(malformed)?)
+            WriteAnswer::Group(decode_parked(result).ok_or_else(malformed)?)
         }
         forward_response::Result::DigestAt(log_id) => {
-            Answer::Digest(tidemark_raft::log_id_from_record(&log_id))
+            WriteAnswer::Digest(tidemark_raft::log_id_from_record(&log_id))
         }
         forward_response::Result::Error(encoded) => decode_error(encoded)?,
     })
 }
 
-fn decode_error(encoded: Bytes) -> Result<Answer, SubmitError> {
+fn decode_error(encoded: Bytes) -> Result<WriteAnswer, SubmitError> {
     let error = v1::Error::decode(encoded).map_err(|_| SubmitError::Unknown(UnknownCause::LeadershipLost))?;
     match ApiError::from(error) {
         ApiError::NotLeader { .. } => Err(SubmitError::NotLeader),
@@ -285,7 +305,7 @@ fn decode_error(encoded: Bytes) -> Result<Answer, SubmitError> {
         ApiError::NoQuorum => Err(SubmitError::NoQuorum),
         ApiError::OutcomeUnknown { cause } => Err(SubmitError::Unknown(cause)),
         ApiError::DeadlineExceeded => Err(SubmitError::Expired),
-        error => Ok(Answer::Refused(error)),
+        error => Ok(WriteAnswer::Refused(error)),
     }
 }
 

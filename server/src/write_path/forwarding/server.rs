@@ -4,31 +4,31 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use tidemark_proto::peer::{ForwardRequest, ForwardResponse};
-use tidemark_raft::network::{PeerError, Stream};
+use tidemark_raft::peer::{PeerError, Stream};
 use tokio::time::Instant;
 
 use super::codec::{decode_request, encode_answer};
-use crate::write_path::{Checker, router::api_error};
+use crate::write_path::{WritePath, router::api_error};
 
 /// Forwarded requests of one stream that are in the sequencer at once.
 const IN_FLIGHT: usize = 8_192;
 
 /// Answers forwarded requests as they complete. A node that does not lead says so and forwards nothing further.
 pub fn accept(
-    checker: Checker,
+    write_path: WritePath,
     requests: Stream<ForwardRequest>,
 ) -> Stream<Result<ForwardResponse, PeerError>> {
     let answers = requests.map(move |request| {
-        let checker = checker.clone();
-        async move { Ok(answer(&checker, request).await) }
+        let write_path = write_path.clone();
+        async move { Ok(answer(&write_path, request).await) }
     });
     answers.buffer_unordered(IN_FLIGHT).boxed()
 }
 
-async fn answer(checker: &Checker, request: ForwardRequest) -> ForwardResponse {
+async fn answer(write_path: &WritePath, request: ForwardRequest) -> ForwardResponse {
     let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.into());
     let result = match decode_request(request.kind) {
-        Ok(work) => checker.submit(work, deadline).await.map_err(api_error),
+        Ok(work) => write_path.submit(work, deadline).await.map_err(api_error),
         Err(error) => Err(error),
     };
     ForwardResponse { request_id: request.request_id, result: Some(encode_answer(result)) }

@@ -10,22 +10,22 @@ use tokio::{sync::oneshot, time::Instant};
 
 use super::{lanes::Checked, repeats::Turn};
 use crate::write_path::{
-    request::{Answer, SubmitError},
+    request::{SubmitError, WriteAnswer},
     sequencer::QUEUE_ANSWERS_WITHIN,
 };
 
 /// What an attempt came to.
-pub(super) enum Told {
+pub(super) enum AttemptResult {
     /// The check ended it, or found no room in the queue behind it.
     Checked(Checked),
     /// Its context held, and this became of it in the queue and behind.
-    Answered(Result<Answer, SubmitError>),
+    Answered(Result<WriteAnswer, SubmitError>),
 }
 
 /// Goes with the save, so that nobody has to wake up between the check and the answer.
 pub(in crate::write_path) struct Attempt {
     deadline: Instant,
-    told: oneshot::Sender<(Told, Option<Turn>)>,
+    told: oneshot::Sender<(AttemptResult, Option<Turn>)>,
     is_queued: Arc<AtomicBool>,
     /// Comes back with the answer, and goes on to the next attempt if the caller has gone away.
     turn: Option<Turn>,
@@ -54,25 +54,25 @@ impl Attempt {
         self.told.is_closed()
     }
 
-    pub(super) fn tell(self, told: Told) {
+    pub(super) fn tell(self, told: AttemptResult) {
         // The caller may have gone away.
         let _ = self.told.send((told, self.turn));
     }
 
-    pub(in crate::write_path) fn answer(self, answer: Result<Answer, SubmitError>) {
-        self.tell(Told::Answered(answer));
+    pub(in crate::write_path) fn answer(self, answer: Result<WriteAnswer, SubmitError>) {
+        self.tell(AttemptResult::Answered(answer));
     }
 }
 
 /// Waits for an [`Attempt`].
 pub(super) struct Waiting {
     deadline: Instant,
-    answer: oneshot::Receiver<(Told, Option<Turn>)>,
+    answer: oneshot::Receiver<(AttemptResult, Option<Turn>)>,
     is_queued: Arc<AtomicBool>,
 }
 
 impl Waiting {
-    pub(super) async fn answer(self) -> (Told, Option<Turn>) {
+    pub(super) async fn answer(self) -> (AttemptResult, Option<Turn>) {
         // The queue answers at the deadline; an entry in flight answers late or never.
         let answered = tokio::time::timeout_at(self.deadline + QUEUE_ANSWERS_WITHIN, self.answer).await;
         let error = match answered {
@@ -84,6 +84,6 @@ impl Waiting {
             Err(_) if self.is_queued.load(Ordering::Acquire) => SubmitError::Unknown(UnknownCause::Deadline),
             Err(_) => SubmitError::Expired,
         };
-        (Told::Answered(Err(error)), None)
+        (AttemptResult::Answered(Err(error)), None)
     }
 }

@@ -10,14 +10,14 @@ use tidemark_raft::{Handle, environment::Environment};
 use tidemark_state_machine::{
     Fault,
     command::AppendRequest,
-    read::{HistoryCheck, HistoryView, Rows, check_history},
+    read::{HistoryCheck, HistoryView, RowBudget, check_history},
 };
 use tidemark_storage::Db;
 use tokio::{sync::Semaphore, time::Instant};
 
 use super::{
     Options,
-    attempt::{Attempt, Told},
+    attempt::{Attempt, AttemptResult},
 };
 use crate::{
     scan_budget::ScanBudget,
@@ -187,7 +187,7 @@ impl Drop for Thread {
 fn check_on_snapshot(db: &dyn Db, batch: &[Job]) -> Result<Vec<Checked>, Fault> {
     let snapshot = db.snapshot()?;
     let mut view = HistoryView::new(&*snapshot)?;
-    let check = |job: &Job| view.check(&job.request, &mut Rows(SHORT_SEARCH_KEYS));
+    let check = |job: &Job| view.check(&job.request, &mut RowBudget(SHORT_SEARCH_KEYS));
     Ok(batch.iter().map(check).map(told).collect())
 }
 
@@ -195,13 +195,13 @@ fn check_on_snapshot(db: &dyn Db, batch: &[Job]) -> Result<Vec<Checked>, Fault> 
 fn pass_on(sequencer: &Sequencer, job: Job, checked: Checked) {
     let Job { mut request, attempt, reserved } = job;
     let Checked::Found(HistoryCheck::Holds(history)) = checked else {
-        return attempt.tell(Told::Checked(checked));
+        return attempt.tell(AttemptResult::Checked(checked));
     };
     request.checked = Some(history.clone());
     attempt.queued();
     if let Err(attempt) = sequencer.queue_checked(request, reserved, attempt) {
         // The caller waits for room.
-        attempt.tell(Told::Checked(Checked::Found(HistoryCheck::Holds(history))));
+        attempt.tell(AttemptResult::Checked(Checked::Found(HistoryCheck::Holds(history))));
     }
 }
 

@@ -13,17 +13,17 @@ use crate::write_path::sequencer::IdempotencyKey;
 
 /// The keys that an attempt is under way for, with those who wait for their turn.
 #[derive(Default)]
-pub(super) struct Repeats {
+pub(super) struct AttemptsByKey {
     waiting: Mutex<HashMap<IdempotencyKey, Vec<oneshot::Sender<()>>>>,
 }
 
 /// The turn of one attempt. Dropping it lets the next one go on.
 pub(super) struct Turn {
-    repeats: Arc<Repeats>,
+    repeats: Arc<AttemptsByKey>,
     key: IdempotencyKey,
 }
 
-impl Repeats {
+impl AttemptsByKey {
     /// Waits for the turn under `key`; none if it does not come before `deadline`.
     pub(super) async fn enter(self: &Arc<Self>, key: IdempotencyKey, deadline: Instant) -> Option<Turn> {
         let own = || Turn { repeats: Arc::clone(self), key };
@@ -83,7 +83,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn turns_are_taken_one_after_another_and_keys_do_not_wait_for_each_other() {
-        let repeats = Arc::new(Repeats::default());
+        let repeats = Arc::new(AttemptsByKey::default());
         let first = repeats.enter(KEY, soon()).await.expect("nobody is there");
         let other = repeats.enter((1, [3; 16]), soon()).await.expect("nobody is there");
         assert!(repeats.enter(KEY, soon()).await.is_none(), "the first one is still there");
@@ -100,7 +100,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn who_gave_up_is_passed_over() {
-        let repeats = Arc::new(Repeats::default());
+        let repeats = Arc::new(AttemptsByKey::default());
         let first = repeats.enter(KEY, soon()).await.expect("nobody is there");
         assert!(repeats.enter(KEY, Instant::now() + Duration::from_millis(1)).await.is_none());
         let waiting = repeats.enter(KEY, soon());

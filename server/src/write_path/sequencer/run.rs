@@ -20,7 +20,7 @@ use tidemark_raft::{
 use tidemark_state_machine::{
     Command, Outcome,
     command::{AppendRequest, Tick},
-    schedule::{self, Passed},
+    schedule::{self, TimeEffects},
     seeded,
 };
 use tidemark_storage::EventId;
@@ -31,12 +31,12 @@ use tokio::{
 
 use self::{entries::Entry, quorum::Quorum};
 use super::{
-    IdempotencyKey, Options, QUEUE_ANSWERS_WITHIN, QueuedSave, SequencerStats, Single, Submission,
+    IdempotencyKey, Options, QUEUE_ANSWERS_WITHIN, QueuedSave, SequencerStats, Submission, UnstampedCommand,
     fair_queue::FairQueue, idempotency_key,
 };
 use crate::write_path::{
-    clock::{LeaderClock, Leading, monitor},
-    request::{SubmitError, Work},
+    clock::{ActiveLeadership, LeaderClock, monitor},
+    request::{SubmitError, WriteRequest},
 };
 
 /// Longest sleep of an idle sequencer.
@@ -54,7 +54,7 @@ const CLOCKS_LOOK: Duration = Duration::from_millis(10);
 
 /// A leadership that does not stamp yet, because clocks of others are to be heard first.
 #[derive(Clone, Copy)]
-struct Beginning {
+struct PendingLeadership {
     term: u64,
     /// Then it goes by what there is.
     until: Instant,
@@ -81,13 +81,13 @@ impl Stamp {
     }
 }
 
-enum Cargo {
+enum EntryInFlight {
     Appends(Vec<QueuedSave>),
-    Command(Box<Submission<Single>>),
+    Command(Box<Submission<UnstampedCommand>>),
     Tick,
 }
 
-impl Cargo {
+impl EntryInFlight {
     fn saves(&self) -> usize {
         match self {
             Self::Appends(submissions) => submissions.len(),
@@ -96,9 +96,9 @@ impl Cargo {
     }
 }
 
-struct Landed {
+struct CompletedEntry {
     term: u64,
-    cargo: Cargo,
+    in_entry: EntryInFlight,
     result: Result<(LogId, Outcome), ProposeError>,
 }
 
@@ -109,29 +109,29 @@ pub(super) struct Shared {
     /// Contexts that are being checked.
     pub(super) checks: Arc<AtomicUsize>,
     /// Where leaderships are announced.
-    pub(super) leading: watch::Sender<Option<Leading>>,
+    pub(super) leading: watch::Sender<Option<ActiveLeadership>>,
 }
 
-pub(super) struct Run {
+pub(super) struct SequencerTask {
     raft: Handle,
     environment: Environment,
     options: Arc<Options>,
     stats: Arc<SequencerStats>,
     checks: Arc<AtomicUsize>,
     leadership: watch::Receiver<Leadership>,
-    inbox: mpsc::Receiver<Submission<Work>>,
+    inbox: mpsc::Receiver<Submission<WriteRequest>>,
     appends: FairQueue<QueuedSave>,
-    commands: FairQueue<Submission<Single>>,
+    commands: FairQueue<Submission<UnstampedCommand>>,
     /// For every idempotency key that is queued or in flight: its repeats, which wait for that attempt.
     repeats: HashMap<IdempotencyKey, Vec<QueuedSave>>,
-    in_flight: FuturesUnordered<BoxFuture<'static, Landed>>,
+    in_flight: FuturesUnordered<BoxFuture<'static, CompletedEntry>>,
     /// In all of those entries together.
     saves_in_flight: usize,
     /// Present while this node leads and may stamp.
     stamp: Option<Stamp>,
     /// Present while it leads and waits for clocks.
-    beginning: Option<Beginning>,
-    leading: watch::Sender<Option<Leading>>,
+    beginning: Option<PendingLeadership>,
+    leading: watch::Sender<Option<ActiveLeadership>>,
     pause_until: Option<Instant>,
     /// When the oldest queued append came, for `batch_delay`.
     oldest: Option<Instant>,
@@ -146,12 +146,12 @@ pub(super) struct Run {
     quorum: Quorum,
 }
 
-impl Run {
+impl SequencerTask {
     pub(super) fn new(
         raft: Handle,
         environment: Environment,
         shared: Shared,
-        inbox: mpsc::Receiver<Submission<Work>>,
+        inbox: mpsc::Receiver<Submission<WriteRequest>>,
     ) -> Self {
         let Shared { options, stats, checks, leading } = shared;
         Self {
@@ -195,7 +195,7 @@ impl Run {
             let room = self.options.queue_requests.saturating_sub(queued);
             let wake = self.next_wake();
             tokio::select! {
-                Some(landed) = self.in_flight.next() => self.arrived(landed),
+                Some(completed) = self.in_flight.next() => self.complete_in_flight(completed),
                 count = self.inbox.recv_many(&mut received, room.max(1)), if room > 0 => {
                     if count == 0 {
                         return;
@@ -212,8 +212,8 @@ impl Run {
                 () = tokio::time::sleep_until(wake) => {}
             }
             // Everything that landed meanwhile makes room for larger batches.
-            while let Some(Some(landed)) = futures::FutureExt::now_or_never(self.in_flight.next()) {
-                self.arrived(landed);
+            while let Some(Some(completed)) = futures::FutureExt::now_or_never(self.in_flight.next()) {
+                self.complete_in_flight(completed);
             }
             self.drop_expired();
         }
@@ -261,7 +261,7 @@ impl Run {
         }
         let command = Command::Tick(Tick { time_ms: stamp.clock.stamp() });
         self.next_tick = Instant::now() + TICK_PAUSE;
-        self.propose(&stamp, Entry::of(&command, self.raft.group_id()), Cargo::Tick).await;
+        self.propose(&stamp, Entry::of(&command, self.raft.group_id()), EntryInFlight::Tick).await;
         self.stamp = Some(stamp);
     }
 
@@ -277,7 +277,7 @@ impl Run {
         let (db, until_ms) = (self.raft.database(), stamp.clock.now_ms());
         let counting = move || schedule::due_between(&*db, progress.clock_ms, until_ms);
         // What cannot be read stops the node where it is applied.
-        self.environment.blocking(counting).await.is_ok_and(|count| count >= Passed::COUNTED_MAX)
+        self.environment.blocking(counting).await.is_ok_and(|count| count >= TimeEffects::COUNTED_MAX)
     }
 
     fn follow_leadership(&mut self) {
@@ -288,7 +288,7 @@ impl Run {
                 if !stamps && self.beginning.is_none_or(|beginning| beginning.term != term) {
                     self.retire();
                     let until = Instant::now() + self.options.clock.patience;
-                    self.beginning = Some(Beginning { term, until });
+                    self.beginning = Some(PendingLeadership { term, until });
                 }
             }
             Leadership::Preparing => self.retire(),
@@ -308,7 +308,7 @@ impl Run {
 
     /// Begins to stamp as soon as the clocks of a majority say whether this node's own one is right, or that takes too long.
     fn begin(&mut self) {
-        let Some(Beginning { term, until }) = self.beginning else { return };
+        let Some(PendingLeadership { term, until }) = self.beginning else { return };
         let (clocks, options) = (self.raft.clocks(), &self.options.clock);
         if !clocks.agree(options.offset_max_ms()) && Instant::now() < until {
             return;
@@ -335,7 +335,7 @@ impl Run {
             );
         }
         tracing::info!(term, next_event_id = next_id.get(), "leading");
-        self.leading.send_replace(Some(Leading { term, clock: clock.clone(), may_remove }));
+        self.leading.send_replace(Some(ActiveLeadership { term, clock: clock.clone(), may_remove }));
         self.stamp = Some(Stamp { term, next_id, clock });
         (self.beginning, self.pause_until) = (None, None);
         self.is_fresh = true;
@@ -352,7 +352,7 @@ impl Run {
         self.oldest = None;
     }
 
-    fn enqueue(&mut self, submission: Submission<Work>) {
+    fn enqueue(&mut self, submission: Submission<WriteRequest>) {
         let leads = !matches!(*self.leadership.borrow(), Leadership::Following { .. } | Leadership::Unknown);
         if !leads {
             submission.reply.send(Err(SubmitError::NotLeader));
@@ -360,10 +360,10 @@ impl Run {
         }
         let Submission { work, bytes, deadline, queued_at, reply, _permit } = submission;
         match work {
-            Work::Append(work) => {
+            WriteRequest::Append(work) => {
                 self.enqueue_append(Submission { work, bytes, deadline, queued_at, reply, _permit });
             }
-            Work::Single(work) => {
+            WriteRequest::Single(work) => {
                 self.commands.push_back(0, Submission { work, bytes, deadline, queued_at, reply, _permit });
             }
         }

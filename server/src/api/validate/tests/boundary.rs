@@ -1,9 +1,8 @@
 //! Tests of the definition of a boundary.
 
 use tidemark_proto::v1;
-use tidemark_state_machine::{
-    boundary::{DESCRIPTION_BYTES_MAX, IDEMPOTENCY_RETENTION_MS_MAX, TIME_BUCKET_MS_MAX},
-    command::{BoundaryDefinition, Retention},
+use tidemark_state_machine::boundary::{
+    BoundaryDefinition, DESCRIPTION_BYTES_MAX, IDEMPOTENCY_RETENTION_MS_MAX, Retention, TIME_BUCKET_MS_MAX,
 };
 
 use super::{assert_invalid, assert_not_supported, assert_too_large};

@@ -3,7 +3,7 @@
 use tidemark_state_machine::{
     AppendRejection, Fence, GroupDefinition, GroupLife, Holder, IndexDefinition, IndexField, LeaseName,
     PositionReader, ValueType,
-    catalog::{CatalogEvent, Life},
+    catalog::{BoundaryLife, CatalogEvent},
     command::{AdvanceFloors, GiveNodeIds, PositionCommit, RemoveSettled, ScheduledEvent, Settle},
 };
 use tidemark_storage::{EventId, Position};
@@ -31,7 +31,7 @@ fn index() -> IndexDefinition {
     IndexDefinition { name: "by_amount".to_owned(), fields, condition: None }
 }
 
-fn received(answer: Result<Answer, ApiError>) -> Result<Answer, SubmitError> {
+fn received(answer: Result<WriteAnswer, ApiError>) -> Result<WriteAnswer, SubmitError> {
     decode_answer(ForwardResponse { request_id: 1, result: Some(encode_answer(answer)) })
 }
 
@@ -45,31 +45,48 @@ fn every_request_that_a_follower_sends_round_trips() {
     let commits = vec![PositionCommit { boundary, incarnation, reader, position: at(6), fence: None }];
     let rows = vec![(Bytes::from("key"), Bytes::from("value"))];
     let commands = [
-        Single::Digest(11),
-        Single::ChangeScheduled(ChangeScheduled {
+        UnstampedCommand::Digest(11),
+        UnstampedCommand::ChangeScheduled(ChangeScheduled {
             time_ms,
             boundary,
             incarnation,
             event: ScheduledEvent::At(at(8)),
             deliver_at_ms: Some(12),
         }),
-        Single::CreateIndex(CreateIndex { time_ms, event_id, boundary, incarnation, definition: index() }),
-        Single::DropIndex(DropIndex { time_ms, boundary, incarnation, name: index().name }),
-        Single::EraseBoundary(EraseBoundary { time_ms, boundary, incarnation, fence: fence.clone() }),
-        Single::AcquireLease(AcquireLease {
+        UnstampedCommand::CreateIndex(CreateIndex {
+            time_ms,
+            event_id,
+            boundary,
+            incarnation,
+            definition: index(),
+        }),
+        UnstampedCommand::DropIndex(DropIndex { time_ms, boundary, incarnation, name: index().name }),
+        UnstampedCommand::EraseBoundary(EraseBoundary {
+            time_ms,
+            boundary,
+            incarnation,
+            fence: fence.clone(),
+        }),
+        UnstampedCommand::AcquireLease(AcquireLease {
             time_ms,
             event_id,
             lease: fence.lease.clone(),
             holder: HOLDER,
             duration_ms: 5_000,
         }),
-        Single::RenewLeases(RenewLeases { time_ms, holder: HOLDER, leases: vec![fence.clone()] }),
-        Single::ReleaseLease(ReleaseLease { time_ms, holder: HOLDER, lease: fence }),
-        Single::CommitPositions(CommitPositions { time_ms, commits }),
-        Single::ImportRows(ImportRows { time_ms, boundary, incarnation, last_event_id: id(9), rows }),
+        UnstampedCommand::RenewLeases(RenewLeases { time_ms, holder: HOLDER, leases: vec![fence.clone()] }),
+        UnstampedCommand::ReleaseLease(ReleaseLease { time_ms, holder: HOLDER, lease: fence }),
+        UnstampedCommand::CommitPositions(CommitPositions { time_ms, commits }),
+        UnstampedCommand::ImportRows(ImportRows {
+            time_ms,
+            boundary,
+            incarnation,
+            last_event_id: id(9),
+            rows,
+        }),
     ];
     let of_groups = [
-        GroupWork::Create(CreateGroup {
+        GroupRequest::Create(CreateGroup {
             time_ms,
             event_id,
             boundary,
@@ -77,18 +94,23 @@ fn every_request_that_a_follower_sends_round_trips() {
             definition: GroupDefinition::new("billing"),
             start: Some(at(1)),
         }),
-        GroupWork::Delete(delete.clone()),
-        GroupWork::Replay(range.clone()),
-        GroupWork::Purge(range),
-        GroupWork::Change {
+        GroupRequest::Delete(delete.clone()),
+        GroupRequest::Replay(range.clone()),
+        GroupRequest::Purge(range),
+        GroupRequest::Change {
             term: None,
             change: ChangeGroups { change: GroupChange::Delete(delete), incarnations: vec![incarnation] },
         },
     ];
-    let event = CatalogEvent::Deleted(Life { name: "orders".to_owned(), incarnation })
+    let event = CatalogEvent::Deleted(BoundaryLife { name: "orders".to_owned(), incarnation })
         .to_event("e".to_owned(), Bytes::new());
-    let save = Work::Append(Arc::new(catalog_request(incarnation, event, "orders", at(1))));
-    for request in commands.into_iter().chain(of_groups.map(Single::Group)).map(Work::Single).chain([save]) {
+    let save = WriteRequest::Append(Arc::new(catalog_request(incarnation, event, "orders", at(1))));
+    for request in commands
+        .into_iter()
+        .chain(of_groups.map(UnstampedCommand::Group))
+        .map(WriteRequest::Single)
+        .chain([save])
+    {
         assert_eq!(decode_request(encode_request(request.clone())), Ok(request));
     }
 }
@@ -100,24 +122,24 @@ fn what_only_a_leader_proposes_is_neither_sent_nor_accepted() {
     assert!(decode_request(Some(forward_request::Kind::ChangeGroups(change.to_record()))).is_err());
     assert!(decode_request(None).is_err());
     for command in [
-        Single::Bootstrap,
-        Single::Sweep,
-        Single::Resolve(Vec::new()),
-        Single::GiveNodeIds(GiveNodeIds { above: 3, count: 1 }),
-        Single::RaiseFeatureLevel(9),
-        Single::Group(GroupWork::Settle { term: 1, settle }),
-        Single::Group(GroupWork::Advance {
+        UnstampedCommand::Bootstrap,
+        UnstampedCommand::Sweep,
+        UnstampedCommand::Resolve(Vec::new()),
+        UnstampedCommand::GiveNodeIds(GiveNodeIds { above: 3, count: 1 }),
+        UnstampedCommand::RaiseFeatureLevel(9),
+        UnstampedCommand::Group(GroupRequest::Settle { term: 1, settle }),
+        UnstampedCommand::Group(GroupRequest::Advance {
             term: 1,
             advance: AdvanceFloors { time_ms: 0, advances: Vec::new() },
         }),
-        Single::Group(GroupWork::RemoveSettled(RemoveSettled {
+        UnstampedCommand::Group(GroupRequest::RemoveSettled(RemoveSettled {
             time_ms: 0,
             boundary: BOUNDARY,
             incarnation: id(3),
         })),
-        Single::Group(GroupWork::Change { term: Some(1), change }),
+        UnstampedCommand::Group(GroupRequest::Change { term: Some(1), change }),
     ] {
-        assert_eq!(encode_request(Work::Single(command)), None);
+        assert_eq!(encode_request(WriteRequest::Single(command)), None);
     }
 }
 
@@ -134,20 +156,23 @@ fn every_answer_round_trips() {
         is_deleted: false,
     };
     let mut answers = vec![
-        Answer::Append(AppendOutcome::Written(written)),
-        Answer::Append(AppendOutcome::AlreadyApplied(written)),
-        Answer::CreateIndex(CreateIndexOutcome::AlreadyExists(CreatedIndex::from_record(row).unwrap())),
-        Answer::DropIndex(DropIndexOutcome::Dropped),
-        Answer::RenewLeases(vec![true, false]),
-        Answer::ReleaseLease(true),
-        Answer::CommitPositions(vec![
+        WriteAnswer::Append(AppendOutcome::Written(written)),
+        WriteAnswer::Append(AppendOutcome::AlreadyApplied(written)),
+        WriteAnswer::CreateIndex(CreateIndexOutcome::AlreadyExists(CreatedIndex::from_record(row).unwrap())),
+        WriteAnswer::DropIndex(DropIndexOutcome::Dropped),
+        WriteAnswer::RenewLeases(vec![true, false]),
+        WriteAnswer::ReleaseLease(true),
+        WriteAnswer::CommitPositions(vec![
             PositionOutcome::Committed(at(3)),
             PositionOutcome::Rejected(PositionRejection::BoundaryGone),
             PositionOutcome::Rejected(PositionRejection::LeaseLost),
             PositionOutcome::Rejected(PositionRejection::Beyond { frontier: at(4) }),
         ]),
-        Answer::Digest(tidemark_raft::log_id_from_record(&record::LogId { index: 9, ..Default::default() })),
-        Answer::Refused(ApiError::LeaseLost),
+        WriteAnswer::Digest(tidemark_raft::log_id_from_record(&record::LogId {
+            index: 9,
+            ..Default::default()
+        })),
+        WriteAnswer::Refused(ApiError::LeaseLost),
     ];
     answers.extend(
         [
@@ -156,7 +181,7 @@ fn every_answer_round_trips() {
             EraseOutcome::Outdated,
             EraseOutcome::LeaseLost,
         ]
-        .map(Answer::EraseBoundary),
+        .map(WriteAnswer::EraseBoundary),
     );
     answers.extend(
         [
@@ -168,7 +193,7 @@ fn every_answer_round_trips() {
             ChangeScheduledOutcome::Rejected(ScheduleRejection::Happened),
             ChangeScheduledOutcome::Rejected(ScheduleRejection::TooFarAhead),
         ]
-        .map(Answer::ChangeScheduled),
+        .map(WriteAnswer::ChangeScheduled),
     );
     answers.extend(
         [
@@ -178,7 +203,7 @@ fn every_answer_round_trips() {
             AcquireLeaseOutcome::Rejected(LeaseRejection::Duration),
             AcquireLeaseOutcome::Rejected(LeaseRejection::TooMany),
         ]
-        .map(Answer::AcquireLease),
+        .map(WriteAnswer::AcquireLease),
     );
     answers.extend(
         [
@@ -187,7 +212,7 @@ fn every_answer_round_trips() {
             ImportOutcome::Rejected { row: 1, why: ImportRejection::Conflict },
             ImportOutcome::Rejected { row: 2, why: ImportRejection::Malformed },
         ]
-        .map(Answer::Import),
+        .map(WriteAnswer::Import),
     );
     answers.extend(
         [
@@ -197,7 +222,7 @@ fn every_answer_round_trips() {
             GroupAnswer::Parked(ParkedOutcome::Done { count: 2, next: Some(at(6)) }),
             GroupAnswer::Parked(ParkedOutcome::GroupGone),
         ]
-        .map(Answer::Group),
+        .map(WriteAnswer::Group),
     );
     for answer in answers {
         assert_eq!(received(Ok(answer.clone())), Ok(answer));
@@ -215,7 +240,7 @@ fn an_error_still_says_whether_something_may_have_been_written() {
         assert_eq!(received(Err(api_error(error.clone()))), Err(error));
     }
     assert_eq!(received(Err(ApiError::Stopping)), Err(SubmitError::NotLeader), "the next leader gets it");
-    let rejected = Answer::Append(AppendOutcome::Rejected(AppendRejection::IdempotencyKeyReused));
-    assert_eq!(received(Ok(rejected)), Ok(Answer::Refused(ApiError::IdempotencyKeyReused)));
+    let rejected = WriteAnswer::Append(AppendOutcome::Rejected(AppendRejection::IdempotencyKeyReused));
+    assert_eq!(received(Ok(rejected)), Ok(WriteAnswer::Refused(ApiError::IdempotencyKeyReused)));
     assert!(matches!(decode_answer(ForwardResponse::default()), Err(SubmitError::Unknown(_))));
 }

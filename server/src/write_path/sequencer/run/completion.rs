@@ -6,10 +6,10 @@ use tidemark_state_machine::Outcome;
 use tidemark_storage::EventId;
 use tokio::time::Instant;
 
-use super::{Cargo, Landed, REFUSED_PAUSE, Run};
+use super::{CompletedEntry, EntryInFlight, REFUSED_PAUSE, SequencerTask};
 use crate::write_path::{
-    request::{Answer, SubmitError},
-    sequencer::Single,
+    request::{SubmitError, WriteAnswer},
+    sequencer::UnstampedCommand,
 };
 
 /// Whether the command moved the clock.
@@ -20,15 +20,15 @@ fn has_stamp(outcome: &Outcome) -> bool {
     )
 }
 
-impl Run {
-    pub(super) fn arrived(&mut self, landed: Landed) {
-        self.saves_in_flight -= landed.cargo.saves();
-        self.land(landed);
+impl SequencerTask {
+    pub(super) fn complete_in_flight(&mut self, completed: CompletedEntry) {
+        self.saves_in_flight -= completed.in_entry.saves();
+        self.complete(completed);
     }
 
-    pub(super) fn land(&mut self, landed: Landed) {
-        let Landed { term, cargo, result } = landed;
-        self.flooding &= !matches!(cargo, Cargo::Tick);
+    pub(super) fn complete(&mut self, completed: CompletedEntry) {
+        let CompletedEntry { term, in_entry, result } = completed;
+        self.flooding &= !matches!(in_entry, EntryInFlight::Tick);
         // The stamp does not tell: it is with whoever proposes.
         let is_present =
             matches!(*self.leadership.borrow(), Leadership::Ready { term: present } if present == term);
@@ -43,76 +43,78 @@ impl Run {
                 if let Some(stamp) = &mut self.stamp {
                     stamp.next_id = stamp.next_id.max(last_id.checked_add(1).unwrap_or(EventId::MAX));
                 }
-                self.put_back(cargo);
+                self.put_back(in_entry);
             }
-            Ok((log_id, outcome)) => self.answer(cargo, log_id, outcome),
+            Ok((log_id, outcome)) => self.answer(in_entry, log_id, outcome),
             Err(ProposeError::NotProposed { .. }) => {
                 // Others have to run before this task can learn that consensus has ended, so it must not try on and on.
                 if is_present {
                     self.pause_until = Some(Instant::now() + REFUSED_PAUSE);
                 }
-                self.put_back(cargo);
+                self.put_back(in_entry);
             }
-            Err(ProposeError::Unknown) => self.give_up(cargo),
+            Err(ProposeError::Unknown) => self.give_up(in_entry),
         }
     }
 
-    fn put_back(&mut self, cargo: Cargo) {
-        match cargo {
-            Cargo::Appends(submissions) => {
+    fn put_back(&mut self, in_entry: EntryInFlight) {
+        match in_entry {
+            EntryInFlight::Appends(submissions) => {
                 for submission in submissions.into_iter().rev() {
                     self.appends.push_front(submission.work.boundary.0, submission);
                 }
             }
-            Cargo::Command(submission) => self.commands.push_front(0, *submission),
+            EntryInFlight::Command(submission) => self.commands.push_front(0, *submission),
             // If it is still needed, there will be another one.
-            Cargo::Tick => {}
+            EntryInFlight::Tick => {}
         }
         if matches!(*self.leadership.borrow(), Leadership::Following { .. } | Leadership::Unknown) {
             self.turn_away(&SubmitError::NotLeader);
         }
     }
 
-    fn answer(&mut self, cargo: Cargo, log_id: LogId, outcome: Outcome) {
-        match (cargo, outcome) {
-            (Cargo::Appends(submissions), Outcome::AppendBatch(outcomes)) => {
+    fn answer(&mut self, in_entry: EntryInFlight, log_id: LogId, outcome: Outcome) {
+        match (in_entry, outcome) {
+            (EntryInFlight::Appends(submissions), Outcome::AppendBatch(outcomes)) => {
                 assert_eq!(submissions.len(), outcomes.len(), "apply answers every request of a batch");
                 for (submission, outcome) in submissions.into_iter().zip(outcomes) {
                     self.release(&submission.work);
-                    submission.reply.send(Ok(Answer::Append(outcome)));
+                    submission.reply.send(Ok(WriteAnswer::Append(outcome)));
                 }
             }
             // What was due is visible now; whoever waits was woken by apply.
-            (Cargo::Tick, Outcome::Ticked { .. }) => {}
-            (Cargo::Command(submission), outcome) => match Single::answer(log_id, outcome) {
-                Some(answer) => submission.reply.send(Ok(answer)),
-                None => self.give_up_mismatched(Cargo::Command(submission), log_id),
-            },
-            (cargo, _) => self.give_up_mismatched(cargo, log_id),
+            (EntryInFlight::Tick, Outcome::Ticked { .. }) => {}
+            (EntryInFlight::Command(submission), outcome) => {
+                match UnstampedCommand::answer(log_id, outcome) {
+                    Some(answer) => submission.reply.send(Ok(answer)),
+                    None => self.give_up_mismatched(EntryInFlight::Command(submission), log_id),
+                }
+            }
+            (in_entry, _) => self.give_up_mismatched(in_entry, log_id),
         }
     }
 
-    fn give_up_mismatched(&mut self, cargo: Cargo, log_id: LogId) {
+    fn give_up_mismatched(&mut self, in_entry: EntryInFlight, log_id: LogId) {
         tracing::error!(%log_id, "the outcome is not of the command that was proposed");
-        self.give_up(cargo);
+        self.give_up(in_entry);
     }
 
-    fn give_up(&mut self, cargo: Cargo) {
-        self.refuse(cargo, &SubmitError::Unknown(UnknownCause::LeadershipLost));
+    fn give_up(&mut self, in_entry: EntryInFlight) {
+        self.refuse(in_entry, &SubmitError::Unknown(UnknownCause::LeadershipLost));
     }
 
-    pub(super) fn refuse(&mut self, cargo: Cargo, error: &SubmitError) {
-        match cargo {
-            Cargo::Appends(submissions) => {
+    pub(super) fn refuse(&mut self, in_entry: EntryInFlight, error: &SubmitError) {
+        match in_entry {
+            EntryInFlight::Appends(submissions) => {
                 for submission in submissions {
                     self.release(&submission.work);
                     submission.reply.send(Err(error.clone()));
                 }
             }
-            Cargo::Command(submission) => {
+            EntryInFlight::Command(submission) => {
                 submission.reply.send(Err(error.clone()));
             }
-            Cargo::Tick => {}
+            EntryInFlight::Tick => {}
         }
     }
 }

@@ -13,10 +13,10 @@ use tidemark_state_machine::{
 };
 use tokio::time::Instant;
 
-use super::{Cargo, Landed, ProposeError, Run, Stamp};
+use super::{CompletedEntry, EntryInFlight, ProposeError, SequencerTask, Stamp};
 use crate::write_path::{
     request::SubmitError,
-    sequencer::{QueuedSave, Single, feature_levels},
+    sequencer::{QueuedSave, UnstampedCommand, feature_levels},
 };
 
 /// A save whose context was checked so many events ago is checked again before it is proposed: apply looks at
@@ -47,7 +47,7 @@ impl Entry {
     }
 }
 
-impl Run {
+impl SequencerTask {
     pub(super) async fn propose_what_fits(&mut self) {
         if self.flooding || self.pause_until.is_some_and(|until| until > Instant::now()) {
             return;
@@ -69,8 +69,8 @@ impl Run {
         {
             let Some(mut stamp) = self.stamp.take() else { return };
             let proposed = match self.next_entry(&mut stamp) {
-                Some((entry, cargo)) => {
-                    self.propose(&stamp, entry, cargo).await;
+                Some((entry, in_entry)) => {
+                    self.propose(&stamp, entry, in_entry).await;
                     true
                 }
                 None => false,
@@ -101,15 +101,15 @@ impl Run {
         (is_worth_it && until > Instant::now()).then_some(until)
     }
 
-    fn next_entry(&mut self, stamp: &mut Stamp) -> Option<(Entry, Cargo)> {
+    fn next_entry(&mut self, stamp: &mut Stamp) -> Option<(Entry, EntryInFlight)> {
         while let Some(submission) = self.commands.pop() {
-            if let Single::Group(work) = &submission.work
+            if let UnstampedCommand::Group(work) = &submission.work
                 && work.term().is_some_and(|term| term != stamp.term)
             {
                 submission.reply.send(Err(SubmitError::NotLeader));
                 continue;
             }
-            if let Single::Resolve(resolutions) = &submission.work
+            if let UnstampedCommand::Resolve(resolutions) = &submission.work
                 && resolutions.iter().any(|resolution| match &resolution.verdict {
                     FireOrDrop::Fire(checked) => has_long_tail(checked, &self.progress.borrow()),
                     FireOrDrop::Drop { .. } => false,
@@ -119,7 +119,7 @@ impl Run {
                 continue;
             }
             let entry = Entry::of(&submission.work.command(stamp), self.raft.group_id());
-            return Some((entry, Cargo::Command(Box::new(submission))));
+            return Some((entry, EntryInFlight::Command(Box::new(submission))));
         }
         let waits = self.options.batch_delay;
         let full = self.appends.len() >= self.options.entry_requests;
@@ -144,7 +144,7 @@ impl Run {
                 self.raft.group_id(),
             ),
         };
-        Some((entry, Cargo::Appends(submissions)))
+        Some((entry, EntryInFlight::Appends(submissions)))
     }
 
     fn next_batch(&mut self) -> Option<(Vec<Arc<AppendRequest>>, Vec<QueuedSave>)> {
@@ -186,11 +186,11 @@ impl Run {
         SubmitError::MemberOutdated { node_id, level, needed }
     }
 
-    pub(super) async fn propose(&mut self, stamp: &Stamp, entry: Entry, cargo: Cargo) {
+    pub(super) async fn propose(&mut self, stamp: &Stamp, entry: Entry, in_entry: EntryInFlight) {
         let Entry { feature_level, encoded } = entry;
         if feature_level > self.progress.borrow().feature_level {
             let error = self.member_outdated(feature_level);
-            self.refuse(cargo, &error);
+            self.refuse(in_entry, &error);
             return;
         }
         self.stats.entries.fetch_add(1, Ordering::Relaxed);
@@ -198,14 +198,14 @@ impl Run {
         let (maximum, actual) = (self.options.max_entry_bytes, encoded.len() as u64);
         if actual > maximum {
             // The log would refuse it, and a log that fails stops the node.
-            self.refuse(cargo, &SubmitError::TooLarge { limit: "max_entry_bytes", maximum, actual });
+            self.refuse(in_entry, &SubmitError::TooLarge { limit: "max_entry_bytes", maximum, actual });
             return;
         }
         match self.raft.propose(encoded, term).await {
             Ok(proposal) => {
                 let (limit, stats) = (self.options.flush_timeout, Arc::clone(&self.stats));
                 let (proposed_at, alone) = (Instant::now(), self.quorum.missing());
-                self.saves_in_flight += cargo.saves();
+                self.saves_in_flight += in_entry.saves();
                 self.in_flight.push(Box::pin(async move {
                     let result = tokio::select! {
                         biased;
@@ -217,10 +217,10 @@ impl Run {
                     if result.is_ok() {
                         stats.entry_seconds.observe(proposed_at.elapsed().as_secs_f64());
                     }
-                    Landed { term, cargo, result }
+                    CompletedEntry { term, in_entry, result }
                 }));
             }
-            Err(error) => self.land(Landed { term, cargo, result: Err(error) }),
+            Err(error) => self.complete(CompletedEntry { term, in_entry, result: Err(error) }),
         }
     }
 }

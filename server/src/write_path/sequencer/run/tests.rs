@@ -44,7 +44,8 @@ async fn what_consensus_does_not_take_is_not_tried_without_a_pause() {
     };
     // It does not hear that this changes.
     let (_unheard, leadership) = watch::channel(leading);
-    let mut run = Run { leadership, ..Run::new(raft.clone(), environment, shared, inbox) };
+    let mut run =
+        SequencerTask { leadership, ..SequencerTask::new(raft.clone(), environment, shared, inbox) };
     run.follow_leadership();
     run.begin();
     assert!(run.stamp.is_some(), "it leads");
@@ -52,7 +53,7 @@ async fn what_consensus_does_not_take_is_not_tried_without_a_pause() {
     let (reply, _answer) = oneshot::channel();
     let permit = Arc::new(Semaphore::new(1)).acquire_owned().await.expect("it is open");
     let (queued_at, deadline) = (Instant::now(), Instant::now() + HOUR);
-    let (work, reply) = (Work::Single(Single::Sweep), Reply::Caller(reply));
+    let (work, reply) = (WriteRequest::Single(UnstampedCommand::Sweep), Reply::Caller(reply));
     run.enqueue(Submission { work, bytes: 0, deadline, queued_at, reply, _permit: permit });
     raft.shutdown().await;
     run.propose_what_fits().await;

@@ -14,14 +14,14 @@ use tidemark_storage::EventId;
 
 use super::run::Stamp;
 use crate::write_path::{
-    group_request::{GroupAnswer, GroupWork},
-    request::Answer,
+    group_request::{GroupAnswer, GroupRequest},
+    request::WriteAnswer,
 };
 
 /// Work that takes an entry of its own: everything but saves. Commands get their time, and the ids that they need, when they
 /// enter the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Single {
+pub enum UnstampedCommand {
     /// The beginning of the catalog. Only a leader asks itself for it.
     Bootstrap,
     /// The removal of the next rows that time has made useless. Only a leader asks itself for it.
@@ -47,7 +47,7 @@ pub enum Single {
     /// How far readers have come.
     CommitPositions(CommitPositions),
     /// A change of consumer groups.
-    Group(GroupWork),
+    Group(GroupRequest),
     /// Ids for nodes that join. Only a leader asks itself for them.
     GiveNodeIds(GiveNodeIds),
     /// The agreement of all members on a feature level. Only a leader asks itself for it.
@@ -56,7 +56,7 @@ pub enum Single {
     ImportRows(ImportRows),
 }
 
-impl Single {
+impl UnstampedCommand {
     /// The command, with the time and the ids that it takes from `stamp`.
     pub(super) fn command(&self, stamp: &mut Stamp) -> Command {
         match self {
@@ -139,24 +139,24 @@ impl Single {
     }
 
     /// What `outcome` of the entry `log_id` answers; nothing if it is of no such command.
-    pub(super) fn answer(log_id: LogId, outcome: Outcome) -> Option<Answer> {
+    pub(super) fn answer(log_id: LogId, outcome: Outcome) -> Option<WriteAnswer> {
         Some(match outcome {
-            Outcome::Bootstrapped => Answer::Bootstrapped,
-            Outcome::Swept { more } => Answer::Swept { more },
-            Outcome::ResolveConditional(outcomes) => Answer::Resolved(outcomes),
-            Outcome::ChangeScheduled(outcome) => Answer::ChangeScheduled(outcome),
-            Outcome::EraseBoundary(outcome) => Answer::EraseBoundary(outcome),
-            Outcome::CreateIndex(outcome) => Answer::CreateIndex(outcome),
-            Outcome::DropIndex(outcome) => Answer::DropIndex(outcome),
-            Outcome::AcquireLease(outcome) => Answer::AcquireLease(outcome),
-            Outcome::RenewLeases(renewed) => Answer::RenewLeases(renewed),
-            Outcome::ReleaseLease(released) => Answer::ReleaseLease(released),
-            Outcome::CommitPositions(outcomes) => Answer::CommitPositions(outcomes),
-            Outcome::Digest { .. } => Answer::Digest(log_id),
-            Outcome::GaveNodeIds { last_id } => Answer::GaveNodeIds { last_id },
-            Outcome::RaisedFeatureLevel { level } => Answer::RaisedFeatureLevel(level),
-            Outcome::Import(outcome) => Answer::Import(outcome),
-            outcome => Answer::Group(GroupAnswer::from_outcome(outcome)?),
+            Outcome::Bootstrapped => WriteAnswer::Bootstrapped,
+            Outcome::Swept { more } => WriteAnswer::Swept { more },
+            Outcome::ResolveConditional(outcomes) => WriteAnswer::Resolved(outcomes),
+            Outcome::ChangeScheduled(outcome) => WriteAnswer::ChangeScheduled(outcome),
+            Outcome::EraseBoundary(outcome) => WriteAnswer::EraseBoundary(outcome),
+            Outcome::CreateIndex(outcome) => WriteAnswer::CreateIndex(outcome),
+            Outcome::DropIndex(outcome) => WriteAnswer::DropIndex(outcome),
+            Outcome::AcquireLease(outcome) => WriteAnswer::AcquireLease(outcome),
+            Outcome::RenewLeases(renewed) => WriteAnswer::RenewLeases(renewed),
+            Outcome::ReleaseLease(released) => WriteAnswer::ReleaseLease(released),
+            Outcome::CommitPositions(outcomes) => WriteAnswer::CommitPositions(outcomes),
+            Outcome::Digest { .. } => WriteAnswer::Digest(log_id),
+            Outcome::GaveNodeIds { last_id } => WriteAnswer::GaveNodeIds { last_id },
+            Outcome::RaisedFeatureLevel { level } => WriteAnswer::RaisedFeatureLevel(level),
+            Outcome::Import(outcome) => WriteAnswer::Import(outcome),
+            outcome => WriteAnswer::Group(GroupAnswer::from_outcome(outcome)?),
         })
     }
 }
