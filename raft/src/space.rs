@@ -55,7 +55,7 @@ struct Budget {
 pub enum Refusal {
     /// The cluster cannot spare this disk, and it has less free than it must keep.
     Full(DiskSpace),
-    /// The deadline passed while earlier saves were being measured, or a log was being cut.
+    /// The deadline passed while earlier saves were being measured.
     Expired,
 }
 
@@ -107,7 +107,8 @@ impl Space {
     pub async fn admit(&self, bytes: u64, deadline: Instant) -> Result<Admission<'_>, Refusal> {
         while !self.take(bytes)? {
             if Instant::now() + MEASURE_EVERY >= deadline {
-                return Err(Refusal::Expired);
+                let low = self.budget.lock().disk.filter(|disk| is_low(*disk));
+                return Err(low.map_or(Refusal::Expired, Refusal::Full));
             }
             tokio::time::sleep(MEASURE_EVERY).await;
         }
@@ -117,7 +118,7 @@ impl Space {
     fn take(&self, bytes: u64) -> Result<bool, Refusal> {
         let mut budget = self.budget.lock();
         match budget.disk {
-            Some(disk) if disk.reclaimable_bytes > 0 => Ok(false),
+            Some(disk) if may_get_room(disk) => Ok(false),
             Some(disk) if is_low(disk) => Err(Refusal::Full(disk)),
             Some(disk) if budget.admitted_bytes - budget.measured_bytes > room_for_saves(disk) => Ok(false),
             Some(_) | None => {
@@ -130,6 +131,12 @@ impl Space {
 
 fn is_low(disk: DiskSpace) -> bool {
     disk.free_bytes < disk.min_free_bytes
+}
+
+/// Whether the cut of the log that is under way can bring the disk above its minimum. The member estimates the bytes from the
+/// average segment, which is at least half of a full one.
+fn may_get_room(disk: DiskSpace) -> bool {
+    is_low(disk) && disk.min_free_bytes - disk.free_bytes <= disk.reclaimable_bytes.saturating_mul(2)
 }
 
 /// Bytes of saves that may be unmeasured. They may take an eighth of the minimum: otherwise saves would become ever slower near
@@ -185,6 +192,19 @@ mod tests {
         assert!(has_room(&[free(799), free(3_000), free(3_000)], 3));
         let uncut = free(799).map(|disk| DiskSpace { reclaimable_bytes: 2_200, ..disk });
         assert!(!has_room(&[uncut, free(3_000), free(3_000)], 3));
+    }
+
+    /// Leases and deletions kept the logs on full disks growing, so a cut was always under way. Saves timed out, and their
+    /// clients never heard that the disks were full.
+    #[tokio::test(start_paused = true)]
+    async fn saves_wait_only_for_a_cut_that_can_make_room_and_hear_the_cause() {
+        for (reclaimable_bytes, waits) in [(10, false), (700, true)] {
+            let (space, began) = (Space::default(), Instant::now());
+            let disk = free(100).map(|disk| DiskSpace { reclaimable_bytes, ..disk });
+            space.budget.lock().disk = disk;
+            assert_eq!(space.admit(1, began + Duration::from_secs(1)).await.err(), disk.map(Refusal::Full));
+            assert_eq!(!began.elapsed().is_zero(), waits);
+        }
     }
 
     #[tokio::test(start_paused = true)]
