@@ -287,6 +287,8 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
+/// A client that cancelled more than twenty calls together, because a node was slow for a moment, once lost its
+/// connection and with it the answers to all other calls.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_that_are_given_up_together_do_not_end_the_others_of_their_connection() {
     const HEADERS: u8 = 1;

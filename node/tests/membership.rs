@@ -228,8 +228,8 @@ async fn a_leader_that_is_removed_hands_leadership_over_first() {
     assert_eq!(stored(&cluster.client(3).await).await, expected(3));
 }
 
-/// A removed node hears nothing any more, so what it kept for itself would rest until it is stopped, and for the time of a
-/// lease after that.
+/// The duties of a removed node once stalled until its leases expired, or for as long as it kept running: a removed
+/// node gets no more entries. A node that loses its vote now releases its leases before it is removed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_is_removed_leaves_its_duties_to_others() {
     let mut cluster = Cluster::start(3, |_| {}).await;

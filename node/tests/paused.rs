@@ -61,6 +61,8 @@ fn newest() -> v1::GetEventsRequest {
     }
 }
 
+/// A leader that was paused while another one was elected once answered a few reads, and refused saves with a context,
+/// from its old state. It took answers from before the pause as proof that it still led.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_stood_still_does_not_answer_by_its_old_state() {
     let directory = TempDir::new().expect("a temporary directory");

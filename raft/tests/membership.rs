@@ -280,7 +280,8 @@ async fn leadership_moves_to_who_can_take_it_and_a_member_leaves_for_good() {
     group.raft(leader).change_members(&itself, deadline).await.expect("a repeated removal does no harm");
 }
 
-/// A new leader applies its log before it takes writes, so a member with a slow database would delay all clients.
+/// Leadership once went to a node that had the whole log but had applied little of it, such as one that had just
+/// joined. A new leader applies its log before it takes writes, so all saves waited.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_does_not_go_to_a_member_that_has_much_to_apply() {
     let group = Group::start().await;

@@ -1,5 +1,5 @@
-//! Makes certificates for the members of a cluster, for tests and first use. Whoever has an authority of their own needs none
-//! of this.
+//! Makes certificates for the members of a cluster, for tests and first use. Operators with their own authority need
+//! none of this.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,4 +1,4 @@
-//! The composition root: the only place where concrete types meet.
+//! Starts the parts of a node, connects them, and stops them in order. Only this file chooses their concrete types.
 
 mod addresses;
 mod certificate_files;
@@ -454,7 +454,7 @@ impl Node {
         if let Some(clients) = clients
             && tokio::time::timeout(LAST_ANSWERS_TIMEOUT, clients).await.is_err()
         {
-            tracing::warn!("some clients keep their connections; they are cut");
+            tracing::warn!("closing the connections that clients still hold");
         }
         let raft = self.raft.clone();
         let consensus = self.consensus.lock().take();

@@ -1,4 +1,4 @@
-//! What is shown of the relays that this node has.
+//! Records the state and progress of this node's relays, for listings and metrics.
 
 use std::{
     collections::BTreeMap,

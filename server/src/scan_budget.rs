@@ -1,4 +1,4 @@
-//! What one search may look at: keys, and time by the monotonic clock.
+//! Limits one search by the keys that it scans and by monotonic time.
 
 use std::{sync::Arc, time::Duration};
 

@@ -221,6 +221,7 @@ mod tests {
         (View { view: Arc::new(Broken(error)), reporter }, receiver)
     }
 
+    /// A node whose database failed during a read once went on serving.
     #[test]
     fn damage_is_reported_by_every_way_to_read() {
         let ways: [fn(&View); 4] = [

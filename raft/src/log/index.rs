@@ -213,6 +213,8 @@ mod tests {
         assert_eq!((sequence_of(&index, 1), sequence_of(&index, 2)), (Some(1), Some(2)));
     }
 
+    /// The log once kept less than `raft.keep_log_bytes`, because the empty rest of its newest file counted. A member
+    /// that lagged by a moment then needed a snapshot.
     #[test]
     fn what_is_kept_is_entries_and_not_files() {
         let index = index_of(&[3, 3, 1, 0]);

@@ -427,6 +427,8 @@ impl Outstanding {
 mod tests {
     use super::*;
 
+    /// A leader that cut its log while a node was catching up once kept asking for the purged entries, and sent that
+    /// node nothing else for as long as it led.
     #[test]
     fn a_stream_stands_still_when_it_asks_twice_for_what_was_purged() {
         let mut standstill = Standstill::default();

@@ -77,6 +77,8 @@ mod tests {
         tidemark_proto::with_causes(refused.message(), &refused)
     }
 
+    /// A call to a member that had just come back once failed with the error of an earlier attempt to connect, whose
+    /// own call had given up.
     #[tokio::test(start_paused = true)]
     async fn a_call_does_not_get_what_came_of_an_attempt_for_an_earlier_one() {
         let refused = call_twice(Duration::from_millis(50), Duration::from_secs(1)).await;

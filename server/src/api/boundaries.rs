@@ -1,4 +1,4 @@
-//! Boundaries: create, show, list, delete, and what a request needs to know of one.
+//! Creates, shows, lists and deletes boundaries, and decides which change each state allows.
 
 use std::time::Duration;
 

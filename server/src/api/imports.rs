@@ -1,4 +1,5 @@
-//! Boundaries of another cluster: begun, filled with their rows, and finished when the clock is where it was there.
+//! Imports a boundary from another cluster. It takes requests only after this cluster's clock has reached that of the
+//! source.
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
@@ -86,9 +87,9 @@ impl Api {
             WriteAnswer::Import(ImportOutcome::Outdated) => Err(not_importing(&request.boundary)),
             WriteAnswer::Import(ImportOutcome::Rejected { row, why }) => {
                 let why = match why {
-                    ImportRejection::Malformed => "is none that this boundary can have",
+                    ImportRejection::Malformed => "is not valid for this boundary",
                     ImportRejection::Conflict => {
-                        "is not the one that is there already: delete the boundary first"
+                        "differs from the existing one: delete the boundary first"
                     }
                 };
                 Err(ApiError::invalid(format!("rows[{row}]"), why))
@@ -139,5 +140,5 @@ impl Api {
 }
 
 fn not_importing(boundary: &str) -> ApiError {
-    ApiError::NotFound { what: format!("an import of boundary {boundary:?} in this life") }
+    ApiError::NotFound { what: format!("an import of boundary {boundary:?} in this incarnation") }
 }

@@ -1,4 +1,4 @@
-//! How nodes join: the one service for callers that are no members yet.
+//! Decides whether a node may join. This is the only peer service for callers that are not yet members.
 
 use std::sync::Weak;
 

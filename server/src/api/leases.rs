@@ -1,4 +1,4 @@
-//! Leases, as they are listed.
+//! Lists the leases that have not expired.
 
 use std::collections::BTreeMap;
 

@@ -173,7 +173,7 @@ impl Api {
         }
         let store_id: Option<StoreId> = match add.store_id.as_ref() {
             [] => None,
-            given => Some(given.try_into().map_err(|_| ApiError::invalid("store_id", "has 16 bytes"))?),
+            given => Some(given.try_into().map_err(|_| ApiError::invalid("store_id", "must have 16 bytes"))?),
         };
         self.check_reachable(deadline).await?;
         let _turn = tokio::time::timeout_at(deadline, self.joining.lock())

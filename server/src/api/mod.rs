@@ -1,4 +1,4 @@
-//! What the node offers, callable without a socket. The gRPC services are thin over this.
+//! The API of a node, callable without a socket. The gRPC services are a thin layer over it.
 
 mod backup;
 mod boundaries;

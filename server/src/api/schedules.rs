@@ -1,4 +1,4 @@
-//! Events that have not happened: list, cancel, move, and ask what became of those that depend on facts.
+//! Lists, cancels and moves scheduled events, and reads the outcomes of conditional ones.
 
 use prost::Message;
 use tidemark_proto::{ApiError, v1};

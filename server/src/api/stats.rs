@@ -1,4 +1,4 @@
-//! What clients ask of this node and how long it takes, counted for metrics.
+//! Counts and times the requests of clients, for metrics.
 
 use std::time::Duration;
 

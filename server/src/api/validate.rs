@@ -1,4 +1,4 @@
-//! Turns requests into what the node works with, or says what is wrong with them: which field and why.
+//! Validates requests. An error names the field and the reason.
 //!
 //! Everything that depends on the request alone is checked here, once, before a request takes an id or a place in a
 //! queue. What depends on the state (boundaries, idempotency, observations) is decided where that state is.

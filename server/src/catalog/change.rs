@@ -1,4 +1,4 @@
-//! A change of the catalog as a save: based on the latest event about the boundary, like anyone's decision.
+//! Writes a change of the catalog as a save whose context is the latest event about the boundary.
 
 use std::sync::Arc;
 

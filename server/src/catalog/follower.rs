@@ -1,4 +1,4 @@
-//! Follows the catalog and remembers what requests need.
+//! Follows the catalog and caches each boundary's state for requests.
 //!
 //! **Invariant**: what is remembered was read from one view of the state, together with the place in the catalog up to
 //! which it reaches. A wake-up carries nothing, so one that is lost, or a snapshot that replaces the state, costs a read and

@@ -1,4 +1,4 @@
-//! The catalog on this node: what it knows of boundaries, and who changes them.
+//! Caches the catalog of boundaries on this node, changes it, and provisions boundaries.
 //!
 //! The truth is in the state: events in `tidemark_admin`, and the rows that apply derives from them. A node follows those
 //! events and keeps what requests need in memory; it installs a boundary before it lets requests through.

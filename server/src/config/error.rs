@@ -65,13 +65,13 @@ pub enum ConfigError {
     )]
     PeersNotLoopback(Address),
     /// A part of what nodes show each other is missing.
-    #[error("peer_tls.ca, peer_tls.certificate and peer_tls.key are set together or not at all")]
+    #[error("peer_tls.ca, peer_tls.certificate and peer_tls.key must be set together or not at all")]
     PeerIdentity,
     /// The prefix cannot begin a subject.
     #[error("nats.prefix is {0:?}, but must be tokens of a subject: printable ASCII without blanks, * and >")]
     NatsPrefix(String),
     /// A certificate without its key, or the other way round.
-    #[error("nats.tls_certificate and nats.tls_key are set together or not at all")]
+    #[error("nats.tls_certificate and nats.tls_key must be set together or not at all")]
     NatsIdentity,
     /// This binary does not contain the engine.
     #[error("engine {0} is not compiled into this binary: choose another, or build with the feature {0}")]
@@ -139,7 +139,7 @@ pub enum ConfigError {
         why: &'static str,
     },
     /// The log filter cannot be parsed.
-    #[error("log.level {filter:?} is no level or filter")]
+    #[error("log.level {filter:?} is not a level or filter")]
     LogFilter {
         /// As it was written.
         filter: String,

@@ -54,11 +54,11 @@ pub struct Limits {
     pub max_criteria: usize,
     /// Tags over all queries of one request.
     pub max_tags: usize,
-    /// Keys that one page of a read may pass before it ends early.
+    /// Keys that one page of a read may scan before it ends early.
     pub read_scan_keys: u64,
     /// Milliseconds that one page of a read may take before it ends early.
     pub read_scan_ms: u64,
-    /// Keys that one consistency check may pass.
+    /// Keys that one consistency check may scan.
     pub check_scan_keys: u64,
     /// Milliseconds that one consistency check may take.
     pub check_scan_ms: u64,

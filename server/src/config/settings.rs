@@ -138,42 +138,44 @@ settings! {
         engine: Engine as Name = Engine::default(), shown "`rocksdb` where compiled in, else `sqlite`";
         /// The address for clients. Port 0 takes any free one.
         listen: Address as HostPort = Address::new("127.0.0.1", 7400);
-        /// The address that clients and other nodes are told, where it differs from `listen` (for example behind a
+        /// The address that clients and other nodes are told, where it differs from `listen` (for example with a
         /// container's port mapping).
         advertise: Option<Address> as Optional<HostPort> = None, shown "the address that `listen` got";
         /// The address for the other nodes of the cluster.
         peer_listen: Option<Address> as Optional<HostPort> = None,
             shown "this node's address in `cluster.initial_members`; none for a single node";
-        /// Allows addresses that are reachable from outside this machine although connections are neither encrypted
-        /// nor authenticated. Without it the node refuses to start on such an address. The one for other nodes does not need it
-        /// with `peer_tls`.
+        /// Allows addresses that are reachable from outside this machine although connections are neither encrypted nor
+        /// authenticated. Without it the node refuses to start on such an address. With `peer_tls`, the peer address
+        /// does not need this key.
         insecure: bool as Flag = false;
     }
 
-    /// Who the members are at the first start. Later starts read it from the data directory.
+    /// The members at the first start. Later starts read them from the data directory.
     cluster: ClusterConfig {
-        /// Tells this cluster from others that ever have the same members. The same on all members.
+        /// Distinguishes this cluster from others with the same members. Must be the same on all members.
         id_token: String as Text = "tidemark".to_owned();
         /// This node's id, from 1. Required with `initial_members`; a single node is node 1.
         node_id: Option<u64> as Optional<Count> = None, shown "1 for a single node";
         /// All members of the first start and their peer addresses; the same on all of them. Empty: a single node.
         initial_members: BTreeMap<u64, Address> as Members = BTreeMap::new(), shown "empty: a single node";
-        /// The address, for clients or for other nodes, of any member of a cluster that this node is to join. The cluster
-        /// gives it an id; it needs `peer_listen`, and no `node_id` and `initial_members`. Without meaning once it has joined.
-        /// With `peer_tls` it must be the address for other nodes.
+        /// The address, for clients or for other nodes, of any member of a cluster that this node is to join. The
+        /// cluster gives it an id; it needs `peer_listen`, and no `node_id` and `initial_members`. Not needed after the
+        /// node has joined. With `peer_tls` it must be the address for other nodes.
         join: Option<Address> as Optional<HostPort> = None, shown "none: the node begins or knows its cluster";
         /// A node that joins stays without a vote, until `tidemark cluster promote`. Otherwise it votes as soon as it has
         /// caught up.
         learner: bool as Flag = false;
-        /// The newest feature level that this node lets the cluster use. Held at the old one during an upgrade, it keeps the
-        /// way back to the old release open.
+        /// The newest feature level that this node lets the cluster use. Keep it at the old level during an upgrade to
+        /// be able to return to the old release.
         feature_level: Option<u64> as Optional<Count> = None, shown "all that the release supports";
     }
 
-    /// Certificates that the nodes show each other, in PEM; `tidemark cert` makes some. All three keys or none, and the same on
-    /// all nodes: with certificates a node talks only to nodes that have one. Files that change are taken over while the node runs.
+    /// Certificates that the nodes show each other, in PEM; `tidemark cert` creates them. Set all three keys or none,
+    /// alike on all nodes: with certificates a node talks only to nodes that have one. A running node reloads files
+    /// that change.
     peer_tls: PeerTlsConfig {
-        /// The authority that signed the certificates of all nodes. Whoever has a certificate of it is trusted as a node.
+        /// The authority that signed the certificates of all nodes. Every holder of a certificate from it is trusted as
+        /// a node.
         ca: Option<PathBuf> as Optional<Path> = None, shown "none: connections between nodes are neither encrypted nor authenticated";
         /// This node's certificate, for the host in its peer address.
         certificate: Option<PathBuf> as Optional<Path> = None, shown "none";
@@ -183,27 +185,26 @@ settings! {
 
     /// Replication: timing, the log, snapshots.
     raft: RaftConfig {
-        /// How often the leader says that it is there.
+        /// How often the leader sends a heartbeat.
         heartbeat_ms: u64 as Millis = 200;
-        /// Shortest time without a leader before a follower stands for election. Above two heartbeats.
+        /// Shortest time without a leader before a follower stands for election. Must exceed two heartbeats.
         election_min_ms: u64 as Millis = 1_000;
         /// Longest such time; each round draws one between the two, so that candidates do not collide.
         election_max_ms: u64 as Millis = 2_000;
-        /// A node whose clock is further from those of the others has a wrong one. If it leads, its entries get the right time
-        /// all the same.
+        /// The largest tolerated distance between a node's clock and those of the others. A clock beyond it counts as
+        /// wrong; if its node leads, entries still get the right time.
         max_clock_offset_ms: u64 as Millis = 500;
-        /// For a single node, which has no others to compare its clock with: it removes what has expired also if it finds at
-        /// its start that more than an hour has passed since the last entry. Otherwise that is hidden, and removed after a
-        /// later start.
+        /// Lets a single node, which cannot compare clocks, remove expired events even if it starts more than an hour
+        /// after its last entry. Otherwise it hides them, and removes them after a later start.
         trust_clock: bool as Flag = false;
         /// Size of one log segment, preallocated. At least four times `limits.max_entry_bytes`.
         segment_bytes: u64 as Size = 64 << 20;
-        /// Entries kept in memory for followers that are a little behind.
+        /// Memory for recent entries, for followers that lag slightly.
         log_cache_bytes: u64 as Size = 64 << 20;
         /// The log is cut once this much of it is older than the durable state.
         snapshot_log_bytes: u64 as Size = 256 << 20;
-        /// Log kept behind a cut, so that a node that was away for a short while catches up from the log instead of a
-        /// snapshot.
+        /// How much log a cut leaves, so that a node that was away for a short while catches up from the log instead of
+        /// a snapshot.
         keep_log_bytes: u64 as Size = 128 << 20;
         /// Pace of a snapshot that is sent to another node, and of a backup.
         snapshot_bytes_per_second: u64 as Size = 32 << 20;
@@ -219,31 +220,32 @@ settings! {
         flush_interval_ms: u64 as Millis = 10_000;
     }
 
-    /// Bounds on requests, answers and queues. What is above a bound is refused and names the key.
+    /// Limits of requests, answers and queues. The node refuses a request above a limit, and the error names the key.
     limits: LimitsConfig {
-        /// Data, metadata and attributes of one event.
+        /// Size of one event: data, metadata and attributes.
         max_event_bytes: u64 as Size = 1 << 20;
-        /// One save.
+        /// Size of one save.
         max_save_bytes: u64 as Size = 8 << 20;
         /// Events of one save.
         max_events_per_save: usize as Count = 4_096;
-        /// One entry of the log.
+        /// Size of one entry of the log.
         max_entry_bytes: u64 as Size = 16 << 20;
         /// Saves waiting for the sequencer.
         queue_requests: usize as Count = 4_096;
         /// Bytes of the saves waiting for the sequencer.
         queue_bytes: u64 as Size = 64 << 20;
-        /// Entries sent to another node in one message; at least one entry goes.
+        /// Size of the entries in one message to another node. A message holds at least one entry.
         peer_append_bytes: u64 as Size = 2 << 20;
-        /// One page of events; at least one event goes. Clients in other languages stop at 4 MiB.
+        /// Size of one page of events. A page holds at least one event. Clients in other languages accept 4 MiB by
+        /// default.
         max_page_bytes: u64 as Size = 3 << 20;
         /// Events that one read may ask for.
         max_count: u32 as Count = 10_000;
-        /// Nesting of JSON.
+        /// Nesting depth of JSON.
         max_json_depth: usize as Count = 128;
-        /// An attribute's key, an event type, an event id, an idempotency key.
+        /// Bytes of an attribute's key, an event type, an event id or an idempotency key.
         max_key_bytes: usize as Count = 128;
-        /// The value of a tag.
+        /// Size of a tag's value.
         max_tag_value_bytes: u64 as Size = 64 << 10;
         /// Observations of one save.
         max_observations: usize as Count = 1_024;
@@ -251,11 +253,11 @@ settings! {
         max_criteria: usize as Count = 4_096;
         /// Tags over all queries of one request.
         max_tags: usize as Count = 16_384;
-        /// Keys that one page of a read may pass before it ends early.
+        /// Keys that one page of a read may scan before it ends early.
         read_scan_keys: u64 as Count = 100_000;
         /// Time that one page of a read may take before it ends early.
         read_scan_ms: u64 as Millis = 250;
-        /// Keys that a consistency check may pass.
+        /// Keys that a consistency check may scan.
         check_scan_keys: u64 as Count = 4_000_000;
         /// Time that a consistency check may take.
         check_scan_ms: u64 as Millis = 10_000;
@@ -263,7 +265,7 @@ settings! {
         /// settling and deleting go on. A node keeps at least 1.25 times `raft.segment_bytes`, which its log needs.
         min_free_bytes: Option<u64> as Optional<Size> = None,
             shown "what the log needs, and 5 % of the disk up to 1 GiB";
-        /// Connections of clients to this node. It takes fewer if its limit of open files leaves fewer.
+        /// Client connections to this node. The limit of open files can lower this number.
         connections: Option<usize> as Optional<Count> = None,
             shown "what the limit of open files leaves: 704 of 1,024";
     }
@@ -276,12 +278,14 @@ settings! {
         entry_events: usize as Count = 1_024;
         /// Bytes of one entry, unless one request is larger.
         entry_bytes: u64 as Size = 4 << 20;
-        /// How long to wait for more saves before an entry is closed. 0: never; the sync in flight is the window.
+        /// How long to wait for more saves before an entry is closed. 0: no wait; saves gather while the previous entry
+        /// is synced.
         batch_delay_ms: u64 as CountOrZero = 0;
-        /// Entries proposed and not yet applied.
+        /// Entries proposed and not yet applied. Fewer entries mean larger batches and fewer syncs: in benchmarks four
+        /// were as fast as eight, and varied less.
         entries_in_flight: usize as Count = 4;
-        /// Threads that check the facts behind conditional saves, and as many again for checks that take long. 0: half
-        /// as many as there are cores that this process may use.
+        /// Threads that check the contexts of saves against the history. Long checks get the same number again. 0: half
+        /// of the cores that this process may use.
         history_check_threads: usize as CountOrZero = 0, shown "0: half of the cores";
         /// How long an entry may take before the outcome of its saves is reported as unknown.
         flush_timeout_ms: u64 as Millis = 30_000;
@@ -303,7 +307,7 @@ settings! {
         /// `event`: every event, once and in order, into the JetStream stream `TIDEMARK_<boundary>`, on the subject
         /// `<prefix>.<boundary>.events.<event type>`.
         mode: RelayMode as Name = RelayMode::Hint;
-        /// The beginning of all subjects.
+        /// The prefix of all subjects.
         prefix: String as Text = "tidemark".to_owned();
         /// A file with the user's JWT and key.
         credentials: Option<PathBuf> as Optional<Path> = None, shown "none";
@@ -332,8 +336,9 @@ settings! {
     server: ServerConfig {
         /// Threads that serve clients. 0: one per core that this process may use.
         runtime_threads: usize as CountOrZero = 0, shown "0: one per core";
-        /// Threads that replicate and keep time, apart from those that serve clients. 0: half as many as there are cores that
-        /// this process may use.
+        /// Threads that replicate and keep time, separate from those that serve clients. 0: half of the cores that this
+        /// process may use. In benchmarks on two cores, consensus took about 55 % of the processor time, and one thread
+        /// was as fast as two.
         raft_threads: usize as CountOrZero = 0, shown "0: half of the cores";
         /// The deadline of a request that names none.
         request_timeout_ms: u64 as Millis = 10_000;
@@ -345,8 +350,8 @@ settings! {
     log: LogConfig {
         /// The form of log lines.
         format: LogFormat as Name = LogFormat::Text;
-        /// What is logged: a level, or a filter like `info,tidemark_raft=debug`. The library under
-        /// `tidemark_raft` tells every step of every election at `info`, which only its developers need.
+        /// What is logged: a level, or a filter like `info,tidemark_raft=debug`. The library `openraft` logs every step
+        /// of every election at `info`, which only its developers need.
         level: String as Text = "info,openraft=warn".to_owned();
     }
 }

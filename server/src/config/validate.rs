@@ -1,4 +1,4 @@
-//! What must hold between the values of a configuration.
+//! Checks that the values of a configuration fit together.
 
 use std::net::IpAddr;
 
@@ -142,7 +142,7 @@ impl Config {
             "raft.max_clock_offset_ms",
             raft.max_clock_offset_ms,
             100,
-            "what a node reads of another one's clock may be wrong by half as much",
+            "a reading of another node's clock may be wrong by half of this minimum",
         )?;
         at_least(
             "raft.segment_bytes",
@@ -166,7 +166,7 @@ impl Config {
                 key: "leases.duration_ms",
                 value,
                 maximum: DURATION_MS_MAX,
-                why: "the duties of a node that crashed wait for so long",
+                why: "the duties of a node that crashed wait until its leases expire",
             }),
         }
     }

@@ -146,7 +146,7 @@ impl fmt::Display for Engine {
 
 /// Not the name of an engine.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no engine: use rocksdb, sqlite or memory")]
+#[error("{0:?} is not an engine: use rocksdb, sqlite or memory")]
 pub struct UnknownEngine(String);
 
 impl FromStr for Engine {

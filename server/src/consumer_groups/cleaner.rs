@@ -95,7 +95,7 @@ impl LeaderTask for Cleaner {
                 }
                 Err(fault) => {
                     self.catalog_changes.mark_changed();
-                    tracing::error!(%fault, "cannot read what consumer groups have left");
+                    tracing::error!(%fault, "cannot read the obsolete rows of consumer groups");
                 }
             }
         }
@@ -164,7 +164,7 @@ impl Cleaner {
                 )) => {}
                 Ok(_) => return,
                 Err(error) => {
-                    tracing::debug!(%error, "could not remove what consumer groups have left");
+                    tracing::debug!(%error, "could not remove the obsolete rows of consumer groups");
                     return;
                 }
             }

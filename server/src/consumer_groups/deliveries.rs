@@ -1,5 +1,5 @@
-//! What the leader knows of the deliveries of one group, in memory. Events, time and consumers come from outside, so that
-//! everything here is decided by the calls alone.
+//! The delivery tracker: decides which events of one group the leader may deliver, retry or park. It lives in memory,
+//! and callers pass in events, time and consumers, so it is deterministic.
 //!
 //! **Invariant**: every event up to the cursor that is not open is settled, does not match, or was skipped. So the floor may
 //! follow the cursor up to the first event that is open or skipped.
@@ -133,7 +133,7 @@ pub(super) struct DeliveryTracker {
 }
 
 impl DeliveryTracker {
-    /// A book that knows nothing beyond `floor`.
+    /// A tracker that knows nothing beyond `floor`.
     pub(super) fn new(definition: GroupDefinition, floor: Position) -> Self {
         Self {
             definition,

@@ -1,5 +1,5 @@
-//! Serves one group while this node leads: finds what is open, hands it to consumers, and takes what becomes of it into the
-//! log. One task has all of it, and each group has its own, so none waits for another.
+//! Serves one group while this node leads: finds open events, delivers them, and proposes their settlements. Each group
+//! has one task of its own, so no group waits for another.
 //!
 //! **Invariant**: events are sent only within a second after the beginning of a read barrier. A leader that was replaced
 //! stops by itself then, and nothing is sent under a barrier that began after the event's settlement was confirmed.
@@ -85,7 +85,7 @@ pub(super) struct Dispatcher {
     read_retries_at: Option<Instant>,
     /// Rows of the state were counted while some were changing: to be done again when none is.
     must_count: bool,
-    /// Everything that waited when this leader began has its place in the book.
+    /// Everything that waited when this leader began has its place in the tracker.
     is_complete: bool,
     /// There may be something behind the cursor.
     must_search: bool,

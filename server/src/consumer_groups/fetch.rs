@@ -1,5 +1,5 @@
-//! One bounded look at the state for a group: whether it still is, what is open behind a cursor, and the bodies of events
-//! that are to be delivered. Everything comes from one snapshot.
+//! One bounded fetch for a group, from one snapshot: whether the group still exists, the open events after a cursor,
+//! and the bodies of the events to deliver.
 
 use std::{collections::BTreeMap, sync::Arc};
 

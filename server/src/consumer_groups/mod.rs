@@ -1,4 +1,4 @@
-//! Consumer groups on the leader: who is served, by which task, and what they have in common.
+//! Runs one dispatcher per consumer group on the leader, and decides when a new one may begin to deliver.
 //!
 //! `session` (one consumer) ⇄ `dispatcher` (one group) → `settler` (all groups) → the log. What is in flight is known here
 //! only, to the task of its group; what is settled, waits or is parked is in the state, so another leader goes on from there.
@@ -212,8 +212,9 @@ impl Groups {
     }
 }
 
-/// How long consumers may hold up others after the task of their group has ended: of one value only one event may be with a
-/// consumer.
+/// How long consumers may still hold events after their group's task has ended, for example because the leader lost its
+/// quorum for a moment. The next task waits this long: with `ordered_by`, two consumers must never have events of one
+/// value.
 fn holds_for(definition: &GroupDefinition) -> Duration {
     match definition.ordering {
         Ordering::Unordered => Duration::ZERO,
@@ -221,8 +222,8 @@ fn holds_for(definition: &GroupDefinition) -> Duration {
     }
 }
 
-/// How long nothing is sent to consumers of a group, for those of an earlier leader, which may have sent for a moment longer,
-/// may still be at the events that they got.
+/// How long a new leader sends nothing to a group. The earlier leader may have sent for a moment longer, and its
+/// consumers may still be processing those events.
 fn quiet(group: &Group, incarnation: EventId, began: &LeadershipStart) -> Duration {
     let is_new = group.life.epoch.max(incarnation).get() > began.last_event_id;
     let holds_for = holds_for(&group.definition);

@@ -1,4 +1,4 @@
-//! One consumer of a group: takes what it says to the task of the group, and brings it events and answers.
+//! Serves one consumer: passes its messages to the group's dispatcher, and sends it events and answers.
 
 use std::{
     sync::{Arc, OnceLock},
@@ -188,7 +188,7 @@ impl Session {
             Some(v1::consume_request::Item::Credit(more)) => Message::Credit(self.id, more),
             Some(v1::consume_request::Item::Settle(settle)) => return self.settle(settle).await,
             Some(v1::consume_request::Item::Open(_)) => {
-                return Err(ApiError::invalid("open", "is the first message, and no other one"));
+                return Err(ApiError::invalid("open", "is allowed only in the first message"));
             }
             None => return Err(ApiError::invalid("item", "is missing")),
         };

@@ -1,5 +1,4 @@
-//! Takes settlements of all groups into the log, as one command at a time: what comes while one is under way goes with the
-//! next.
+//! Proposes the settlements of all groups, one command at a time. Those that arrive meanwhile share the next command.
 
 use std::time::Duration;
 

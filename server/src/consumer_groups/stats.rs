@@ -1,4 +1,4 @@
-//! What was done for consumer groups since the node started, for metrics.
+//! Counts the consumers and deliveries of all groups, for metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 

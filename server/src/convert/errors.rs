@@ -177,7 +177,7 @@ pub fn group_rejection(rejection: GroupRejection, boundary: &str, name: &str) ->
         },
         GroupRejection::Beyond { frontier } => {
             let (commit, prepare) = (frontier.commit_position, frontier.prepare_position);
-            let why = format!("is behind everything that has happened so far, up to {commit}/{prepare}");
+            let why = format!("is after everything that has happened so far, up to {commit}/{prepare}");
             ApiError::invalid("after_position", why)
         }
     }

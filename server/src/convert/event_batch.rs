@@ -1,4 +1,4 @@
-//! Events on their way from the store to a subscriber.
+//! Encodes stored events as a batch for a subscriber.
 //!
 //! A message is encoded from what is stored without the strings that [`event::to_message`](super::event::to_message) makes:
 //! all texts stay bytes, which were checked when they were saved. A replay spends most of its time here.

@@ -1,4 +1,4 @@
-//! Whoever leads first gives the catalog its boundary.
+//! The first leader creates the boundary that holds the catalog.
 
 use std::{ops::ControlFlow, time::Duration};
 
@@ -36,7 +36,7 @@ impl LeaderTask for CatalogBootstrap {
             Ok(None) => {
                 let request = WriteRequest::Single(UnstampedCommand::Bootstrap);
                 if let Err(error) = self.write_path.submit(request, Instant::now() + STEP_TIMEOUT).await {
-                    tracing::debug!(%error, "could not begin the catalog");
+                    tracing::debug!(%error, "could not create the catalog");
                 }
             }
             Err(fault) => tracing::error!(%fault, "cannot read the catalog"),

@@ -1,4 +1,4 @@
-//! Lets events happen whose facts hold when their time has come, while this node leads.
+//! Decides, on the leader, whether a conditional event that is due happens: only if its `fire_if` holds.
 //!
 //! When the clock has passed the time of such events, their observations are checked on a snapshot, many at a time, and what
 //! that comes to is proposed; apply has the last word. An event whose check takes longer is looked at by itself, so that it

@@ -1,5 +1,5 @@
-//! Removes what time has made useless, while this node leads: rows of the schedule whose events have happened, and
-//! events that have expired. Nobody sees either, so it takes its time.
+//! Removes expired events, and the schedule rows of events that have happened, while this node leads. Readers see
+//! neither, so the removal is not urgent.
 
 use std::{ops::ControlFlow, time::Duration};
 

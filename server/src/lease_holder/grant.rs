@@ -1,4 +1,4 @@
-//! A lease that this node was granted, and how long it may believe in it.
+//! Decides how long this node may rely on a lease that it was granted.
 
 use std::{fmt, sync::Arc, time::Duration};
 

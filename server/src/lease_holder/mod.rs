@@ -1,4 +1,4 @@
-//! What a node does only while it holds a lease: relays, provisioning, and whatever must not be done twice.
+//! Holds this node's leases and runs the duties that only one node may run, such as relays and provisioning.
 //!
 //! A holder believes in its lease for four fifths of the time that the lease runs, counted from before it sent the
 //! last renewal that succeeded, by a clock that goes on while the machine sleeps. A duty is ended when that time is

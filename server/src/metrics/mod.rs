@@ -1,4 +1,4 @@
-//! What a node tells Prometheus.
+//! Builds the page of metrics for Prometheus.
 //!
 //! Whoever does something counts it, in atomics and histograms of its own; everything else is read when somebody asks.
 //!

@@ -124,7 +124,7 @@ impl Readings {
         let build =
             [("version", crate::VERSION), ("engine", raft.database().engine()), ("node_id", &node_id)]
                 .map(|(label, value)| (label, value.to_owned()));
-        page.metric("tidemark_build", "What runs here; always 1", &Info::new(build.to_vec()))?;
+        page.metric("tidemark_build", "Describes this node in its labels; always 1", &Info::new(build.to_vec()))?;
         let started = self.started_ms as f64 / 1e3;
         page.gauge("process_start_time_seconds", "When the node started, seconds since 1970", started)?;
         let serving = *self.sources.readiness.borrow() == Readiness::Serving;
@@ -175,7 +175,7 @@ impl Readings {
         page.metric("tidemark_entry_saves", "Saves in one entry", &stats.entry_saves)?;
         page.metric(
             "tidemark_entry_queue_duration_seconds",
-            "How long the save that waited longest for an entry did",
+            "Longest wait for an entry among its saves",
             &stats.queue_seconds,
         )?;
         page.metric(
@@ -229,7 +229,7 @@ impl Readings {
             "The latest leader that this node knows, also if it is gone; 0 if none",
             status.leader.unwrap_or(0),
         )?;
-        page.gauge("tidemark_raft_term", "The leadership that this node knows", status.term)?;
+        page.gauge("tidemark_raft_term", "The latest Raft term that this node knows", status.term)?;
         page.gauge("tidemark_raft_last_index", "The last entry in the log", status.last_log_index)?;
         page.gauge(
             "tidemark_raft_committed_index",
@@ -255,7 +255,7 @@ impl Readings {
         )?;
         page.counter(
             "tidemark_raft_snapshots_sent",
-            "Snapshots that other members took",
+            "Snapshots that this node sent to other members",
             activity.snapshots_sent(),
         )?;
         page.counter(
@@ -277,7 +277,7 @@ impl Readings {
         )?;
         page.optional(
             "tidemark_stamp_offset_seconds",
-            "The same of the time that this node gives new entries; absent unless it leads",
+            "How far the time that this node gives new entries is ahead of that median; absent unless it leads",
             self.sources.api.stamp_offset_ms(&clocks).map(seconds),
         )?;
         page.optional(
@@ -309,12 +309,12 @@ impl Readings {
         let (events, seconds) = largest(lags);
         page.gauge(
             "tidemark_relay_lag_events",
-            "Event ids by which the slowest of these relays is behind",
+            "Event ids by which the slowest of these relays lags",
             events,
         )?;
         page.gauge(
             "tidemark_relay_lag_seconds",
-            "Time by which the slowest of these relays is behind",
+            "Time by which the slowest of these relays lags",
             seconds,
         )?;
         page.counter(
@@ -362,12 +362,12 @@ fn subscriptions(page: &mut Page<'_>, deliveries: &Deliveries) -> fmt::Result {
     page.gauge("tidemark_subscriptions", "Subscriptions that this node serves", all.len() as u64)?;
     page.gauge(
         "tidemark_subscription_lag_events",
-        "Event ids by which the slowest of these subscriptions is behind",
+        "Event ids by which the slowest of these subscriptions lags",
         events,
     )?;
     page.gauge(
         "tidemark_subscription_lag_seconds",
-        "Time by which the slowest of these subscriptions is behind",
+        "Time by which the slowest of these subscriptions lags",
         seconds,
     )?;
     page.counter("tidemark_subscription_events", "Events sent to subscribers", deliveries.events_sent)

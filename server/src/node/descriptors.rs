@@ -1,4 +1,4 @@
-//! Shares the process's limit of open files out, so that nobody takes what log and database need.
+//! Divides the limit of open files, so that connections cannot take the descriptors that log and database need.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tidemark_raft::network::listener::Bounds;

@@ -1,4 +1,4 @@
-//! Who begins the cluster that a node is configured for.
+//! Derives the founding members and the cluster id from the configuration.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What the settings of a configuration mean to the parts of a node.
+//! Turns the configuration into the options of each part of a node.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,8 +22,9 @@ pub(super) fn segment_bytes(config: &Config) -> u32 {
     u32::try_from(config.raft.segment_bytes).unwrap_or(u32::MAX)
 }
 
-/// The largest message between members: entries of the log, or a block of a snapshot, whose last row may be as large as an
-/// entry. What cannot be compressed becomes a little larger (by one byte in 255, with LZ4).
+/// The largest message between members: entries of the log, or a block of a snapshot, whose last row may be as large as
+/// an entry. What cannot be compressed becomes a little larger (by one byte in 255, with LZ4). A limit that followed
+/// the entry size alone would stall snapshots where entries are smaller than blocks.
 fn peer_message_bytes_max(config: &Config) -> usize {
     let entry = config.limits.max_entry_bytes.max(config.limits.peer_append_bytes);
     let content = usize::try_from(entry).unwrap_or(usize::MAX).saturating_add(SNAPSHOT_BLOCK_BYTES);
@@ -33,7 +34,8 @@ fn peer_message_bytes_max(config: &Config) -> usize {
 pub(super) fn grpc_options(config: &Config) -> Result<GrpcOptions, StartError> {
     Ok(GrpcOptions {
         message_bytes_max: peer_message_bytes_max(config),
-        // TCP repeats what got lost at the beginning after a second: another try is sooner.
+        // TCP resends a lost SYN only after a second, and then backs off: after a partition a new attempt connects
+        // sooner.
         connect_timeout: Duration::from_millis(config.raft.election_min_ms / 2),
         keep_alive: Duration::from_millis(config.raft.election_max_ms),
         certificates: certificate_files::load(config)?,

@@ -1,4 +1,4 @@
-//! What other members ask of a node beyond consensus.
+//! Answers the calls of other members that are not part of consensus.
 
 use std::sync::{Arc, Weak};
 

@@ -1,4 +1,4 @@
-//! The Raft group that everything is placed on: who the node is in it, and how it starts.
+//! Decides which member this node is, and starts its Raft group.
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 

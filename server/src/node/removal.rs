@@ -1,4 +1,5 @@
-//! How a node learns that it was removed. Nobody tells it, so it asks the members that it knows whenever it has no leader.
+//! Detects that this node was removed. The cluster does not tell it, so it asks the members that it knows whenever it
+//! has no leader.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The threads of consensus: client load cannot starve heartbeats, and the copying of whole states starves neither.
+//! Gives consensus and background work their own threads: clients cannot starve heartbeats, and snapshots and backups
+//! starve neither.
 
 use std::{
     io,
@@ -23,7 +24,7 @@ const BACKGROUND_NICENESS: i32 = 10;
 /// Builds a runtime. tokio panics if the system refuses it a thread.
 pub fn start_runtime(builder: &mut tokio::runtime::Builder) -> io::Result<Runtime> {
     catch_unwind(AssertUnwindSafe(|| builder.build())).unwrap_or_else(|_| {
-        Err(io::Error::other("the system starts none: raise the limit of processes (`ulimit -u`)"))
+        Err(io::Error::other("the system refuses new threads: raise the limit of processes (`ulimit -u`)"))
     })
 }
 

@@ -103,7 +103,7 @@ impl EventRelay {
                 // Dropped with the lease, or with the boundary.
                 Stop::LeaseLost | Stop::Deleted => return std::future::pending().await,
                 Stop::Moved(_) => {
-                    tracing::info!(boundary = self.name(), %stop, "a relay looks at its stream again");
+                    tracing::info!(boundary = self.name(), %stop, "a relay reads the end of its stream again");
                     backoff
                 }
                 Stop::Failed(error) => {
@@ -146,7 +146,7 @@ impl EventRelay {
         tokio::select! {
             stopped = publishing => stopped,
             // What was sent over the old connection may have arrived or not, and its answer never comes.
-            _ = connections.changed() => Err(Stop::Moved("the connection was made anew".to_owned())),
+            _ = connections.changed() => Err(Stop::Moved("the connection was re-established".to_owned())),
         }
     }
 
@@ -259,7 +259,7 @@ impl EventRelay {
             Ok(ack) => Err(Stop::Moved(format!(
                 "the event at {position} is number {} and not {sequence}{}",
                 ack.sequence,
-                if ack.duplicate { ", for it was there already" } else { "" }
+                if ack.duplicate { ", because the stream already had it" } else { "" }
             ))),
             Err(error) if error.kind() == PublishErrorKind::WrongLastSequence => {
                 Err(Stop::Moved(format!("the event at {position} does not follow its last message")))

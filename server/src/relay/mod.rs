@@ -147,7 +147,7 @@ enum Stop {
     #[error("the boundary was deleted")]
     Deleted,
     /// The stream has another end than expected: somebody else published meanwhile.
-    #[error("the stream has another end than expected: {0}")]
+    #[error("the stream does not end where the relay expected: {0}")]
     Moved(String),
     /// Something that may pass.
     #[error("{0}")]

@@ -1,5 +1,5 @@
-//! Takes the positions that subscribers commit into the log, as one command at a time: what comes while one is under way
-//! goes with the next.
+//! Proposes the positions that subscribers commit, one command at a time. Those that arrive meanwhile share the next
+//! command.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,5 +1,5 @@
-//! Whether this node still has a part in its cluster. A node that was cut off has nothing to deliver and looks like one
-//! where nothing happens; whoever is subscribed there should learn of it and go to another one.
+//! Ends subscriptions when this node is cut off from its cluster. Subscribers cannot tell such a node from an idle one,
+//! and should move to another.
 
 use std::{sync::Arc, time::Duration};
 

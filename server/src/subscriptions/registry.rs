@@ -1,4 +1,4 @@
-//! Who is subscribed at this node, and which names are taken here.
+//! Registers the subscriptions of this node and the names that they hold.
 
 use std::{
     collections::{BTreeMap, HashSet},

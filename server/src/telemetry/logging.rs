@@ -11,7 +11,7 @@ use crate::config::{LogConfig, LogFormat};
 #[derive(Debug, thiserror::Error)]
 pub enum LoggingError {
     /// The filter cannot be parsed.
-    #[error("log.level {filter:?} is no level or filter")]
+    #[error("log.level {filter:?} is not a level or filter")]
     Filter {
         /// As configured.
         filter: String,

@@ -1,4 +1,4 @@
-//! Which work needs room on the disks, and what it is told when there is none.
+//! Decides which requests are refused when the disks are nearly full.
 
 use tidemark_proto::MIN_FREE_BYTES_LIMIT;
 use tidemark_raft::space::Refusal;

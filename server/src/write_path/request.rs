@@ -1,4 +1,4 @@
-//! What is submitted to a leader, and what comes back.
+//! The requests that a leader takes, with their answers and errors.
 
 use std::sync::Arc;
 
@@ -78,7 +78,7 @@ pub enum SubmitError {
     #[error("no quorum follows the node asked")]
     NoQuorum,
     /// A bound of the queue was reached and stayed so until the deadline. Nothing was written.
-    #[error("{limit} is {maximum}, exceeded by {actual}")]
+    #[error("{limit} is {maximum}, and {actual} exceeds it")]
     QueueFull {
         /// The limit's name.
         limit: &'static str,
@@ -88,7 +88,7 @@ pub enum SubmitError {
         actual: u64,
     },
     /// The work does not fit into an entry of the log. Nothing was written.
-    #[error("{limit} is {maximum}, exceeded by {actual}")]
+    #[error("{limit} is {maximum}, and {actual} exceeds it")]
     TooLarge {
         /// The limit's name.
         limit: &'static str,

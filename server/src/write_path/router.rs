@@ -1,4 +1,4 @@
-//! Takes work to whoever leads, and waits out a change of leaders within the caller's deadline.
+//! Routes a request to the leader, and waits out an election within the caller's deadline.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Group commit: turns queued work into entries, one after another, under one leadership.
+//! Group commit: turns queued requests into entries, one after another, under one leadership.
 //!
 //! One task submits all stamped proposals, in stamp order: it alone assigns event ids and time. It drains whatever
 //! is queued into one entry, without a timer, and keeps several entries in flight; while they are on their way

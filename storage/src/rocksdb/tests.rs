@@ -249,7 +249,9 @@ fn commit_long_keys(db: &dyn Db, number: u32, with_events: bool) {
     db.commit(batch, Durability::Flushed).expect("committed");
 }
 
-/// Its file has got its new length, and some sectors not their new content.
+/// A power cut once left a database that would not open: the manifest's record of the newest files was torn or lost,
+/// which counted as damage. The database now returns to the state before that record. Here the manifest has its new
+/// length, but some sectors lack their new content.
 #[test]
 fn a_manifest_that_a_power_cut_tore_is_mended() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -1,4 +1,4 @@
-//! What there is to tell of consumer groups. Only the leader knows what is in flight, so it is asked.
+//! Describes consumer groups. A node asks the leader, which alone knows the deliveries in flight.
 
 use std::time::Duration;
 
@@ -165,7 +165,7 @@ impl Api {
             }
             Err(_) => return Err(ApiError::DeadlineExceeded),
         };
-        let unreadable = |_| ApiError::Internal { what: "read what the leader says of groups".to_owned() };
+        let unreadable = |_| ApiError::Internal { what: "decode the leader's list of consumer groups".to_owned() };
         if !answer.error.is_empty() {
             return Err(v1::Error::decode(answer.error).map_err(unreadable)?.into());
         }

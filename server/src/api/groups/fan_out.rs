@@ -86,7 +86,7 @@ impl FanOut {
                     Some(Some(v1::consume_request::Item::Credit(more))) => self.credit += u64::from(more),
                     Some(Some(v1::consume_request::Item::Settle(settle))) => break nothing_to_settle(&settle),
                     Some(Some(v1::consume_request::Item::Open(_))) => {
-                        return Err(ApiError::invalid("open", "is the first message, and no other one"));
+                        return Err(ApiError::invalid("open", "is allowed only in the first message"));
                     }
                     Some(None) => return Err(ApiError::invalid("item", "is missing")),
                 },

@@ -1,4 +1,4 @@
-//! Carries a consumer to the leader, and serves those that others carry here.
+//! Forwards a consumer to the leader, and serves the consumers that other nodes forward.
 
 use std::{
     sync::{
@@ -150,5 +150,5 @@ fn lost(error: &PeerError) -> ApiError {
 }
 
 fn unreadable() -> ApiError {
-    ApiError::Internal { what: "read what another node says of a consumer".to_owned() }
+    ApiError::Internal { what: "decode a forwarded consumer message".to_owned() }
 }

@@ -1,5 +1,5 @@
-//! Consumer groups: create, delete, replay what is parked, purge it. Who consumes is served in `consume`, what there is to
-//! tell is told in `describe`.
+//! Creates and deletes consumer groups, and replays or purges parked events. `consume` serves consumers; `describe`
+//! lists groups.
 
 mod consume;
 mod describe;

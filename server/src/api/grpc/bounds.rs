@@ -1,4 +1,4 @@
-//! What a request may hold, judged by its bytes before it is decoded.
+//! Refuses a request with too many bytes or list items before it is decoded.
 //!
 //! Two bytes on the wire can be an event that takes hundreds in memory. So the items of lists are counted first; the
 //! descriptors of the API say where the lists are.

@@ -1,4 +1,4 @@
-//! Many saves over one stream. Whatever is wrong with one of them costs no other its answer.
+//! Serves many saves over one stream. A save that fails does not affect the others.
 
 use std::{
     future::ready,

@@ -1,4 +1,4 @@
-//! What a save checked, and how far other logs have been taken over.
+//! Reads the context that a save checked, and the tracked position of an external source.
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{ConditionalEvent, Observation, conditional::conditional_event, read};

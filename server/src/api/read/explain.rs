@@ -1,4 +1,4 @@
-//! How a query would be answered now, and what that costs.
+//! Explains which indexes a query uses and how many keys it scans.
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::read::{

@@ -1,4 +1,4 @@
-//! One page of events.
+//! Reads one page of events.
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{

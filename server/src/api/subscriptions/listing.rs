@@ -1,4 +1,4 @@
-//! Who is subscribed, how far behind, and what the store keeps.
+//! Lists the subscriptions of all nodes with their lag, and the stored positions.
 
 use std::collections::BTreeMap;
 

@@ -97,7 +97,7 @@ impl Api {
                 PositionRejection::Beyond { frontier } => ApiError::invalid(
                     "position",
                     format!(
-                        "is behind everything that has happened so far, up to {}/{}",
+                        "is after everything that has happened so far, up to {}/{}",
                         frontier.commit_position, frontier.prepare_position
                     ),
                 ),

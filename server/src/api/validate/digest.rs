@@ -1,4 +1,4 @@
-//! What an idempotency key and its request are remembered by.
+//! Hashes an idempotency key and its request, so that apply recognises a repeat.
 //!
 //! The digest of a request is BLAKE3 over this encoding, which is part of the replicated state and therefore fixed:
 //!

@@ -53,7 +53,7 @@ pub(super) fn fire_if(
     }
     let field = Field::Event(index, "fire_if");
     if event.delivery.is_none() {
-        let why = "needs deliver_at_ms or delay_ms: what must hold now belongs into consistency";
+        let why = "needs deliver_at_ms or delay_ms: what must hold now belongs in consistency";
         return Err(field.invalid(why));
     }
     let context = query::context(&field.to_string(), &event.fire_if, queries)?;

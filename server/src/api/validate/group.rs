@@ -1,4 +1,4 @@
-//! Checks consumer groups and whoever consumes them.
+//! Checks requests about consumer groups, and the first message of a consumer.
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
@@ -135,7 +135,7 @@ pub fn parked_range(
 fn after(position: Option<&v1::Position>) -> Result<Option<Position>, ApiError> {
     let after = position.map(position_from_message);
     if after.is_some_and(|after| !is_place(after)) {
-        let why = "both parts must be at least 0; (0,0) is in front of every event";
+        let why = "both parts must be at least 0; (0,0) is before every event";
         return Err(Field::Request("after_position").invalid(why));
     }
     Ok(after)

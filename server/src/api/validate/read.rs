@@ -127,7 +127,7 @@ pub fn get_write_context(
         .parse()
         .map_err(|error: InvalidWriteId| Field::Request("write_id").invalid(error.to_string()))?;
     if write_id.boundary() != BoundaryHash::of(&request.boundary) {
-        return Err(Field::Request("write_id").invalid("is of another boundary"));
+        return Err(Field::Request("write_id").invalid("belongs to another boundary"));
     }
     Ok((write_id, level(request.consistency.as_ref())?))
 }
@@ -158,7 +158,7 @@ pub(super) fn count(count: u32, limits: &Limits) -> Result<(), ApiError> {
 /// The place that a request has to name.
 pub(super) fn place(field: &'static str, position: Option<&v1::Position>) -> Result<Position, ApiError> {
     let position = position.map(position_from_message).filter(|position| is_place(*position));
-    position.ok_or_else(|| Field::Request(field).invalid("must be there, both parts at least 0"))
+    position.ok_or_else(|| Field::Request(field).invalid("is required, with both parts at least 0"))
 }
 
 pub(super) fn from_position(position: &v1::Position) -> Result<Position, ApiError> {

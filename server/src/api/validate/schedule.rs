@@ -1,4 +1,4 @@
-//! Checks what is asked about events that have not happened.
+//! Checks requests about scheduled and conditional events.
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::command::ScheduledEvent;
@@ -77,14 +77,14 @@ pub(crate) fn pending_context(
 ) -> Result<(EventId, ReadLevel), ApiError> {
     boundary_name(&request.boundary, limits)?;
     if !request.write_id.is_empty() {
-        return Err(ApiError::invalid("handle", "stands beside a write_id: give only one of them"));
+        return Err(ApiError::invalid("handle", "is set together with a write_id: give only one of them"));
     }
     Ok((to_handle(request.handle)?, level(request.consistency.as_ref())?))
 }
 
 fn to_handle(handle: u64) -> Result<EventId, ApiError> {
     let handle = EventId::new(handle).ok().filter(|handle| *handle > EventId::ZERO);
-    handle.ok_or_else(|| ApiError::invalid("handle", "is none that a save returned"))
+    handle.ok_or_else(|| ApiError::invalid("handle", "was not returned by a save"))
 }
 
 #[cfg(test)]

@@ -36,7 +36,7 @@ pub fn subscription(
     }
     let after = request.after_position.as_ref().map(position_from_message);
     if after.is_some_and(|after| !is_place(after)) {
-        let why = "both parts must be at least 0; (0,0) is in front of every event";
+        let why = "both parts must be at least 0; (0,0) is before every event";
         return Err(Field::Request("after_position").invalid(why));
     }
     let heartbeat = match request.heartbeat_ms {

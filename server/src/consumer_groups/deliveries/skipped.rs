@@ -1,9 +1,9 @@
-//! Events of an ordered group that the book leaves in the store, because many earlier ones of their value wait.
+//! Events of an ordered group that the tracker leaves in the store, because many earlier ones of their value wait.
 //!
-//! The search goes on past them, so that one value holds up no other and memory stays bounded. The book keeps only where
-//! the skipped events of each value lie, and reads that part again after the value has run out of open events.
+//! The search goes on past them, so that one value holds up no other and memory stays bounded. The tracker keeps only
+//! where the skipped events of each value lie, and reads that part again after the value has run out of open events.
 //!
-//! **Invariant**: the book takes the events of a value in order. After it has skipped one, it skips all later ones.
+//! **Invariant**: the tracker takes the events of a value in order. After it has skipped one, it skips all later ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +11,10 @@ use tidemark_storage::Position;
 
 use super::{DeliveryTracker, Key, Open};
 
-/// With fewer open events the book skips nothing.
+/// With fewer open events the tracker skips nothing.
 pub(super) const CROWDED_AT: usize = 10_000;
 
-/// Open events that each value may have in a crowded book.
+/// Open events that each value may have in a crowded tracker.
 pub(super) const LINE_MIN: usize = 16;
 
 /// The skipped events of a value lie after one position, up to another.

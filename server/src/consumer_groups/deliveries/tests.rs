@@ -17,7 +17,7 @@ fn tracker(definition: GroupDefinition) -> DeliveryTracker {
     DeliveryTracker::new(definition, at(0))
 }
 
-/// A book that has found the events 1 to `count`, without a key.
+/// A tracker that has found the events 1 to `count`, without a key.
 fn found(definition: GroupDefinition, count: i64) -> DeliveryTracker {
     let mut tracker = tracker(definition);
     (1..=count).for_each(|id| tracker.found(at(id), None));
@@ -68,8 +68,8 @@ fn a_late_acknowledgement_counts_until_somebody_else_has_the_event() {
     assert_eq!((tracker.open(), tracker.rows(), tracker.next_ms()), (0, 0, None));
 }
 
-/// A consumer said that it had failed, and then that it was done after all. The log took both, the book only the first, and
-/// the event was delivered again although it was settled.
+/// A consumer said that it had failed, and then that it was done after all. The log took both, the tracker only the
+/// first, and the event was delivered again although it was settled.
 #[test]
 fn of_two_verdicts_on_one_delivery_the_log_decides() {
     let mut tracker = found(usual(), 2);

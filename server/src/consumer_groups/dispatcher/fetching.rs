@@ -1,4 +1,4 @@
-//! Finds what is open, and hands it to consumers.
+//! Fetches open events and delivers them, only within a second of a read barrier.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -30,7 +30,7 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The replicated clock follows that of the leader: an event that should have expired is looked at again after so long.
 const CHECK_PAUSE_MS: u64 = 250;
 
-/// Below feature level 10 the book cannot skip events, and the search stops at so many open ones.
+/// Below feature level 10 the tracker cannot skip events, and the search stops at so many open ones.
 const OPEN_MAX: usize = 20_000;
 
 pub(super) struct Fetched {

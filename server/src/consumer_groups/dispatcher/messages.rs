@@ -1,4 +1,4 @@
-//! What consumers and their group tell each other.
+//! The messages between consumer sessions and the dispatcher of their group.
 
 use std::sync::Arc;
 

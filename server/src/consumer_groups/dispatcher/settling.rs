@@ -1,4 +1,4 @@
-//! Takes what became of deliveries into the log, and how far nothing is left to deliver.
+//! Proposes the settlements of deliveries and the advances of a group's floor.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Carries work to the leader over one stream: any number of requests are on their way at once.
+//! Forwards requests to the leader over one stream: any number of requests are on their way at once.
 
 use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 

@@ -188,7 +188,7 @@ fn encode_result(answer: WriteAnswer) -> Result<forward_response::Result, ApiErr
         | WriteAnswer::Resolved(_)
         | WriteAnswer::GaveNodeIds { .. }
         | WriteAnswer::RaisedFeatureLevel(_) => {
-            Err(ApiError::Internal { what: "answer what nobody can forward".to_owned() })
+            Err(ApiError::Internal { what: "answer a request that cannot be forwarded".to_owned() })
         }
         WriteAnswer::CreateIndex(
             CreateIndexOutcome::Created(index) | CreateIndexOutcome::AlreadyExists(index),
@@ -459,7 +459,7 @@ fn encode_group_answer(answer: GroupAnswer) -> Result<forward_response::Result, 
             Ok(forward_response::Result::Parked(ParkedResult { result: Some(result) }))
         }
         GroupAnswer::RemovedSettled(_) | GroupAnswer::Settled(_) | GroupAnswer::Advanced(_) => {
-            Err(ApiError::Internal { what: "answer what nobody can forward".to_owned() })
+            Err(ApiError::Internal { what: "answer a request that cannot be forwarded".to_owned() })
         }
     }
 }

@@ -1,7 +1,9 @@
-//! One attempt at a time under an idempotency key: a repeat waits for the attempt before it.
+//! The first of two idempotency gates: a repeat enters the history check only after the earlier attempt with its key
+//! has ended.
 //!
 //! Otherwise a repeat could be told that its context does not hold while the attempt before it, still on its way, is
-//! accepted afterwards.
+//! accepted afterwards. The second gate, in `sequencer/run.rs`, holds back the repeats of saves that are queued or in
+//! flight, including saves without a context.
 
 use std::{collections::HashMap, sync::Arc};
 

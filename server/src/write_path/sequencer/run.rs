@@ -1,4 +1,4 @@
-//! The task that assigns event ids and time: what is queued, the leadership it is stamped under, and the clock.
+//! The sequencer's task: queues requests, assigns event ids and time under one leadership, and proposes ticks.
 
 mod completion;
 mod entries;
@@ -122,7 +122,8 @@ pub(super) struct SequencerTask {
     inbox: mpsc::Receiver<Submission<WriteRequest>>,
     appends: FairQueue<QueuedSave>,
     commands: FairQueue<Submission<UnstampedCommand>>,
-    /// For every idempotency key that is queued or in flight: its repeats, which wait for that attempt.
+    /// For every idempotency key that is queued or in flight: its repeats, which wait for that attempt. This is the
+    /// second idempotency gate. A save with a context first passes the one in `history_check/repeats.rs`.
     repeats: HashMap<IdempotencyKey, Vec<QueuedSave>>,
     in_flight: FuturesUnordered<BoxFuture<'static, CompletedEntry>>,
     /// In all of those entries together.

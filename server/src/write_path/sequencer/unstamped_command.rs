@@ -1,4 +1,4 @@
-//! Work that takes an entry of its own: how it enters the log, and what its outcome answers.
+//! Stamps the requests that take an entry of their own, and turns their outcomes into answers.
 
 use prost::Message;
 use tidemark_raft::types::LogId;

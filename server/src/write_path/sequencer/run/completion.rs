@@ -1,4 +1,4 @@
-//! What became of entries.
+//! Answers the callers of an entry after it was applied or has failed.
 
 use tidemark_proto::UnknownCause;
 use tidemark_raft::{Leadership, error::ProposeError, types::LogId};

@@ -1,4 +1,4 @@
-//! What is queued becomes entries.
+//! Decides when the next entry is proposed, and which queued requests it holds.
 
 use std::{
     sync::{Arc, atomic::Ordering},

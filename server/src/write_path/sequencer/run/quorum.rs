@@ -1,4 +1,5 @@
-//! Notices that nobody follows this leader any more: others may have elected another one, so whoever waits here is sent there.
+//! Detects that this leader has lost its quorum, and sends waiting clients to other nodes, which may have elected a new
+//! one.
 
 use std::{future::pending, time::Duration};
 
