@@ -36,7 +36,7 @@ use tidemark_storage::{
 const NAME: &str = "flights";
 const ENTRY_SAVES: usize = 64;
 const ROUNDS: usize = 200;
-/// The leader's checks were so many entries ago.
+/// The number of entries between the leader's check and apply.
 const FRONTIER_ENTRIES: usize = 4;
 
 #[derive(Deserialize)]
@@ -161,7 +161,7 @@ impl Run {
     }
 }
 
-/// Of a flight that is in nobody's history.
+/// Of a flight that is not in the history.
 fn observation(context: Context, number: u64) -> Option<Observation> {
     let tag = |key: &str, operator, value: String| Tag { key: key.to_owned(), operator, value };
     let tags = match context {

@@ -1,4 +1,4 @@
-//! Backups of real nodes: one moment, every bit of it checked, and a new cluster that goes on from there.
+//! Backups of real nodes: each holds one moment, is verified in full, and restores into a new cluster.
 
 #[cfg(feature = "sqlite")]
 mod database;
@@ -373,7 +373,7 @@ async fn the_doctor_names_what_is_wrong_and_changes_nothing() {
     let segment = node.join("log/0000000000000001.log");
     let whole = std::fs::read(&segment).expect("readable");
     let mut damaged = whole.clone();
-    // In the first record, behind the header of the segment.
+    // In the first record, after the header of the segment.
     damaged[300] ^= 1;
     std::fs::write(&segment, &damaged).expect("writable");
     let (code, printed) = examine().await;

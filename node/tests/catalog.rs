@@ -1,4 +1,4 @@
-//! Boundaries come and go through the catalog, and nothing of one life is seen in the next.
+//! Boundaries come and go through the catalog, and nothing of one incarnation is seen in the next.
 
 #[allow(dead_code)] // Each test binary uses a part of it.
 mod support;

@@ -285,7 +285,7 @@ async fn audit(client: &Client, handles: &BTreeMap<usize, u64>, paid: &BTreeSet<
 /// Observations of one save; see `limits.max_observations`.
 const DEADLINES_MAX: usize = 1_000;
 
-/// Deadlines of so many orders, all at one moment that is so far ahead; gives their handles.
+/// Saves the deadlines of some orders, all due at one future moment, and returns their handles.
 async fn place(client: &Client, orders: usize, ahead: Duration) -> BTreeMap<usize, u64> {
     let clock_ms = scheduled(client, None).await.read_state.expect("it is always there").clock_ms;
     let at_ms = i64::try_from(clock_ms).expect("in range") + i64::try_from(ahead.as_millis()).expect("short");

@@ -1,4 +1,4 @@
-//! Programs that were written for earlier builds go on. They use the generated client, which repeats nothing.
+//! Programs that were written for earlier builds keep working. They use the generated client, which repeats nothing.
 
 #[allow(dead_code)] // Each test binary uses a part of it.
 mod support;

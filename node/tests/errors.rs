@@ -1,5 +1,5 @@
-//! What a client can do wrong, and that it harms nobody: each mistake has its own typed error, nothing of it is
-//! stored, and the node goes on serving.
+//! What a client can do wrong, and that it harms no other client: each mistake has its own typed error, nothing of it
+//! is stored, and the node goes on serving.
 
 #[allow(dead_code)] // Each test binary uses a part of it.
 mod support;
@@ -135,7 +135,7 @@ async fn a_conflict_whose_confirmation_costs_too_much_is_told_as_that() {
     client.save(SaveRequest::new("orders").event(known)).await.expect("saved");
     let nearly = (0..BUDGET - 50).map(|_| other());
     client.save(SaveRequest::new("orders").events(nearly)).await.expect("saved");
-    // The known order gets out of reach while others ask for it, so one look finds it and the next one does not.
+    // The known order gets out of reach while others ask for it, so one search finds it and the next one does not.
     let writes = async {
         for _ in 0..100 {
             client.save(SaveRequest::new("orders").event(other())).await.expect("saved");

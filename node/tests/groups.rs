@@ -298,7 +298,7 @@ async fn an_event_that_fails_comes_again_and_is_parked_after_its_last_attempt() 
     assert_eq!((parked[0].attempts, parked[0].reason.as_str()), (3, "the printer burns"));
     assert_eq!(parked[0].event.as_ref().map(|event| event.event_id.as_str()), Some("0"));
 
-    // Replayed, it is delivered as if for the first time, although the floor is behind it by now.
+    // Replayed, it is delivered as if for the first time, although the floor has passed it by now.
     wait_until("the floor follows", async || billing_now(&groups).await.backlog == 0).await;
     let replay = v1::ReplayParkedRequest {
         boundary: "orders".to_owned(),
@@ -366,7 +366,7 @@ async fn events_of_one_value_come_one_at_a_time_and_in_order() {
         assert_eq!(numbers, next.values().copied().collect(), "out of order");
         let delivery = held.remove(0);
         let number = number(&delivery);
-        // Each tenth fails once, and what comes behind it waits.
+        // Each tenth fails once, and what comes after it waits.
         if number.is_multiple_of(10) && failed.insert(number) {
             let results = consumer.settle(&[delivery], nack(Some(20))).await;
             assert_eq!(results, Ok(vec![SettleResult::Done]));

@@ -66,7 +66,7 @@ fn values(scope: &str, choice: &EnumDescriptorProto, all: &mut Interfaces) {
     }
 }
 
-/// `command PATH WORD`: what a shell completes behind each command, subcommands and flags.
+/// `command PATH WORD`: what a shell completes after each command, subcommands and flags.
 fn commands(all: &mut Interfaces) {
     let script = printed(&["completions", "bash"]);
     let mut path = String::new();

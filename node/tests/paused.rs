@@ -18,10 +18,10 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// How often a leader is stopped. What is looked for happens within milliseconds.
 const PAUSES: usize = 3;
 
-/// So many clients save all the time, for answers to be on their way when the leader stops …
+/// Clients that save all the time, so that answers are in flight when the leader is paused.
 const WRITERS: usize = 8;
 
-/// … and so many reads wait when it goes on.
+/// Reads that are waiting when the leader resumes.
 const READERS: usize = 32;
 
 async fn client(addresses: Vec<String>, discovery: Discovery) -> Client {
@@ -86,7 +86,7 @@ async fn a_leader_that_stood_still_does_not_answer_by_its_old_state() {
         let only = client(vec![cluster.client_address(leader)], Discovery::GivenOnly).await;
         let pid = cluster.pid(leader).and_then(|pid| Pid::from_raw(pid.cast_signed())).expect("it runs");
         kill_process(pid, Signal::STOP).expect("it can be stopped");
-        // By whoever leads now.
+        // By the new leader.
         let saved = place(save(&all).await);
         let reads = join_all((0..READERS).map(|_| only.get_events(newest())));
         let go_on = async {

@@ -117,7 +117,7 @@ async fn schedules_survive_a_restart_of_all_nodes_and_are_kept_by_the_next_leade
     for index in 0..3 {
         cluster.stop_node(index).await;
     }
-    // It comes due while nobody is there, or soon after: either way somebody has to notice by himself.
+    // It comes due while there is no leader, or soon after: either way the next leader must notice by itself.
     for index in 0..3 {
         cluster.start_node(index).await;
     }

@@ -329,7 +329,7 @@ async fn a_subscriber_that_is_slow_misses_nothing_and_disturbs_nobody() {
     let mut slow = client.subscribe(from_start());
     assert_eq!(until_caught_up(&mut slow).await, [0; 0]);
     let mut quick = client.subscribe(from_start());
-    // More than flow control lets through to somebody who does not read.
+    // More than flow control lets through to a subscriber that does not read.
     let text = "x".repeat(64 << 10);
     const COUNT: usize = 128;
     for number in 0..COUNT {

@@ -160,7 +160,7 @@ async fn an_exported_boundary_is_the_same_in_another_cluster() {
     ok(&target.address(follower), &["export", "--boundary", "orders", "--to", &again]).await;
     assert_eq!(digest(again.as_ref()), digest(plain.as_ref()), "every row is the same, byte for byte");
 
-    // It goes on there: behind everything that came along, by the same facts, and with the same group.
+    // It goes on there: after everything that came along, by the same facts, and with the same group.
     let last = Known::to(&after, "orders").await.events.last().and_then(|event| event.position);
     let saved = after.save(SaveRequest::new("orders").event(order(1_500))).await.expect("it takes events");
     let (saved, last) = (saved.log_position.expect("a position"), last.expect("there are events"));

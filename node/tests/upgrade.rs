@@ -1,4 +1,4 @@
-//! An upgrade of one member after the other: what is new waits for the last one, and says for whom.
+//! A rolling upgrade: new features wait for the last member, and the error names that member.
 
 #[allow(dead_code)] // Each test binary uses a part of it.
 mod support;
@@ -55,8 +55,8 @@ async fn a_feature_level_is_agreed_on_once_the_last_member_supports_it() {
     let begun = client.begin_import(boundary("moved")).await.expect("every member knows it now");
     assert_eq!(begun.state(), v1::BoundaryState::Importing);
 
-    // There is no way back behind the agreement, and a node that has applied it says so when it is older, instead of stopping
-    // later.
+    // There is no way back after the agreement, and a node that has applied it says so when it is older, instead of
+    // stopping later.
     wait_until("node 3 has applied everything", async || {
         let info = client.cluster_info().await.expect("the node answers");
         info.members.iter().all(|member| member.reachable && member.lag_entries == 0)

@@ -24,7 +24,7 @@ pub struct Authority {
 pub struct Issued {
     /// The certificate.
     pub certificate: String,
-    /// Its key, not to be shown to anybody.
+    /// Its private key, which must stay secret.
     pub key: String,
 }
 
@@ -53,7 +53,7 @@ impl Authority {
         Ok(Self { key: KeyPair::from_pem(pem)? })
     }
 
-    /// Its key, in PEM. Whoever has it can make members.
+    /// Its key, in PEM. Its holder can issue certificates for members.
     pub fn key(&self) -> String {
         self.key.serialize_pem()
     }
@@ -98,7 +98,7 @@ impl Authority {
     }
 }
 
-/// Valid since yesterday, for clocks that are behind.
+/// Valid since yesterday, for clocks that are slow.
 fn expiring(mut params: CertificateParams, lifetime: Duration) -> CertificateParams {
     const DAY: Duration = Duration::from_secs(86_400);
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();

@@ -177,7 +177,7 @@ impl Node {
         Self::start_in(config, None, Arc::new(SystemClock::default())).await
     }
 
-    /// As [`start`](Self::start), with a wall clock that is ahead by `offset_ms`, or behind.
+    /// As [`start`](Self::start), with a wall clock that is shifted by `offset_ms`, in either direction.
     ///
     /// # Errors
     ///
@@ -321,7 +321,7 @@ impl Node {
             )));
             address
         });
-        // Whoever asks there shows no certificate.
+        // Callers on the client address show no certificate.
         let admissions =
             (!config.peer_tls.is_on()).then(|| AdmissionServer::new(Admissions::new(Arc::downgrade(&api))));
         let (ended, served) = watch::channel(None);
@@ -445,7 +445,7 @@ impl Node {
     }
 
     async fn stop(&self) {
-        // Without a quorum nothing can be given back, and whatever it is ends by itself.
+        // Without a quorum the leases cannot be released; they expire.
         let _ = tokio::time::timeout(RELEASE_TIMEOUT, self.leases.release_all()).await;
         self.hand_over().await;
         self.client_tasks.stop();

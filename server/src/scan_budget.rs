@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tidemark_raft::environment::Clock;
 use tidemark_state_machine::read::Budget;
 
-/// The clock is read once in so many keys.
+/// Keys between two readings of the clock.
 const KEYS_PER_LOOK: u64 = 64;
 
 /// A number of keys and a span of time, whichever ends first.

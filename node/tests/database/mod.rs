@@ -1,4 +1,4 @@
-//! What the doctor and backups make of the database under a node.
+//! How the doctor and backups treat a node's database.
 
 use futures::StreamExt;
 use tidemark_client::{EventToSave, SaveRequest};
@@ -54,7 +54,7 @@ async fn a_backup_waits_for_another_one_that_keeps_the_wal_long() {
     let text: String = (0..8_000_u32).map(|part| blake3::hash(&part.to_le_bytes()).to_string()).collect();
     let large =
         || SaveRequest::new("orders").event(EventToSave::new("Large", format!(r#"{{"text":"{text}"}}"#)));
-    // More than the buffers on the way take, so that a backup which nobody reads keeps its view.
+    // More than the buffers on the way take, so that a backup which is not read keeps its view.
     for _ in 0..60 {
         client.save(large()).await.expect("saved");
     }

@@ -70,7 +70,7 @@ async fn saves_are_refused_in_time_and_everything_else_goes_on() {
     }
     for engine in engines() {
         let directory = TempDir::new().expect("a temporary directory");
-        // All nodes are killed, and with them whoever removes deleted boundaries.
+        // All nodes are killed, and with them the duty that removes deleted boundaries.
         let short_leases = [("leases-duration-ms", "3000"), ("leases-renew-ms", "500")];
         let (mut cluster, all) = start(directory.path(), engine, &short_leases).await;
         let (boundary, group) = ("orders".to_owned(), "billing".to_owned());

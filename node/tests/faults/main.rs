@@ -1,5 +1,5 @@
-//! Disks that fill and data that is damaged, on real processes: one node stops and says where, the others go on, and nobody
-//! is ever served what was not written. `docs/operations.md` has the table of what happens.
+//! Disks that fill and data that is damaged, on real processes: one node stops and says where, the others go on, and no
+//! client is ever served what was not written. `docs/operations.md` has the table of what happens.
 
 #![expect(clippy::print_stdout, reason = "what was measured, or why nothing was")]
 
@@ -151,7 +151,7 @@ fn damage(directory: &Path, text: &str) -> Vec<PathBuf> {
     damaged
 }
 
-/// How somebody meets a damaged row.
+/// The operation that meets a damaged row.
 #[derive(Clone, Copy, Debug)]
 enum Way {
     /// A client reads it.
@@ -296,7 +296,7 @@ fn fill(ballast: &Path) {
     }
 }
 
-/// So many clients save side by side that some always wait for the leader.
+/// Enough clients save concurrently that some always wait for the leader.
 const SAVERS: usize = 64;
 
 /// Clients that save one event after the other; it knows the longest time that one of them took.
@@ -375,7 +375,7 @@ async fn disks_fill(engine: &str) {
         assert!(last.contains("no space left to") && last.contains("are free"), "{engine}, {part}: {last}");
         // Leadership has ended with consensus. A leader that still tried would take ten seconds to stop.
         assert!(!log.contains("handing leadership over"), "{engine}, {part}: {log}");
-        // The pause ends with the first save behind it.
+        // The pause ends with the first save after it.
         let before = load.saved.load(SeqCst);
         while load.saved.load(SeqCst) < before + 10 {
             tokio::time::sleep(Duration::from_millis(10)).await;

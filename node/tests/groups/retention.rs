@@ -21,7 +21,7 @@ async fn a_boundary_keeps_events_until_every_group_is_done_with_them() {
     for consumer in &mut consumers {
         for _ in 0..10 {
             let delivery = consumer.delivery().await.expect("delivered");
-            // One event is not settled by one group, and holds back what is behind it.
+            // One event is not settled by one group, and holds back what is after it.
             if number(&delivery) == 6 && consumer.started.group.as_ref().is_some_and(is_search) {
                 continue;
             }

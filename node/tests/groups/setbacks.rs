@@ -73,7 +73,7 @@ async fn a_value_that_waits_with_many_events_holds_up_no_other() {
     for _ in 0..7 {
         saved("stuck", 1_000..4_000).await;
     }
-    // So many that the group skips some of these, too, and has to read them again.
+    // Enough events that the group skips some of these, too, and has to read them again.
     saved("other", 0..50).await;
     assert_eq!(number(&soon(&mut consumer).await), 1_000);
     for expected in 0..50 {
@@ -159,7 +159,7 @@ async fn a_command_that_cannot_be_started_uses_up_no_attempt() {
 async fn what_a_consumer_had_goes_to_another_when_it_leaves_or_takes_too_long() {
     let (_cluster, client, mut groups) = one_node().await;
     save(&client, 0..1).await;
-    // So long that only the disconnect can be what returns the event.
+    // Long enough that only the disconnect can be what returns the event.
     create_group(&mut groups, v1::GroupDefinition { ack_timeout_ms: 600_000, ..billing() }).await;
     let mut gone = Consumer::of_billing(&mut groups, 1).await;
     assert_eq!(number(&gone.delivery().await.expect("delivered")), 0);
@@ -182,6 +182,6 @@ async fn what_a_consumer_had_goes_to_another_when_it_leaves_or_takes_too_long() 
     let mut other = Consumer::open(&mut groups, of_hasty).await.expect("it is served");
     let taken = other.delivery().await.expect("delivered to the other one");
     assert!(taken.attempt > late.attempt);
-    // Whoever is late disturbs nobody, whether or not the other one is late by now, too.
+    // A late consumer does not disturb the other, whether or not the other one is late by now, too.
     assert_ne!(slow.ack(&late).await, Ok(SettleResult::UnknownTag));
 }

@@ -62,7 +62,7 @@ impl NatsServer {
         let began = Instant::now();
         loop {
             if let Ok(client) = async_nats::connect(self.url()).await {
-                // An answer of JetStream, for nobody has made this stream.
+                // An answer of JetStream, because this stream does not exist.
                 let context = async_nats::jetstream::new(client);
                 let answer = context.get_stream("NONE").await.map_err(|error| error.kind());
                 if matches!(answer, Err(GetStreamErrorKind::JetStream(_))) {

@@ -21,19 +21,19 @@ use crate::convert::errors;
 /// Messages of one backup. An error is the last item.
 pub type BackupStream = BoxStream<'static, Result<v1::TakeBackupResponse, ApiError>>;
 
-/// Backups that a node writes at a time: one, and one that is taken instead of it before it is given up.
+/// Backups that a node writes at a time: two, so that a replacement can start before a stalled one times out.
 const BACKUPS_MAX: usize = 2;
 
 /// Bytes of the file in one message; clients in other languages stop at 4 MiB.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
 
-/// A receiver may take so long for one message.
+/// How long a receiver may take for one message.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A backup that waits sends an empty message so often.
+/// Interval between the empty messages of a backup that waits.
 const WAIT_STEP: Duration = Duration::from_millis(250);
 
-/// After the other backup has ended, the database gets so many steps to catch up.
+/// Steps that the database gets to catch up after the other backup has ended.
 const CATCH_UP_STEPS: u32 = 40;
 
 /// Room for the backups of a node.
@@ -109,7 +109,7 @@ impl Api {
             };
             drop(permit);
             if let Err(error) = written {
-                // Nobody may be there any more, or nobody who reads.
+                // The receiver may be gone, or may have stopped reading.
                 let _ = parts.send_timeout(Err(error), STALL_TIMEOUT).await;
             }
         }));
@@ -158,11 +158,11 @@ impl Api {
 }
 
 async fn hand_on(parts: &Parts, part: Part) -> Result<(), ApiError> {
-    // A closed channel ends the backup as well: nobody wants it any more.
+    // A closed channel ends the backup as well: the receiver is gone.
     parts.send_timeout(Ok(part), STALL_TIMEOUT).await.map_err(|_| ApiError::DeadlineExceeded)
 }
 
-/// A stream that ends without an error only behind the whole file.
+/// A stream that ends without an error only after the whole file.
 fn messages(received: mpsc::Receiver<Result<Part, ApiError>>) -> BackupStream {
     futures::stream::unfold(Some(received), |received| async {
         let mut received = received?;

@@ -27,9 +27,9 @@ const LIST_PAGE: usize = 1_000;
 /// A cluster that was just started has no catalog for a moment; it is looked for again after this long.
 const CATALOG_PAUSE: Duration = Duration::from_millis(20);
 
-/// What becomes of a request to change the catalog, in one state of it.
+/// The decision on a request to change the catalog, in one state of the catalog.
 pub(super) enum Decision {
-    /// It is so already.
+    /// The catalog is already as requested.
     Done(Box<Boundary>),
     /// The change.
     Write(CatalogEvent),
@@ -238,7 +238,7 @@ impl Api {
     }
 }
 
-/// What becomes of the wish for a boundary in the state `known`.
+/// Decides on a request to create a boundary whose state is `known`.
 fn creation(wanted: &BoundaryDefinition, known: Option<&Boundary>) -> Result<Decision, ApiError> {
     let width = match known {
         Some(known) if wanted.time_bucket_ms == 0 => known.definition.time_bucket_ms,
@@ -272,7 +272,7 @@ pub(super) fn life(boundary: &Boundary) -> BoundaryLife {
     BoundaryLife { name: boundary.definition.name.clone(), incarnation: boundary.incarnation }
 }
 
-/// What the boundary is right behind `event`, which is at `position`.
+/// What the boundary is right after `event`, which is at `position`.
 fn changed(event: CatalogEvent, before: Option<Boundary>, position: Position) -> Boundary {
     match (event, before) {
         (CatalogEvent::Created(definition), _) => begun(definition, BoundaryState::Provisioning, position),

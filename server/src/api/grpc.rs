@@ -24,8 +24,8 @@ use tonic::{Request, Response, Status, Streaming, metadata::MetadataMap};
 
 use super::Api;
 
-/// A caller with a deadline is answered this much earlier, or a fifth of its patience: at the deadline itself its own
-/// library gives up, and the typed error that says what became of the request would never be read.
+/// A caller with a deadline is answered this much earlier, or a fifth of its timeout: at the deadline itself its own
+/// library gives up, and the typed error that gives the outcome of the request would never be read.
 const ANSWER_BEFORE: Duration = Duration::from_millis(400);
 
 /// Largest `payload` of a ping, in bytes.

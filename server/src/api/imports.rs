@@ -88,9 +88,7 @@ impl Api {
             WriteAnswer::Import(ImportOutcome::Rejected { row, why }) => {
                 let why = match why {
                     ImportRejection::Malformed => "is not valid for this boundary",
-                    ImportRejection::Conflict => {
-                        "differs from the existing one: delete the boundary first"
-                    }
+                    ImportRejection::Conflict => "differs from the existing one: delete the boundary first",
                 };
                 Err(ApiError::invalid(format!("rows[{row}]"), why))
             }

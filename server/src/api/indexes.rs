@@ -47,7 +47,7 @@ impl Api {
             WriteAnswer::CreateIndex(
                 CreateIndexOutcome::Created(created) | CreateIndexOutcome::AlreadyExists(created),
             ) => {
-                // As this node has it, which may be behind; then nothing is indexed yet.
+                // This node may lag and not have the index yet; then nothing is indexed.
                 let shown =
                     self.indexes(&request.boundary, ReadLevel::Local, deadline).await.unwrap_or_default();
                 let shown = shown.into_iter().find(|shown| name_of(shown) == index);
@@ -141,7 +141,7 @@ impl Api {
                 answer => Ok(answer),
             }
         };
-        // One that is being imported gets them before anybody asks it something.
+        // A boundary that is being imported gets its indexes before its first query.
         let states = [BoundaryState::Active, BoundaryState::Importing];
         self.reads.with_boundary_in(&states, boundary, deadline, submit).await.map_err(named)
     }

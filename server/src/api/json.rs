@@ -32,7 +32,7 @@ pub enum JsonError {
     /// The root is missing, no JSON, or another kind of value.
     #[error("must be a JSON object")]
     NotAnObject,
-    /// It is not JSON in UTF-8, or has something behind the object.
+    /// It is not JSON in UTF-8, or has something after the object.
     #[error("is not valid JSON: {reason} at byte {offset}")]
     Syntax {
         /// What the parser found.
@@ -118,7 +118,7 @@ impl Checker {
 
 struct Walk<'a> {
     payload: &'a [u8],
-    /// Where in the payload the parser's input begins: not at 0 behind a number that it could not take.
+    /// Where in the payload the parser's input begins: not at 0 after a number that it could not take.
     rest_at: usize,
     parser: Jiter<'a>,
     levels: &'a mut Vec<Level>,
@@ -242,8 +242,8 @@ impl Walk<'_> {
         check_exponent(number, self.rest_at + start)
     }
 
-    /// Passes the number at `start` and lets a new parser go on behind it. A parser has no other state than its
-    /// place: the levels are ours.
+    /// Passes the number at `start` and lets a new parser go on after it. A parser has no other state than its place:
+    /// the levels are ours.
     fn long_number(&mut self, start: usize) -> Result<(), JsonError> {
         let number = &self.payload[start..];
         let end = end_of_number(number).map_err(|at| JsonError::Syntax {
@@ -261,7 +261,7 @@ impl Walk<'_> {
 fn syntax(rest_at: usize, error: JiterError) -> JsonError {
     let offset = rest_at + error.index;
     match error.error_type {
-        // The second is what the parser says when a leading surrogate has no escape behind it.
+        // The second is what the parser says when a leading surrogate has no escape after it.
         JiterErrorType::JsonError(
             JsonErrorType::LoneLeadingSurrogateInHexEscape | JsonErrorType::UnexpectedEndOfHexEscape,
         ) => JsonError::LoneSurrogate { offset },

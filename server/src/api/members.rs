@@ -19,7 +19,7 @@ use crate::write_path::{self, UnstampedCommand, WriteAnswer, WriteRequest};
 /// A node that was wrong about the leader looks again after this long, or when it learns of a change.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// So long a leader that has just begun may take to note its own address.
+/// How long a new leader may take to record its own address.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Api {
@@ -47,7 +47,7 @@ impl Api {
             };
             match answer {
                 Ok(node_id) => return Ok(v1::ChangeMembersResponse { node_id }),
-                // Whoever leads now goes on with what was begun.
+                // The new leader continues the change.
                 Err(ApiError::NotLeader { .. } | ApiError::Stopping) => {}
                 Err(unknown @ ApiError::OutcomeUnknown { .. }) => last = unknown,
                 Err(error) => return Err(error),
@@ -200,7 +200,7 @@ impl Api {
         Ok(node_id)
     }
 
-    /// Gives so many new ids, keeps those that members have from being given, and answers the largest one.
+    /// Reserves the requested number of new ids, skipping those of members, and returns the largest.
     async fn give_node_ids(&self, count: u32, deadline: Instant) -> Result<u64, ApiError> {
         let above = self.raft.status().members.iter().map(|member| member.node_id).max().unwrap_or(0);
         let work = WriteRequest::Single(UnstampedCommand::GiveNodeIds(GiveNodeIds { above, count }));

@@ -45,7 +45,7 @@ pub use read::EventStream;
 pub(crate) use stats::ApiStats;
 pub(crate) use subscriptions::Deliveries;
 
-/// The node's offer, over one Raft group.
+/// The node's API, over one Raft group.
 pub struct Api {
     raft: Handle,
     router: Arc<Router>,
@@ -69,11 +69,11 @@ pub struct Api {
 pub struct Parts {
     /// The group.
     pub raft: Handle,
-    /// The way to the leader.
+    /// Routes requests to the leader.
     pub router: Arc<Router>,
     /// What this node knows of boundaries.
     pub catalog: Arc<Catalog>,
-    /// What this node does that only one may do.
+    /// The leases of this node.
     pub leases: LeaseHolder,
     /// The relays that this node has.
     pub relays: Arc<RelayStates>,
@@ -92,7 +92,7 @@ pub struct Parts {
 }
 
 impl Api {
-    /// The offer of one node.
+    /// The API of one node.
     pub fn new(parts: Parts) -> Self {
         let started = parts.environment.clock.monotonic();
         let Parts {
@@ -148,7 +148,7 @@ impl Api {
         &self.limits
     }
 
-    /// The local way into the log, for what other nodes forward.
+    /// The write path of this node, for what other nodes forward.
     pub fn write_path(&self) -> &WritePath {
         self.router.write_path()
     }

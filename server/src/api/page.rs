@@ -4,7 +4,7 @@ use prost::Message;
 
 use super::Api;
 
-/// The tag and the length in front of an item, in bytes at most.
+/// The tag and the length before an item, in bytes at most.
 const FRAMING_BYTES: usize = 6;
 
 /// How much one answer holds. The first item always fits, so that every list can be read to its end.

@@ -99,8 +99,8 @@ impl Api {
         self.reads.with_boundary(name, deadline, submit).await.map_err(named)
     }
 
-    /// What became of a request that was accepted before there was a catalog, and is repeated now. Everything of that time is
-    /// applied here once the catalog is known.
+    /// The outcome of a request that was accepted before there was a catalog, and is repeated now. Everything of that
+    /// time is applied here once the catalog is known.
     async fn saved_at_first(
         &self,
         name: &str,

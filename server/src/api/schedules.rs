@@ -53,7 +53,7 @@ impl Api {
         })
     }
 
-    /// What became of an event that happens only if facts hold when its time has come.
+    /// The outcome of an event that happens only if facts hold when its time has come.
     ///
     /// # Errors
     ///

@@ -10,7 +10,7 @@ use crate::telemetry::durations::{Label, seconds};
 /// Counts since the node started.
 #[derive(Debug)]
 pub(crate) struct ApiStats {
-    /// By what became of them.
+    /// Saves by result.
     pub(crate) saves: Family<Label, Counter>,
     /// Events of the saves that were written.
     pub(crate) events: Counter,
@@ -23,7 +23,7 @@ const SAVE_RESULTS: [&str; 6] = ["written", "repeated", "conflict", "rejected", 
 impl Default for ApiStats {
     fn default() -> Self {
         let stats = Self { saves: Family::default(), events: Counter::default(), save_seconds: seconds() };
-        // A rate can be told from the first one on only if there was a zero before.
+        // Prometheus needs a zero before the first save to compute a rate.
         for result in SAVE_RESULTS {
             drop(stats.saves.get_or_create(&[("result", result)]));
         }

@@ -34,7 +34,7 @@ pub struct Catalog {
     raft: Handle,
     environment: Environment,
     known: RwLock<KnownBoundaries>,
-    /// One reads at a time.
+    /// Allows one read of the catalog at a time.
     reading: Mutex<()>,
     changes: watch::Sender<u64>,
 }
@@ -154,7 +154,7 @@ impl Catalog {
     }
 }
 
-/// What changed behind a place in the catalog.
+/// What changed after a place in the catalog.
 struct CatalogChanges {
     boundaries: BTreeMap<String, Option<Boundary>>,
     upto: Option<Position>,

@@ -26,10 +26,10 @@ use crate::{
 /// Boundaries that are worked on at once.
 const AT_ONCE: usize = 64;
 
-/// Between two attempts for one boundary, at first.
+/// The first pause between two attempts for one boundary.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 
-/// And at most.
+/// The longest such pause.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// How long one command may take.
@@ -59,14 +59,14 @@ pub(super) fn start(parts: &Parts) {
 struct Duty {
     parts: Parts,
     held: HeldLease,
-    /// Data is removed for one boundary at a time: each step is work for everybody.
+    /// Data is removed for one boundary at a time: each step is work for every replica.
     erasing: Semaphore,
 }
 
 /// Why nothing more can be done for a boundary now.
 #[derive(Debug)]
 enum Stuck {
-    /// Somebody else was faster, or this replica is behind.
+    /// Another change came first, or this replica lags.
     Outdated,
     /// Another node has the duty.
     LeaseLost,
@@ -97,7 +97,7 @@ impl Duty {
             tokio::select! {
                 Some(done) = in_work.next() => match done {
                     Ok(name) => drop(names.remove(&name)),
-                    // The lease is over: whoever has it now goes on.
+                    // The lease is over: its next holder continues.
                     Err(()) => return,
                 },
                 changed = changes.changed() => if changed.is_err() { return },
@@ -119,7 +119,7 @@ impl Duty {
             };
             match stuck {
                 Stuck::LeaseLost => return Err(()),
-                // Whatever happened is behind this.
+                // Catch up with whatever has changed meanwhile.
                 Stuck::Outdated => {
                     let _ = self.parts.raft.read_barrier(Instant::now() + STEP_TIMEOUT).await;
                 }

@@ -57,14 +57,14 @@ pub enum ConfigError {
         /// The address.
         address: Address,
     },
-    /// Other nodes could be anybody.
+    /// The peer address is reachable from outside, and peers are not authenticated.
     #[error(
         "peer_listen is {0}, which is reachable from outside this machine, but nodes show each other no certificates: set \
          peer_tls.ca, peer_tls.certificate and peer_tls.key (`tidemark cert` makes them), or insecure = true (--insecure) if \
          the network is trusted"
     )]
     PeersNotLoopback(Address),
-    /// A part of what nodes show each other is missing.
+    /// Only some of the three `peer_tls` keys are set.
     #[error("peer_tls.ca, peer_tls.certificate and peer_tls.key must be set together or not at all")]
     PeerIdentity,
     /// The prefix cannot begin a subject.

@@ -32,7 +32,7 @@ const OTHER_VARIABLES: [&str; 2] = ["TIDEMARK_CONFIG", "TIDEMARK_URL"];
 /// Where a value comes from, weakest first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Origin {
-    /// Nobody set it.
+    /// No source sets it.
     Default,
     /// The configuration file.
     File(PathBuf),

@@ -12,7 +12,7 @@ pub enum RelayMode {
 /// What a relay does when the stream that it has published to is gone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MissingStream {
-    /// It stops: whoever reads the stream must know.
+    /// It stops: the readers of the stream must learn of the loss.
     Stop,
     /// It publishes all events again, also into a stream that was purged.
     Replay,

@@ -23,7 +23,7 @@ use crate::{
     write_path::{GroupAnswer, GroupRequest, UnstampedCommand, WriteAnswer, WritePath, WriteRequest},
 };
 
-/// Between two rounds: nobody sees what is left meanwhile.
+/// The pause between two rounds. Clients do not see the rows that await removal.
 const ROUND_PAUSE: Duration = Duration::from_secs(2);
 
 /// Between two rounds through all boundaries: most have nothing to remove, and thousands of them would keep a leader busy.
@@ -145,16 +145,16 @@ impl Cleaner {
         for (group, incarnation, floor) in left.lagging {
             self.groups.catch_up(&group, incarnation, floor).await;
         }
-        for (work, incarnation) in left.removals {
-            self.finish(work.within(vec![incarnation], &self.raft)).await;
+        for (request, incarnation) in left.removals {
+            self.finish(request.within(vec![incarnation], &self.raft)).await;
         }
     }
 
     /// Repeats one step until nothing is left.
-    async fn finish(&self, work: GroupRequest) {
+    async fn finish(&self, request: GroupRequest) {
         loop {
             let step = self.write_path.submit(
-                WriteRequest::Single(UnstampedCommand::Group(work.clone())),
+                WriteRequest::Single(UnstampedCommand::Group(request.clone())),
                 Instant::now() + STEP_TIMEOUT,
             );
             match self.environment.in_turn(step).await {

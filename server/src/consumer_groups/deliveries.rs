@@ -22,13 +22,14 @@ pub(super) type ConsumerId = u64;
 /// Stands for a value of the field that orders a group.
 pub(super) type Key = [u8; 16];
 
-/// Settled events behind one that is open are joined when there are so many, so that their rows do not pile up.
+/// The number of settled events after an open one at which they are joined into a range, so that their rows do not pile
+/// up.
 const JOINED_AT: usize = 256;
 
-/// An event that failed and could not be noted, for the group keeps as much as it may, is tried again after so long.
+/// The pause before a failed event is retried if the group had no room to record the failure.
 const FULL_PAUSE_MS: u64 = 1_000;
 
-/// Of the events that can be delivered, for the first time or again, so many are offered to consumers at once.
+/// The most events, new or retried, that are offered to consumers at once.
 const OFFERED_MAX: usize = 256;
 
 /// Where an open event is.
@@ -40,7 +41,7 @@ enum State {
     Waiting { until_ms: u64 },
     /// A consumer has it until then.
     Held { by: ConsumerId, until_ms: u64 },
-    /// What became of it is on its way into the log.
+    /// The outcome of it is on its way into the log.
     Settling { by: ConsumerId },
 }
 
@@ -52,7 +53,7 @@ struct Open {
     has_row: bool,
     key: Option<Key>,
     state: State,
-    /// Who last let the time for it run out.
+    /// The consumer whose delivery of it last timed out.
     missed_by: Option<ConsumerId>,
     /// When to look whether it has expired.
     check_at_ms: Option<u64>,
@@ -85,22 +86,22 @@ struct KeyQueue {
 /// What is to be done about a verdict on a delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ruling {
-    /// It is to be proposed, and its outcome decides what becomes of the event.
+    /// It is to be proposed, and its outcome decides the event's next state.
     Propose,
-    /// It is to be proposed behind another one that is on its way.
+    /// It is to be proposed after another one that is on its way.
     Ask,
     /// It is done, and the log need not know.
     Done,
     /// The event was settled or parked before; the state knows which.
     Closed,
-    /// The event is somebody else's by now, or in another attempt.
+    /// Another consumer has the event by now, or it is in another attempt.
     Stale,
 }
 
 /// Part of a boundary in which nothing is left to deliver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Advance {
-    /// Behind which event that is open; none: the floor moves.
+    /// The open event after which the part begins; none: the floor moves.
     pub(super) after: Option<Position>,
     /// Up to where.
     pub(super) to: Position,
@@ -175,7 +176,7 @@ impl DeliveryTracker {
         self.fresh.len()
     }
 
-    /// Events that wait for another delivery by the state.
+    /// Events that the state records as waiting for another delivery.
     pub(super) fn rows(&self) -> usize {
         self.rows
     }
@@ -209,7 +210,7 @@ impl DeliveryTracker {
         );
     }
 
-    /// Takes over an event behind the cursor that is not settled, with what its value orders it by.
+    /// Takes over an event after the cursor that is not settled, with what its value orders it by.
     pub(super) fn found(&mut self, position: Position, key: Option<Key>) {
         if position > self.cursor && !self.knows(position) && !key.is_some_and(|key| self.skip(position, key))
         {
@@ -251,7 +252,7 @@ impl DeliveryTracker {
         }
     }
 
-    /// Lets events go whose time to be delivered again has come.
+    /// Makes events deliverable whose retry time has come.
     pub(super) fn wake(&mut self, now_ms: u64) {
         while let Some((until_ms, position)) = self.waiting.first().copied()
             && until_ms <= now_ms
@@ -287,7 +288,7 @@ impl DeliveryTracker {
         }
     }
 
-    /// Who last let the time for the event at `position` run out.
+    /// The consumer whose delivery of the event at `position` last timed out.
     pub(super) fn missed_by(&self, position: Position) -> Option<ConsumerId> {
         self.open.get(&position)?.missed_by
     }
@@ -302,7 +303,7 @@ impl DeliveryTracker {
         self.open[&position].attempts + 1
     }
 
-    /// When something happens by itself.
+    /// When the next timer is due.
     pub(super) fn next_ms(&self) -> Option<u64> {
         let first = |times: &BTreeSet<(u64, Position)>| times.first().map(|(at_ms, _)| *at_ms);
         [first(&self.waiting), first(&self.held)].into_iter().flatten().min()
@@ -367,7 +368,7 @@ impl DeliveryTracker {
         }
     }
 
-    /// Rules on what `consumer` says of its delivery of the event at `position`.
+    /// Decides what to do with the verdict of `consumer` on the event at `position`.
     pub(super) fn settle(
         &mut self,
         position: Position,
@@ -380,7 +381,7 @@ impl DeliveryTracker {
         let ruling = match open.state {
             State::Held { by, .. } if by == consumer && is_present => Ruling::Propose,
             State::Settling { by } if by == consumer && is_present => Ruling::Ask,
-            // It came too late, and nobody else has the event yet.
+            // It came too late, and no other consumer has the event yet.
             State::Ready | State::Waiting { .. }
                 if *verdict == Verdict::Ack && open.has_row && open.attempts == attempt =>
             {
@@ -565,7 +566,7 @@ impl DeliveryTracker {
 /// Settles what no consumer has. Consumers are counted from 1.
 const NOBODY: ConsumerId = 0;
 
-/// The next place behind `position`.
+/// The next place after `position`.
 pub(super) fn just_after(position: Position) -> Position {
     Position { prepare_position: position.prepare_position.saturating_add(1), ..position }
 }

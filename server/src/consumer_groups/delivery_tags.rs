@@ -1,5 +1,5 @@
-//! Delivery tags: where the event is, and a proof that it was sent to this very consumer. Nothing has to be remembered to
-//! recognise one, and nobody can make one up.
+//! Delivery tags: where the event is, and a proof that it was sent to this very consumer. Nothing has to be remembered
+//! to recognise one, and a consumer cannot forge one.
 
 use bytes::Bytes;
 use tidemark_storage::{Position, tables};

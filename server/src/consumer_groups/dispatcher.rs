@@ -46,10 +46,10 @@ pub(super) use self::messages::{
     ClaimedDeliveries, Conduct, Consumer, ConsumerVerdict, GroupActivity, Message,
 };
 
-/// After a look that failed, and while all consumers that want something are busy reading.
+/// The pause after a failed fetch, and while all consumers with credit are still reading.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// A group that was not woken looks all the same after this long: a wake-up that was lost costs no more.
+/// A group fetches at this interval even without a wake-up, which bounds the cost of a lost one.
 const WATCHDOG: Duration = Duration::from_secs(10);
 
 /// What all groups of a node share.
@@ -77,7 +77,7 @@ pub(super) struct Dispatcher {
     tracker: DeliveryTracker,
     consumers: BTreeMap<ConsumerId, Consumer>,
     last_served: ConsumerId,
-    /// Nothing is sent before: consumers of an earlier leader may still be at it.
+    /// Nothing is sent before this time: consumers of an earlier leader may still be processing events.
     quiet_until_ms: u64,
     /// Events that wait by the state, and whose place in the order is not known yet.
     unordered: BTreeMap<Position, Retry>,
@@ -87,7 +87,7 @@ pub(super) struct Dispatcher {
     must_count: bool,
     /// Everything that waited when this leader began has its place in the tracker.
     is_complete: bool,
-    /// There may be something behind the cursor.
+    /// There may be something after the cursor.
     must_search: bool,
     /// The search goes on to the end even without a consumer.
     catches_up: bool,
@@ -112,7 +112,7 @@ pub(super) struct Dispatcher {
 pub(super) struct Start {
     pub(super) term: u64,
     pub(super) group: Group,
-    /// Of its boundary.
+    /// The incarnation of the group's boundary.
     pub(super) incarnation: EventId,
     pub(super) floor: Position,
     pub(super) clock: LeaderClock,
@@ -268,7 +268,7 @@ impl Dispatcher {
                 }
             }
             Message::Describe(reply) => {
-                // Whoever asked may have gone away.
+                // The caller may have gone away.
                 let _ = reply.send(self.live());
             }
         }

@@ -18,30 +18,30 @@ use tidemark_storage::{Direction, EventId, Position, Read};
 use super::deliveries::{Key, just_after};
 use crate::{convert::event, scan_budget::ScanBudget};
 
-/// Events that one look finds.
+/// Events that one fetch finds.
 pub(super) const CANDIDATES_MAX: usize = 64;
 
-/// Keys that one look reads while it searches.
+/// Keys that one fetch reads while it searches.
 const KEYS_MAX: u64 = 256;
 
-/// Time that one look may take to search, in milliseconds.
+/// Time that one fetch may take to search, in milliseconds.
 const SCAN_MS_MAX: u64 = 5;
 
-/// Bytes of events that one look returns, unless one event has more.
+/// Bytes of events that one fetch returns, unless one event has more.
 const BYTES_MAX: usize = 256 << 10;
 
-/// Settled ranges that one look passes.
+/// Settled ranges that one fetch passes.
 const RANGES_MAX: usize = 256;
 
 /// What to look for.
 pub(super) struct FetchRequest {
     pub(super) life: GroupLife,
-    /// Of its boundary.
+    /// The incarnation of the group's boundary.
     pub(super) incarnation: EventId,
     pub(super) asked: Option<Arc<PreparedQuery>>,
     /// The field that orders the group.
     pub(super) ordered_by: Option<String>,
-    /// Open events behind it and behind the floor are looked for; none: they are not.
+    /// The fetch searches for open events after this position and after the floor; none: it does not search.
     pub(super) after: Option<Position>,
     /// Events that are to be delivered.
     pub(super) wanted: Vec<Position>,
@@ -61,7 +61,7 @@ pub(super) struct FetchResult {
     pub(super) progress: GroupProgress,
     /// Events by their positions; nothing for one that was wanted and is there no more.
     pub(super) bodies: BTreeMap<Position, Option<Body>>,
-    /// Those of them that are open behind the cursor.
+    /// Those of them that are open after the cursor.
     pub(super) open: Vec<Position>,
     /// Everything up to here was looked at.
     pub(super) cursor: Position,
@@ -72,7 +72,7 @@ pub(super) struct FetchResult {
     pub(super) retries: Option<Vec<Retry>>,
 }
 
-/// Looks at `source`; nothing if this life of the group is over.
+/// Looks at `source`; nothing if this incarnation of the group is over.
 pub(super) fn fetch(
     source: &(impl Read + ?Sized),
     request: &FetchRequest,
@@ -81,8 +81,8 @@ pub(super) fn fetch(
     let Some((boundary, _, progress)) = living(source, &request.life, request.incarnation)? else {
         return Ok(None);
     };
-    // Whoever served the group before may have moved the floor since this search was planned. No range says any more that
-    // what lies below it is settled.
+    // The group's previous dispatcher may have moved the floor since this search was planned. No range says any more
+    // that what lies below it is settled.
     let after = request.after.map(|after| after.max(progress.floor));
     let mut found = FetchResult {
         progress,
@@ -114,7 +114,7 @@ pub(super) fn fetch(
     Ok(Some(found))
 }
 
-/// The group with its boundary and progress, unless its life is over.
+/// The group with its boundary and progress, unless its incarnation is over.
 pub(super) fn living(
     source: &(impl Read + ?Sized),
     life: &GroupLife,
@@ -133,7 +133,7 @@ pub(super) fn living(
     Ok(consumer_group::progress(source, life)?.map(|progress| (boundary, group, progress)))
 }
 
-/// Looks for open events between the settled ranges behind the cursor.
+/// Looks for open events between the settled ranges after the cursor.
 fn search(
     source: &(impl Read + ?Sized),
     boundary: &Boundary,
@@ -218,7 +218,7 @@ fn to_body(event: Event, ordered_by: Option<&str>) -> Result<Body, Fault> {
     Ok(Body { expires_at_ms: event.stored.expires_at_ms, event: event::to_message(event)?, key })
 }
 
-/// Values are as long as they like; a digest stands for them. Events without a value are in no order.
+/// Values can have any length; a digest stands for them. Events without a value are in no order.
 fn key_of(event: &Event, field: &str) -> Option<Key> {
     let identity = Fields::of(event).get(field)?.identity()?;
     let digest = blake3::hash(identity.as_bytes());
@@ -228,13 +228,14 @@ fn key_of(event: &Event, field: &str) -> Option<Key> {
 /// What the state says of a group, as cheaply as it can be said.
 pub(crate) struct Described {
     pub(crate) progress: GroupProgress,
-    /// At most so many events are behind the floor and not settled, whether or not they match.
+    /// An upper bound on the unsettled events after the floor, whether or not they match.
     pub(crate) backlog: u64,
     /// How long the oldest event has waited that is not settled, in milliseconds; 0: there is none.
     pub(crate) oldest_unsettled_ms: u64,
 }
 
-/// Describes `group`; nothing if this life of it is over. A short backlog is counted, a long one estimated from above.
+/// Describes `group`; nothing if this incarnation of it is over. A short backlog is counted, a long one estimated from
+/// above.
 pub(crate) fn describe(
     source: &(impl Read + ?Sized),
     boundary: &Boundary,

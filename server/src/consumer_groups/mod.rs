@@ -47,10 +47,10 @@ pub(crate) use fetch::{describe, event_at};
 pub(crate) use session::{ConsumeStream, HEARTBEAT, Opening, Requests};
 pub(crate) use stats::GroupStats;
 
-/// Messages of consumers that wait for the task of their group; more wait in front of it.
+/// Messages of consumers that wait for the task of their group; further senders wait for room.
 const INBOX: usize = 1_024;
 
-/// A group that does not say in time what it does is described without.
+/// A group that does not report its activity within this time is described without it.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The beginning of a leadership.
@@ -67,7 +67,7 @@ struct LeadershipStart {
 /// The end of a group's task.
 struct TaskEnd {
     why: ApiError,
-    /// Until then its consumers may still be at the events that they got.
+    /// Until then its consumers may still be processing the events that they got.
     consumed_until: Instant,
 }
 
@@ -81,7 +81,7 @@ struct GroupTask {
 }
 
 impl GroupTask {
-    /// How long its consumers may still be at events of the group; nothing while it serves them.
+    /// How long its consumers may still be processing events of the group; nothing while it serves them.
     fn consumed_for(&self) -> Option<Duration> {
         let until = self.ended.get().map(|ended| ended.consumed_until);
         let left = until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()));
@@ -89,8 +89,8 @@ impl GroupTask {
     }
 }
 
-/// One life of a group. Its epoch alone does not name it: a boundary that came from elsewhere brings the epochs of its groups
-/// along, and may be there more than once.
+/// One incarnation of a group. Its epoch alone does not name it: a boundary that came from elsewhere brings the epochs
+/// of its groups along, and may be there more than once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct GroupKey {
     boundary: BoundaryHash,
@@ -181,7 +181,8 @@ impl Groups {
         Ok(running)
     }
 
-    /// Lets the floor of a group follow what is settled, has expired or does not match, also while nobody consumes.
+    /// Lets the floor of a group follow what is settled, has expired or does not match, also while the group has no
+    /// consumer.
     async fn catch_up(&self, group: &Group, incarnation: EventId, floor: Position) {
         let Leadership::Ready { term } = *self.shared.raft.leadership().borrow() else { return };
         if let Ok(running) = self.serve(term, group, incarnation, floor).await {
@@ -190,7 +191,7 @@ impl Groups {
         }
     }
 
-    /// What a group does at the moment; nothing if nobody has consumed it since this node leads.
+    /// What a group does at the moment; nothing if it has had no consumer since this node leads.
     pub(crate) async fn live(&self, group: &GroupLife, incarnation: EventId) -> GroupActivity {
         let running = self.running.lock().get(&GroupKey::of(group, incarnation)).cloned();
         let Some(running) = running else { return GroupActivity::default() };
@@ -258,7 +259,7 @@ async fn follow(
     }
 }
 
-/// What a look at the state finds of a group by its name.
+/// What a read of the state finds under a group's name.
 pub(crate) fn find(
     source: &(impl tidemark_storage::Read + ?Sized),
     boundary: BoundaryHash,

@@ -39,14 +39,14 @@ const BATCHES_QUEUED: usize = 8;
 /// Requests of one consumer that wait for the log; more wait in the flow control of the stream.
 const REQUESTS_IN_FLIGHT: usize = 256;
 
-/// When nothing else was sent for so long, a heartbeat is.
+/// The idle time after which a heartbeat is sent.
 pub(crate) const HEARTBEAT: Duration = Duration::from_secs(10);
 
 /// How a consumer begins.
 pub(crate) struct Opening {
     pub(crate) term: u64,
     pub(crate) group: Group,
-    /// Of its boundary.
+    /// The incarnation of the group's boundary.
     pub(crate) incarnation: EventId,
     pub(crate) floor: Position,
     pub(crate) consumer_name: String,
@@ -216,7 +216,7 @@ impl Session {
         let deliveries = claimed.filter_map(|(known, tag)| known.map(|position| (position, tag.attempt)));
         let (reply, answer) = oneshot::channel();
         let claims = ClaimedDeliveries { deliveries: deliveries.collect(), said, reply };
-        // Without an answer nobody knows what became of them.
+        // Without an answer their outcome is unknown.
         let _ = self.inbox.send(Message::Settle(self.id, claims)).await;
         let answered = answer.map(move |answered| {
             let mut answered = answered.unwrap_or_default().into_iter();

@@ -23,13 +23,13 @@ const GROUPS_AT_ONCE: usize = 8;
 /// Settlements that a group takes into the log at once.
 pub(super) const SETTLEMENTS_MAX: usize = 256;
 
-/// Groups that wait for the command that is under way; more wait in front of it.
+/// Groups that wait for the command that is under way; further senders wait for room.
 const WAITING: usize = 256;
 
 /// How long a command may wait in the queue of the leader, each time.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A full queue is tried again after so long.
+/// The pause before a full queue is tried again.
 const QUEUE_PAUSE: Duration = Duration::from_millis(50);
 
 struct Waiting {
@@ -39,7 +39,7 @@ struct Waiting {
     reply: oneshot::Sender<GroupSettled>,
 }
 
-/// The way of settlements into the log.
+/// Proposes settlements.
 #[derive(Clone)]
 pub(super) struct Settler {
     inbox: mpsc::Sender<Waiting>,
@@ -52,8 +52,8 @@ impl Settler {
         Self { inbox }
     }
 
-    /// Settles deliveries that were made under the leadership of `term`; nothing if what became of that is unknown, or if
-    /// that leadership is over.
+    /// Settles deliveries that were made under the leadership of `term`; nothing if the outcome is unknown, or if that
+    /// leadership is over.
     pub(super) async fn settle(
         &self,
         term: u64,
@@ -74,8 +74,8 @@ async fn run(raft: Handle, write_path: WritePath, mut inbox: mpsc::Receiver<Wait
         waiting.retain(|waiting| waiting.term == term);
         let groups = waiting.iter().map(|waiting| waiting.group.clone()).collect();
         let incarnations = waiting.iter().map(|waiting| waiting.incarnation).collect();
-        let work = GroupRequest::Settle { term, settle: Settle { time_ms: 0, groups } };
-        let outcomes = submit(&write_path, work.within(incarnations, &raft)).await;
+        let request = GroupRequest::Settle { term, settle: Settle { time_ms: 0, groups } };
+        let outcomes = submit(&write_path, request.within(incarnations, &raft)).await;
         let outcomes = outcomes.filter(|outcomes| outcomes.len() == waiting.len()).unwrap_or_default();
         for (waiting, outcome) in std::mem::take(&mut waiting).into_iter().zip(outcomes) {
             // The group may be served no more.
@@ -86,8 +86,8 @@ async fn run(raft: Handle, write_path: WritePath, mut inbox: mpsc::Receiver<Wait
 
 async fn submit(write_path: &WritePath, settle: GroupRequest) -> Option<Vec<GroupSettled>> {
     loop {
-        let work = WriteRequest::Single(UnstampedCommand::Group(settle.clone()));
-        match write_path.submit(work, Instant::now() + QUEUE_TIMEOUT).await {
+        let request = WriteRequest::Single(UnstampedCommand::Group(settle.clone()));
+        match write_path.submit(request, Instant::now() + QUEUE_TIMEOUT).await {
             Ok(WriteAnswer::Group(GroupAnswer::Settled(outcomes))) => return Some(outcomes),
             // Nothing was written.
             Err(SubmitError::QueueFull { .. } | SubmitError::Expired) => {

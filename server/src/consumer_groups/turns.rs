@@ -1,8 +1,8 @@
 //! Chooses the consumer that gets an event.
 //!
-//! Consumers take turns. But a consumer that hangs keeps its credit, and would use up the attempts of events that another
-//! one could handle. So while another consumer works, nobody gets an event again whose time it has just let run out, and a
-//! consumer that hangs gets only one new event at a time, with which it can show that it is back.
+//! Consumers take turns. But a consumer that hangs keeps its credit, and would use up the attempts of events that
+//! another one could handle. So while another consumer works, an event does not return to the consumer at which it has
+//! just timed out, and a consumer that hangs gets only one new event at a time, with which it can show that it is back.
 
 use std::{collections::BTreeMap, ops::Bound};
 
@@ -22,7 +22,7 @@ pub(super) struct Turns<'a> {
 }
 
 impl Turns<'_> {
-    /// Who gets the event at `position`; nobody if it has to wait.
+    /// The consumer that gets the event at `position`; none if the event has to wait.
     pub(super) fn taker(&self, position: Position) -> Option<ConsumerId> {
         let later = self.consumers.range((Bound::Excluded(self.last_served), Bound::Unbounded));
         let in_turn = later.chain(self.consumers.range(..=self.last_served));

@@ -56,13 +56,13 @@ fn catalog_rejection(rejection: CatalogRejection, boundary: String) -> ApiError 
         }
         CatalogRejection::TimeBucketKept { time_bucket_ms } => time_bucket_kept(time_bucket_ms),
         CatalogRejection::Reserved => ApiError::PermissionDenied { what: "deleting the catalog".to_owned() },
-        // Somebody else changed the catalog in between, as a conflict would say.
+        // Another request changed the catalog in between, as a conflict would say.
         CatalogRejection::Outdated | CatalogRejection::NotErased => ApiError::ContextConflict {
             observation_index: 0,
             expected: position_to_message(Position::NONE),
             actual: position_to_message(Position::NONE),
         },
-        // In a moment it will not be: whoever asks has looked at a clock.
+        // This passes in a moment: the caller has already checked a clock.
         CatalogRejection::TooEarly => ApiError::BoundaryProvisioning { boundary },
         CatalogRejection::Malformed => ApiError::Internal { what: "write to the catalog".to_owned() },
     }
@@ -167,7 +167,7 @@ pub fn group_rejection(rejection: GroupRejection, boundary: &str, name: &str) ->
         // The node that asked knew an earlier boundary of this name.
         GroupRejection::BoundaryGone => ApiError::BoundaryNotInstalled { boundary },
         GroupRejection::GroupExists => ApiError::GroupExists { group: name.to_owned() },
-        // It is soon over, and whoever creates the group waits for it.
+        // The removal ends soon, and the call that creates the group waits for it.
         GroupRejection::BeingDeleted => ApiError::DeadlineExceeded,
         GroupRejection::TooManyGroups => ApiError::LimitExceeded {
             limit: "groups of one boundary".to_owned(),
@@ -199,7 +199,7 @@ pub fn barrier(error: BarrierError) -> ApiError {
         BarrierError::NoLeader | BarrierError::NoQuorum | BarrierError::LeaderUnreachable(_) => {
             ApiError::NoQuorum
         }
-        // Applied is a log index here, wanted too; positions are another currency, so no figures.
+        // The barrier counts log indexes and the error counts positions, so the error gets no figures.
         BarrierError::NotApplied { .. } => ApiError::Recovering,
         BarrierError::Stopped => ApiError::Stopping,
     }

@@ -8,7 +8,7 @@ pub fn position_to_message(position: Position) -> v1::Position {
     v1::Position { commit_position: position.commit_position, prepare_position: position.prepare_position }
 }
 
-/// A position of a client; whether it is a place is another question.
+/// A position from a client, not yet validated.
 pub(crate) fn position_from_message(position: &v1::Position) -> Position {
     Position { commit_position: position.commit_position, prepare_position: position.prepare_position }
 }

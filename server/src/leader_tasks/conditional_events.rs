@@ -1,7 +1,7 @@
 //! Decides, on the leader, whether a conditional event that is due happens: only if its `fire_if` holds.
 //!
-//! When the clock has passed the time of such events, their observations are checked on a snapshot, many at a time, and what
-//! that comes to is proposed; apply has the last word. An event whose check takes longer is looked at by itself, so that it
+//! When the clock has passed the time of such events, their observations are checked on a snapshot, many at a time, and
+//! the result is proposed; apply has the last word. An event whose check takes longer is checked separately, so that it
 //! holds up no other. What a former leader began is in the state: the next one finds what is left.
 
 use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc, time::Duration};
@@ -29,19 +29,19 @@ use crate::write_path::{
 /// How long an entry, or the check of one event, may take.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Keys that the check of an event may look at together with others: so many take about a millisecond.
+/// Keys that the check of an event may look at together with others: this number takes about a millisecond.
 const SHORT_SEARCH_KEYS: u64 = 1_000;
 
-/// Events that wait to be looked at by themselves.
+/// Events that wait for a separate check.
 const LONG_MAX: usize = 16_384;
 
-/// Those of them that are looked at at a time.
+/// Separate checks that run at a time.
 const LONG_AT_ONCE: usize = 4;
 
-/// Before something is looked at again that could not be decided.
+/// The pause before an undecided event is checked again.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Before an event is looked at again whose check exceeded the limits.
+/// The pause before an event is checked again after its check exceeded the limits.
 const LONG_PAUSE: Duration = Duration::from_secs(10);
 
 /// Starts the duty on a node.
@@ -65,15 +65,15 @@ struct ConditionalEvents {
     nothing_before_ms: u64,
 }
 
-/// Events that are looked at by themselves.
+/// Events that are checked separately.
 struct SlowChecks {
     events: Mutex<BTreeSet<ConditionalKey>>,
     turns: Semaphore,
-    /// Rung when there is one less.
+    /// Notified when a separate check ends.
     is_over: Notify,
 }
 
-/// What looks at events and says what is to become of them.
+/// Checks events and proposes their outcomes.
 #[derive(Clone)]
 struct ConditionChecker {
     raft: Handle,
@@ -140,7 +140,7 @@ impl ConditionalEvents {
                 continue;
             }
             if remaining == Remaining::Nothing && self.long.events.lock().is_empty() {
-                // Whatever is added comes due behind the clock.
+                // Whatever is added comes due after the clock.
                 self.nothing_before_ms = began_at_ms + 1;
             }
             return remaining;
@@ -154,7 +154,7 @@ impl ConditionalEvents {
         self.checker.environment.blocking(read_due).await
     }
 
-    /// Begins to look at an event by itself; whether there was room for that.
+    /// Starts a separate check of an event. Returns whether there was room for it.
     fn start_slow_check(&self, event: ConditionalKey) -> bool {
         let mut events = self.long.events.lock();
         if events.len() >= LONG_MAX {
@@ -166,7 +166,7 @@ impl ConditionalEvents {
             while checker.leads() {
                 let remaining = match long.turns.acquire().await {
                     Ok(_turn) => checker.check_slowly(event).await,
-                    // Nobody closes it.
+                    // The semaphore is never closed.
                     Err(_) => Remaining::Nothing,
                 };
                 match remaining {

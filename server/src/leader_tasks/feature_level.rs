@@ -1,7 +1,7 @@
 //! Lets newer commands into the log once every member can apply them, while this node leads.
 //!
-//! **Invariant**: a command enters the log only if the members have agreed on its feature level. The agreement stands in the
-//! log itself, in front of that command, so a leader needs nobody's answer to rely on it.
+//! **Invariant**: a command enters the log only if the members have agreed on its feature level. The agreement stands
+//! in the log itself, before that command, so a leader needs no member's answer to rely on it.
 
 use std::{ops::ControlFlow, time::Duration};
 
@@ -38,8 +38,8 @@ impl LeaderTask for LevelAgreement {
         }
         let common = levels(&self.raft).map(|(_, level)| level).min().unwrap_or(0);
         if common > agreed {
-            let work = WriteRequest::Single(UnstampedCommand::RaiseFeatureLevel(common));
-            match self.write_path.submit(work, Instant::now() + STEP_TIMEOUT).await {
+            let request = WriteRequest::Single(UnstampedCommand::RaiseFeatureLevel(common));
+            match self.write_path.submit(request, Instant::now() + STEP_TIMEOUT).await {
                 Ok(_) => tracing::info!(level = common, "all members support a new feature level"),
                 Err(error) => tracing::debug!(%error, "could not raise the feature level"),
             }

@@ -10,13 +10,13 @@ use super::{AcquireError, HeldLease, LeaseHolder};
 /// Between two attempts to acquire a lease, at least.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 
-/// And at most.
+/// The longest such pause.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 impl LeaseHolder {
     /// Runs `duty` while this node holds the lease `name`, as long as the node runs. A duty that ends gives the lease
-    /// back; one whose lease is lost is dropped where it waits, and so is one of a node that has lost its vote: it is about
-    /// to leave, or knows the cluster only from hearing.
+    /// back; one whose lease is lost is dropped where it waits, and so is one of a node that has lost its vote: it is
+    /// about to leave, or is only a learner.
     pub fn run_duty<F>(&self, name: LeaseName, duty: F)
     where
         F: Fn(HeldLease) -> BoxFuture<'static, ()> + Send + Sync + 'static,
@@ -80,7 +80,7 @@ impl LeaseHolder {
             changes.mark_unchanged();
             let lease = match self.look_up(name).await {
                 Ok(Some(lease)) if lease.holder.node_id != self.inner.holder.node_id => lease,
-                // Nobody has it, or this node had it before it started anew, or an answer to it was lost.
+                // The lease is free, or this node had it before it restarted, or an answer to it was lost.
                 Ok(_) => return,
                 Err(fault) => {
                     tracing::error!(%fault, "could not read a lease");

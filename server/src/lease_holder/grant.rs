@@ -60,7 +60,7 @@ impl HeldLease {
         self.inner.fence.clone()
     }
 
-    /// Whether nobody else can hold the lease now. Ask before each effect outside of the cluster.
+    /// Whether no other node can hold the lease now. Ask before each effect outside of the cluster.
     pub fn is_valid(&self) -> bool {
         let believed_until = *self.inner.believed_until.borrow();
         believed_until.is_some_and(|until| now(&*self.inner.clock) < until)
@@ -83,7 +83,7 @@ impl HeldLease {
         }
     }
 
-    /// A renewal that was sent at a time from which the belief reaches to `until` has succeeded.
+    /// Extends the grant to `until` after a successful renewal. `until` counts from when the renewal was sent.
     pub(super) fn renewed(&self, until: Duration) {
         self.inner.believed_until.send_if_modified(|believed| match believed {
             // What was over stays so: its duty has ended.
@@ -95,7 +95,7 @@ impl HeldLease {
         });
     }
 
-    /// Ends it if nobody renewed it in time; whether this call did so.
+    /// Ends it if it was not renewed in time; whether this call did so.
     pub(super) fn has_run_out(&self) -> bool {
         let now = now(&*self.inner.clock);
         self.inner.believed_until.send_if_modified(|believed| {

@@ -29,9 +29,9 @@ const RENEWED_AT_ONCE: usize = 1_000;
 /// How long leases run; see `leases` in the configuration.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// A lease runs so long from each renewal.
+    /// How long a lease runs from each renewal.
     pub duration: Duration,
-    /// All leases of a node are renewed so often.
+    /// The interval at which a node renews all its leases.
     pub renew_every: Duration,
 }
 
@@ -56,7 +56,7 @@ pub(super) struct Inner {
 /// Why a lease was not acquired.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum AcquireError {
-    /// Somebody else has it.
+    /// Another holder has it.
     #[error("node {} holds it for another {remaining_ms} ms, under epoch {}", lease.holder.node_id, lease.epoch)]
     Held {
         /// That grant.
@@ -126,7 +126,7 @@ impl LeaseHolder {
         if inner.stopping.load(Ordering::Relaxed) {
             return Err(ApiError::Stopping.into());
         }
-        let work = WriteRequest::Single(UnstampedCommand::AcquireLease(AcquireLease {
+        let request = WriteRequest::Single(UnstampedCommand::AcquireLease(AcquireLease {
             time_ms: 0,
             event_id: EventId::ZERO,
             lease: name.clone(),
@@ -134,7 +134,7 @@ impl LeaseHolder {
             duration_ms: self.duration_ms(),
         }));
         let until = grant::now(&*inner.environment.clock) + belief(inner.options.duration);
-        let lease = match inner.router.submit(work, self.patience()).await? {
+        let lease = match inner.router.submit(request, self.patience()).await? {
             WriteAnswer::AcquireLease(AcquireLeaseOutcome::Granted(lease)) => lease,
             WriteAnswer::AcquireLease(AcquireLeaseOutcome::Held { lease, remaining_ms }) => {
                 return Err(AcquireError::Held { lease, remaining_ms });
@@ -156,7 +156,7 @@ impl LeaseHolder {
         Ok(held)
     }
 
-    /// Gives `held` back, so that somebody else can have it at once.
+    /// Gives `held` back, so that another node can have it at once.
     pub async fn release(&self, held: &HeldLease) {
         let inner = &self.inner;
         inner.note_if_run_out(held);
@@ -168,12 +168,12 @@ impl LeaseHolder {
                 all.remove(held.name());
             }
         }
-        let work = WriteRequest::Single(UnstampedCommand::ReleaseLease(ReleaseLease {
+        let request = WriteRequest::Single(UnstampedCommand::ReleaseLease(ReleaseLease {
             time_ms: 0,
             holder: inner.holder,
             lease: held.fence(),
         }));
-        if let Err(error) = inner.router.submit(work, self.patience()).await {
+        if let Err(error) = inner.router.submit(request, self.patience()).await {
             tracing::debug!(lease = ?held.name(), %error, "could not release a lease; it will expire");
         }
     }
@@ -215,13 +215,13 @@ impl LeaseHolder {
 
     async fn renew_some(&self, held: &[HeldLease]) -> bool {
         let inner = &self.inner;
-        let work = WriteRequest::Single(UnstampedCommand::RenewLeases(RenewLeases {
+        let request = WriteRequest::Single(UnstampedCommand::RenewLeases(RenewLeases {
             time_ms: 0,
             holder: inner.holder,
             leases: held.iter().map(HeldLease::fence).collect(),
         }));
         let until = grant::now(&*inner.environment.clock) + belief(inner.options.duration);
-        let renewed = match inner.router.submit(work, self.patience()).await {
+        let renewed = match inner.router.submit(request, self.patience()).await {
             Ok(WriteAnswer::RenewLeases(renewed)) if renewed.len() == held.len() => renewed,
             Ok(other) => {
                 tracing::warn!(error = %mismatch(&other), "could not renew leases");

@@ -1,9 +1,8 @@
 //! Holds this node's leases and runs the duties that only one node may run, such as relays and provisioning.
 //!
-//! A holder believes in its lease for four fifths of the time that the lease runs, counted from before it sent the
-//! last renewal that succeeded, by a clock that goes on while the machine sleeps. A duty is ended when that time is
-//! over, so before the lease can be anybody else's; and whatever it still proposes carries the epoch, which apply
-//! compares.
+//! A holder believes in its lease for four fifths of the time that the lease runs, counted from before it sent the last
+//! renewal that succeeded, by a clock that goes on while the machine sleeps. A duty is ended when that time is over, so
+//! before another node can get the lease; and whatever it still proposes carries the epoch, which apply compares.
 //!
 //! **Invariant**: belief is never extended by an answer alone: what counts is when the question was sent.
 

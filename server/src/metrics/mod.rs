@@ -1,6 +1,6 @@
 //! Builds the page of metrics for Prometheus.
 //!
-//! Whoever does something counts it, in atomics and histograms of its own; everything else is read when somebody asks.
+//! Each part counts its own work, in atomics and histograms. Everything else is read at each scrape.
 //!
 //! **Invariant**: labels have a fixed set of values, or one for each member. Nothing that clients choose is one, so the page
 //! does not grow with what is stored.
@@ -37,7 +37,7 @@ pub struct Metrics {
     raft: Handle,
     in_quorum: Arc<AtomicBool>,
     environment: Environment,
-    /// One page at a time: some of it is read from the database, which has better things to do.
+    /// One page at a time, to limit the load on the database.
     turn: Mutex<()>,
 }
 

@@ -124,7 +124,11 @@ impl Readings {
         let build =
             [("version", crate::VERSION), ("engine", raft.database().engine()), ("node_id", &node_id)]
                 .map(|(label, value)| (label, value.to_owned()));
-        page.metric("tidemark_build", "Describes this node in its labels; always 1", &Info::new(build.to_vec()))?;
+        page.metric(
+            "tidemark_build",
+            "Describes this node in its labels; always 1",
+            &Info::new(build.to_vec()),
+        )?;
         let started = self.started_ms as f64 / 1e3;
         page.gauge("process_start_time_seconds", "When the node started, seconds since 1970", started)?;
         let serving = *self.sources.readiness.borrow() == Readiness::Serving;
@@ -312,11 +316,7 @@ impl Readings {
             "Event ids by which the slowest of these relays lags",
             events,
         )?;
-        page.gauge(
-            "tidemark_relay_lag_seconds",
-            "Time by which the slowest of these relays lags",
-            seconds,
-        )?;
+        page.gauge("tidemark_relay_lag_seconds", "Time by which the slowest of these relays lags", seconds)?;
         page.counter(
             "tidemark_relay_messages",
             "Messages that NATS took from this node",

@@ -62,7 +62,9 @@ fn outward_hosts(config: &Config, address: &Address) -> io::Result<BTreeSet<IpAd
             address.host
         );
         if let Some(other) = others.first() {
-            return Err(io::Error::other(format!("there is no route to the member at {other}, and {problem}")));
+            return Err(io::Error::other(format!(
+                "there is no route to the member at {other}, and {problem}"
+            )));
         }
         tracing::warn!("{problem}");
     }

@@ -22,7 +22,7 @@ use crate::config::Config;
 ///
 /// [`StartError`] when the node runs, or its directory is damaged, unreadable or empty.
 pub async fn force_new(config: &Config) -> Result<ForceNewReport, StartError> {
-    // Nobody is called.
+    // No other node is called.
     let nobody = PeerIdentity { cluster_id: [0; 16], group_id: RAFT_GROUP, node_id: 0 };
     let environment = Environment {
         clock: Arc::new(SystemClock::default()),

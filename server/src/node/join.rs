@@ -84,7 +84,7 @@ async fn ask(
     timeout: Duration,
 ) -> Result<JoinResponse, ApiError> {
     let unreachable = |error: tonic::transport::Error| {
-        // The causes say whether it is the way or a certificate.
+        // The causes say whether the network or a certificate failed.
         let message = with_causes(&format!("cannot connect to {address}: {error}"), &error);
         ApiError::Transport { code: Code::Unavailable, message }
     };

@@ -68,7 +68,7 @@ pub(super) async fn serve_peers(
     let server = tonic::transport::Server::builder()
         .initial_stream_window_size(PEER_STREAM_WINDOW_BYTES)
         .initial_connection_window_size(PEER_CONNECTION_WINDOW_BYTES)
-        // A member that is gone without a word would keep its streams, and the consumers behind them.
+        // A member that is gone without a word would keep its streams, and the consumers that they carry.
         .http2_keepalive_interval(Some(grpc.keep_alive))
         .http2_keepalive_timeout(Some(grpc.keep_alive))
         .http2_max_pending_accept_reset_streams(Some(GIVEN_UP_CALLS_MAX))

@@ -42,7 +42,7 @@ pub(super) async fn removed(
 
 async fn has_leader(raft: &Handle, silence: Duration) -> bool {
     if raft.status().role == Role::Leader {
-        // A leader that was cut off and replaced still believes in itself.
+        // A leader that was cut off and replaced still believes that it leads.
         return raft.in_quorum(silence).await;
     }
     raft.contacts().since_leader_contact().is_some_and(|since| since < silence)

@@ -99,8 +99,8 @@ impl ConsensusThreads {
 }
 
 impl Drop for ConsensusThreads {
-    /// A start that failed, or a node that nobody stopped. The process may end next, and RocksDB aborts one that ends while a
-    /// database is being closed: so this waits, too, on a thread that belongs to no runtime.
+    /// A start that failed, or a node that was dropped without a shutdown. The process may end next, and RocksDB aborts
+    /// one that ends while a database is being closed: so this waits, too, on a thread that belongs to no runtime.
     fn drop(&mut self) {
         let Some(runtimes) = self.runtimes.take() else { return };
         let (sender, receiver) = mpsc::channel::<Runtimes>();

@@ -52,8 +52,8 @@ impl StateReader {
         self.catalog.refresh().await.map_err(|fault| errors::fault(&fault))
     }
 
-    /// Waits while the boundary `name` is being provisioned, as far as this node knows, at most until `deadline`. Before the
-    /// catalog has begun, nobody knows which boundaries there are.
+    /// Waits while the boundary `name` is being provisioned, as far as this node knows, at most until `deadline`.
+    /// Before the catalog has begun, no node knows which boundaries there are.
     pub(crate) async fn provisioned(&self, name: &str, deadline: Instant) {
         let mut changes = self.catalog.changes();
         let is_prepared = |_: &u64| {
@@ -62,7 +62,7 @@ impl StateReader {
                 |known| known.state != BoundaryState::Provisioning,
             )
         };
-        // An error means that the node is stopping: whoever asks next is told.
+        // An error means that the node is stopping: the next call reports that.
         let _ = tokio::time::timeout_at(deadline, changes.wait_for(is_prepared)).await;
     }
 

@@ -28,7 +28,7 @@ impl StateReader {
         let _ = readiness.wait_for(|readiness| *readiness == Readiness::Stopping).await;
     }
 
-    /// Waits until the node serves, as long as the caller has patience.
+    /// Waits until the node serves, at most until the caller's deadline.
     pub(crate) async fn serving(&self, deadline: Instant) -> Result<(), ApiError> {
         let mut readiness = self.readiness.clone();
         let serving = readiness.wait_for(|readiness| *readiness != Readiness::Recovering);

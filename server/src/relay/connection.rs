@@ -13,10 +13,10 @@ use crate::relay_status::RelayStates;
 /// Between two attempts to connect, at least.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 
-/// And at most.
+/// The longest such pause.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// Between two looks at the state of the connection.
+/// The interval at which the connection's state is polled.
 const LOOK: Duration = Duration::from_millis(100);
 
 /// A server that answers no ping for twice this long is given up.
@@ -90,13 +90,13 @@ impl Connection {
         self.client.connection_state() == State::Connected
     }
 
-    /// Waits until there was no connection for so long.
+    /// Waits until there was no connection for the given time.
     pub(super) async fn missing_for(&self, patience: Duration) {
         let mut made = self.made.clone();
         loop {
             let missing = made.wait_for(Option::is_none).await.is_ok();
             if !missing {
-                // The node stops, and with it whoever waits.
+                // The node stops, and with it the waiting task.
                 return std::future::pending().await;
             }
             if tokio::time::timeout(patience, made.wait_for(Option::is_some)).await.is_err() {
@@ -108,7 +108,7 @@ impl Connection {
     /// Waits until there is a connection.
     pub(super) async fn there(&self) {
         let mut made = self.made.clone();
-        // An error means that the node stops, and with it whoever waits.
+        // An error means that the node stops, and with it the waiting task.
         let _ = made.wait_for(Option::is_some).await;
     }
 }
@@ -162,7 +162,7 @@ async fn connect(
     connecting.connect(&options.urls[..]).await.map_err(|source| ConnectError::Client { urls, source })
 }
 
-/// The client tells whoever made it; one that was handed over has to be looked at.
+/// The NATS client reports changes only to its creator, so a client from the embedding program must be polled.
 async fn watch_state(connection: Connection, made: watch::Sender<Option<u64>>, states: Arc<RelayStates>) {
     let statistics = connection.client.statistics();
     loop {

@@ -1,8 +1,9 @@
 //! Mode `event`: every event of a boundary, once and in order, into the boundary's JetStream stream.
 //!
-//! The stream itself says how far it is: its last message carries the position of its event. Whoever takes over reads that
-//! and goes on behind it, and each message names the sequence number that it is to follow, so two who publish at once
-//! cannot both succeed. The checkpoint in the state counts only for a stream that has removed its last message.
+//! The stream itself says how far it is: its last message carries the position of its event. The next holder of the
+//! lease reads that and goes on after it, and each message names the sequence number that it is to follow, so two
+//! relays that publish at once cannot both succeed. The checkpoint in the state counts only for a stream that has
+//! removed its last message.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -38,7 +39,7 @@ const ACK_TIMEOUT: Duration = Duration::from_secs(30);
 /// A checkpoint is stored this often while there is something to store.
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(1);
 
-/// What only people can put right is looked at again after this long.
+/// The pause before a retry after a fault that only an operator can fix.
 const STUCK_PAUSE: Duration = Duration::from_secs(15);
 
 /// Publishes the events of a boundary while the lease is held.
@@ -122,7 +123,7 @@ impl EventRelay {
         }
     }
 
-    /// Publishes behind the end of the stream until something is in the way.
+    /// Publishes after the end of the stream until something is in the way.
     async fn session(&self) -> Result<std::convert::Infallible, Stop> {
         self.shared.connected(&self.shown).await;
         let connection = &self.shared.connection;
@@ -223,7 +224,7 @@ impl EventRelay {
         let subject = message::event_subject(&self.shared.options.prefix, self.name(), &event.event_type);
         let mut message = messages.of(event, position, end);
         if message.as_ref().is_none_or(|(headers, _)| headers.get(message::OMITTED).is_some()) {
-            // Somebody may have raised the limits of the stream.
+            // An operator may have raised the limits of the stream.
             let info = stream.get_info().await.map_err(|error| self.failed("look at", error))?;
             messages.bytes_max = self.bytes_max(&info.config);
             message = messages.of(event, position, end);

@@ -11,7 +11,7 @@ use tidemark_storage::BoundaryHash;
 use super::{BACKOFF_MAX, BACKOFF_MIN, Shared, Stop, message};
 use crate::{config::RelayMode, lease_holder::HeldLease, relay_status::RelayStatusGuard};
 
-/// Between two hints of a boundary: what changes meanwhile is one.
+/// The shortest time between two hints of a boundary. Changes within it share one hint.
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// Publishes hints of a boundary while the lease is held: one at the beginning, one whenever the connection was made again,

@@ -8,7 +8,7 @@ use tidemark_proto::v1;
 use tidemark_state_machine::seeded;
 use tidemark_storage::{EventId, Position};
 
-/// The place of an event, with the life of its boundary.
+/// The place of an event, with the incarnation of its boundary.
 pub(super) const POSITION: &str = "Tidemark-Position";
 
 /// The label of an event.
@@ -190,7 +190,7 @@ impl Messages {
         let mut headers = self.publisher.headers();
         headers.insert(async_nats::header::NATS_EXPECTED_LAST_SEQUENCE, end.sequence.to_string());
         if !seeded!(RelayFromCheckpoint) {
-            // Within the stream's window a second net against repeats.
+            // A second protection against repeats, within the stream's duplicate window.
             headers.insert(async_nats::header::NATS_MESSAGE_ID, origin(position));
         }
         headers.insert(POSITION, origin(position));

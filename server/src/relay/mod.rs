@@ -37,16 +37,16 @@ use crate::{
     relay_status::RelayStatusGuard,
 };
 
-/// After a failure, at first.
+/// The first pause after a failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 
-/// And at most.
+/// The longest such pause.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 /// How relays publish.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// What.
+    /// Hints or events.
     pub mode: RelayMode,
     /// The first token of every subject.
     pub prefix: String,
@@ -146,13 +146,13 @@ enum Stop {
     /// The boundary is gone.
     #[error("the boundary was deleted")]
     Deleted,
-    /// The stream has another end than expected: somebody else published meanwhile.
+    /// The stream does not end where expected: another publisher wrote meanwhile.
     #[error("the stream does not end where the relay expected: {0}")]
     Moved(String),
-    /// Something that may pass.
+    /// A fault that may pass.
     #[error("{0}")]
     Failed(String),
-    /// Something that only people can put right.
+    /// A fault that only an operator can fix.
     #[error("{0}")]
     Stuck(String),
 }

@@ -39,7 +39,7 @@ impl EventRelay {
     ) -> Result<(Stream, End), Stop> {
         let (checkpoint, removed_to) = self.checkpoint().await?;
         let published = known.map_or(checkpoint, |known| known.position.max(checkpoint));
-        // First the lease: who does not have it any more must not take over what another one does now.
+        // Check the lease first: a former holder must not continue from what its successor has published.
         self.check()?;
         let stream = self.find_or_create(context, published).await?;
         let last = self.last_message(&stream).await?;
@@ -121,8 +121,8 @@ impl EventRelay {
         Ok(Some(End { sequence: message.sequence, position: self.position_in(&message)? }))
     }
 
-    /// Checks that the messages after `known` leave no event out and repeat none: others may have published them, but nobody
-    /// who is no relay.
+    /// Checks that the messages after `known` leave no event out and repeat none: other relays may have published them,
+    /// but no other program.
     async fn check_messages(&self, stream: &Stream, known: End, sequence: u64) -> Result<(), Stop> {
         let mut events = self.positions(known.position, v1::Direction::Ascending)?;
         let (mut before, mut expected) = (known.position, Some(known.position));
@@ -133,7 +133,7 @@ impl EventRelay {
                     return Err(self.failed(&format!("read message {number} of"), error));
                 }
                 Err(_) if self.was_deleted(stream, number).await? => continue,
-                // Nobody can tell any more which event it was.
+                // The stream no longer shows which event it was.
                 Err(_) => return Ok(()),
             };
             while expected.is_some_and(|expected| expected <= before) {
@@ -153,7 +153,7 @@ impl EventRelay {
         Ok(())
     }
 
-    /// Whether somebody took this very message out, and no limit of the stream did.
+    /// Whether a client deleted this very message, and no limit of the stream did.
     async fn was_deleted(&self, stream: &Stream, number: u64) -> Result<bool, Stop> {
         let info = stream.get_info().await.map_err(|error| self.failed("look at", error))?;
         let leaves_holes =

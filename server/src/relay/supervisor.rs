@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Shared, events, hints};
 use crate::config::RelayMode;
 
-/// A node that has had no connection for so long gives its relays up.
+/// How long a node keeps its relays without a connection.
 const GIVE_UP: Duration = Duration::from_secs(5);
 
 /// Boundaries that come together are taken up together.

@@ -21,10 +21,10 @@ use crate::write_path::{Router, UnstampedCommand, WriteAnswer, WriteRequest};
 /// Positions of one command.
 const COMMITS_AT_ONCE: usize = 1_000;
 
-/// Callers that wait for the command that is under way; more wait in front of it.
+/// Callers that wait for the command that is under way; further senders wait for room.
 const WAITING: usize = 4_096;
 
-/// What became of one position: what is stored now, or why nothing is.
+/// The outcome for one position: what is stored now, or why nothing is.
 type Stored = Result<Position, PositionRejection>;
 
 struct Waiting {
@@ -33,7 +33,7 @@ struct Waiting {
     reply: oneshot::Sender<Result<Stored, ApiError>>,
 }
 
-/// The way of positions into the log.
+/// Proposes positions.
 pub(super) struct Committer {
     inbox: mpsc::Sender<Waiting>,
 }
@@ -101,8 +101,8 @@ fn merged(waiting: &[Waiting]) -> Vec<PositionCommit> {
     furthest.into_values().cloned().collect()
 }
 
-/// Answers those who wait by what became of the furthest position of their reader, and returns those who have to be asked
-/// for by themselves: that one went too far, and theirs did not.
+/// Answers each caller with the outcome of its reader's furthest position. Returns the callers that need a proposal of
+/// their own, because the furthest position went too far and theirs did not.
 fn reply(all: Vec<Waiting>, commits: &[PositionCommit], outcomes: &[PositionOutcome]) -> Vec<Waiting> {
     let outcomes: BTreeMap<ReaderKey, &PositionOutcome> =
         commits.iter().map(reader_key).zip(outcomes).collect();

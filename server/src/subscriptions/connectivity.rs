@@ -10,7 +10,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-/// Between two questions while somebody is subscribed.
+/// The interval between two quorum checks while the node has subscribers.
 const ASK_EVERY: Duration = Duration::from_secs(2);
 
 /// An answer that takes longer than this, or an election, means that the node is cut off.
@@ -57,7 +57,7 @@ async fn ask_regularly(raft: Handle, shared: Arc<Mutex<Option<watch::Sender<bool
         }
         let answer = raft.read_barrier(Instant::now() + ANSWER_TIMEOUT).await;
         let cut_off = match answer {
-            // It has an answer, and only takes long to get as far itself.
+            // The quorum has answered; this node is only slow to apply.
             Ok(()) | Err(BarrierError::NotApplied { .. }) => false,
             Err(error) => {
                 tracing::warn!(%error, "cut off from the cluster; subscriptions end");

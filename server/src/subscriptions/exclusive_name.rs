@@ -34,14 +34,14 @@ impl ExclusiveName {
             let (node_id, remaining_ms) = (leases.holder().node_id, leases.duration_ms());
             return Err(ApiError::SubscriberBusy { subscriber, node_id, remaining_ms });
         };
-        // A caller that goes away meanwhile must not leave a lease behind that is renewed for nobody.
+        // If the caller goes away meanwhile, the node must not keep renewing an unused lease.
         let (sender, taken) = oneshot::channel();
         let (holder, spawner) = (leases.clone(), Arc::clone(&executor));
         executor.spawn(Box::pin(async move {
             let acquired = holder.acquire(lease).await;
             let name =
                 acquired.map(|held| Self { held, leases: holder, executor: spawner, here: Some(here) });
-            // Dropped if nobody waits for it, which gives it back.
+            // If the caller is gone this is dropped, which releases the lease.
             let _ = sender.send(name);
         }));
         match tokio::time::timeout_at(deadline, taken).await {

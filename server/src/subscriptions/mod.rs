@@ -40,7 +40,7 @@ use crate::{
     write_path::Router,
 };
 
-/// A duty needs no sign of life.
+/// A duty needs no heartbeats.
 const FOLLOW_HEARTBEAT: std::time::Duration = std::time::Duration::from_secs(60);
 
 /// What all subscriptions of a node share.
@@ -53,7 +53,7 @@ pub(crate) struct Subscriptions {
     background: Arc<dyn Executor>,
 }
 
-/// The life of a boundary that somebody is subscribed to.
+/// The incarnation of a boundary that a subscription reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SubscribedBoundary {
     pub(crate) boundary: String,
@@ -113,7 +113,7 @@ impl Subscriptions {
             },
             None => None,
         };
-        // Before the first look, so that no change falls between the two.
+        // Before the first read, so that no change falls between the two.
         let listener = self.reads.raft().listen(subject.hash());
         let after = self.begin(wanted, &subject, deadline).await?;
         self.check_current(&subject, deadline).await?;
@@ -154,7 +154,7 @@ impl Subscriptions {
         if current.await?.0 == subject.incarnation { Ok(()) } else { Err(subject.deleted()) }
     }
 
-    /// The events of a boundary behind `after` as this node applies them, for a duty of the node itself.
+    /// The events of a boundary after `after` as this node applies them, for a duty of the node itself.
     pub(crate) fn follow(&self, boundary: &Boundary, after: Position) -> SubscriptionStream {
         let reader = Reader {
             reads: Arc::clone(&self.reads),
@@ -196,8 +196,8 @@ impl Subscriptions {
         self.committer.commit(commit, deadline).await
     }
 
-    /// The place behind which a subscription begins, once this node has what it is to be based on; nothing: at the latest
-    /// match.
+    /// The position after which a subscription begins, once this node has what it is to be based on; nothing: at the
+    /// latest match.
     async fn begin(
         &self,
         wanted: &ValidSubscription,
@@ -211,14 +211,14 @@ impl Subscriptions {
             return Ok(wanted.after);
         };
         let reader = PositionReader::Subscriber(name);
-        // Whoever had the name before may have committed at another node a moment ago.
+        // The previous holder of the name may have committed at another node a moment ago.
         if let ReadLevel::AtLeast(_) = wanted.level {
             self.reads.fresh_enough(wanted.level, deadline).await?;
         }
         Ok(self.committed(&subject.boundary, reader, deadline).await?.or(wanted.after))
     }
 
-    /// Makes sure that nobody else in the cluster is subscribed under this name.
+    /// Makes sure that no other subscriber in the cluster has this name.
     async fn take_name(
         &self,
         subject: &SubscribedBoundary,

@@ -40,11 +40,11 @@ const BATCH_EVENTS: usize = 1_000;
 /// Bytes of the events of one batch, at most, unless one event has more.
 const BATCH_BYTES: usize = 256 << 10;
 
-/// A reader that was not woken looks all the same after this long: a wake-up that was lost costs no more.
+/// A reader reads at this interval even without a wake-up, which bounds the cost of a lost one.
 const WATCHDOG: Duration = Duration::from_secs(10);
 
-/// Signs of life and looks of all subscriptions fall on the same moments, so that one wake-up of a thread and one write
-/// to a connection serve many of them.
+/// Heartbeats and periodic reads of all subscriptions fall on the same moments, so that one wake-up of a thread and one
+/// write to a connection serve many of them.
 const TOGETHER: Duration = Duration::from_millis(500);
 
 /// A view of the local state is there at once, so this only bounds a node that hangs.
@@ -81,12 +81,12 @@ pub(super) struct Reader {
     /// Absent if it does not matter.
     pub(super) connectivity: Option<Connectivity>,
     pub(super) heartbeat: Duration,
-    /// Absent if it is nobody's who could be shown.
+    /// Absent for the node's own readers, which are not listed.
     pub(super) registration: Option<Registration>,
 }
 
 impl Reader {
-    /// Runs it as it is asked for messages; the first one says that it has begun behind `after`.
+    /// Runs it as it is asked for messages; the first one says that it has begun after `after`.
     pub(super) fn into_stream(self, after: Option<Position>) -> SubscriptionStream {
         let started = v1::SubscriptionStarted {
             node_id: self.reads.raft().identity().node_id,
@@ -124,7 +124,7 @@ struct Running {
     reader: Reader,
     /// To be sent next, whatever else there is.
     due: Option<Item>,
-    /// The next look, which goes on while what the one before found is being sent.
+    /// The next read, which runs while the previous batch is being sent.
     ahead: Option<Pin<Box<MaybeDone<PendingBatch>>>>,
     /// Since it has last been told that it has everything, more came than one batch.
     is_catching_up: bool,
@@ -135,7 +135,7 @@ struct Running {
     watchdog_at: Instant,
 }
 
-/// What a look at the state found, and where the cursor is behind it.
+/// What one read found, and the cursor after it.
 struct Batch {
     cursor: Cursor,
     /// Everything up to here was looked at.
@@ -392,7 +392,7 @@ impl Cursor {
         before.max(last).max(looked_at)
     }
 
-    /// The rows of `page` that are to be sent; the cursor is behind them then.
+    /// The rows of `page` that are to be sent; the cursor is after them then.
     fn advance(&mut self, page: Page) -> Result<Vec<(EventKey, Bytes)>, ApiError> {
         let reached = self.reached(&page);
         let (mut last, mut is_first) = match *self {

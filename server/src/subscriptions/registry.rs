@@ -108,7 +108,7 @@ pub(super) struct LocalName {
 }
 
 impl LocalName {
-    /// Nothing if somebody has it.
+    /// Takes the name; nothing if another subscriber has it.
     pub(super) fn reserve(registry: &Arc<Registry>, name: LeaseName) -> Option<Self> {
         let reserved = registry.names.lock().insert(name.clone());
         reserved.then(|| Self { registry: Arc::clone(registry), name })

@@ -14,14 +14,14 @@ pub struct ValidSubscription {
     pub boundary: String,
     /// Which events; none: all of them.
     pub query: Option<Query>,
-    /// It begins behind this; none: at the latest match.
+    /// It begins after this; none: at the latest match.
     pub after: Option<Position>,
-    /// Nobody else has this name at the same time.
+    /// No other subscriber has this name at the same time.
     pub subscriber: Option<String>,
-    /// How fresh the first look must be.
+    /// How fresh the first read must be.
     pub level: ReadLevel,
-    /// It begins behind what the store keeps for the name.
+    /// It begins after what the store keeps for the name.
     pub resume: bool,
-    /// When nothing else was sent for so long, a heartbeat is.
+    /// The idle time after which a heartbeat is sent.
     pub heartbeat: Duration,
 }

@@ -22,8 +22,8 @@ pub struct ClockOptions {
     pub offset_max: Duration,
     /// How long a new leader waits for the clocks of others before it stamps.
     pub patience: Duration,
-    /// The only voter has nobody to compare clocks with: whether its clock may let events expire that would have lived for
-    /// another hour or more by the time of the last entry.
+    /// The only voter has no member to compare clocks with: whether its clock may let events expire that would have
+    /// lived for another hour or more by the time of the last entry.
     pub is_trusted_alone: bool,
 }
 

@@ -19,7 +19,7 @@ pub(super) fn needs_room(work: &WriteRequest) -> bool {
 }
 
 impl WritePath {
-    /// The answer to work that was not admitted. The repeat of a written save gets the answer of that save.
+    /// The answer to a request that was not admitted. The repeat of a written save gets the answer of that save.
     pub(super) async fn refuse(
         &self,
         work: WriteRequest,

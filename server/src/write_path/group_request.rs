@@ -23,16 +23,16 @@ pub enum GroupRequest {
     Replay(ParkedRange),
     /// Parked events that are forgotten.
     Purge(ParkedRange),
-    /// The removal of events that all groups are done with. Only a leader asks itself for it.
+    /// The removal of events that all groups are done with. It is never forwarded.
     RemoveSettled(RemoveSettled),
-    /// What became of deliveries. Only a leader asks itself for it.
+    /// The outcome of deliveries. It is never forwarded.
     Settle {
         /// The term of the leadership that delivered: under another one it says nothing.
         term: u64,
         /// The settlements.
         settle: Settle,
     },
-    /// How far nothing is left to deliver. Only a leader asks itself for it.
+    /// How far nothing is left to deliver. It is never forwarded.
     Advance {
         /// The term of the leadership that knows: another one may have something in flight there.
         term: u64,
@@ -48,7 +48,7 @@ pub enum GroupRequest {
     },
 }
 
-/// What became of a [`GroupRequest`].
+/// The outcome of a [`GroupRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupAnswer {
     /// Of a creation.
@@ -66,7 +66,7 @@ pub enum GroupAnswer {
 }
 
 impl GroupRequest {
-    /// Limits the work to these incarnations, one for each group that it names, if all members can apply that.
+    /// Limits the request to these incarnations, one for each group that it names, if all members can apply that.
     pub(crate) fn within(self, incarnations: Vec<EventId>, raft: &Handle) -> Self {
         if raft.progress().borrow().feature_level < FEATURE_LEVEL_INCARNATIONS {
             return self;

@@ -4,7 +4,7 @@
 //! applied, on a bounded number of threads. Short searches share a lane of their own, so that a long one holds up
 //! neither them nor a save without a context, which never comes here.
 //!
-//! **Invariant**: a conflict is answered only from a state that was read behind a barrier that began after the request
+//! **Invariant**: a conflict is answered only from a state that was read after a barrier that began after the request
 //! came. What a deposed leader remembers proves nothing.
 
 mod attempt;

@@ -45,7 +45,7 @@ struct Inner {
 }
 
 impl WritePath {
-    /// Starts the check in front of `sequencer`.
+    /// Starts the history check, which passes saves on to `sequencer`.
     pub fn start(
         raft: Handle,
         environment: &Environment,
@@ -76,7 +76,7 @@ impl WritePath {
         self.inner.sequencer.clock_options()
     }
 
-    /// Submits `work` and waits for its answer. Only a leader takes work.
+    /// Submits `work` and waits for its answer. Only a leader takes requests.
     ///
     /// # Errors
     ///

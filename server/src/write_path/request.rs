@@ -11,17 +11,17 @@ use tidemark_state_machine::{
 
 use super::{group_request::GroupAnswer, sequencer::UnstampedCommand};
 
-/// Work for the leader.
+/// A request to the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WriteRequest {
-    /// A validated save. Many share an entry. It is never copied on its way into the log: whoever waits for its answer keeps it
-    /// for another leader.
+    /// A validated save. Many share an entry. It is never copied on its way into the log: the caller keeps it for
+    /// another leader.
     Append(Arc<AppendRequest>),
     /// Anything else.
     Single(UnstampedCommand),
 }
 
-/// What became of it.
+/// The answer to a request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum WriteAnswer {
     /// Of a save.
@@ -87,7 +87,7 @@ pub enum SubmitError {
         /// What it would have been.
         actual: u64,
     },
-    /// The work does not fit into an entry of the log. Nothing was written.
+    /// The request does not fit into an entry of the log. Nothing was written.
     #[error("{limit} is {maximum}, and {actual} exceeds it")]
     TooLarge {
         /// The limit's name.
@@ -122,10 +122,10 @@ pub enum SubmitError {
         /// What is needed.
         needed: u32,
     },
-    /// The deadline passed while the work was queued. Nothing was written.
+    /// The deadline passed while the request was queued. Nothing was written.
     #[error("the deadline passed in the queue")]
     Expired,
-    /// The work entered the log, or may have.
+    /// The request entered the log, or may have.
     #[error("the outcome is unknown: {0}")]
     Unknown(UnknownCause),
     /// The node is stopping. Nothing was written.

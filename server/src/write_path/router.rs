@@ -24,13 +24,13 @@ pub struct Router {
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Router {
-    /// A router to the group behind `raft`, whose local way into the log is `write_path`.
+    /// A router to the leader of `raft`. It uses `write_path` while this node leads.
     pub fn new(raft: Handle, environment: Environment, write_path: WritePath) -> Self {
         let leadership = raft.leadership();
         Self { forwarder: Forwarder::new(raft.clone(), environment), raft, leadership, write_path }
     }
 
-    /// The local way into the log.
+    /// The write path of this node.
     pub fn write_path(&self) -> &WritePath {
         &self.write_path
     }
@@ -40,19 +40,19 @@ impl Router {
         self.write_path()
     }
 
-    /// Submits `work` to the leader and waits for its answer.
+    /// Submits `request` to the leader and waits for its answer.
     ///
     /// # Errors
     ///
     /// [`ApiError`]; only `OutcomeUnknown` means that something may have been written.
-    pub async fn submit(&self, work: WriteRequest, deadline: Instant) -> Result<WriteAnswer, ApiError> {
+    pub async fn submit(&self, request: WriteRequest, deadline: Instant) -> Result<WriteAnswer, ApiError> {
         let mut leadership = self.leadership.clone();
         loop {
             let current = *leadership.borrow_and_update();
             let submitted = match current {
-                Leadership::Ready { .. } => self.write_path.submit(work.clone(), deadline).await,
+                Leadership::Ready { .. } => self.write_path.submit(request.clone(), deadline).await,
                 Leadership::Following { leader } => {
-                    self.forwarder.submit(leader, work.clone(), deadline).await
+                    self.forwarder.submit(leader, request.clone(), deadline).await
                 }
                 Leadership::Preparing | Leadership::Unknown => Err(SubmitError::NotLeader),
             };
@@ -96,7 +96,7 @@ pub(crate) fn api_error(error: SubmitError) -> ApiError {
         SubmitError::TooLarge { limit, maximum, actual } => {
             ApiError::LimitExceeded { limit: limit.to_owned(), maximum, actual, kind: LimitKind::Size }
         }
-        // The checker keeps this to itself.
+        // The write path handles this itself, by checking again.
         SubmitError::TailTooLong => ApiError::Internal { what: "check a context again".to_owned() },
         SubmitError::OverBudget { limit, maximum, index, fields } => {
             ApiError::ScanBudgetExceeded { limit: limit.to_owned(), maximum, index, fields }

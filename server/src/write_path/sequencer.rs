@@ -74,7 +74,7 @@ pub struct SequencerStats {
     pub events: AtomicU64,
     /// Saves in each entry that has some.
     pub entry_saves: Histogram,
-    /// How long the save that waited longest for its entry did, in seconds.
+    /// The longest wait among the saves of each entry, in seconds.
     pub queue_seconds: Histogram,
     /// From the proposal of an entry until it is applied here, in seconds.
     pub entry_seconds: Histogram,
@@ -190,7 +190,7 @@ pub(super) fn size(work: &WriteRequest) -> usize {
 }
 
 impl Sequencer {
-    /// Starts the sequencer of the group behind `raft`.
+    /// Starts the sequencer of the group of `raft`.
     pub fn start(raft: Handle, environment: &Environment, options: Options) -> Self {
         let (queue, inbox) = mpsc::channel(options.queue_requests);
         let options = Arc::new(options);
@@ -232,7 +232,7 @@ impl Sequencer {
         &self.options.clock
     }
 
-    /// Submits `work` and waits for its answer. Only a leader takes work.
+    /// Submits `work` and waits for its answer. Only a leader takes requests.
     ///
     /// # Errors
     ///
@@ -300,7 +300,7 @@ impl Sequencer {
     }
 }
 
-/// Queued work that is past its deadline is answered at least this often.
+/// Queued requests that are past their deadlines are answered at least this often.
 pub(super) const QUEUE_ANSWERS_WITHIN: Duration = Duration::from_millis(100);
 
 /// Boundary hash and key hash.

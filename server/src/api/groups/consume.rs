@@ -23,8 +23,8 @@ use crate::{
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Api {
-    /// Serves a consumer. What is wrong with it is said by the first item, for a client may send nothing before it has got
-    /// the head of the answer. An error of `requests`, and their end, mean that the consumer is gone.
+    /// Serves a consumer. The first item reports any error, because a client may send nothing before it has got the
+    /// headers of the answer. An error of `requests`, and their end, mean that the consumer is gone.
     pub fn consume(self: &Arc<Self>, requests: Requests, deadline: Instant) -> ConsumeStream {
         let api = Arc::clone(self);
         futures::stream::once(async move { api.open(requests, deadline).await }).try_flatten().boxed()
@@ -90,7 +90,7 @@ impl Api {
             let definition = wanted.create.clone().ok_or_else(|| unknown(&name))?;
             let create = ValidGroup { boundary: wanted.boundary.clone(), definition, after: wanted.after };
             match self.ensure_group(&create, deadline).await {
-                // Somebody else has just created it, another way: that is how it is.
+                // Another caller has just created the group with another definition, which stands.
                 Ok(_) | Err(ApiError::GroupExists { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -121,11 +121,11 @@ impl Api {
     }
 }
 
-/// Whether this life of a boundary is over.
+/// Whether this incarnation of a boundary is over.
 fn is_gone(db: &dyn Db, boundary: BoundaryHash, incarnation: EventId) -> bool {
     let lives =
         |boundary: &Boundary| boundary.state == BoundaryState::Active && boundary.incarnation == incarnation;
-    // What cannot be read is no reason to say more than is known.
+    // A failed read does not prove that the boundary is gone.
     read::boundary(db, boundary).is_ok_and(|known| !known.as_ref().is_some_and(lives))
 }
 

@@ -165,7 +165,8 @@ impl Api {
             }
             Err(_) => return Err(ApiError::DeadlineExceeded),
         };
-        let unreadable = |_| ApiError::Internal { what: "decode the leader's list of consumer groups".to_owned() };
+        let unreadable =
+            |_| ApiError::Internal { what: "decode the leader's list of consumer groups".to_owned() };
         if !answer.error.is_empty() {
             return Err(v1::Error::decode(answer.error).map_err(unreadable)?.into());
         }
@@ -232,7 +233,7 @@ impl Api {
     }
 }
 
-/// A group as it was asked for, without what became of it.
+/// A group's definition, without its progress.
 pub(super) fn definition(group: &Group) -> v1::Group {
     let definition = &group.definition;
     v1::Group {

@@ -28,7 +28,7 @@ struct FanOut {
 }
 
 impl Api {
-    /// Sends every event that is still to come, or all behind a position.
+    /// Sends every event that is still to come, or all after a position.
     pub(super) async fn fan_out(
         self: &Arc<Self>,
         wanted: ValidConsumer,

@@ -26,10 +26,10 @@ use crate::{
     write_path::{GroupAnswer, GroupRequest, UnstampedCommand, WriteAnswer, WriteRequest},
 };
 
-/// The rows of a deleted group are gone soon; whoever creates it again asks again after this long.
+/// The rows of a deleted group are gone soon; a request to create it again is retried after this pause.
 const DELETION_PAUSE: Duration = Duration::from_millis(20);
 
-/// The present life of a group and of its boundary, and the frontier of the view that has them.
+/// The present incarnation of a group and of its boundary, and the frontier of the view that has them.
 struct FoundGroup {
     life: GroupLife,
     incarnation: EventId,
@@ -122,7 +122,7 @@ impl Api {
             let delete = delete.within(vec![incarnation], &self.raft);
             match self.router.submit(WriteRequest::Single(UnstampedCommand::Group(delete)), deadline).await? {
                 WriteAnswer::Group(GroupAnswer::Deleted(DeleteGroupOutcome::Deleted { more: true })) => {}
-                // Gone: somebody else was faster.
+                // Another caller deleted it first.
                 WriteAnswer::Group(GroupAnswer::Deleted(
                     DeleteGroupOutcome::Deleted { more: false } | DeleteGroupOutcome::GroupGone,
                 )) => return Ok(v1::DeleteGroupResponse {}),

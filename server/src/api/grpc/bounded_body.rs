@@ -19,7 +19,7 @@ use tonic::{Status, body::Body};
 
 use super::{bounds::Bounds, skipped::SkippedSave};
 
-/// In front of each gRPC message: a flag and its length.
+/// The prefix of each gRPC message: a flag and its length.
 const PREFIX_BYTES: usize = 5;
 
 /// A message up to this size decodes into a few megabytes at most. It passes without being copied or counted.
@@ -42,7 +42,7 @@ pub(super) struct BoundedBody {
     bounds: Arc<Bounds>,
     /// Of a stream of saves.
     refusals: Option<Refusals>,
-    /// Has come and was not looked at.
+    /// Bytes that have arrived and are not yet examined.
     unread: Bytes,
     /// What has come of a prefix, or of a large message with its prefix.
     held: Vec<u8>,

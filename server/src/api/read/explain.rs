@@ -12,7 +12,7 @@ use crate::{
     convert::{criterion_to_message, position_to_message},
 };
 
-/// A query may name so many fields that the advice alone would fill an answer.
+/// Bounds the advice, which could otherwise fill the answer to a query with many fields.
 const ADVISED_FIELDS_MAX: usize = 1_000;
 
 impl Api {

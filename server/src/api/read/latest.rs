@@ -20,7 +20,7 @@ use crate::{
 /// Criteria that are searched together. Their matches are in memory at once, also those of other pages.
 const CRITERIA_AT_ONCE: usize = 32;
 
-/// What the search for all criteria came to.
+/// The result of the search for all criteria.
 enum Found {
     /// The results from the first one that was asked for until a page is full, and the latest match of all criteria.
     All {

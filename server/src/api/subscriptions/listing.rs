@@ -210,7 +210,7 @@ fn end(snapshot: &dyn Snapshot, name: &str) -> Result<Option<(u64, Position)>, F
     Ok(last.map(|last| (boundary.definition.time_bucket_ms, last)))
 }
 
-/// The relays of this node with how far each is behind.
+/// The relays of this node with the lag of each.
 fn describe_relays(db: &dyn Db, relays: Vec<(String, relay::State)>) -> Result<Vec<v1::RelayStatus>, Fault> {
     if relays.is_empty() {
         return Ok(Vec::new());
@@ -240,7 +240,7 @@ fn describe_relays(db: &dyn Db, relays: Vec<(String, relay::State)>) -> Result<V
     described.collect()
 }
 
-/// The subscriptions of this node with how far each is behind.
+/// The subscriptions of this node with the lag of each.
 fn describe(
     db: &dyn Db,
     node_id: u64,
@@ -279,7 +279,7 @@ fn describe(
     Ok(described)
 }
 
-/// How many ids and milliseconds a subscriber at `position` is behind, if the last event is further on.
+/// By how many ids and milliseconds a subscriber at `position` lags, if the last event is after it.
 fn lag(position: Position, last: Position, width_ms: u64, clock_ms: u64) -> Option<(u64, u64)> {
     if last <= position {
         return None;
@@ -338,7 +338,7 @@ fn stored(db: &dyn Db, only: &str) -> Result<Vec<Stored>, Fault> {
 /// Boundaries read at a time.
 const BOUNDARIES_AT_ONCE: usize = 1_000;
 
-/// Adds what is stored to the subscription of that name, or by itself if nobody is subscribed under it.
+/// Adds what is stored to the subscription of that name, or by itself if no subscriber has that name.
 fn add_stored(subscriptions: &mut Vec<v1::Subscription>, stored: Vec<Stored>) {
     let subscribed = subscriptions.len();
     for Stored { boundary, subscriber, committed, lag } in stored {

@@ -15,8 +15,8 @@ use super::{Api, validate};
 use crate::{convert::position_to_message, reads::ReadLevel, subscriptions::SubscriptionStream};
 
 impl Api {
-    /// Subscribes: all matching events behind a position, then those that are still to come. The first look is as fresh as
-    /// the request says; what comes later is what this node applies.
+    /// Subscribes: all matching events after a position, then those that are still to come. The first read is as fresh
+    /// as the request says; what comes later is what this node applies.
     ///
     /// # Errors
     ///

@@ -13,9 +13,9 @@
 //! position    = 0 | 1 commit_position prepare_position    tracking = 0 | 1 source position
 //! ```
 //!
-//! Counts, integers and lengths are little-endian `u64` (or `i64`), texts and byte strings have their length in front,
-//! and choices are one byte. So no two requests have the same encoding. What the client sent goes in, not what the
-//! server made of it: an `event_id` that was left empty stays empty, or no retry would ever have the same digest.
+//! Counts, integers and lengths are little-endian `u64` (or `i64`), texts and byte strings begin with their length, and
+//! choices are one byte. So no two requests have the same encoding. What the client sent goes in, not what the server
+//! made of it: an `event_id` that was left empty stays empty, or no retry would ever have the same digest.
 
 use bytes::Bytes;
 use tidemark_proto::v1;

@@ -21,11 +21,11 @@ pub struct ValidGroup {
     pub boundary: String,
     /// What to create, with all defaults filled in.
     pub definition: GroupDefinition,
-    /// Deliveries begin behind it; none: with what happens from now on.
+    /// Deliveries begin after it; none: with what happens from now on.
     pub after: Option<Position>,
 }
 
-/// Somebody who wants to consume.
+/// A validated request to consume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValidConsumer {
     /// The boundary's name.
@@ -34,7 +34,7 @@ pub struct ValidConsumer {
     pub group: Option<String>,
     /// For people.
     pub name: String,
-    /// So many events may be sent at first.
+    /// The initial credit, in events.
     pub credit: u32,
     /// The group is created like this if there is none.
     pub create: Option<GroupDefinition>,
@@ -47,7 +47,7 @@ pub struct ValidConsumer {
 pub struct ValidParkedRange {
     /// None before this position.
     pub first: Position,
-    /// None behind this position; none: up to the last one.
+    /// None after this position; none: up to the last one.
     pub last: Option<Position>,
 }
 

@@ -46,15 +46,15 @@ pub fn get_events(request: &v1::GetEventsRequest, limits: &Limits) -> Result<Val
 pub struct ValidStream {
     /// The boundary's name.
     pub boundary: String,
-    /// As of [`ValidRead`].
+    /// As in [`ValidRead`].
     pub from: Option<Position>,
-    /// As of [`ValidRead`].
+    /// As in [`ValidRead`].
     pub direction: Direction,
     /// Events wanted; none: all.
     pub count: Option<u64>,
-    /// As of [`ValidRead`].
+    /// As in [`ValidRead`].
     pub query: Option<Query>,
-    /// As of [`ValidRead`].
+    /// As in [`ValidRead`].
     pub level: ReadLevel,
 }
 
@@ -81,7 +81,7 @@ pub struct ValidLatest {
     pub boundary: String,
     /// One query for each criterion, in the order of the request.
     pub queries: Vec<Query>,
-    /// As of [`ValidRead`].
+    /// As in [`ValidRead`].
     pub level: ReadLevel,
 }
 

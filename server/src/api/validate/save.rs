@@ -23,7 +23,7 @@ const FRAMING_BYTES: usize = 72;
 pub struct ValidSave {
     /// The boundary's name.
     pub boundary: String,
-    /// What goes into the batch. `incarnation` is 0: whoever looks up the boundary fills it in.
+    /// What goes into the batch. `incarnation` is 0: the caller that looks up the boundary fills it in.
     pub request: record::AppendRequest,
     /// Length of `request` as encoded, in bytes: what counts towards `max_save_bytes` and the queue's budget.
     pub bytes: usize,
@@ -151,7 +151,7 @@ fn expected_bytes(boundary: &str, events: &[v1::EventToSave]) -> usize {
 }
 
 fn to_stored(event: v1::EventToSave, write_index: u32) -> record::StoredEvent {
-    // JSON is always stored as the empty type, so that nobody has to parse media types again.
+    // JSON is always stored as the empty type, so that no reader has to parse media types again.
     let content_type = if event::is_json(&event.content_type) { String::new() } else { event.content_type };
     let (delay_ms, deliver_at_ms) = match event.delivery {
         None => (None, None),

@@ -15,7 +15,7 @@ use crate::{config::limits::Limits, reads::ReadLevel};
 pub struct ValidSchedulePage {
     /// It begins here, itself included; none: at the next event.
     pub from: Option<Position>,
-    /// At most so many events.
+    /// The largest number of events in the page.
     pub count: usize,
     /// How fresh it must be.
     pub level: ReadLevel,

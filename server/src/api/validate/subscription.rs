@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{config::limits::Limits, convert::position_from_message, subscriptions::ValidSubscription};
 
-/// When nothing else was sent for so long, a heartbeat is, unless the subscriber says otherwise.
+/// The default idle time after which a subscription sends a heartbeat.
 const HEARTBEAT_DEFAULT: Duration = Duration::from_secs(10);
 
 /// More heartbeats would be a load of their own.

@@ -33,7 +33,8 @@ impl DeliveryTracker {
         advances
     }
 
-    /// How far nothing is open behind `position`. Events that wait are known ahead of the cursor, but not what lies between.
+    /// How far nothing is open after `position`. Events that wait are known ahead of the cursor, but not what lies
+    /// between.
     fn end_behind(&self, position: Position) -> Position {
         let next = self.open.range(just_after(position)..).next();
         next.map_or(self.known_to(), |(open, _)| open.just_before().min(self.known_to()))

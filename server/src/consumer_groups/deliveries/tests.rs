@@ -135,8 +135,8 @@ fn the_floor_stops_in_front_of_the_first_open_event() {
 }
 
 /// A new leader knows at once which events wait for another delivery, and looks for all others from the floor on. When
-/// everything was settled that it had found, the floor went up to the first that waited, over events that nobody had looked
-/// at. They were never delivered.
+/// everything was settled that it had found, the floor went up to the first that waited, over events that it had not
+/// fetched. They were never delivered.
 #[test]
 fn the_floor_does_not_pass_what_was_not_looked_at() {
     let mut tracker = found(usual(), 2);
@@ -157,8 +157,8 @@ fn the_floor_does_not_pass_what_was_not_looked_at() {
     assert_eq!(tracker.advances(), []);
 }
 
-/// As above: an event that was settled ahead of the search was found again by a look whose view was older, and delivered
-/// after its settlement was confirmed.
+/// As above: an event that was settled ahead of the search was found again by a fetch whose view was older, and
+/// delivered after its settlement was confirmed.
 #[test]
 fn an_old_view_does_not_find_what_was_settled_since() {
     let mut tracker = found(usual(), 1);
@@ -272,7 +272,7 @@ fn an_event_that_has_expired_is_settled_where_it_waits() {
     assert_eq!((tracker.open(), tracker.rows()), (0, 0));
 }
 
-/// The search stopped at 20,000 open events, so a value that waited with so many held up all others.
+/// The search stopped at 20,000 open events, so one value with 20,000 waiting events held up all others.
 #[test]
 fn skipped_events_come_in_order_and_no_advance_passes_them() {
     const COUNT: i64 = 30_000;

@@ -21,16 +21,17 @@ use crate::{
     convert::errors,
 };
 
-/// After the beginning of a read barrier events are sent for so long.
+/// How long events may be sent after a read barrier has begun.
 pub(in crate::consumer_groups) const SENDS_FOR: Duration = Duration::from_secs(1);
 
 /// How long a barrier may take, each time.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The replicated clock follows that of the leader: an event that should have expired is looked at again after so long.
+/// The replicated clock follows that of the leader: an event that should have expired is checked again after this
+/// pause.
 const CHECK_PAUSE_MS: u64 = 250;
 
-/// Below feature level 10 the tracker cannot skip events, and the search stops at so many open ones.
+/// Below feature level 10 the tracker cannot skip events, and the search stops at this number of open ones.
 const OPEN_MAX: usize = 20_000;
 
 pub(super) struct Fetched {
@@ -161,7 +162,7 @@ impl Dispatcher {
         self.take_open(&found, fetched.refill_after);
         self.take_bodies(&found.bodies);
         self.is_complete |= self.read_retries_at.is_none() && self.unordered.is_empty();
-        // Somebody has replayed events that were parked, or a failure is in the state and not yet known here.
+        // A client has replayed events that were parked, or a failure is in the state and not yet known here.
         if found.progress.retries as usize > self.tracker.rows() + self.unordered.len() {
             self.read_retries_soon();
         }

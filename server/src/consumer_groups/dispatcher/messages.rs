@@ -13,11 +13,11 @@ pub(super) const CREDIT_MAX: u32 = 1_000_000;
 
 /// What consumers ask of their group.
 pub(in crate::consumer_groups) enum Message {
-    /// Somebody consumes from now on.
+    /// A consumer connects.
     Join(ConsumerId, Consumer),
-    /// So many more events may be sent.
+    /// Credit for more events.
     Credit(ConsumerId, u32),
-    /// What became of some deliveries.
+    /// A consumer's verdict on some deliveries.
     Settle(ConsumerId, ClaimedDeliveries),
     /// A consumer is gone.
     Leave(ConsumerId),

@@ -47,7 +47,7 @@ pub(super) type Settled = (Vec<Queued>, Option<GroupSettled>);
 pub(super) type Advanced = (Vec<Advance>, Option<Vec<FloorOutcome>>);
 
 impl Dispatcher {
-    /// Notes that an attempt failed of which nobody said so.
+    /// Records a failed attempt that no consumer reported.
     pub(super) fn failed(&mut self, position: Position, attempt: u32, delay_ms: Option<u64>, reason: &str) {
         let verdict = Verdict::Nack {
             attempt,
@@ -204,7 +204,7 @@ impl Dispatcher {
                 FloorOutcome::Advanced { floor, more: false } => self.tracker.advanced(*advance, floor),
                 // Too many ranges for one step.
                 FloorOutcome::Advanced { more: true, .. } => self.advance_not_before = Instant::now(),
-                // Somebody has replayed an event that was parked there.
+                // A client has replayed an event that was parked there.
                 FloorOutcome::Unsettled { .. } => self.read_retries_soon(),
                 FloorOutcome::Beyond { .. } | FloorOutcome::Full => {}
                 FloorOutcome::GroupGone => return Err(self.gone()),

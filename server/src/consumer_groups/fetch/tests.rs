@@ -119,8 +119,9 @@ impl Replica {
     }
 }
 
-/// A leader that had lost its quorum for a moment had taken settlements and a higher floor into the log. The next task of the
-/// group had read the old floor before they were applied, found no settled ranges behind it, and delivered the events again.
+/// A leader that had lost its quorum for a moment had taken settlements and a higher floor into the log. The next task
+/// of the group had read the old floor before they were applied, found no settled ranges after it, and delivered the
+/// events again.
 #[test]
 fn what_lies_below_the_floor_is_not_open_whatever_floor_was_known() {
     let mut replica = Replica::new();

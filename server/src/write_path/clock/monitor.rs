@@ -8,7 +8,7 @@ use tokio::{sync::watch, time::Instant};
 
 use super::{ActiveLeadership, ClockOptions};
 
-/// Between two looks. A clock at half speed gets closer by half of it.
+/// The interval between two comparisons. A clock at half speed gains half of it on the right time.
 const LOOK_PAUSE: Duration = Duration::from_millis(250);
 
 /// Leadership is handed over for the sake of clocks at most once in this time.
@@ -27,7 +27,7 @@ pub(in crate::write_path) fn is_plausible(start_ms: u64, applied_ms: u64) -> boo
     applied_ms == 0 || start_ms.saturating_sub(applied_ms) <= UNCONFIRMED_MAX_MS
 }
 
-/// Starts the guard of a node.
+/// Starts the clock monitor of a node.
 pub(in crate::write_path) fn start(
     raft: Handle,
     environment: &Environment,

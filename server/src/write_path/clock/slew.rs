@@ -8,7 +8,7 @@ use tidemark_raft::clocks::Clocks;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SlewRate {
     Even,
-    /// A tenth faster. Holders of leases stop a fifth before their time, so that nobody has one beside them.
+    /// A tenth faster. Holders of leases stop a fifth before their time, so that two holders never overlap.
     Faster,
     /// Half as fast: stamps must not go back, and need not stand still.
     Slower,
@@ -36,7 +36,7 @@ impl SlewRate {
         match self {
             Self::Even => distance,
             Self::Faster if distance.is_zero() => distance,
-            // Rounded up: whoever sleeps so long must not wake before.
+            // Rounded up, so that a task that sleeps for this time does not wake too early.
             Self::Faster => distance * 10 / 11 + Duration::from_nanos(1),
             Self::Slower => distance * 2,
         }
@@ -166,7 +166,8 @@ mod tests {
     }
 
     proptest! {
-        /// While two of three clocks are right, whatever the third shows and whoever leads, the replicated clock is.
+        /// While two of three clocks are right, whatever the third shows and whichever node leads, the replicated clock
+        /// is right.
         #[test]
         fn one_wrong_clock_never_moves_the_replicated_one(
             wrong in -600_000_i64..600_000,

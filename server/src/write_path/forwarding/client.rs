@@ -33,10 +33,10 @@ struct Link {
 /// Requests that wait to be sent to the leader; the leader's own queue is the real bound.
 const LINK_REQUESTS: usize = 4_096;
 
-/// A leader that was replaced may still answer what it was asked, until it has been quiet for so long.
+/// How long a replaced leader may stay silent before this node stops waiting for its answers.
 const LAST_ANSWERS: Duration = Duration::from_millis(500);
 
-/// The way to whoever leads.
+/// Forwards requests to the current leader.
 pub(in crate::write_path) struct Forwarder {
     raft: Handle,
     environment: Environment,
@@ -93,7 +93,7 @@ impl Forwarder {
 
 /// Waits until this node knows that `leader` does not lead any more.
 async fn replaced(mut leadership: watch::Receiver<Leadership>, leader: NodeId) {
-    // If consensus has ended, nobody leads.
+    // If consensus has ended, there is no leader.
     let _ = leadership.wait_for(|now| *now != Leadership::Following { leader }).await;
 }
 
@@ -145,7 +145,7 @@ impl Session {
         mut replaced: impl Future<Output = ()> + Unpin,
     ) {
         let mut open = self.send(first).await;
-        // Since then there are questions, and no answer has come.
+        // Since when requests have been waiting without any answer.
         let (mut quiet_since, mut is_replaced) = (Instant::now(), false);
         while open {
             tokio::select! {

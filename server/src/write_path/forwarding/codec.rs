@@ -126,7 +126,7 @@ pub(super) fn decode_request(kind: Option<forward_request::Kind>) -> Result<Writ
     single.map(WriteRequest::Single).map_err(|error| malformed(error.to_string()))
 }
 
-/// The work as it is forwarded; nothing for what a leader does by itself.
+/// The request as it is forwarded; nothing for what a leader does by itself.
 fn encode_group_request(request: GroupRequest) -> Option<forward_request::Kind> {
     Some(match request {
         GroupRequest::Create(create) => forward_request::Kind::CreateGroup(create.to_record()),
@@ -428,7 +428,7 @@ fn decode_position(result: PositionResult) -> Option<PositionOutcome> {
     })
 }
 
-/// The answer as it is sent to the node that forwarded the work.
+/// The answer as it is sent to the node that forwarded the request.
 fn encode_group_answer(answer: GroupAnswer) -> Result<forward_response::Result, ApiError> {
     match answer {
         GroupAnswer::Created(

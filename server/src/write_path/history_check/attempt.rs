@@ -14,15 +14,15 @@ use crate::write_path::{
     sequencer::QUEUE_ANSWERS_WITHIN,
 };
 
-/// What an attempt came to.
+/// The outcome of an attempt.
 pub(super) enum AttemptResult {
-    /// The check ended it, or found no room in the queue behind it.
+    /// The check ended it, or found no room in the sequencer's queue.
     Checked(Checked),
-    /// Its context held, and this became of it in the queue and behind.
+    /// Its context held, and this is the sequencer's answer.
     Answered(Result<WriteAnswer, SubmitError>),
 }
 
-/// Goes with the save, so that nobody has to wake up between the check and the answer.
+/// Goes with the save, so that no task has to wake up between the check and the answer.
 pub(in crate::write_path) struct Attempt {
     deadline: Instant,
     told: oneshot::Sender<(AttemptResult, Option<Turn>)>,
@@ -44,12 +44,12 @@ impl Attempt {
         self.deadline
     }
 
-    /// The save is about to be queued: from now on only the sequencer knows what becomes of it.
+    /// The save is about to be queued: from now on only the sequencer knows its outcome.
     pub(super) fn queued(&self) {
         self.is_queued.store(true, Ordering::Release);
     }
 
-    /// Nobody waits any more.
+    /// The caller has stopped waiting.
     pub(in crate::write_path) fn is_given_up(&self) -> bool {
         self.told.is_closed()
     }

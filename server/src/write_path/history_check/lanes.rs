@@ -1,7 +1,8 @@
 //! Where checks run: many short ones per snapshot on one lane, long ones each by itself on another.
 //!
 //! A save that passes a short check goes on to the sequencer at once, with all others of its snapshot: so they share an
-//! entry of the log, and nobody wakes up in between. On a busy machine each change of threads costs more than many checks.
+//! entry of the log, and no task wakes up in between. On a busy machine each change of threads costs more than many
+//! checks.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -30,10 +31,10 @@ use crate::{
 /// Checks that share a snapshot.
 const CHECKS_PER_SNAPSHOT: usize = 64;
 
-/// A search that looks at more keys goes to the long lane: so many take about a millisecond.
+/// A search that looks at more keys goes to the long lane: this number takes about a millisecond.
 const SHORT_SEARCH_KEYS: u64 = 1_000;
 
-/// What became of a check.
+/// The outcome of a check.
 pub(super) enum Checked {
     Found(HistoryCheck),
     /// The time of a long search was up.
@@ -110,7 +111,7 @@ impl Lanes {
         let _permit = permit.map_err(|_| SubmitError::Expired)?.map_err(|_| SubmitError::Stopping)?;
         let db = self.raft.database();
         let clock = Arc::clone(&self.environment.clock);
-        // Nobody waits for a search behind the deadline.
+        // No caller waits for a search after the deadline.
         let patience = deadline.saturating_duration_since(Instant::now()).as_millis();
         let (keys, ms) = (self.scan_keys, self.scan_ms.min(u64::try_from(patience).unwrap_or(u64::MAX)));
         let job = move || {

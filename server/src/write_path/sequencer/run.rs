@@ -56,7 +56,7 @@ const CLOCKS_LOOK: Duration = Duration::from_millis(10);
 #[derive(Clone, Copy)]
 struct PendingLeadership {
     term: u64,
-    /// Then it goes by what there is.
+    /// After this time it starts with the clocks that it has heard.
     until: Instant,
 }
 
@@ -68,12 +68,12 @@ pub(super) struct Stamp {
 }
 
 impl Stamp {
-    /// Later than all before it, unless the clock was moved by somebody else.
+    /// Later than all before it, unless another proposer moved the clock.
     pub(super) fn time_ms(&mut self) -> u64 {
         self.clock.stamp()
     }
 
-    /// The first of `count` ids that nobody else gets.
+    /// Reserves `count` ids and returns the first.
     pub(super) fn take_ids(&mut self, count: u64) -> EventId {
         let first = self.next_id;
         self.next_id = first.checked_add(count).unwrap_or(EventId::MAX);
@@ -140,7 +140,8 @@ pub(super) struct SequencerTask {
     progress: watch::Receiver<Progress>,
     /// There is no tick before.
     next_tick: Instant,
-    /// A tick is on its way that makes so many events due that nothing may be proposed beside it.
+    /// A tick is in flight that makes more events due than a tail check should scan, so nothing may be proposed beside
+    /// it.
     flooding: bool,
     /// Nothing of this leadership is applied yet. Until then, the time that leases run by stands still.
     is_fresh: bool,
@@ -212,7 +213,7 @@ impl SequencerTask {
                 () = self.quorum.answered() => {}
                 () = tokio::time::sleep_until(wake) => {}
             }
-            // Everything that landed meanwhile makes room for larger batches.
+            // Every entry that completed meanwhile makes room for larger batches.
             while let Some(Some(completed)) = futures::FutureExt::now_or_never(self.in_flight.next()) {
                 self.complete_in_flight(completed);
             }
@@ -267,7 +268,7 @@ impl SequencerTask {
     }
 
     /// Whether the next stamp makes more events due than a tail check should look at. They get a tick of their own, and
-    /// contexts are checked again behind it.
+    /// contexts are checked again after it.
     async fn makes_flood(&mut self) -> bool {
         let Some(stamp) = &self.stamp else { return false };
         let progress = *self.progress.borrow();
@@ -373,7 +374,7 @@ impl SequencerTask {
     fn enqueue_append(&mut self, submission: QueuedSave) {
         let needed = submission.work.feature_level();
         if needed > self.progress.borrow().feature_level {
-            // Here, for it would take the whole entry that it gets into with it.
+            // Refuse it here: otherwise the whole entry that holds it would fail.
             submission.reply.send(Err(self.member_outdated(needed)));
             return;
         }
@@ -400,8 +401,8 @@ impl SequencerTask {
 
     fn drop_expired(&mut self) {
         let now = Instant::now();
-        // The oldest request is in front of its lane; deadlines differ little, so looking at fronts suffices to
-        // answer all of them within a turn of the queue.
+        // The oldest request is first in its lane; deadlines differ little, so looking at fronts suffices to answer all
+        // of them within a turn of the queue.
         while self.appends.peek().is_some_and(|front| front.deadline <= now || front.reply.is_closed()) {
             let submission = self.appends.pop().expect("it was just looked at");
             self.release(&submission.work);

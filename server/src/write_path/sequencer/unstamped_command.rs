@@ -18,15 +18,15 @@ use crate::write_path::{
     request::WriteAnswer,
 };
 
-/// Work that takes an entry of its own: everything but saves. Commands get their time, and the ids that they need, when they
-/// enter the log.
+/// A request that takes an entry of its own: everything but saves. Commands get their time, and the ids that they need,
+/// when they enter the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UnstampedCommand {
-    /// The beginning of the catalog. Only a leader asks itself for it.
+    /// The beginning of the catalog. It is never forwarded.
     Bootstrap,
-    /// The removal of the next rows that time has made useless. Only a leader asks itself for it.
+    /// The removal of the next rows that time has made useless. It is never forwarded.
     Sweep,
-    /// What is to become of conditional events whose time has come. Only a leader asks itself for it.
+    /// The outcomes of conditional events that are due. It is never forwarded.
     Resolve(Vec<Resolution>),
     /// The cancelling or moving of an event that has not happened.
     ChangeScheduled(ChangeScheduled),
@@ -48,9 +48,9 @@ pub enum UnstampedCommand {
     CommitPositions(CommitPositions),
     /// A change of consumer groups.
     Group(GroupRequest),
-    /// Ids for nodes that join. Only a leader asks itself for them.
+    /// Ids for nodes that join. It is never forwarded.
     GiveNodeIds(GiveNodeIds),
-    /// The agreement of all members on a feature level. Only a leader asks itself for it.
+    /// The agreement of all members on a feature level. It is never forwarded.
     RaiseFeatureLevel(u32),
     /// Rows of another cluster.
     ImportRows(ImportRows),

@@ -29,7 +29,7 @@ impl SequencerTask {
     pub(super) fn complete(&mut self, completed: CompletedEntry) {
         let CompletedEntry { term, in_entry, result } = completed;
         self.flooding &= !matches!(in_entry, EntryInFlight::Tick);
-        // The stamp does not tell: it is with whoever proposes.
+        // The stamp does not tell, because the proposing code holds it.
         let is_present =
             matches!(*self.leadership.borrow(), Leadership::Ready { term: present } if present == term);
         if is_present && matches!(&result, Ok((_, outcome)) if has_stamp(outcome)) {
@@ -82,7 +82,7 @@ impl SequencerTask {
                     submission.reply.send(Ok(WriteAnswer::Append(outcome)));
                 }
             }
-            // What was due is visible now; whoever waits was woken by apply.
+            // What was due is visible now; apply has woken the readers.
             (EntryInFlight::Tick, Outcome::Ticked { .. }) => {}
             (EntryInFlight::Command(submission), outcome) => {
                 match UnstampedCommand::answer(log_id, outcome) {

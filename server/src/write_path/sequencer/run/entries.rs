@@ -19,14 +19,15 @@ use crate::write_path::{
     sequencer::{QueuedSave, UnstampedCommand, feature_levels},
 };
 
-/// A save whose context was checked so many events ago is checked again before it is proposed: apply looks at
-/// everything since then. What is in flight comes on top, so the bound counts only what can be looked at outside.
+/// A save whose context was checked more than this number of events ago is checked again before it is proposed: apply
+/// looks at everything since then. What is in flight comes on top, so the bound counts only what can be looked at
+/// outside.
 const TAIL_EVENTS_MAX: u64 = 4_096;
 
-/// So many saves in flight hold no further entry up.
+/// Up to this number of saves in flight do not delay another entry.
 const FEW_SAVES: usize = 8;
 
-/// So long a save waits for others whose contexts are being checked.
+/// How long a save waits for others whose contexts are being checked.
 const CHECKS_PATIENCE: Duration = Duration::from_millis(1);
 
 /// A command as it goes into the log.
@@ -180,7 +181,7 @@ impl SequencerTask {
         (!requests.is_empty()).then_some((requests, submissions))
     }
 
-    /// Who would stop at a command of the level `needed`.
+    /// The member that could not apply a command of the level `needed`.
     pub(super) fn member_outdated(&self, needed: u32) -> SubmitError {
         let (node_id, level) = feature_levels::outdated(&self.raft, needed);
         SubmitError::MemberOutdated { node_id, level, needed }

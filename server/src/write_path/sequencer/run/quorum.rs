@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use tidemark_raft::Handle;
 use tokio::{sync::watch, time::Instant};
 
-/// An entry takes milliseconds. When none was done for so long although there is work, something is wrong.
+/// An entry takes milliseconds. If requests wait and no entry completes within this time, the leader checks its quorum.
 const STUCK: Duration = Duration::from_millis(500);
 
 /// While no quorum follows, it is asked for again after this long.
@@ -19,7 +19,7 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 /// Whether a quorum follows, as far as that is known.
 pub(super) struct Quorum {
     raft: Handle,
-    /// Since when there is work and none of it gets done.
+    /// Since when requests have waited without progress.
     stuck_since: Option<Instant>,
     question: Option<BoxFuture<'static, bool>>,
     is_missing: watch::Sender<bool>,
