@@ -6,7 +6,7 @@ use tidemark_client::Error;
 use tidemark_local_cluster::ProcessError;
 use tidemark_server::{certificate_authority::CertificateError, config::ConfigError, node::RestoreError};
 
-use crate::api::may_succeed_later;
+use crate::api::is_unavailable_or_unknown;
 
 /// What `tidemark --help` says about exit codes.
 pub const EXIT_CODES: &str = "\
@@ -181,7 +181,11 @@ impl CliError {
     pub fn code(&self) -> u8 {
         match self {
             Self::Client(Error::InvalidAddress { .. } | Error::NoAddress) => 2,
-            Self::Client(error) | Self::EventRefused { source: error, .. } if may_succeed_later(error) => 3,
+            Self::Client(error) | Self::EventRefused { source: error, .. }
+                if is_unavailable_or_unknown(error) =>
+            {
+                3
+            }
             Self::Config(_) | Self::Usage(_) | Self::Removed(_) => 2,
             Self::TimedOut { .. } | Self::Unconfirmed { .. } => 3,
             Self::Fault(_) => 4,

@@ -23,7 +23,7 @@ use tokio::{
 
 use super::{rate_limit::RateLimit, source::Batch};
 use crate::{
-    api::{Api, may_succeed_later},
+    api::{Api, is_unavailable_or_unknown},
     exit::CliError,
 };
 
@@ -166,7 +166,7 @@ async fn save(api: &dyn Api, batch: Batch, options: &ImportOptions) -> Result<Sa
             Ok(written) => return Ok(Saved { batch, written: Some(written), retries }),
             Err(error) => error,
         };
-        if !may_succeed_later(&error) || Instant::now() + pause >= give_up {
+        if !is_unavailable_or_unknown(&error) || Instant::now() + pause >= give_up {
             return Err(refused(error, &batch, &options.label));
         }
         tracing::debug!(%error, first_line = batch.lines[0], "repeating a save");
