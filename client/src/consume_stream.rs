@@ -14,13 +14,17 @@ use tidemark_proto::v1::consume_request::Item;
 use tidemark_proto::v1::settle_request::Verdict;
 use tokio::sync::{SetOnce, mpsc, oneshot};
 
-use crate::inbox::Inbox;
-
 /// Deliveries that one message settles, at most.
 const SETTLED_AT_ONCE_MAX: usize = 256;
 
 /// Maximum number of queued settlements; further callers wait.
 const SETTLEMENTS_QUEUED_MAX: usize = 4096;
+
+/// Where a stream gets the credit that it sends to the node.
+pub(crate) trait CreditSource: Send + Sync + 'static {
+    /// Waits for credit that the node does not know of. Dropping the future loses none.
+    fn more_credit(&self) -> impl Future<Output = u32> + Send;
+}
 
 struct Settlement {
     tag: v1::DeliveryTag,
@@ -42,7 +46,7 @@ impl ConsumeStream {
     /// A stream that begins with this message, and what the transport is to send over it.
     pub(crate) fn new(
         open: v1::ConsumeOpen,
-        inbox: Arc<Inbox>,
+        credit: Arc<impl CreditSource>,
     ) -> (Arc<Self>, impl Stream<Item = v1::ConsumeRequest> + Send + 'static) {
         let (queue, settlements) = mpsc::channel(SETTLEMENTS_QUEUED_MAX);
         let stream = Arc::new(Self {
@@ -53,7 +57,7 @@ impl ConsumeStream {
             ended: SetOnce::new(),
         });
         let ready = VecDeque::from([Item::Open(open)]);
-        let requests = Requests { stream: stream.clone(), inbox, settlements, ready, last_id: 0 };
+        let requests = Requests { stream: stream.clone(), credit, settlements, ready, last_id: 0 };
         let messages = unfold(requests, |mut requests| async move {
             let item = requests.next().await?;
             Some((v1::ConsumeRequest { item: Some(item) }, requests))
@@ -111,16 +115,16 @@ impl ConsumeStream {
     }
 }
 
-struct Requests {
+struct Requests<C> {
     stream: Arc<ConsumeStream>,
-    inbox: Arc<Inbox>,
+    credit: Arc<C>,
     settlements: mpsc::Receiver<Settlement>,
     /// To be sent next.
     ready: VecDeque<Item>,
     last_id: u64,
 }
 
-impl Requests {
+impl<C: CreditSource> Requests<C> {
     async fn next(&mut self) -> Option<Item> {
         let mut waiting = Vec::new();
         loop {
@@ -130,7 +134,7 @@ impl Requests {
             tokio::select! {
                 biased;
                 () = self.stream.ended() => return None,
-                credit = self.inbox.more_credit() => self.ready.push_back(Item::Credit(credit)),
+                credit = self.credit.more_credit() => self.ready.push_back(Item::Credit(credit)),
                 _ = self.settlements.recv_many(&mut waiting, SETTLED_AT_ONCE_MAX) => self.pack(&mut waiting),
             }
         }

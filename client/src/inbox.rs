@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tidemark_proto::v1;
 use tokio::sync::Notify;
 
+use crate::consume_stream::CreditSource;
 use crate::delivery::Delivery;
 use crate::error::Error;
 
@@ -76,17 +77,6 @@ impl Inbox {
         self.state.lock().was_started
     }
 
-    /// Waits for credit that the node is to be told of.
-    pub(crate) async fn more_credit(&self) -> u32 {
-        loop {
-            let unsent_credit = std::mem::take(&mut self.state.lock().unsent_credit);
-            if unsent_credit > 0 {
-                return unsent_credit;
-            }
-            self.granted.notified().await;
-        }
-    }
-
     /// Takes events in; none of them if there is not enough credit.
     pub(crate) fn put(&self, events: Vec<Delivery>) -> Result<(), TooMany> {
         let mut state = self.state.lock();
@@ -129,6 +119,18 @@ impl Inbox {
     /// What had arrived cannot be settled any more: it comes again.
     pub(crate) fn forget(&self) {
         self.state.lock().events.clear();
+    }
+}
+
+impl CreditSource for Inbox {
+    async fn more_credit(&self) -> u32 {
+        loop {
+            let unsent_credit = std::mem::take(&mut self.state.lock().unsent_credit);
+            if unsent_credit > 0 {
+                return unsent_credit;
+            }
+            self.granted.notified().await;
+        }
     }
 }
 
