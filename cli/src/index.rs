@@ -287,8 +287,8 @@ mod tests {
         assert_eq!(field("\"a:b\":text"), ("a:b".to_owned(), IndexValueType::Text));
         assert_eq!(field("a:text:text"), ("a:text".to_owned(), IndexValueType::Text));
         for (text, why) in [
-            ("a:b", "\"b\" is no type"),
-            ("total:int", "\"int\" is no type"),
+            ("a:b", "\"b\" is not a type"),
+            ("total:int", "\"int\" is not a type"),
             ("items[]", "needs quotes"),
             ("event_type", "the store calls this @type"),
             ("", "missing"),
