@@ -35,6 +35,9 @@ const PRINTED_AHEAD: u32 = 256;
 /// What was printed is acknowledged within this time after the end, or comes again.
 const ACK_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long a consumer that ends waits until the node has taken back what was not printed.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Bytes kept from the end of a command's standard error, to find its last line.
 const TAIL_BYTES: usize = 4096;
 
@@ -185,6 +188,7 @@ impl Printer {
         let mut count =
             |settled: Result<Settled, SettleError>| unconfirmed += u64::from(settled != Ok(Settled::Done));
         let mut stop = std::pin::pin!(interrupted());
+        let mut unprinted = None;
         let ended = loop {
             if printed == limit {
                 break Ok(());
@@ -202,8 +206,8 @@ impl Printer {
                     Err(error) => break Err(self.group.explain(error)),
                 },
             };
-            // What could not be printed is not acknowledged.
             if let Err(error) = ndjson(&delivery.event).and_then(|line| self.output.line(line)) {
+                unprinted = Some(delivery);
                 break Err(error);
             }
             printed += 1;
@@ -218,6 +222,15 @@ impl Printer {
         if confirmed.await.is_err() {
             unconfirmed += settling.len() as u64;
         }
+        // Otherwise a reader that keeps closing the pipe would get events parked that it never saw.
+        let released = async {
+            if let Some(delivery) = unprinted {
+                // After a failure the event comes again all the same.
+                let _ = delivery.release().await;
+            }
+            self.consumer.stop().await;
+        };
+        let _ = timeout(RELEASE_TIMEOUT, released).await;
         match ended {
             Ok(()) if unconfirmed > 0 => Err(CliError::Unconfirmed { events: unconfirmed }),
             ended => ended,

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use tidemark_proto::v1::consume_response::Item;
 use tidemark_proto::v1::groups_client::GroupsClient;
 use tidemark_proto::{ApiError, v1};
@@ -36,7 +37,9 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// When its node dies, stops or is cut off, the consumer continues on another node. Unsettled events are redelivered,
 /// to this consumer or another, and an earlier [`Delivery`] can no longer be settled.
 ///
-/// Dropping the consumer returns its unsettled events to the group.
+/// # Stopping
+/// Dropping the consumer returns its unsettled events to the group, and each of them has used up an attempt.
+/// [`stop`](Self::stop) spares the events that the application has not seen.
 ///
 /// ```no_run
 /// # async fn bill(client: tidemark_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -118,6 +121,14 @@ impl Consumer {
     /// Allows the node to send `events` more events.
     pub fn add_credit(&self, events: u32) {
         self.inbox.grant(events);
+    }
+
+    /// Ends the consumer, and [releases](Delivery::release) the events that [`next`](Self::next) has not returned yet.
+    /// Settle the other events first.
+    pub async fn stop(self) {
+        let untried = self.inbox.take_all();
+        // An event whose release fails is delivered again all the same.
+        join_all(untried.iter().map(Delivery::release)).await;
     }
 
     /// Whether a node has accepted the consumer.

@@ -81,6 +81,12 @@ impl Delivery {
         self.settle(park(reason)).await
     }
 
+    /// Returns an event that was not tried, without using up an attempt. The node also takes the consumer's credit away,
+    /// so use this only to stop. A node of an earlier release counts the attempt.
+    pub async fn release(&self) -> Result<Settled, SettleError> {
+        self.settle(self.release_verdict()).await
+    }
+
     /// The time from sending until the event is redelivered, unless it is settled or extended.
     pub fn ack_timeout(&self) -> Duration {
         let definition = self.group().and_then(|group| group.definition.as_ref());
@@ -95,9 +101,13 @@ impl Delivery {
         self.group().map_or((0, 0), |group| (group.incarnation, group.epoch))
     }
 
-    /// Whether the node knows the verdict `release`.
-    pub(crate) fn can_be_released(&self) -> bool {
-        self.group().is_some_and(|group| group.incarnation != 0)
+    /// `release`, if the node knows that verdict.
+    pub(crate) fn release_verdict(&self) -> Verdict {
+        if self.group().is_some_and(|group| group.incarnation != 0) {
+            Verdict::Release(v1::Release {})
+        } else {
+            nack(Some(Duration::ZERO), "the worker ended before the event was handled")
+        }
     }
 
     fn group(&self) -> Option<&v1::Group> {

@@ -116,6 +116,13 @@ impl Inbox {
         Some(Ok(delivery))
     }
 
+    /// The events that have arrived and that the application has not taken.
+    pub(crate) fn take_all(&self) -> VecDeque<Delivery> {
+        let mut state = self.state.lock();
+        state.credit -= state.events.len() as u32;
+        std::mem::take(&mut state.events)
+    }
+
     /// What had arrived cannot be settled any more: it comes again.
     pub(crate) fn forget(&self) {
         self.state.lock().events.clear();

@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::consumer::Consumer;
-use crate::delivery::{Delivery, SettleError, Settled, nack};
+use crate::delivery::{Delivery, SettleError, Settled};
 use crate::error::Error;
 use crate::worker::{NotDone, Summary, Work};
 
@@ -246,11 +246,7 @@ where
     }
 
     fn give_back(&mut self, key: Key, delivery: Delivery) {
-        let verdict = if delivery.can_be_released() {
-            Verdict::Release(v1::Release {})
-        } else {
-            nack(Some(Duration::ZERO), "the worker ended before the event was handled")
-        };
+        let verdict = delivery.release_verdict();
         self.send(key, VerdictKind::GivingBack, delivery, verdict);
     }
 

@@ -155,6 +155,24 @@ async fn a_command_that_cannot_be_started_uses_up_no_attempt() {
     }
 }
 
+/// In `consume | mistyped`, every event that the consumer had asked for lost an attempt.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_that_could_not_be_printed_use_up_no_attempt() {
+    let (cluster, client, mut groups) = one_node().await;
+    create_group(&mut groups, v1::GroupDefinition { max_attempts: 1, ..billing() }).await;
+    save(&client, 0..5).await;
+    let (reader, closed_pipe) = std::io::pipe().expect("a pipe");
+    drop(reader);
+    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_tidemark"));
+    command.args(["consume", "-b", "orders", "-g", "billing", "--url", &cluster.address(0)]);
+    let ended = command.stdout(closed_pipe).kill_on_drop(true).status();
+    tokio::time::timeout(PATIENCE, ended).await.expect("it ends").expect("it runs");
+    let mut consumer = Consumer::of_billing(&mut groups, 5).await;
+    for _ in 0..5 {
+        assert_eq!(soon(&mut consumer).await.attempt, 1);
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_consumer_had_goes_to_another_when_it_leaves_or_takes_too_long() {
     let (_cluster, client, mut groups) = one_node().await;
