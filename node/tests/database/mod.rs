@@ -43,6 +43,38 @@ async fn the_doctor_and_a_start_notice_rows_that_the_disk_has_lost() {
     assert!(refusal.to_string().contains("the boundary orders lacks an event"), "{refusal}");
 }
 
+/// An old page of an index hid events from queries and conditions, and the doctor found nothing wrong.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_doctor_notices_an_event_that_an_index_lacks() {
+    let mut source = Cluster::start(1, |_| {}).await;
+    let client = source.client(0).await;
+    create(&client, boundary("orders")).await;
+    let mut last = None;
+    for _ in 0..2 {
+        // Events of one save share a row of the index.
+        let events = (0..3).map(|_| EventToSave::new("Unique", "{}"));
+        let save = events.fold(SaveRequest::new("orders"), SaveRequest::event);
+        last = client.save(save).await.expect("saved").log_position;
+    }
+    source.stop_node(0).await;
+    let directory = source.config(0).data_dir.clone();
+    let examine = async || tidemark(&["doctor", directory.to_str().expect("text")]).await;
+    assert_eq!(examine().await.0, Some(0));
+    {
+        let engine = tidemark_storage::by_name("sqlite", &Default::default()).expect("an engine");
+        let db = engine.open(&directory.join("kv/db-1")).expect("opened");
+        let view = db.snapshot().expect("a view");
+        let rows = view.rows(&tables::table_range(tables::INDEX_ENTRIES), Direction::Descending);
+        let mut keys = rows.expect("readable").map(|row| row.expect("readable").0);
+        let mut batch = Batch::new();
+        batch.delete(keys.find(|key| key.windows(6).any(|part| part == b"Unique")).expect("an entry"));
+        db.commit(batch, Durability::Flushed).expect("committed");
+    }
+    let (last, (code, printed)) = (last.expect("a position"), examine().await);
+    let first_lost = format!("lacks the event at {}/{};", last.commit_position, last.prepare_position - 2);
+    assert!(code == Some(1) && printed.contains(&first_lost), "{printed}");
+}
+
 /// Backups that overlapped let SQLite's WAL grow for ever.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_waits_for_another_one_that_keeps_the_wal_long() {

@@ -10,6 +10,7 @@ use tidemark_state_machine::{
     conditional::is_pending,
     counters::counters,
     first_format::is_first_format,
+    index::audit::first_unindexed,
     read,
 };
 use tidemark_storage::{
@@ -25,15 +26,15 @@ pub(super) struct Rows<'a> {
 }
 
 impl Rows<'_> {
-    /// Counts the events of each boundary, and compares that with its counters.
-    pub(super) fn check_counters(&self) -> Result<(), Fault> {
+    /// Compares the events of each boundary with its counters and its indexes.
+    pub(super) fn check_boundaries(&self) -> Result<(), Fault> {
         if is_first_format(self.view)? {
             return Ok(());
         }
         let boundaries = read::boundaries(self.view, None, usize::MAX)?.boundaries;
         // The counters of a deleted boundary go before its events do.
         let mut active = boundaries.iter().filter(|boundary| boundary.state == BoundaryState::Active);
-        active.try_for_each(|boundary| self.count(boundary))
+        active.try_for_each(|boundary| self.count(boundary).and_then(|()| self.check_indexes(boundary)))
     }
 
     fn count(&self, boundary: &Boundary) -> Result<(), Fault> {
@@ -69,6 +70,15 @@ impl Rows<'_> {
             )));
         }
         Ok(())
+    }
+
+    fn check_indexes(&self, boundary: &Boundary) -> Result<(), Fault> {
+        let Some(position) = first_unindexed(self.view, boundary)? else { return Ok(()) };
+        Err(self.damage(format!(
+            "an index of the boundary {} lacks the event at {position}; a new backup of this node has all events, and \
+             a restore builds the indexes again",
+            boundary.definition.name
+        )))
     }
 
     /// Reads the index entries, which no digest covers, so that the engine checks their checksums.
