@@ -33,7 +33,7 @@ use tokio::{sync::watch, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    addresses::bind,
+    addresses::{bind, expose},
     descriptors::Descriptors,
     listeners::{serve_clients, serve_metrics, serve_peers},
     options::{
@@ -214,10 +214,10 @@ impl Node {
                 "the limit of open files leaves less than limits.connections: raise it"
             );
         }
-        let clients = bind(&config, &config.listen, descriptors.clients).await?;
+        let mut clients = bind(&config.listen, descriptors.clients).await?;
         let client_address = clients.address();
-        let metrics_listener = match &config.metrics.listen {
-            Some(address) => Some(bind(&config, address, descriptors.metrics).await?),
+        let mut metrics_listener = match &config.metrics.listen {
+            Some(address) => Some(bind(address, descriptors.metrics).await?),
             None => None,
         };
         let advertised = addresses::advertised(&config, &clients).to_string();
@@ -232,6 +232,11 @@ impl Node {
             started = consensus.run(supervisor.clone().watch(starting)) => started??,
             why = supervisor.fault() => return Err(GroupError::Consensus(why).into()),
         };
+        let others = addresses::other_members(&config, &raft);
+        expose(&mut clients, &config.listen, &others).await?;
+        if let Some((listener, address)) = metrics_listener.as_mut().zip(config.metrics.listen.as_ref()) {
+            expose(listener, address, &others).await?;
+        }
         let removed = CancellationToken::new();
         let silence = Duration::from_millis(config.raft.election_min_ms);
         executor.spawn(Box::pin({
@@ -326,10 +331,12 @@ impl Node {
             (!config.peer_tls.is_on()).then(|| AdmissionServer::new(Admissions::new(Arc::downgrade(&api))));
         let (ended, served) = watch::channel(None);
         if let Some(address) = config.peer_address() {
-            let listener = {
-                let (config, address) = (config.clone(), address.clone());
-                consensus.run(async move { bind(&config, &address, descriptors.peers).await }).await??
+            let address = address.clone();
+            let listening = async move {
+                let mut listener = bind(&address, descriptors.peers).await?;
+                expose(&mut listener, &address, &others).await.map(|()| listener)
             };
+            let listener = consensus.run(listening).await??;
             consensus.runtime().spawn(supervisor.clone().watch(serve_peers(
                 Arc::downgrade(&api),
                 raft.clone(),

@@ -3,10 +3,12 @@
 use std::process::Command;
 
 use tempfile::TempDir;
+use tidemark_client::{Client, Options};
 use tidemark_node::{
     config::{Address, Config},
     node::Node,
 };
+use tidemark_proto::v1::{self, change_members_request::Change};
 use tokio::net::TcpStream;
 
 use crate::has_own_namespaces;
@@ -50,5 +52,26 @@ async fn a_name_that_means_loopback_here_is_served_where_the_others_reach_it() {
         }
     }
     assert_eq!(node.api().describe().await.client_address, "db1:7400");
+    node.shutdown().await;
+
+    // The configuration of a node that began alone names no other member.
+    let alone = Config {
+        data_dir: directory.path().join("alone"),
+        listen: Address::new("db1", 7410),
+        peer_listen: Some(Address::new("db1", 7411)),
+        insecure: true,
+        ..Config::default()
+    };
+    let node = Node::start(alone.clone()).await.expect("the node starts");
+    let client = Client::connect(Options::new(["127.0.1.1:7410"])).await.expect("it answers");
+    let add =
+        v1::AddMember { peer_address: "db2:7411".to_owned(), stays_learner: true, ..Default::default() };
+    client.change_members(Change::Add(add)).await.expect("a member is added");
+    drop(client);
+    node.shutdown().await;
+    let node = Node::start(alone).await.expect("the node starts again");
+    for port in [7410, 7411] {
+        assert!(TcpStream::connect(("10.9.0.1", port)).await.is_ok(), "{port}");
+    }
     node.shutdown().await;
 }

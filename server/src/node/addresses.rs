@@ -10,28 +10,54 @@ use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
 };
 
-use tidemark_raft::network::listener::{Bounds, Connection, Listener};
+use tidemark_raft::{
+    Handle,
+    network::listener::{Bounds, Connection, Listener},
+};
 
 use super::StartError;
 use crate::config::{Address, Config};
 
-/// Listens on `address`, one of those in `config`.
-pub(super) async fn bind(config: &Config, address: &Address, bounds: Bounds) -> Result<Listener, StartError> {
-    let bound = async {
-        let mut listener = Listener::bind(address.resolve()?, bounds).await?;
-        if is_hidden(address, &listener) {
-            for host in outward_hosts(config, address)? {
-                let outward = SocketAddr::new(host, listener.address().port());
-                listener.add(outward).await?;
-                tracing::info!(
-                    "{} means loopback on this machine: listening on {outward}, too",
-                    address.host
-                );
-            }
-        }
-        Ok(listener)
-    };
+/// Listens on `address`.
+pub(super) async fn bind(address: &Address, bounds: Bounds) -> Result<Listener, StartError> {
+    let bound = async { Listener::bind(address.resolve()?, bounds).await };
     bound.await.map_err(|source| StartError::Listen { address: address.clone(), source })
+}
+
+/// If `address` means loopback here, makes its `listener` reachable for the `others`.
+pub(super) async fn expose(
+    listener: &mut Listener,
+    address: &Address,
+    others: &[Address],
+) -> Result<(), StartError> {
+    if !is_hidden(address, listener) {
+        return Ok(());
+    }
+    let added = async {
+        for host in outward_hosts(address, others)? {
+            let outward = SocketAddr::new(host, listener.address().port());
+            listener.add(outward).await?;
+            tracing::info!("{} means loopback on this machine: listening on {outward}, too", address.host);
+        }
+        Ok(())
+    };
+    added.await.map_err(|source| StartError::Listen { address: address.clone(), source })
+}
+
+/// The other members. The configuration knows only those of the first start, and the log knows none before a leader has
+/// called.
+pub(super) fn other_members(config: &Config, raft: &Handle) -> Vec<Address> {
+    let own_id = raft.identity().node_id;
+    let founders = config.cluster.initial_members.iter().filter(|(id, _)| **id != own_id);
+    let configured = founders.map(|(_, other)| other).chain(&config.cluster.join).cloned();
+    let logged = raft.status().members.into_iter().filter(|member| member.node_id != own_id);
+    let mut others: Vec<Address> = logged.filter_map(|member| member.peer_address.parse().ok()).collect();
+    for address in configured {
+        if !others.contains(&address) {
+            others.push(address);
+        }
+    }
+    others
 }
 
 /// The address for clients that other nodes and clients are told.
@@ -51,9 +77,7 @@ fn is_hidden(address: &Address, listener: &Listener) -> bool {
 }
 
 /// The addresses of this machine from which it reaches members on other machines.
-fn outward_hosts(config: &Config, address: &Address) -> io::Result<BTreeSet<IpAddr>> {
-    let founders = config.cluster.initial_members.iter().filter(|(id, _)| **id != config.node_id());
-    let others: Vec<&Address> = founders.map(|(_, other)| other).chain(&config.cluster.join).collect();
+fn outward_hosts(address: &Address, others: &[Address]) -> io::Result<BTreeSet<IpAddr>> {
     let mut hosts: BTreeSet<IpAddr> = others.iter().filter_map(|other| source_for(other).ok()).collect();
     if hosts.is_empty() {
         let problem = format!(
