@@ -2,6 +2,7 @@
 
 mod adapter;
 mod duties;
+mod log_cutter;
 mod members;
 mod observe;
 mod read_index;

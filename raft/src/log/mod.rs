@@ -18,13 +18,13 @@ use std::{
 use crate::vfs::{Access, Vfs};
 
 mod cache;
-mod cut;
 mod driver;
 mod error;
 mod files;
 mod handle;
 mod index;
 mod inspect;
+mod purge_candidate;
 mod queue;
 mod reader;
 mod record;

@@ -1,4 +1,4 @@
-//! Decides which requests are refused when the disks are nearly full.
+//! Decides which requests are refused when the disks are nearly full. `tidemark_raft::space` decides when they are.
 
 use tidemark_proto::MIN_FREE_BYTES_LIMIT;
 use tidemark_raft::space::Refusal;
