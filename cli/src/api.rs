@@ -3,24 +3,15 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tidemark_client::{Client, Error, SaveRequest};
+use tidemark_client::{Client, Error};
 use tidemark_proto::v1::{
-    Boundary, BoundaryDefinition, ChangeMembersResponse, CompareReplicasResponse, EventToSave,
-    GetBoundaryResponse, GetClusterInfoResponse, GetEventsRequest, GetEventsResponse, Observation,
-    SaveEventsRequest, WriteResult, change_members_request::Change,
+    Boundary, BoundaryDefinition, ChangeMembersResponse, CompareReplicasResponse, GetBoundaryResponse,
+    GetClusterInfoResponse, GetEventsRequest, GetEventsResponse, change_members_request::Change,
 };
 
 /// The requests that commands make.
 #[async_trait]
 pub trait Api: Send + Sync {
-    /// Appends events if all observations hold. A repeat with the same key writes nothing again.
-    async fn save(
-        &self,
-        boundary: &str,
-        events: &[EventToSave],
-        observations: &[Observation],
-        key: &str,
-    ) -> Result<WriteResult, Error>;
     /// One page of events.
     async fn read(&self, request: GetEventsRequest) -> Result<GetEventsResponse, Error>;
     /// Creates a boundary; the same definition again is no error.
@@ -43,23 +34,6 @@ pub trait Api: Send + Sync {
 
 #[async_trait]
 impl Api for Client {
-    async fn save(
-        &self,
-        boundary: &str,
-        events: &[EventToSave],
-        observations: &[Observation],
-        key: &str,
-    ) -> Result<WriteResult, Error> {
-        let request = SaveEventsRequest {
-            boundary: boundary.to_owned(),
-            events: events.to_vec(),
-            consistency: observations.to_vec(),
-            idempotency_key: key.to_owned(),
-            ..SaveEventsRequest::default()
-        };
-        Client::save(self, SaveRequest::from(request)).await
-    }
-
     async fn read(&self, request: GetEventsRequest) -> Result<GetEventsResponse, Error> {
         self.get_events(request).await
     }

@@ -9,13 +9,14 @@ use tidemark_proto::{
     ApiError,
     v1::{Boundary, BoundaryDefinition, BoundaryState, GetBoundaryResponse, Position},
 };
+use tidemark_state_machine::boundary::NAME_BYTES_MAX;
 use tokio::time::{Instant, sleep};
 
 use crate::{
     api::Api,
     arguments::{position::shown, time::parse_duration},
     exit::CliError,
-    output::{Form, Output, Table, Tone, duration_ms, grouped, waiting},
+    output::{Form, Output, Table, duration_ms, grouped, note, waiting},
 };
 
 const POLL: Duration = Duration::from_millis(50);
@@ -33,6 +34,7 @@ pub enum BoundaryCommand {
         name: String,
     },
     /// Deletes a boundary with everything in it and waits until its data is removed. This cannot be undone.
+    #[command(visible_alias = "drop")]
     Delete(DeleteArgs),
     /// Provisions a failed boundary again and waits until it accepts events.
     Retry {
@@ -164,6 +166,8 @@ fn told(boundary: &Boundary, output: Output) -> Result<(), CliError> {
 }
 
 async fn create(api: &dyn Api, args: CreateArgs, output: Output) -> Result<(), CliError> {
+    let valid = valid_name(&args.name);
+    let advice = (valid != args.name).then(|| format!("try: tidemark boundary create {valid}"));
     let definition = BoundaryDefinition {
         name: args.name,
         description: args.description,
@@ -171,7 +175,19 @@ async fn create(api: &dyn Api, args: CreateArgs, output: Output) -> Result<(), C
         idempotency_retention_ms: args.idempotency_retention.as_millis() as u64,
         ..BoundaryDefinition::default()
     };
-    told(&create_and_wait(api, definition, Duration::from_secs(args.wait)).await?, output)
+    match (create_and_wait(api, definition, Duration::from_secs(args.wait)).await, advice) {
+        (Err(error @ CliError::Client(Error::Api(ApiError::InvalidRequest { .. }))), Some(advice)) => {
+            Err(error.advise(advice))
+        }
+        (created, _) => told(&created?, output),
+    }
+}
+
+/// The nearest name that a boundary or an index may have.
+pub fn valid_name(name: &str) -> String {
+    let underscore = (!name.starts_with(|first: char| !first.is_ascii_digit())).then_some('_');
+    let rest = name.chars().map(|character| if character.is_ascii_alphanumeric() { character } else { '_' });
+    underscore.into_iter().chain(rest).take(NAME_BYTES_MAX).collect()
 }
 
 /// Creates a boundary and waits until it is active.
@@ -230,7 +246,8 @@ async fn list(api: &dyn Api, output: Output) -> Result<(), CliError> {
         ]);
     }
     if boundaries.is_empty() {
-        return output.line(output.paint(Tone::Warning, "no boundaries: tidemark boundary create NAME"));
+        note("no boundaries: tidemark boundary create NAME");
+        return Ok(());
     }
     table.print(&output)
 }

@@ -4,9 +4,10 @@ use std::{path::PathBuf, process::ExitCode};
 
 use tidemark_client::Error;
 use tidemark_local_cluster::ProcessError;
+use tidemark_proto::ApiError;
 use tidemark_server::{certificate_authority::CertificateError, config::ConfigError, node::RestoreError};
 
-use crate::api::is_unavailable_or_unknown;
+use crate::{api::is_unavailable_or_unknown, boundary::valid_name, index::create_command};
 
 /// What `tidemark --help` says about exit codes.
 pub const EXIT_CODES: &str = "\
@@ -63,16 +64,36 @@ pub enum CliError {
         #[source]
         source: Error,
     },
-    /// An import ended after a part of its input was stored.
-    #[error("{source}; {stored} {were} stored before: {repeat}")]
-    ImportStopped {
-        /// How many events, in words.
-        stored: String,
-        /// The verb that fits.
-        were: &'static str,
+    /// A save may have been written.
+    #[error("{place}: the outcome is unknown")]
+    OutcomeUnknown {
+        /// `file:line`.
+        place: String,
+    },
+    /// Another save has taken the place of this one in its input.
+    #[error(
+        "{place}: another import has saved other events at this place of its input; if it was an earlier run of this \
+         one, repeat it with the same input and --batch, otherwise run this command again"
+    )]
+    Contested {
+        /// `file:line`.
+        place: String,
+    },
+    /// An input begins like an earlier one, and then differs.
+    #[error(
+        "{place}: an earlier import had the same events up to here, and then other ones or more; nothing more was \
+         written. Append the events that are new from a file of their own, or give a new --key NAME to write all events"
+    )]
+    Diverged {
+        /// `file:line`.
+        place: String,
+    },
+    /// An error, and what to do about it.
+    #[error("{source}; {advice}")]
+    Advised {
         /// What to do next.
-        repeat: &'static str,
-        /// Why it ended.
+        advice: String,
+        /// What was wrong.
         #[source]
         source: Box<CliError>,
     },
@@ -177,6 +198,36 @@ pub enum CliError {
 }
 
 impl CliError {
+    /// The same error, with what to do next.
+    #[must_use]
+    pub fn advise(self, advice: impl Into<String>) -> Self {
+        Self::Advised { advice: advice.into(), source: Box::new(self) }
+    }
+
+    /// Adds the command that helps, where the server's message can only name the cause.
+    #[must_use]
+    pub fn with_command(self, boundary: Option<&str>) -> Self {
+        let (Self::Client(Error::Api(error)) | Self::EventRefused { source: Error::Api(error), .. }) = &self
+        else {
+            return self;
+        };
+        let advice = match (error, boundary) {
+            (ApiError::BoundaryUnknown { boundary }, _) => {
+                format!("run: tidemark boundary create {}", valid_name(boundary))
+            }
+            (ApiError::ContextConflict { .. }, Some(boundary)) => {
+                format!(
+                    "nothing was written: decide again after tidemark read {boundary} --query QUERY --context"
+                )
+            }
+            (ApiError::ScanBudgetExceeded { fields, .. }, Some(boundary)) if !fields.is_empty() => {
+                create_command(boundary, fields)
+            }
+            _ => return self,
+        };
+        self.advise(advice)
+    }
+
     /// The exit code, as [`EXIT_CODES`] documents it.
     pub fn code(&self) -> u8 {
         match self {
@@ -187,12 +238,14 @@ impl CliError {
                 3
             }
             Self::Config(_) | Self::Usage(_) | Self::Removed(_) => 2,
-            Self::TimedOut { .. } | Self::Unconfirmed { .. } => 3,
+            Self::TimedOut { .. } | Self::Unconfirmed { .. } | Self::OutcomeUnknown { .. } => 3,
             Self::Fault(_) => 4,
             Self::Interrupted => 130,
-            Self::ImportStopped { source, .. } => source.code(),
+            Self::Advised { source, .. } => source.code(),
             Self::Client(_)
             | Self::EventRefused { .. }
+            | Self::Contested { .. }
+            | Self::Diverged { .. }
             | Self::File { .. }
             | Self::Output(_)
             | Self::Line { .. }
@@ -229,8 +282,6 @@ impl CliError {
 
 #[cfg(test)]
 mod tests {
-    use tidemark_proto::ApiError;
-
     use super::*;
 
     #[test]

@@ -8,6 +8,7 @@ use tidemark_proto::v1::ExplainQueryRequest;
 use crate::{
     arguments::query::{self, QueryText, criterion_text, observed_text},
     exit::CliError,
+    index::create_command,
     output::{Form, Output, Table, Tone, grouped},
 };
 
@@ -67,11 +68,8 @@ pub async fn run(client: &Client, args: ExplainArgs, output: Output) -> Result<(
         output.line(format!("latest match: {latest}, after {keys} keys"))?;
     }
     if !plan.advised_fields.is_empty() {
-        let fields = plan.advised_fields.iter().map(|field| format!(" --field {field}")).collect::<String>();
-        let text = format!(
-            "it would be faster with: tidemark index create --boundary {} NAME{fields}",
-            args.boundary
-        );
+        let text =
+            format!("it would be faster with: {}", create_command(&args.boundary, &plan.advised_fields));
         output.line(output.paint(Tone::Warning, &text))?;
     }
     Ok(())

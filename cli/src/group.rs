@@ -20,7 +20,9 @@ use crate::{
         time::{parse_duration, timestamp},
     },
     exit::CliError,
-    output::{Form, Output, Table, Tone, counted, duration_ms, event_lines::ndjson, grouped, or_dash},
+    output::{
+        Form, Output, Table, Tone, counted, duration_ms, event_lines::ndjson, grouped, note, or_dash, warn,
+    },
 };
 
 /// Manages consumer groups: consumers that share the events of a boundary. `consume` receives a group's events.
@@ -37,6 +39,7 @@ pub enum GroupCommand {
     /// Shows a group's definition, progress and connected consumers.
     Show(Name),
     /// Deletes a group with its progress and its list of parked events. The events stay in the boundary.
+    #[command(visible_alias = "drop")]
     Delete(Name),
     /// Lists the events that failed too often, or that a consumer has parked, with the reasons.
     Parked {
@@ -175,7 +178,13 @@ pub async fn run(client: &Client, command: GroupCommand, output: Output) -> Resu
                 count: limit,
             };
             let found = client.list_parked(request).await.map_err(|error| name.explain(error))?;
-            parked(&found, output)
+            parked(&found, output)?;
+            match found.next_position {
+                Some(next) => note(format!("there are more: --from {}", shown(Some(&next)))),
+                None if found.events.is_empty() => note("nothing is parked"),
+                None => {}
+            }
+            Ok(())
         }
         GroupCommand::Replay { name, which } => {
             let request = ReplayParkedRequest {
@@ -221,13 +230,12 @@ impl Name {
 }
 
 /// Ordering by a field that no event has silently does nothing. Any field name is valid, so this only warns.
-#[expect(clippy::print_stderr, reason = "a warning is no result")]
 fn warn_of_unlikely_field(field: &str) {
     if !tidemark_proto::query_text::parse_field(field).is_ok_and(|(name, _)| field.starts_with(&name)) {
-        eprintln!(
-            "tidemark: warning: --ordered-by takes {field:?} literally, as the name of a root field of data or an attribute; \
+        warn(format!(
+            "--ordered-by takes {field:?} literally, as the name of a root field of data or an attribute; \
              events without it come in any order"
-        );
+        ));
     }
 }
 
@@ -259,8 +267,8 @@ fn list(boundary: &str, groups: &[Group], output: Output) -> Result<(), CliError
         return output.json(&groups.iter().map(as_json).collect::<Vec<_>>());
     }
     if groups.is_empty() {
-        let text = format!("no groups: tidemark group create --boundary {boundary} NAME");
-        return output.line(output.paint(Tone::Warning, &text));
+        note(format!("no groups: tidemark group create --boundary {boundary} NAME"));
+        return Ok(());
     }
     let headings = ["name", "query", "behind", "for", "in flight", "retrying", "parked", "consumers"];
     let mut table = Table::new(headings).numeric([2, 3, 4, 5, 6, 7]);
@@ -324,7 +332,7 @@ fn parked(found: &ListParkedResponse, output: Output) -> Result<(), CliError> {
         return found.events.iter().try_for_each(|event| output.json(&parked_json(event)?));
     }
     if found.events.is_empty() {
-        return output.line("nothing is parked");
+        return Ok(());
     }
     let mut table = Table::new(["position", "parked", "attempts", "type", "event id", "reason"]).numeric([2]);
     for parked in &found.events {
@@ -339,12 +347,7 @@ fn parked(found: &ListParkedResponse, output: Output) -> Result<(), CliError> {
             or_dash(parked.reason.split_whitespace().collect::<Vec<_>>().join(" ")),
         ]);
     }
-    table.print(&output)?;
-    if found.next_position.is_some() {
-        let text = format!("there are more: --from {}", shown(found.next_position.as_ref()));
-        output.line(output.paint(Tone::Warning, &text))?;
-    }
-    Ok(())
+    table.print(&output)
 }
 
 fn replayed(answer: ReplayParkedResponse, output: Output) -> Result<(), CliError> {

@@ -16,8 +16,9 @@ use tokio::time::sleep;
 
 use crate::{
     arguments::query::{QueryText, query_text},
+    boundary::valid_name,
     exit::CliError,
-    output::{self, Form, Output, Table, Tone, counted, grouped},
+    output::{self, Form, Output, Table, counted, grouped},
 };
 
 const POLL: Duration = Duration::from_millis(200);
@@ -48,6 +49,7 @@ pub enum IndexCommand {
         all: bool,
     },
     /// Shows one index and its build progress on the node that answers.
+    #[command(visible_alias = "show")]
     Get {
         /// The boundary.
         #[arg(long, short)]
@@ -56,6 +58,7 @@ pub enum IndexCommand {
         name: String,
     },
     /// Drops an index. Queries give the same answers without it, only slower.
+    #[command(visible_alias = "delete")]
     Drop {
         /// The boundary.
         #[arg(long, short)]
@@ -178,14 +181,15 @@ fn conditions(query: Query) -> Result<(Vec<Tag>, ConditionCombinator), CliError>
 }
 
 async fn list(client: &Client, boundary: String, all: bool, output: Output) -> Result<(), CliError> {
-    let request = ListIndexesRequest { boundary, include_built_in: all, ..Default::default() };
+    let request =
+        ListIndexesRequest { boundary: boundary.clone(), include_built_in: all, ..Default::default() };
     let indexes = client.list_indexes(request).await?;
     if output.form() == Form::Json {
         return output.json(&indexes.iter().map(as_json).collect::<Vec<_>>());
     }
     if indexes.is_empty() {
-        let text = "no indexes: tidemark index create --boundary BOUNDARY NAME --field KEY";
-        return output.line(output.paint(Tone::Warning, text));
+        output::note(format!("no indexes: tidemark index create --boundary {boundary} NAME --field KEY"));
+        return Ok(());
     }
     let mut table = Table::new(["name", "fields", "where", "state", "events scanned"]).numeric([4]);
     for index in &indexes {
@@ -196,7 +200,7 @@ async fn list(client: &Client, boundary: String, all: bool, output: Output) -> R
             fields_text(&definition),
             condition_text(&definition),
             state,
-            grouped(index.events_scanned),
+            scanned(index).map_or_else(|| "-".to_owned(), grouped),
         ]);
     }
     table.print(&output)
@@ -212,12 +216,31 @@ fn print(index: &Index, output: Output) -> Result<(), CliError> {
         text => format!(" where {text}"),
     };
     output.line(format!(
-        "index {} on {}{condition} is {} on the node that answers, {} looked at",
+        "index {} on {}{condition} is {} on the node that answers{}",
         definition.name,
         fields_text(&definition),
         state_text(index),
-        counted(index.events_scanned, "event"),
+        scanned(index).map(|events| format!(", {} looked at", counted(events, "event"))).unwrap_or_default(),
     ))
+}
+
+/// A node counts only while it builds the index.
+fn scanned(index: &Index) -> Option<u64> {
+    (index.state() == IndexState::Building).then_some(index.events_scanned)
+}
+
+/// The command that creates an index on `fields`.
+pub fn create_command(boundary: &str, fields: &[String]) -> String {
+    let names = fields.iter().map(|key| {
+        let tags = vec![Tag { key: key.clone(), operator: "eq".to_owned(), value: "1".to_owned() }];
+        let text = query_text(&Query { criteria: vec![Criterion { tags }] });
+        let name = text.strip_suffix("=1").unwrap_or(key);
+        // After a colon of a bare name, `--field` expects a type.
+        let name = if name == key && key.contains(':') { format!("\"{key}\"") } else { name.to_owned() };
+        format!(" --field {}", shlex::try_quote(&name).unwrap_or_default())
+    });
+    let index = valid_name(&format!("by_{}", fields.join("_")));
+    format!("tidemark index create --boundary {boundary} {index}{}", names.collect::<String>())
 }
 
 fn state_text(index: &Index) -> String {
@@ -297,6 +320,14 @@ mod tests {
             let error = text.parse::<FieldText>().expect_err(text).to_string();
             assert!(error.contains(why), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn an_advised_index_can_be_typed_as_it_is_printed() {
+        let keys = ["sku", "a b", "a:b", "__eventId", "$(x)"].map(str::to_owned);
+        let words = shlex::split(&create_command("shop", &keys)).unwrap();
+        let fields = words.windows(2).filter(|pair| pair[0] == "--field").map(|pair| field(&pair[1]).0);
+        assert_eq!(fields.collect::<Vec<_>>(), keys);
     }
 
     #[test]

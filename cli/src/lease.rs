@@ -8,7 +8,7 @@ use tidemark_proto::v1::{Lease, LeaseKind, RelayMode, RelayState, RelayStatus};
 use crate::{
     arguments::position::shown,
     exit::CliError,
-    output::{Form, Output, Table, duration_ms, grouped, or_dash},
+    output::{Form, Output, Table, duration_ms, grouped, note, or_dash},
 };
 
 /// Shows leases: each gives one node at a time the right to run a duty.
@@ -33,7 +33,8 @@ fn list(leases: &[Lease], output: Output) -> Result<(), CliError> {
         return output.json(&leases.iter().map(as_json).collect::<Vec<_>>());
     }
     if leases.is_empty() {
-        return output.line("no leases: no node has a duty at the moment");
+        note("no leases: no node has a duty at the moment");
+        return Ok(());
     }
     let mut table = Table::new(["kind", "boundary", "name", "node", "epoch", "expires in", "held for"])
         .numeric([3, 4, 5, 6]);

@@ -23,6 +23,8 @@ mod group;
 mod index;
 mod lease;
 mod output;
+mod pages;
+mod put;
 mod read;
 mod restore;
 mod schedule;
@@ -34,15 +36,19 @@ mod tracking;
 mod transfer;
 mod verify;
 
-use std::{process::ExitCode, time::Duration};
+use std::{ffi::OsString, process::ExitCode, time::Duration};
 
-use clap::{Args, Parser, Subcommand};
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use tidemark_client::{Client, Discovery, Options};
 
 use self::{
+    arguments::command_line,
     exit::{CliError, EXIT_CODES},
     output::{Form, Output},
 };
+
+/// A preview goes on without a cluster after this time.
+const PREVIEW_TIMEOUT_SECONDS: u64 = 3;
 
 /// A replicated event store: append events and say which facts each decision was based on.
 #[derive(Parser, Debug)]
@@ -63,6 +69,12 @@ enum Command {
         connection: Connection,
         #[command(subcommand)]
         command: boundary::BoundaryCommand,
+    },
+    Put {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: put::PutArgs,
     },
     Append {
         #[command(flatten)]
@@ -216,12 +228,24 @@ impl Connection {
 /// Parses the command line, runs the command, and gives the exit code.
 pub fn main() -> ExitCode {
     // Usage errors end here with exit code 2.
-    let cli = Cli::parse();
+    let (cli, boundary) = parse(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
     let output = Output::new(if cli.json { Form::Json } else { Form::Human });
     match run(cli.command, output) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => error.report(),
+        Err(error) => error.with_command(boundary.as_deref()).report(),
     }
+}
+
+/// The command, and the boundary that its flag names.
+fn parse(words: Vec<OsString>) -> Result<(Cli, Option<String>), clap::Error> {
+    let mut root = command_line::describe_boundaries(Cli::command());
+    root.build();
+    let words = command_line::with_declared_boundary(&root, words);
+    let matches =
+        root.try_get_matches_from_mut(&words).map_err(|error| command_line::suggest(&root, &words, error))?;
+    let levels = std::iter::successors(Some(&matches), |matches| Some(matches.subcommand()?.1));
+    let boundary = levels.last().and_then(|last: &ArgMatches| last.try_get_one("boundary").ok()?.cloned());
+    Ok((Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut root))?, boundary))
 }
 
 fn run(command: Command, output: Output) -> Result<(), CliError> {
@@ -249,10 +273,13 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
         Command::Boundary { connection, command } => {
             boundary::run(&connection.client().await?, command, output).await
         }
-        Command::Append { connection, args } => match connection.client().await {
-            Ok(client) => append::run(&client, args, output).await,
-            Err(error) => append::not_begun(error, output),
-        },
+        Command::Put { connection, args } => put::run(&connection.client().await?, args, output).await,
+        Command::Append { mut connection, args } => {
+            if args.is_preview() {
+                connection.timeout = connection.timeout.min(PREVIEW_TIMEOUT_SECONDS);
+            }
+            append::run(connection.client().await, args, output).await
+        }
         Command::Read { connection, args } => read::run(&connection.client().await?, args, output).await,
         Command::Subscribe { connection, args } => {
             subscribe::run(&connection.client().await?, args, output).await
@@ -313,9 +340,48 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
+
+    fn parsed(line: &str) -> Result<String, String> {
+        let words = std::iter::once("tidemark").chain(line.split(' ')).map(OsString::from).collect();
+        parse(words).map(|(cli, _)| format!("{cli:?}")).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn the_boundary_is_the_first_argument_or_has_its_flag() {
+        for (typed, meant) in [
+            ("read orders --limit 3", "read -b orders --limit 3"),
+            ("--json read --query a=1 --descending read", "--json read --query a=1 --descending -b read"),
+            ("append --source s orders -", "append --key s -b orders -"),
+            ("append file -b orders", "append -b orders file"),
+            ("put orders T a=1", "put -b orders T a=1"),
+            ("group --url a:1 show orders g", "group --url a:1 show -b orders g"),
+            ("subscription list orders", "subscription list -b orders"),
+            ("boundary show -b orders", "boundary show orders"),
+            ("boundary drop --confirm orders --boundary=orders", "boundary delete orders --confirm orders"),
+            ("index delete orders i", "index drop -b orders i"),
+            ("group drop orders g", "group delete -b orders g"),
+        ] {
+            assert_eq!(parsed(typed).expect(typed), parsed(meant).expect(meant));
+        }
+        assert!(parsed("append events.ndjson").unwrap_err().contains("--boundary"));
+        assert!(parsed("restore file").is_ok_and(|restore| restore.contains("boundary: None")));
+    }
+
+    #[test]
+    fn words_of_other_tools_lead_to_the_right_command() {
+        for (typed, meant) in [
+            ("ls", "'boundary list'"),
+            ("get orders", "'read'"),
+            ("pub orders", "'put', 'append'"),
+            ("tail", "'subscribe'"),
+            ("group ls", "'list'"),
+            ("schedule rm", "'cancel'"),
+        ] {
+            let refused = parsed(typed).unwrap_err();
+            assert!(refused.contains(meant), "{refused}");
+        }
+    }
 
     #[test]
     fn the_command_line_is_consistent() {

@@ -1,30 +1,37 @@
 //! `tidemark read`: prints the events of a boundary.
 
+use std::time::{Duration, Instant};
+
 use clap::{Args, ValueEnum};
 use serde_json::json;
 use tidemark_client::Client;
 use tidemark_proto::v1::{
-    CatchUpSubscribeToEventsRequest, Direction, Event, GetEventsRequest, GetLatestByCriteriaRequest,
-    GetLatestByCriteriaResponse, Position, Query, ReadConsistency,
+    CatchUpSubscribeToEventsRequest, Direction, Event, ExplainQueryRequest, GetLatestByCriteriaRequest,
+    GetLatestByCriteriaResponse, Position,
 };
 
 use crate::{
-    api::Api,
     arguments::{
         consistency::Consistency,
         position::{PositionText, shown},
         query::{self, QueryText, observed_text},
     },
     exit::CliError,
+    index::create_command,
     output::{
         Form, Output, Table,
         event_lines::{date, ndjson, payload},
+        note, waiting,
     },
+    pages::Pages,
     subscribe,
 };
 
 /// Events asked for at once; a page ends earlier when it is large.
 const PAGE: u32 = 1_000;
+
+/// A search that has taken this long says how far it is, and which index would help.
+const SLOW_SEARCH: Duration = Duration::from_secs(1);
 
 /// Prints the events of a boundary, oldest first.
 #[derive(Args, Debug)]
@@ -78,6 +85,9 @@ pub async fn run(client: &Client, args: ReadArgs, output: Output) -> Result<(), 
                 return print_context(&latest, output);
             }
             let events: Vec<Event> = latest.results.into_iter().filter_map(|found| found.event).collect();
+            if events.is_empty() {
+                note("no event matches");
+            }
             print(&events, &args, true, output)
         }
         _ if args.follow => follow(client, args, output).await,
@@ -127,66 +137,55 @@ async fn print_all(client: &Client, args: ReadArgs, output: Output) -> Result<()
     pages.from = args.from.map(Position::from);
     pages.query = args.query.clone().map(|QueryText(query)| query);
     let mut left = args.limit.unwrap_or(u64::MAX);
-    let mut first = true;
+    let (mut is_first, mut searched, mut bar) = (true, Duration::ZERO, None);
     while left > 0 {
-        let count = u32::try_from(left).unwrap_or(u32::MAX).min(PAGE);
+        let (count, began) = (u32::try_from(left).unwrap_or(u32::MAX).min(PAGE), Instant::now());
         let Some(events) = pages.next(client, count).await? else { break };
+        searched += began.elapsed();
         left -= events.len() as u64;
-        print(&events, &args, first, output)?;
-        first = false;
+        let printed = || print(&events, &args, is_first, output);
+        if let Some(reached) = pages.from.filter(|_| searched >= SLOW_SEARCH && args.query.is_some()) {
+            if bar.is_none() {
+                advise_index(client, &args).await;
+            }
+            let bar = bar.get_or_insert_with(|| waiting("searching"));
+            bar.set_message(format!("searching, at {}", shown(Some(&reached))));
+        }
+        bar.as_ref().map_or_else(printed, |bar| bar.suspend(printed))?;
+        is_first &= events.is_empty();
+    }
+    drop(bar);
+    if is_first && left > 0 {
+        note(if args.query.is_some() || args.from.is_some() {
+            "no event matches"
+        } else {
+            "the boundary has no events"
+        });
     }
     Ok(())
 }
 
+/// Names the index that the query lacks. The search goes on whether or not the node can tell.
+async fn advise_index(client: &Client, args: &ReadArgs) {
+    let request = ExplainQueryRequest {
+        boundary: args.boundary.clone(),
+        query: args.query.clone().map(|QueryText(query)| query),
+        consistency: Some(args.consistency.into()),
+        ..Default::default()
+    };
+    if let Ok(plan) = client.explain_query(request).await
+        && !plan.advised_fields.is_empty()
+    {
+        let command = create_command(&args.boundary, &plan.advised_fields);
+        note(format!("this search reads every event; it would be faster after: {command}"));
+    }
+}
+
 fn print(events: &[Event], args: &ReadArgs, with_headings: bool, output: Output) -> Result<(), CliError> {
-    if args.format == Format::Table && output.form() == Form::Human {
+    if args.format == Format::Table && !events.is_empty() && output.form() == Form::Human {
         print_table(events, with_headings, output)
     } else {
         events.iter().try_for_each(|event| output.line(ndjson(event)?))
-    }
-}
-
-/// All events of a boundary, page by page.
-#[derive(Debug)]
-pub struct Pages {
-    boundary: String,
-    direction: Direction,
-    consistency: ReadConsistency,
-    query: Option<Query>,
-    from: Option<Position>,
-    done: bool,
-}
-
-impl Pages {
-    /// Begins at the first event in this direction.
-    pub fn new(boundary: String, direction: Direction, consistency: ReadConsistency) -> Self {
-        Self { boundary, direction, consistency, query: None, from: None, done: false }
-    }
-
-    /// All events in order, as of everything acknowledged before each page.
-    pub fn linearizable(boundary: &str) -> Self {
-        Self::new(boundary.to_owned(), Direction::Ascending, Consistency::Linearizable.into())
-    }
-
-    /// The next page of at most `count` events; nothing after the last one. A page may be empty in the middle, when
-    /// the server's scan budget ended it.
-    pub async fn next(&mut self, api: &dyn Api, count: u32) -> Result<Option<Vec<Event>>, CliError> {
-        if self.done {
-            return Ok(None);
-        }
-        let request = GetEventsRequest {
-            boundary: self.boundary.clone(),
-            query: self.query.clone(),
-            from_position: self.from,
-            count,
-            direction: self.direction.into(),
-            consistency: Some(self.consistency),
-        };
-        let page = api.read(request).await?;
-        // Without a next position there is nowhere to go on from, whatever `has_more` says.
-        self.done = !page.has_more || page.next_position.is_none();
-        self.from = page.next_position;
-        Ok(Some(page.events))
     }
 }
 
@@ -202,5 +201,5 @@ fn print_table(events: &[Event], with_headings: bool, output: Output) -> Result<
         ]);
     }
     let skipped = usize::from(!with_headings);
-    table.lines().iter().skip(skipped).try_for_each(|line| output.line(line))
+    table.lines(output.width()).iter().skip(skipped).try_for_each(|line| output.line(line))
 }

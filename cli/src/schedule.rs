@@ -18,8 +18,9 @@ use crate::{
     },
     exit::CliError,
     output::{
-        Form, Output, Table, Tone, counted, duration_ms,
+        Form, Output, Table, counted, duration_ms,
         event_lines::{date, ndjson},
+        note,
     },
 };
 
@@ -73,7 +74,7 @@ pub struct MoveArgs {
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
 struct When {
-    /// The new time, for example 2026-12-24T18:00:00Z.
+    /// The new time, for example 2026-12-24T18:00:00Z; a date alone is midnight UTC.
     #[arg(long, value_name = "DATE", value_parser = parse_moment)]
     at: Option<i64>,
     /// The new delay from now, for example 90s or 2d.
@@ -88,7 +89,17 @@ struct When {
 pub async fn run(client: &Client, command: ScheduleCommand, output: Output) -> Result<(), CliError> {
     match command {
         ScheduleCommand::List { boundary, limit } => {
-            list(&next_events(client, &boundary, limit).await?, output)
+            let found = next_events(client, &boundary, limit).await?;
+            list(&found, output)?;
+            if found.next_position.is_some() {
+                note(format!(
+                    "there are more: {} in all; --limit shows them",
+                    counted(found.scheduled, "event")
+                ));
+            } else if found.events.is_empty() {
+                note("nothing is scheduled");
+            }
+            Ok(())
         }
         ScheduleCommand::Cancel { boundary, event } => {
             match event {
@@ -203,7 +214,7 @@ fn list(found: &ListScheduledResponse, output: Output) -> Result<(), CliError> {
         return found.events.iter().try_for_each(|event| output.line(ndjson(event)?));
     }
     if found.events.is_empty() {
-        return output.line("nothing is scheduled");
+        return Ok(());
     }
     let now_ms = found.read_state.as_ref().map_or(0, |state| state.clock_ms);
     let mut table = Table::new(["event", "happens", "in", "type", "event id", "only if"]).numeric([2]);
@@ -217,12 +228,7 @@ fn list(found: &ListScheduledResponse, output: Output) -> Result<(), CliError> {
             conditions(event),
         ]);
     }
-    table.print(&output)?;
-    if found.next_position.is_some() {
-        let text = format!("{} in all; --limit shows more", counted(found.scheduled, "event"));
-        output.line(output.paint(Tone::Warning, &text))?;
-    }
-    Ok(())
+    table.print(&output)
 }
 
 fn due_ms(event: &Event) -> u64 {

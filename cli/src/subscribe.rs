@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 use tidemark_client::{Client, Received, Subscription};
-use tidemark_proto::v1::{CatchUpSubscribeToEventsRequest, Position};
+use tidemark_proto::v1::{CatchUpSubscribeToEventsRequest, Direction, Position};
 use tokio::time::{Instant, sleep_until};
 
 use crate::{
@@ -14,7 +14,8 @@ use crate::{
         query::{self, QueryText},
     },
     exit::CliError,
-    output::{Output, event_lines::ndjson},
+    output::{Output, event_lines::ndjson, note},
+    pages::Pages,
     signals::interrupted,
 };
 
@@ -23,7 +24,7 @@ const COMMIT_EVERY: Duration = Duration::from_millis(500);
 
 /// Prints events as they happen, one JSON object per line. Starts at the latest match by default.
 #[derive(Args, Debug)]
-#[command(group(ArgGroup::new("start").args(["after", "all"])))]
+#[command(group(ArgGroup::new("start").args(["after", "all", "new"])))]
 pub struct SubscribeArgs {
     /// The boundary.
     #[arg(long, short)]
@@ -36,6 +37,9 @@ pub struct SubscribeArgs {
     /// Starts at the oldest event.
     #[arg(long)]
     all: bool,
+    /// Starts after the newest event: prints only what happens from now on.
+    #[arg(long)]
+    new: bool,
     /// An exclusive name: only one subscriber of the boundary can use it at a time, across the cluster.
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
@@ -59,11 +63,21 @@ pub struct SubscribeArgs {
 /// # Errors
 /// The server refuses it, ends it, or cannot be reached.
 pub async fn run(client: &Client, args: SubscribeArgs, output: Output) -> Result<(), CliError> {
-    let start = args.all.then_some(Position { commit_position: 0, prepare_position: 0 });
+    let start = match args.after {
+        Some(after) => Some(after.into()),
+        None if args.all => Some(Position::default()),
+        None if args.new => Some(newest(client, &args.boundary, args.consistency).await?),
+        None => None,
+    };
+    if start.is_none() && !args.resume {
+        note(
+            "beginning with the newest event that matches; --new leaves it out, --all begins with the oldest",
+        );
+    }
     let subscription = client.subscribe(CatchUpSubscribeToEventsRequest {
         boundary: args.boundary,
         query: args.query.map(|QueryText(query)| query),
-        after_position: args.after.map(Position::from).or(start),
+        after_position: start,
         subscriber_name: args.name.unwrap_or_default(),
         consistency: Some(args.consistency.into()),
         resume: args.resume,
@@ -78,6 +92,17 @@ pub async fn run(client: &Client, args: SubscribeArgs, output: Output) -> Result
     };
     // Commit the position of the printed events, even after an error.
     printing.commit().await.and(printed)
+}
+
+/// The position of the newest event, or one before all events.
+async fn newest(client: &Client, boundary: &str, consistency: Consistency) -> Result<Position, CliError> {
+    let mut pages = Pages::new(boundary.to_owned(), Direction::Descending, consistency.into());
+    while let Some(events) = pages.next(client, 1).await? {
+        if let Some(position) = events.first().and_then(|event| event.position) {
+            return Ok(position);
+        }
+    }
+    Ok(Position::default())
 }
 
 /// Prints events of a boundary from `after` on, as they come, until `limit`.

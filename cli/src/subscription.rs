@@ -8,7 +8,7 @@ use tidemark_proto::v1::{ListSubscriptionsResponse, Subscription};
 use crate::{
     arguments::{position::shown, query::query_text},
     exit::CliError,
-    output::{Form, Output, Table, Tone, duration_ms, grouped, or_dash},
+    output::{Form, Output, Table, Tone, duration_ms, grouped, note, or_dash},
 };
 
 /// Shows running subscriptions and stored positions.
@@ -45,7 +45,7 @@ fn list(found: &ListSubscriptionsResponse, output: Output) -> Result<(), CliErro
         }));
     }
     if found.subscriptions.is_empty() {
-        output.line("nobody is subscribed, and no position is kept")?;
+        note("there is no subscriber and no stored position");
     } else {
         table(&found.subscriptions).print(&output)?;
     }

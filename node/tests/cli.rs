@@ -1,5 +1,7 @@
 //! The commands about queries, facts and indexes, as a shell runs them against real nodes.
 
+#[path = "cli/imports.rs"]
+mod imports;
 #[allow(dead_code)] // Each test binary uses a part of it.
 mod support;
 
@@ -176,7 +178,7 @@ async fn an_index_is_created_used_and_dropped() {
     assert_eq!(before["plans"][0]["indexes"], json!([]));
     assert_eq!(before["advised_fields"], json!(["sku"]));
     let advice = shell.ok(&["explain", "--boundary", "shop", "sku=s-1"], "").await;
-    assert!(advice.contains("tidemark index create --boundary shop NAME --field sku"), "{advice}");
+    assert!(advice.contains("tidemark index create --boundary shop by_sku --field sku"), "{advice}");
 
     let create = [
         "index",

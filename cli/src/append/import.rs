@@ -12,23 +12,25 @@ use std::{
 };
 
 use futures::{StreamExt, stream};
-use prost::Message;
-use serde::Serialize;
 use tidemark_client::Error;
-use tidemark_proto::v1::{Observation, WriteResult};
+use tidemark_proto::{
+    ApiError,
+    v1::{Observation, SaveEventsRequest, WriteResult},
+};
 use tokio::{
     sync::mpsc,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep_until},
 };
 
-use super::{rate_limit::RateLimit, source::Batch};
-use crate::{
-    api::{Api, is_unavailable_or_unknown},
-    exit::CliError,
+use super::{
+    destination::{Destination, patiently},
+    entries::Entries,
+    identity::Scope,
+    plan::{Batch, Planner},
+    rate_limit::RateLimit,
+    tally::Tally,
 };
-
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+use crate::exit::CliError;
 
 /// Whether batches become visible in the order of the input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,12 +49,16 @@ pub enum Order {
 pub struct ImportOptions {
     /// The boundary that gets the events.
     pub boundary: String,
-    /// Name of the source, part of every idempotency key.
-    pub source: String,
+    /// Among which inputs repeats are looked for.
+    pub scope: Scope,
     /// The name of the input in messages, before the line number.
     pub label: String,
-    /// What every save depends on.
+    /// What the events depend on. With any, all events are one save.
     pub observations: Vec<Observation>,
+    /// Events per save.
+    pub batch: usize,
+    /// Lines that a progress file knows to be saved.
+    pub skip_lines: u64,
     /// Whether order is kept.
     pub order: Order,
     /// Events per second; none: as fast as the cluster takes them.
@@ -61,53 +67,23 @@ pub struct ImportOptions {
     pub patience: Duration,
 }
 
-/// The counts of an import.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Tally {
-    /// Events acknowledged, earlier ones included.
-    pub events: u64,
-    /// Saves acknowledged.
-    pub batches: u64,
-    /// Events that were there already: of an earlier run, or of an attempt of this one whose answer was lost.
-    pub already_applied: u64,
-    /// Lines left out.
-    pub invalid: u64,
-    /// Attempts that had to be repeated.
-    pub retries: u64,
-}
-
-/// Receives every acknowledged batch, in the order of the input.
+/// Receives every batch that is done with, in the order of the input.
 pub trait Observer: Send {
-    /// The batch is committed.
+    /// The boundary has the events of the batch.
     ///
     /// # Errors
     /// An error ends the import.
-    fn acknowledged(&mut self, batch: &Batch, written: &WriteResult, tally: &Tally) -> Result<(), CliError>;
+    fn acknowledged(&mut self, batch: &Batch, tally: &Tally) -> Result<(), CliError>;
 }
 
-/// The idempotency key of a batch: the same lines at the same place of the same source, with the same observations,
-/// have the same one.
-pub fn idempotency_key(options: &ImportOptions, batch: &Batch) -> String {
-    let mut hasher = blake3::Hasher::new();
-    for part in [&options.boundary, &options.source] {
-        hasher.update(&(part.len() as u64).to_le_bytes()).update(part.as_bytes());
-    }
-    let first_line = batch.lines.first().copied().unwrap_or(batch.end_line);
-    hasher.update(&first_line.to_le_bytes()).update(batch.digest.as_bytes());
-    for observation in &options.observations {
-        hasher.update(&observation.encode_length_delimited_to_vec());
-    }
-    hasher.finalize().to_hex().to_string()
-}
-
-/// Imports until the batches end or something goes wrong; `tally` and `observer` then hold what was acknowledged.
+/// Imports until the events end or something goes wrong; `tally` and `observer` then hold what was acknowledged.
 ///
 /// # Errors
 /// A line that is not an event, an event that the server refuses, a cluster that does not answer for longer than
 /// `patience`, an error of the observer.
 pub async fn import(
-    api: &dyn Api,
-    batches: mpsc::Receiver<Result<Batch, CliError>>,
+    destination: &dyn Destination,
+    entries: Entries,
     options: &ImportOptions,
     tally: &mut Tally,
     observer: &mut dyn Observer,
@@ -116,24 +92,43 @@ pub async fn import(
         Order::Kept => 1,
         Order::Free { in_flight } => in_flight.get(),
     };
+    // The next batches are looked up while these are saved.
+    let (sender, batches) = mpsc::channel(in_flight);
+    let planning = async move {
+        let mut planner = Planner::new(destination, options, entries);
+        while let Some(batch) = planner.next().await.transpose() {
+            let is_last = batch.is_err();
+            if sender.send(batch).await.is_err() || is_last {
+                break;
+            }
+        }
+        Ok(())
+    };
     let rate_limit = options.rate.map(|rate| RateLimit::new(rate, Instant::now()));
     // `buffered` yields in the order of the input, so what was acknowledged is always a prefix of it.
     let mut saved = stream::unfold((batches, rate_limit), paced)
-        .map(|batch| async { save(api, batch?, options).await })
+        .map(|batch| async { save(destination, batch?, options).await })
         .buffered(in_flight)
         .boxed();
-    while let Some(result) = saved.next().await {
-        let Saved { batch, written, retries } = result?;
-        tally.invalid += batch.invalid;
-        tally.retries += retries;
-        let Some(written) = written else { continue };
-        let events = batch.events.len() as u64;
-        tally.events += events;
-        tally.batches += 1;
-        tally.already_applied += if written.already_applied { events } else { 0 };
-        observer.acknowledged(&batch, &written, tally)?;
-    }
-    Ok(())
+    let saving = async {
+        while let Some(result) = saved.next().await {
+            let Saved { mut batch, written, retries } = result?;
+            count(tally, &mut batch, written);
+            tally.retries += retries;
+            observer.acknowledged(&batch, tally)?;
+        }
+        Ok(())
+    };
+    tokio::try_join!(planning, saving).map(drop)
+}
+
+fn count(tally: &mut Tally, batch: &mut Batch, written: WriteResult) {
+    let (known, saved) = (batch.left_out.events(), batch.events.len() as u64);
+    tally.events += known + saved;
+    tally.batches += u64::from(known + saved > 0);
+    tally.already_applied += known + if written.already_applied { saved } else { 0 };
+    tally.position = written.log_position.or(tally.position);
+    tally.left_out.append(std::mem::take(&mut batch.left_out));
 }
 
 type Incoming = Result<Batch, CliError>;
@@ -150,29 +145,29 @@ async fn paced(
 
 struct Saved {
     batch: Batch,
-    written: Option<WriteResult>,
+    written: WriteResult,
     retries: u64,
 }
 
-async fn save(api: &dyn Api, batch: Batch, options: &ImportOptions) -> Result<Saved, CliError> {
+async fn save(
+    destination: &dyn Destination,
+    batch: Batch,
+    options: &ImportOptions,
+) -> Result<Saved, CliError> {
     if batch.events.is_empty() {
-        return Ok(Saved { batch, written: None, retries: 0 });
+        return Ok(Saved { batch, written: WriteResult::default(), retries: 0 });
     }
-    let key = idempotency_key(options, &batch);
-    let give_up = Instant::now() + options.patience;
-    let (mut pause, mut retries) = (FIRST_PAUSE, 0);
-    loop {
-        let error = match api.save(&options.boundary, &batch.events, &options.observations, &key).await {
-            Ok(written) => return Ok(Saved { batch, written: Some(written), retries }),
-            Err(error) => error,
-        };
-        if !is_unavailable_or_unknown(&error) || Instant::now() + pause >= give_up {
-            return Err(refused(error, &batch, &options.label));
-        }
-        tracing::debug!(%error, first_line = batch.lines[0], "repeating a save");
-        sleep(pause).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
-        retries += 1;
+    let request = || SaveEventsRequest {
+        boundary: options.boundary.clone(),
+        events: batch.events.clone(),
+        consistency: options.observations.clone(),
+        idempotency_key: batch.key.clone(),
+        tracking: batch.mark.clone(),
+    };
+    let (written, retries) = patiently(options.patience, || destination.save(request())).await;
+    match written {
+        Ok(written) => Ok(Saved { batch, written, retries }),
+        Err(error) => Err(refused(error, &batch, &options.label)),
     }
 }
 
@@ -182,13 +177,17 @@ fn refused(error: Error, batch: &Batch, label: &str) -> CliError {
         Error::Api(error) => error.field().and_then(event_index).and_then(|index| batch.lines.get(index)),
         _ => None,
     };
-    match (line, batch.lines.as_slice()) {
-        (Some(line), _) => CliError::EventRefused { place: format!("{label}:{line}"), source: error },
-        (None, [first, .., last]) => {
-            CliError::EventRefused { place: format!("{label}:{first}-{last}"), source: error }
+    let place = match (line, batch.lines.as_slice()) {
+        (Some(line), _) | (None, [line]) => format!("{label}:{line}"),
+        (None, [first, .., last]) => format!("{label}:{first}-{last}"),
+        (None, []) => label.to_owned(),
+    };
+    match error {
+        Error::OutcomeUnknown { .. } => CliError::OutcomeUnknown { place },
+        Error::Api(ApiError::IdempotencyKeyReused | ApiError::TrackingNotAdvanced { .. }) => {
+            CliError::Contested { place }
         }
-        (None, [only]) => CliError::EventRefused { place: format!("{label}:{only}"), source: error },
-        (None, []) => CliError::Client(error),
+        source => CliError::EventRefused { place, source },
     }
 }
 

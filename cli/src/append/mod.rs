@@ -1,10 +1,18 @@
-//! `tidemark append`: appends events from NDJSON to a boundary.
+//! `tidemark append`: appends the events of a file or of standard input to a boundary.
+//!
+//! `input` finds the events, `plan` leaves out those that the boundary has, and `import` saves the others.
 
+mod destination;
+mod entries;
+mod identity;
 mod import;
-mod line;
+mod input;
+mod plan;
+mod preview;
 mod progress;
 mod rate_limit;
-mod source;
+mod stored_ids;
+mod tally;
 
 use std::{
     num::{NonZeroU32, NonZeroUsize},
@@ -13,32 +21,40 @@ use std::{
 };
 
 use clap::Args;
+use encoding_rs::Encoding;
 use indicatif::ProgressBar;
-use tidemark_proto::v1::WriteResult;
-use tokio::sync::mpsc;
+use tidemark_client::Client;
 
-use self::progress::Progress;
+use self::{destination::Destination, input::CsvArgs, progress::Progress};
 use crate::{
-    api::Api,
-    arguments::query::Expectation,
+    arguments::{command_line, query::Expectation},
     exit::CliError,
-    output::{self, Form, Output},
+    output::{self, Output},
     signals,
 };
 
-pub use import::{ImportOptions, Observer, Order, Tally, import};
-pub use line::LineError;
+pub use entries::{Entries, Invalid};
+pub use identity::Scope;
+pub use import::{ImportOptions, Observer, Order, import};
+pub use input::{
+    Input, LineError, Source,
+    line::{Draft, Section, attribute_value, string},
+    prefix,
+};
+pub use plan::Batch;
 pub use progress::Mismatch;
-pub use source::{Batch, Batching, Invalid, Source, batches, prefix};
+pub use tally::Tally;
 
 /// How often the progress file is written at most: each write is a sync.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-type Batches = mpsc::Receiver<Result<Batch, CliError>>;
+/// A file is begun again at most this often because other imports took the place of its next save.
+const RESTARTS_MAX: u32 = 100;
 
-/// Appends events from NDJSON, in order and without duplicates
+/// Appends events from JSON or CSV, in order and without duplicates
 ///
-/// The input has one event per line and may be compressed with gzip. Only event_type is required:
+/// The input has one JSON object per line, or is a list of them. It may be compressed with gzip. Only event_type is
+/// required:
 ///
 /// {"event_id":"…","event_type":"…","data":{…},"metadata":{…},"attributes":{"key":"text or integer"}}
 ///
@@ -51,18 +67,14 @@ type Batches = mpsc::Receiver<Result<Batch, CliError>>;
 /// ttl_ms after it happens. You can append the output of `tidemark read`: each copy is a new event, and its ttl_ms
 /// starts again.
 ///
-/// Batches are sent one after another, so the events keep the order of the input even if the leader changes.
-///
-/// Running the same import again writes nothing twice: each batch has an idempotency key made of the boundary, the
-/// source's name, its first line's number and its content. The boundary keeps keys for its idempotency retention (24
-/// hours by default). Use the same --batch again, because batches of another size have other keys. Standard input
-/// without --source is a new source each time.
+/// A file that is repeated, grown, moved or renamed writes what is new and nothing twice. Standard input is new each
+/// time, unless you give --key. docs/importing.md has the rules.
 #[derive(Args, Debug)]
 pub struct AppendArgs {
     /// The boundary to append to.
     #[arg(long, short)]
     boundary: String,
-    /// The NDJSON file, or - for standard input.
+    /// The file, or - for standard input.
     #[arg(default_value = "-", value_name = "FILE")]
     file: PathBuf,
     /// Events per save.
@@ -74,10 +86,17 @@ pub struct AppendArgs {
     /// Maximum number of concurrent saves with --unordered.
     #[arg(long, default_value = "16", value_name = "SAVES", requires = "unordered")]
     in_flight: NonZeroUsize,
-    /// Name of the source in idempotency keys [default: the file's name without directories].
-    #[arg(long, value_name = "NAME")]
-    source: Option<String>,
-    /// Continues where the last run with --resume stopped, and records the progress in FILE.BOUNDARY.progress.
+    /// Looks for repeats only among the inputs with this key. So a new key writes a file again, and the same key makes
+    /// standard input safe to repeat.
+    #[arg(long, visible_alias = "source", value_name = "NAME")]
+    key: Option<String>,
+    /// Writes nothing, and prints the events that would be written; on a terminal the first ten.
+    #[arg(long)]
+    dry_run: bool,
+    /// The encoding of the input, for example windows-1252. UTF-16 is recognised without it.
+    #[arg(long, default_value = "utf-8", value_name = "NAME", value_parser = encoding)]
+    encoding: &'static Encoding,
+    /// Records in FILE.BOUNDARY.progress how many lines of JSON are saved, and skips these without asking the cluster.
     #[arg(long)]
     resume: bool,
     /// The progress file; implies --resume.
@@ -95,45 +114,82 @@ pub struct AppendArgs {
     /// Maximum number of events per second.
     #[arg(long, value_name = "EVENTS")]
     rate: Option<NonZeroU32>,
-    /// Skips and counts invalid lines instead of stopping.
+    /// Skips, counts and names invalid lines instead of stopping.
     #[arg(long)]
     skip_invalid: bool,
     /// How long to retry a batch while no node answers.
     #[arg(long, default_value = "60", value_name = "SECONDS")]
     patience: u64,
+    #[command(flatten)]
+    csv: CsvArgs,
 }
 
-/// Runs the command.
-pub async fn run(api: &dyn Api, args: AppendArgs, output: Output) -> Result<(), CliError> {
-    let source = Source::new(&args.file);
-    let name = source_name(&args, &source);
-    let progress_file = progress_file(&args, &source)?;
-    let earlier = resume_point(&args, &source, &name, progress_file.as_deref())?;
-    let invalid = if args.skip_invalid { Invalid::Skip } else { Invalid::Stop };
-    let observations: Vec<_> = args.expectations.into_iter().map(|Expectation(fact)| fact).collect();
-    let conditional = !observations.is_empty();
-    let events = if conditional { usize::MAX } else { args.batch.get() };
-    let batching = Batching { events, invalid, skip_lines: earlier };
-    let options = ImportOptions {
-        boundary: args.boundary.clone(),
-        source: name.clone(),
-        label: source.label(),
-        observations,
-        order: if args.unordered { Order::Free { in_flight: args.in_flight } } else { Order::Kept },
-        rate: args.rate,
-        patience: Duration::from_secs(args.patience),
-    };
-    let repeat = match (&source, &args.source) {
-        (Source::Stdin, None) => {
-            "a repeat from standard input doubles them, unless every run gives the same --source"
+fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
+    Encoding::for_label_no_replacement(name.as_bytes())
+        .ok_or("use for example utf-8, windows-1252 or shift_jis")
+}
+
+impl AppendArgs {
+    /// Whether the command can do without a cluster.
+    pub fn is_preview(&self) -> bool {
+        self.dry_run
+    }
+
+    fn input(&self) -> Input {
+        let csv = self.csv.csv.then(|| self.csv.clone());
+        Input { source: Source::new(&self.file), encoding: self.encoding, csv }
+    }
+
+    fn entries(&self) -> Entries {
+        Entries::read(
+            self.input(),
+            self.batch.get(),
+            if self.skip_invalid { Invalid::Skip } else { Invalid::Stop },
+        )
+    }
+
+    fn scope(&self) -> Scope {
+        match (&self.key, Source::new(&self.file)) {
+            (Some(key), _) => Scope::of_key(key.clone()),
+            // Two commands that pipe in the same lines mean to append them twice.
+            (None, Source::Stdin) => Scope::once(),
+            // Two decisions may be equal to the letter, and only one of them may hear that it has won.
+            (None, Source::File(path)) if !self.expectations.is_empty() => {
+                Scope::Key(path.canonicalize().unwrap_or(path).display().to_string())
+            }
+            (None, Source::File(_)) => Scope::Files,
         }
-        (Source::Stdin, Some(_)) | (Source::File(_), _) => {
-            "run the same command again to continue; it writes nothing twice"
+    }
+
+    fn options(&self, skip_lines: u64) -> ImportOptions {
+        ImportOptions {
+            boundary: self.boundary.clone(),
+            scope: self.scope(),
+            label: Source::new(&self.file).label(),
+            observations: self.expectations.iter().map(|Expectation(fact)| fact.clone()).collect(),
+            batch: self.batch.get(),
+            skip_lines,
+            order: if self.unordered { Order::Free { in_flight: self.in_flight } } else { Order::Kept },
+            rate: self.rate,
+            patience: Duration::from_secs(self.patience),
         }
-    };
+    }
+}
+
+/// Runs the command; `client` is the attempt to connect.
+pub async fn run(client: Result<Client, CliError>, args: AppendArgs, output: Output) -> Result<(), CliError> {
+    let input = args.input();
+    let progress_file = progress_file(&args, &input.source)?;
+    let options = args.options(resume_point(&args, progress_file.as_deref())?);
+    if args.dry_run {
+        let client = with_boundary(client, &args.boundary).await;
+        let destination = client.as_ref().map(|client| client as &dyn Destination);
+        return preview::run(destination, &options, args.entries(), output).await;
+    }
+    let client = client.map_err(|error| not_begun(error, output))?;
     let template = Progress {
-        boundary: args.boundary,
-        source: name,
+        boundary: args.boundary.clone(),
+        source: source_name(&args),
         batch: args.batch.get(),
         lines: 0,
         digest: String::new(),
@@ -143,69 +199,81 @@ pub async fn run(api: &dyn Api, args: AppendArgs, output: Output) -> Result<(), 
         progress: progress_file.map(|path| (path, template)),
         written: Instant::now(),
     };
-    let started = Instant::now();
-    let mut tally = Tally::default();
-    let mut receiver = batches(source, batching);
-    if conditional {
-        receiver = only(receiver).await?;
-    }
+    let (started, mut tally) = (Instant::now(), Tally::default());
+    let importing = async {
+        let mut restarts = if input.source.can_be_read_again() { RESTARTS_MAX } else { 0 };
+        loop {
+            match import(&client, args.entries(), &options, &mut tally, &mut recorder).await {
+                // The mark of the other import says whether it had the same events.
+                Err(CliError::Contested { .. }) if restarts > 0 => {
+                    (restarts, tally) = (restarts - 1, Tally::default())
+                }
+                result => break result,
+            }
+        }
+    };
     let result = tokio::select! {
-        result = import(api, receiver, &options, &mut tally, &mut recorder) => result,
+        result = importing => result,
         () = signals::interrupted() => Err(CliError::Interrupted),
     };
     recorder.bar.finish_and_clear();
     let noted = recorder.note();
-    report(output, &tally, earlier, started.elapsed())?;
-    result.map_err(|error| stopped(error, &tally, repeat)).and(noted)
+    tally.left_out.note(&options.label);
+    tally.report(output, options.skip_lines, started.elapsed())?;
+    result.map_err(|error| stopped(error, &tally, &way_on(&args, &options.scope))).and(noted)
+}
+
+/// The client, if it can say what the boundary has.
+async fn with_boundary(client: Result<Client, CliError>, boundary: &str) -> Option<Client> {
+    let asked = async {
+        let client = client?;
+        client.get_boundary(boundary).await?;
+        Ok::<_, CliError>(client)
+    };
+    asked.await.inspect_err(|error| output::note(format!("all events count as new: {error}"))).ok()
 }
 
 /// Ends an import that could not connect. Scripts get a count whether the cluster was lost before or after the first save.
-pub(super) fn not_begun(error: CliError, output: Output) -> Result<(), CliError> {
+fn not_begun(error: CliError, output: Output) -> CliError {
     if matches!(error, CliError::Client(tidemark_client::Error::Unavailable { .. })) {
         // The error that ends the import matters more than one of the output.
-        let _ = report(output, &Tally::default(), 0, Duration::ZERO);
+        let _ = Tally::default().report(output, 0, Duration::ZERO);
     }
-    Err(error)
+    error
 }
 
-/// All events as one batch, or nothing is sent.
-async fn only(mut batches: Batches) -> Result<Batches, CliError> {
-    let (sender, receiver) = mpsc::channel(1);
-    if let Some(batch) = batches.recv().await {
-        let batch = batch?;
-        // The next item may also be an invalid line.
-        if batches.recv().await.transpose()?.is_some() {
-            return Err(CliError::Usage(
-                "with --expect all events are one save, and these are too many for one: split the input",
-            ));
+/// How an import that has ended early goes on.
+fn way_on(args: &AppendArgs, scope: &Scope) -> String {
+    match scope {
+        Scope::Once(key) if args.key.is_none() => {
+            format!(
+                "to continue without doubles, send the same input to: {}",
+                command_line::with_key(Some(key))
+            )
         }
-        sender.send(Ok(batch)).await.expect("the receiver is here");
-    }
-    Ok(receiver)
-}
-
-/// Adds to the error that ends an import how many events are stored and what a second run does.
-fn stopped(error: CliError, tally: &Tally, repeat: &'static str) -> CliError {
-    match tally.events {
-        0 => error,
-        events => CliError::ImportStopped {
-            stored: output::counted(events, "event"),
-            were: if events == 1 { "was" } else { "were" },
-            repeat,
-            source: Box::new(error),
-        },
-    }
-}
-
-fn source_name(args: &AppendArgs, source: &Source) -> String {
-    match (&args.source, source) {
-        (Some(name), _) => name.clone(),
-        (None, Source::File(path)) => {
-            path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned()
+        Scope::Once(_) | Scope::Key(_) | Scope::Files => {
+            "run the same command again to continue; it writes nothing twice".to_owned()
         }
-        // Two commands that pipe in the same lines mean to append them twice.
-        (None, Source::Stdin) => uuid::Uuid::new_v4().to_string(),
     }
+}
+
+/// Adds to the error that ends an import how many events are stored and how to go on, if any may be.
+fn stopped(error: CliError, tally: &Tally, way_on: &str) -> CliError {
+    match (&error, tally.events) {
+        (CliError::Diverged { .. } | CliError::Contested { .. }, _) => error,
+        (CliError::OutcomeUnknown { .. } | CliError::Interrupted, 0) => error.advise(way_on),
+        (_, 0) => error,
+        (_, 1) => error.advise(format!("1 event was stored before: {way_on}")),
+        (_, events) => {
+            error.advise(format!("{} events were stored before: {way_on}", output::grouped(events)))
+        }
+    }
+}
+
+/// The name of the input in its progress file.
+fn source_name(args: &AppendArgs) -> String {
+    let file_name = || args.file.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    args.key.clone().unwrap_or_else(file_name)
 }
 
 fn progress_file(args: &AppendArgs, source: &Source) -> Result<Option<PathBuf>, CliError> {
@@ -224,17 +292,12 @@ fn progress_file(args: &AppendArgs, source: &Source) -> Result<Option<PathBuf>, 
 }
 
 /// Lines saved by earlier runs; 0 without a progress file.
-fn resume_point(
-    args: &AppendArgs,
-    source: &Source,
-    name: &str,
-    file: Option<&std::path::Path>,
-) -> Result<u64, CliError> {
+fn resume_point(args: &AppendArgs, file: Option<&std::path::Path>) -> Result<u64, CliError> {
     let Some(file) = file else { return Ok(0) };
     let Some(progress) = Progress::read(file)? else { return Ok(0) };
-    let prefix = source::prefix(source, progress.lines)?;
+    let prefix = prefix(&args.input(), progress.lines)?;
     progress
-        .check(&args.boundary, name, args.batch.get(), prefix)
+        .check(&args.boundary, &source_name(args), args.batch.get(), prefix)
         .map_err(|mismatch| CliError::Progress { path: file.to_owned(), mismatch })?;
     Ok(progress.lines)
 }
@@ -257,45 +320,16 @@ impl Recorder {
 }
 
 impl Observer for Recorder {
-    fn acknowledged(&mut self, batch: &Batch, _: &WriteResult, tally: &Tally) -> Result<(), CliError> {
+    fn acknowledged(&mut self, batch: &Batch, tally: &Tally) -> Result<(), CliError> {
         self.bar.set_position(tally.events);
-        if let Some((_, progress)) = &mut self.progress {
-            progress.lines = batch.end_line;
-            progress.digest = batch.prefix_digest.to_hex().to_string();
+        if let Some(((_, progress), prefix)) = self.progress.as_mut().zip(batch.prefix) {
+            progress.lines = prefix.lines;
+            progress.digest = prefix.digest.to_hex().to_string();
         }
         if self.progress.is_some() && self.written.elapsed() >= PROGRESS_INTERVAL {
             self.note()
         } else {
             Ok(())
-        }
-    }
-}
-
-fn report(output: Output, tally: &Tally, skipped_lines: u64, elapsed: Duration) -> Result<(), CliError> {
-    let seconds = elapsed.as_secs_f64();
-    let per_second = tally.events as f64 / seconds.max(0.001);
-    match output.form() {
-        Form::Json => output.json(&serde_json::json!({
-            "events": tally.events, "batches": tally.batches, "already_applied": tally.already_applied,
-            "invalid_lines": tally.invalid, "skipped_lines": skipped_lines, "retries": tally.retries,
-            "seconds": seconds, "events_per_second": per_second,
-        })),
-        Form::Human => {
-            let mut text = format!(
-                "{} in {seconds:.1} s ({} per second)",
-                output::counted(tally.events, "event"),
-                output::grouped(per_second as u64)
-            );
-            let counted = [
-                (tally.already_applied, "event", "already applied"),
-                (tally.invalid, "invalid line", "left out"),
-                (skipped_lines, "line", "of earlier runs skipped"),
-                (tally.retries, "attempt", "repeated"),
-            ];
-            for (number, what, how) in counted.iter().filter(|(number, ..)| *number > 0) {
-                text.push_str(&format!(", {} {how}", output::counted(*number, what)));
-            }
-            output.line(text)
         }
     }
 }
@@ -325,14 +359,12 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_its_own_source_and_standard_input_a_new_one_each_time() {
-        let file = args(&["/data/flights.ndjson.gz"]).unwrap();
-        assert_eq!(source_name(&file, &Source::new(&file.file)), "flights.ndjson.gz");
-        let stdin = args(&[]).unwrap();
-        let names = [source_name(&stdin, &Source::Stdin), source_name(&stdin, &Source::Stdin)];
-        assert_ne!(names[0], names[1]);
-        let named = args(&["--source", "feed"]).unwrap();
-        assert_eq!(source_name(&named, &Source::Stdin), "feed");
+    fn files_are_known_by_their_events_and_standard_input_is_new_each_time() {
+        let scope = |line: &[&str]| args(line).unwrap().scope();
+        assert_eq!(scope(&["/data/flights.ndjson.gz"]), Scope::Files);
+        assert_ne!(scope(&[]), scope(&[]));
+        assert_eq!(scope(&["--source", "feed"]), scope(&["--key", "feed", "file"]));
+        assert_ne!(scope(&["mon/f", "--expect", "none: a=1"]), scope(&["tue/f", "--expect", "none: a=1"]));
     }
 
     #[test]
@@ -345,14 +377,14 @@ mod tests {
         let source = Source::new(&args.file);
         let path = progress_file(&args, &source).unwrap().unwrap();
         assert_eq!(path, dir.path().join("f.b.progress"));
-        assert_eq!(resume_point(&args, &source, "f", Some(&path)).unwrap(), 0);
+        assert_eq!(resume_point(&args, Some(&path)).unwrap(), 0);
         let digest = blake3::hash(b"one\ntwo\n").to_hex().to_string();
         let progress =
             Progress { boundary: "b".to_owned(), source: "f".to_owned(), batch: 100, lines: 2, digest };
         progress.write(&path).unwrap();
-        assert_eq!(resume_point(&args, &source, "f", Some(&path)).unwrap(), 2);
+        assert_eq!(resume_point(&args, Some(&path)).unwrap(), 2);
         std::fs::write(&file, "one\nTWO\nthree\n").unwrap();
-        let error = resume_point(&args, &source, "f", Some(&path)).unwrap_err().to_string();
+        let error = resume_point(&args, Some(&path)).unwrap_err().to_string();
         assert!(error.contains("first 2 lines are not the ones of this input"), "{error}");
     }
 

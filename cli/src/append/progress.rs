@@ -1,7 +1,7 @@
 //! The progress file records how far an import got, so that the next run continues there.
 //!
-//! The file may record fewer lines than were saved, never more. The next run sends the missing lines again under the
-//! same idempotency keys and reports them as already applied.
+//! The file may record fewer lines than were saved, never more. The next run finds the marks of the missing lines, and
+//! reports them as already applied.
 
 use std::{
     fs::{self, File},
@@ -11,7 +11,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::source::Prefix;
+use super::input::Prefix;
 use crate::exit::CliError;
 
 /// What a progress file says.
@@ -22,7 +22,7 @@ pub struct Progress {
     pub boundary: String,
     /// The name of the source.
     pub source: String,
-    /// Events per save: batches of another size would have other idempotency keys.
+    /// Events per save. After unordered saves, batches of another size could pass the marks of those that were in flight.
     pub batch: usize,
     /// Lines saved, from the first one on without a gap.
     pub lines: u64,

@@ -1,5 +1,6 @@
 //! Parses and prints the values that several commands take as arguments.
 
+pub mod command_line;
 pub mod consistency;
 pub mod position;
 pub mod query;

@@ -265,6 +265,6 @@ mod tests {
             members: vec![MemberInfo { node_id: 1, ..MemberInfo::default() }; 3],
             ..GetClusterInfoResponse::default()
         };
-        assert_eq!(status_table(&info).lines().len(), 4);
+        assert_eq!(status_table(&info).lines(None).len(), 4);
     }
 }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use tidemark_proto::v1::WriteResult;
 use tokio::{sync::watch, time::Instant};
 
 use crate::{
@@ -54,7 +53,7 @@ impl Ledger {
 }
 
 impl Observer for Ledger {
-    fn acknowledged(&mut self, batch: &Batch, _: &WriteResult, tally: &Tally) -> Result<(), CliError> {
+    fn acknowledged(&mut self, batch: &Batch, tally: &Tally) -> Result<(), CliError> {
         let now = Instant::now();
         if let Some(last) = self.last.replace(now) {
             self.longest_gap = self.longest_gap.max(now - last);
@@ -76,19 +75,14 @@ mod tests {
     async fn the_longest_time_between_two_acknowledgements_is_kept() {
         let (sender, receiver) = watch::channel(0);
         let mut ledger = Ledger::new(ProgressBar::hidden(), sender);
-        let digest = blake3::hash(b"");
         let batch = Batch {
             events: vec![EventToSave { event_id: "e".to_owned(), ..EventToSave::default() }],
-            lines: vec![1],
-            end_line: 1,
-            digest,
-            prefix_digest: digest,
-            invalid: 0,
+            ..Batch::default()
         };
         for (pause_ms, events) in [(5_000, 1), (20, 2), (1_700, 3), (30, 4)] {
             tokio::time::advance(Duration::from_millis(pause_ms)).await;
             let tally = Tally { events, ..Tally::default() };
-            ledger.acknowledged(&batch, &WriteResult::default(), &tally).unwrap();
+            ledger.acknowledged(&batch, &tally).unwrap();
         }
         assert_eq!(
             ledger.longest_gap(),

@@ -31,13 +31,13 @@ use self::{
     relay::Nats,
 };
 use crate::{
-    append::{Batching, ImportOptions, Invalid, Order, Source, Tally, batches, import, prefix},
+    append::{Entries, ImportOptions, Input, Invalid, Order, Scope, Source, Tally, import, prefix},
     bench::current_program,
     boundary::create_and_wait,
     cluster::{Health, LAG_ENTRIES, verdict},
     exit::CliError,
     output::{self, Output, counted, grouped},
-    read::Pages,
+    pages::Pages,
     signals,
 };
 
@@ -88,7 +88,7 @@ pub async fn run(args: DemoArgs, output: Output) -> Result<(), CliError> {
     let keep = if args.keep { Keep::Keep } else { Keep::Remove };
     let scratch = Scratch::new(None, "demo", keep)?;
     let source = Source::new(&args.flights);
-    let counted = source.clone();
+    let counted = Input::json(source.clone());
     let total = tokio::task::spawn_blocking(move || prefix(&counted, u64::MAX))
         .await
         .map_err(|error| CliError::System { what: "read the flights", source: error.into() })??
@@ -166,15 +166,17 @@ async fn story(
     let mut tally = Tally::default();
     let options = ImportOptions {
         boundary: BOUNDARY.to_owned(),
-        source: BOUNDARY.to_owned(),
+        scope: Scope::once(),
         label: source.label(),
         observations: Vec::new(),
+        batch: args.batch.get(),
+        skip_lines: 0,
         order: Order::Kept,
         rate: Some(args.rate),
         patience: PATIENCE,
     };
-    let batching = Batching { events: args.batch.get(), invalid: Invalid::Stop, skip_lines: 0 };
-    let importing = import(&client, batches(source, batching), &options, &mut tally, &mut ledger);
+    let entries = Entries::read(Input::json(source), options.batch, Invalid::Stop);
+    let importing = import(&client, entries, &options, &mut tally, &mut ledger);
     let (imported, stop) = watch::channel(false);
     let main_line = async {
         let done = tokio::try_join!(importing, fail_over(cluster, progress, total, narrator));

@@ -2,7 +2,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{json, value::RawValue};
-use tidemark_proto::v1::{Event, attribute};
+use tidemark_proto::v1::{Event, EventToSave, attribute, event_to_save::Delivery};
 
 use crate::{
     arguments::{position::shown, query::expectation_text, time::timestamp},
@@ -11,7 +11,56 @@ use crate::{
 
 /// The event as one line: what `tidemark append` takes, and what the store set.
 pub fn ndjson(event: &Event) -> Result<String, CliError> {
-    let failed = |error: serde_json::Error| CliError::Output(error.into());
+    let mut line = format!(
+        "{{\"position\":{},\"event_id\":{},{}",
+        json!(shown(event.position.as_ref())),
+        json!(event.event_id),
+        content_fields(event)?
+    );
+    if let (Some(created), Some(expires)) = (&event.date_created, &event.expires_at) {
+        let ms =
+            |at: &prost_types::Timestamp| i128::from(at.seconds) * 1_000 + i128::from(at.nanos / 1_000_000);
+        let ttl_ms = ms(expires) - ms(created);
+        line.push_str(&format!(",\"ttl_ms\":{ttl_ms},\"expires_at\":{}", json!(timestamp(expires))));
+    }
+    if let Some(condition) = &event.condition {
+        let fire_if: Vec<_> = condition.fire_if.iter().map(expectation_text).collect();
+        line.push_str(&format!(",\"handle\":{},\"fire_if\":{}", condition.handle, json!(fire_if)));
+    }
+    line.push_str(&format!(",\"write_id\":{},\"date\":{}}}", json!(event.write_id), json!(date(event))));
+    Ok(line)
+}
+
+/// An event that is yet to be saved, as one line that `tidemark append` takes.
+pub fn unsaved_ndjson(event: &EventToSave) -> Result<String, CliError> {
+    let EventToSave {
+        event_id,
+        event_type,
+        data,
+        metadata,
+        content_type,
+        attributes,
+        delivery,
+        ttl_ms,
+        fire_if,
+    } = event.clone();
+    let content = Event { event_type, data, metadata, content_type, attributes, ..Event::default() };
+    let fire_if: Vec<_> = fire_if.iter().map(expectation_text).collect();
+    let fields = [
+        (!event_id.is_empty()).then(|| format!("\"event_id\":{}", json!(event_id))),
+        Some(content_fields(&content)?),
+        delivery.map(|delivery| match delivery {
+            Delivery::DelayMs(ms) => format!("\"delay_ms\":{ms}"),
+            Delivery::DeliverAtMs(ms) => format!("\"deliver_at_ms\":{ms}"),
+        }),
+        ttl_ms.map(|ms| format!("\"ttl_ms\":{ms}")),
+        (!fire_if.is_empty()).then(|| format!("\"fire_if\":{}", json!(fire_if))),
+    ];
+    Ok(format!("{{{}}}", fields.into_iter().flatten().collect::<Vec<_>>().join(",")))
+}
+
+/// Type, data, metadata and attributes.
+fn content_fields(event: &Event) -> Result<String, CliError> {
     let attributes: serde_json::Map<String, serde_json::Value> = event
         .attributes
         .iter()
@@ -24,38 +73,20 @@ pub fn ndjson(event: &Event) -> Result<String, CliError> {
             (attribute.key.clone(), value)
         })
         .collect();
-    let text = |value: &str| serde_json::to_string(value).map_err(failed);
-    let mut line = format!(
-        "{{\"position\":{},\"event_id\":{},\"event_type\":{}{}",
-        text(&shown(event.position.as_ref()))?,
-        text(&event.event_id)?,
-        text(&event.event_type)?,
-        data_fields(event)?,
-    );
+    let mut line = format!("\"event_type\":{}{}", json!(event.event_type), data_fields(event)?);
     if !event.metadata.is_empty() {
         line.push_str(&format!(",\"metadata\":{}", payload(&event.metadata)?));
     }
     if !attributes.is_empty() {
         line.push_str(&format!(",\"attributes\":{}", serde_json::Value::Object(attributes)));
     }
-    if let (Some(created), Some(expires)) = (&event.date_created, &event.expires_at) {
-        let ms =
-            |at: &prost_types::Timestamp| i128::from(at.seconds) * 1_000 + i128::from(at.nanos / 1_000_000);
-        let ttl_ms = ms(expires) - ms(created);
-        line.push_str(&format!(",\"ttl_ms\":{ttl_ms},\"expires_at\":{}", text(&timestamp(expires))?));
-    }
-    if let Some(condition) = &event.condition {
-        let fire_if: Vec<_> = condition.fire_if.iter().map(expectation_text).collect();
-        line.push_str(&format!(",\"handle\":{},\"fire_if\":{}", condition.handle, json!(fire_if)));
-    }
-    line.push_str(&format!(",\"write_id\":{},\"date\":{}}}", text(&event.write_id)?, text(&date(event))?));
     Ok(line)
 }
 
 /// The fields that hold the data, each after a comma. Other content types than JSON keep every byte in `data_base64`, and have
 /// `data` too if they are text.
 fn data_fields(event: &Event) -> Result<String, CliError> {
-    let is_json = matches!(event.content_type.as_str(), "" | "application/json");
+    let is_json = is_json(&event.content_type);
     let mut fields = String::new();
     if is_json || str::from_utf8(&event.data).is_ok() {
         fields = format!(",\"data\":{}", payload(&event.data)?);
@@ -65,6 +96,11 @@ fn data_fields(event: &Event) -> Result<String, CliError> {
         fields.push_str(&format!(",\"content_type\":{content_type},\"data_base64\":\"{encoded}\""));
     }
     Ok(fields)
+}
+
+/// Whether data of this type is JSON.
+pub fn is_json(content_type: &str) -> bool {
+    matches!(content_type, "" | "application/json")
 }
 
 /// JSON on one line with its numbers as they are stored; payloads of other content types as a text.

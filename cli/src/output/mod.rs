@@ -3,12 +3,18 @@
 //! Results go to standard output, everything else to standard error. Colours and bars appear on terminals only.
 
 pub mod event_lines;
+mod table;
 
 use std::io::{self, IsTerminal, Write};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use rustix::{
+    process::getpgrp,
+    termios::{tcgetpgrp, tcgetwinsize},
+};
 use serde::Serialize;
 
+pub use self::table::Table;
 use crate::exit::CliError;
 
 /// Whether results are for people or for programs.
@@ -54,6 +60,11 @@ impl Output {
         self.form
     }
 
+    /// The columns of the terminal, if standard output is one.
+    pub fn width(&self) -> Option<usize> {
+        tcgetwinsize(io::stdout()).ok().map(|size| size.ws_col.into()).filter(|columns| *columns > 0)
+    }
+
     /// One line.
     pub fn line(&self, text: impl AsRef<str>) -> Result<(), CliError> {
         writeln!(io::stdout().lock(), "{}", text.as_ref()).map_err(CliError::Output)
@@ -86,71 +97,39 @@ pub fn counted(number: u64, what: &str) -> String {
     format!("{} {what}{plural}", grouped(number))
 }
 
-/// Rows under headings, each column as wide as its widest cell. Numbers are best given right-aligned by the caller's
-/// choice of [`Table::numeric`].
-#[derive(Debug, Default)]
-pub struct Table {
-    headings: Vec<&'static str>,
-    numeric: Vec<bool>,
-    rows: Vec<Vec<String>>,
+/// Says on standard error what is no result: that there is none, that there is more, or what was left out.
+pub fn note(text: impl AsRef<str>) {
+    // A closed standard error changes no result.
+    let _ = writeln!(io::stderr().lock(), "tidemark: {}", printable(text.as_ref()));
 }
 
-impl Table {
-    /// A table without rows.
-    pub fn new(headings: impl IntoIterator<Item = &'static str>) -> Self {
-        let headings: Vec<_> = headings.into_iter().collect();
-        Self { numeric: vec![false; headings.len()], headings, rows: Vec::new() }
-    }
+/// A [`note`] of something that is probably a mistake.
+pub fn warn(text: impl AsRef<str>) {
+    note(format!("warning: {}", text.as_ref()));
+}
 
-    /// Aligns these columns to the right.
-    #[must_use]
-    pub fn numeric(mut self, columns: impl IntoIterator<Item = usize>) -> Self {
-        for column in columns {
-            self.numeric[column] = true;
+/// With control characters as escapes, so that stored text cannot command a terminal.
+fn printable(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for character in text.chars() {
+        if character.is_control() {
+            shown.extend(character.escape_default());
+        } else {
+            shown.push(character);
         }
-        self
     }
+    shown
+}
 
-    /// Adds a row with one cell per heading.
-    pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        let row: Vec<_> = cells.into_iter().collect();
-        assert_eq!(row.len(), self.headings.len(), "a row has one cell per heading");
-        self.rows.push(row);
-    }
-
-    /// The lines, the headings first.
-    pub fn lines(&self) -> Vec<String> {
-        let headings: Vec<String> = self.headings.iter().map(|&heading| heading.to_owned()).collect();
-        let all: Vec<&Vec<String>> = std::iter::once(&headings).chain(&self.rows).collect();
-        let widths: Vec<usize> = (0..headings.len())
-            .map(|column| all.iter().map(|row| row[column].chars().count()).max().unwrap_or(0))
-            .collect();
-        all.iter().map(|row| self.laid_out(row, &widths)).collect()
-    }
-
-    fn laid_out(&self, row: &[String], widths: &[usize]) -> String {
-        let cells = row.iter().enumerate().map(|(column, cell)| {
-            // A width in a format string has at most 16 bits.
-            let padding = " ".repeat(widths[column] - cell.chars().count());
-            if self.numeric[column] { padding + cell } else { format!("{cell}{padding}") }
-        });
-        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
-    }
-
-    /// Prints the table, headings strong.
-    pub fn print(&self, output: &Output) -> Result<(), CliError> {
-        let lines = self.lines();
-        for (index, line) in lines.iter().enumerate() {
-            let text = if index == 0 { output.paint(Tone::Strong, line) } else { line.clone() };
-            output.line(text)?;
-        }
-        Ok(())
-    }
+/// Standard error, if it is a terminal and this process has it: a job in the background would draw over the prompt.
+fn bar_target() -> ProgressDrawTarget {
+    let is_in_foreground = tcgetpgrp(io::stderr()).is_ok_and(|group| group == getpgrp());
+    if is_in_foreground { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() }
 }
 
 /// Says what is being waited for. Drawn on standard error, and only when that is a terminal.
 pub fn waiting(what: &'static str) -> ProgressBar {
-    let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr()).with_message(what);
+    let bar = ProgressBar::with_draw_target(None, bar_target()).with_message(what);
     bar.enable_steady_tick(std::time::Duration::from_millis(200));
     bar
 }
@@ -158,9 +137,7 @@ pub fn waiting(what: &'static str) -> ProgressBar {
 /// A bar over a known number of things, or a counter when the number is unknown. Drawn on standard error, and only
 /// when that is a terminal.
 pub fn progress(total: Option<u64>, what: &'static str) -> ProgressBar {
-    let target =
-        if io::stderr().is_terminal() { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
-    let bar = ProgressBar::with_draw_target(total, target);
+    let bar = ProgressBar::with_draw_target(total, bar_target());
     let template = match total {
         Some(_) => "{msg} {wide_bar} {human_pos}/{human_len} {prefix} {per_sec} {eta}",
         None => "{msg} {human_pos} {prefix} {per_sec} {elapsed}",
@@ -214,21 +191,6 @@ pub fn duration_ms(milliseconds: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn tables_align_columns_and_leave_no_trailing_blanks() {
-        let mut table = Table::new(["id", "role", "lag"]).numeric([2]);
-        table.row(["1".to_owned(), "leader".to_owned(), "0".to_owned()]);
-        table.row(["22".to_owned(), "f".to_owned(), "1,234".to_owned()]);
-        assert_eq!(table.lines(), ["id  role      lag", "1   leader      0", "22  f       1,234"]);
-    }
-
-    #[test]
-    fn a_cell_may_be_as_wide_as_an_event() {
-        let mut table = Table::new(["data"]);
-        table.row(["x".repeat(1 << 17)]);
-        assert_eq!(table.lines(), ["data".to_owned(), "x".repeat(1 << 17)]);
-    }
 
     #[test]
     fn numbers_bytes_and_durations_read_well() {

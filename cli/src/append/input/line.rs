@@ -1,4 +1,4 @@
-//! Parses one line of NDJSON into an event.
+//! Parses the JSON of one event, and puts such JSON together from fields.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +8,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{error::Category, value::RawValue};
 use tidemark_proto::v1::{Attribute, EventToSave, attribute, event_to_save::Delivery};
 
+use super::CsvError;
 use crate::arguments::query::{Expectation, TextError};
 
 /// Why a line is not a valid event.
@@ -31,9 +32,31 @@ pub enum LineError {
         /// What is wrong.
         reason: String,
     },
-    /// A byte order mark says that the text has another encoding.
-    #[error("the input is UTF-16: save it as UTF-8")]
-    Utf16,
+    /// As the two before, where the text that was parsed is not the line of the input.
+    #[error("{0}")]
+    Broken(String),
+    /// The line does not even begin like an event.
+    #[error(
+        "an event is a JSON object and begins with {{, but the line begins with {0}; for CSV, give --csv"
+    )]
+    NoObject(String),
+    /// The text has another encoding.
+    #[error(
+        "the text is not UTF-8: save it as UTF-8, or name its encoding, for example --encoding windows-1252"
+    )]
+    NotUtf8,
+    /// The input is the own format of a spreadsheet.
+    #[error("the input is a workbook or a ZIP archive: save the sheet as CSV, and give --csv")]
+    Workbook,
+    /// The compressed input ends before its end.
+    #[error("the compressed input is cut off here: get the whole file")]
+    Cut,
+    /// The input cannot be read.
+    #[error("cannot read it: {0}")]
+    Io(std::io::Error),
+    /// The header or a row of CSV.
+    #[error(transparent)]
+    Csv(#[from] CsvError),
     /// Data or metadata is JSON, but no object.
     #[error("{0} is not a JSON object")]
     NotAnObject(&'static str),
@@ -52,6 +75,17 @@ pub enum LineError {
     /// The line is too long to be an event.
     #[error("the line is longer than {0} bytes")]
     TooLong(usize),
+}
+
+impl LineError {
+    /// For JSON that does not stand in the input as it was parsed.
+    pub(super) fn without_column(self) -> Self {
+        match self {
+            Self::Field { reason, .. } => Self::Broken(reason),
+            Self::NoObject(_) => Self::NotAnObject("the event"),
+            other => other,
+        }
+    }
 }
 
 /// The fields in the order in which `tidemark read` prints them. Fields that the store sets are accepted, so that
@@ -100,22 +134,18 @@ enum Value {
     Text(String),
 }
 
-/// Editors on Windows start UTF-8 files with these bytes.
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
-
-/// The first line of an input without its byte order mark.
-///
-/// # Errors
-/// A mark of UTF-16.
-pub fn without_mark(line: &[u8]) -> Result<&[u8], LineError> {
-    match line {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Err(LineError::Utf16),
-        _ => Ok(line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line)),
-    }
-}
-
 /// The event that a line describes; `data` and `metadata` keep their bytes.
 pub fn parse(line: &[u8]) -> Result<EventToSave, LineError> {
+    if line.starts_with(b"PK\x03\x04") {
+        return Err(LineError::Workbook);
+    }
+    if str::from_utf8(line).is_err() {
+        return Err(LineError::NotUtf8);
+    }
+    // serde would also take the fields from a list.
+    if !line.trim_ascii_start().starts_with(b"{") {
+        return Err(LineError::NoObject(found_at(line.trim_ascii_start())));
+    }
     let parsed: Line<'_> = serde_json::from_slice(line).map_err(|error| explain(&error, line))?;
     let data = data(&parsed)?;
     let attributes = parsed.attributes.into_iter().map(|(key, value)| {
@@ -165,22 +195,34 @@ fn data(line: &Line<'_>) -> Result<Bytes, LineError> {
 
 /// Puts the parser's words into the terms of one line of an input.
 fn explain(error: &serde_json::Error, line: &[u8]) -> LineError {
-    let text = error.to_string();
-    let reason = text.split(" at line ").next().unwrap_or(&text);
+    let reason = reason(error);
     // The parser counts bytes, and those that it has consumed.
     let at = error.column().saturating_sub(1).min(line.len());
     let column = String::from_utf8_lossy(&line[..at]).chars().count() + 1;
     match error.classify() {
-        Category::Data => LineError::Field { column, reason: reason.to_owned() },
+        Category::Data => LineError::Field { column, reason },
+        Category::Syntax if line[..at].ends_with(b"}\r") => {
+            LineError::Broken("lines end with CR alone: save the file with LF or CRLF".to_owned())
+        }
         Category::Syntax | Category::Eof | Category::Io => {
-            let expected = match reason {
+            let expected = match reason.as_str() {
                 // The parser has seen the first letter of one of them.
                 "expected ident" => "expected null, true or false".to_owned(),
-                reason => reason.replace("EOF while parsing", "the line ends inside"),
+                reason => reason.replace("the input ends inside", "the line ends inside"),
             };
             LineError::NotJson { column, expected, found: found_at(&line[at..]) }
         }
     }
+}
+
+/// The parser's words without its place.
+pub(super) fn reason(error: &serde_json::Error) -> String {
+    let text = error.to_string();
+    let reason = text.rsplit_once(" at line ").map_or(&*text, |(reason, _)| reason);
+    reason.replace("EOF while parsing", "the input ends inside").replace(
+        "data did not match any variant of untagged enum Value",
+        "an attribute is a text or an integer",
+    )
 }
 
 fn found_at(rest: &[u8]) -> String {
@@ -197,6 +239,65 @@ fn object(field: &'static str, raw: Option<&RawValue>) -> Result<Option<Bytes>, 
         None | Some("null") => Ok(None),
         Some(text) if text.starts_with('{') => Ok(Some(Bytes::copy_from_slice(text.as_bytes()))),
         Some(_) => Err(LineError::NotAnObject(field)),
+    }
+}
+
+/// Valid JSON without the blanks between its tokens.
+pub fn compact(json: &[u8]) -> Vec<u8> {
+    let (mut in_string, mut is_escaped) = (false, false);
+    let keeps = |byte: &u8| {
+        in_string ^= *byte == b'"' && !is_escaped;
+        is_escaped = *byte == b'\\' && !is_escaped;
+        in_string || !byte.is_ascii_whitespace()
+    };
+    json.iter().copied().filter(keeps).collect()
+}
+
+/// `text` as a JSON string.
+pub fn string(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
+}
+
+/// An integer if `text` is exactly one, and otherwise a string.
+pub fn attribute_value(text: &str) -> String {
+    let is_integer = text.parse::<i64>().is_ok_and(|number| number.to_string() == text);
+    if is_integer { text.to_owned() } else { string(text) }
+}
+
+/// Where a field belongs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Section {
+    /// Beside `event_type`.
+    Event,
+    /// In `data`.
+    Data,
+    /// In `metadata`.
+    Metadata,
+    /// In `attributes`.
+    Attributes,
+}
+
+/// An event that is given field by field.
+#[derive(Debug, Default)]
+pub struct Draft {
+    members: [Vec<String>; 4],
+}
+
+impl Draft {
+    /// Adds a field; `json` is one valid JSON value.
+    pub fn set(&mut self, section: Section, name: &str, json: &str) {
+        self.members[section as usize].push(format!("{}:{json}", string(name)));
+    }
+
+    /// The event, as [`parse`] makes it of a line with these fields.
+    pub fn finish(self) -> Result<EventToSave, LineError> {
+        let [mut event, data, metadata, attributes] = self.members;
+        for (name, members) in [("data", data), ("metadata", metadata), ("attributes", attributes)] {
+            if !members.is_empty() {
+                event.push(format!("\"{name}\":{{{}}}", members.join(",")));
+            }
+        }
+        parse(format!("{{{}}}", event.join(",")).as_bytes()).map_err(LineError::without_column)
     }
 }
 
@@ -220,11 +321,8 @@ mod tests {
     }
 
     #[test]
-    fn a_byte_order_mark_of_utf_8_is_no_part_of_the_line_and_utf_16_is_told() {
-        assert_eq!(without_mark(b"\xef\xbb\xbf{}").unwrap(), b"{}");
-        assert_eq!(without_mark(b"{}").unwrap(), b"{}");
-        let told = without_mark(b"\xff\xfe{\0}\0").unwrap_err().to_string();
-        assert_eq!(told, "the input is UTF-16: save it as UTF-8");
+    fn compact_json_keeps_the_blanks_in_its_strings() {
+        assert_eq!(compact(br#" { "a b" : [ "\\" , "\" x" ] } "#), br#"{"a b":["\\","\" x"]}"#);
     }
 
     #[test]
@@ -289,15 +387,17 @@ mod tests {
     fn wrong_lines_say_what_is_wrong() {
         for (line, reason) in [
             (&br#"{"event_type":"T""#[..], "column 17: the line ends inside an object, found '\"'"),
-            (b"not json\n", "column 2: expected null, true or false, found 'o'"),
-            ("\u{feff}{}".as_bytes(), "column 1: expected value, found '\\u{feff}'"),
+            (b"{\"data\":not json\n", "column 10: expected null, true or false, found 'o'"),
+            (b"{\"event_type\":\"T\"}\r{", "lines end with CR alone"),
+            (b"id,type\n", "begins with 'i'; for CSV, give --csv"),
+            (b"{\"event_type\":\"\xe4\"}", "--encoding windows-1252"),
             ("{\"event_type\":\"ä\",}".as_bytes(), "column 19: trailing comma, found '}'"),
             (b"{\"event_type\":\"T\"} x", "column 20: trailing characters, found 'x'"),
             (br#"{"event_id":"e"}"#, "missing field `event_type`"),
             (br#"{"event_type":"T","metdata":{}}"#, "unknown field `metdata`"),
             (br#"{"event_type":"T","data":[1]}"#, "data is not a JSON object"),
             (br#"{"event_type":"T","metadata":"x"}"#, "metadata is not a JSON object"),
-            (br#"{"event_type":"T","attributes":{"a":1.5}}"#, "did not match"),
+            (br#"{"event_type":"T","attributes":{"a":1.5}}"#, "an attribute is a text or an integer"),
             (br#"{"event_type":"T","data_base64":"?"}"#, "not base64"),
             (br#"{"event_type":"T","data":"ho","data_base64":"aGk="}"#, "differ"),
             (br#"{"event_type":1}"#, "invalid type"),

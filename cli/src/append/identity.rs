@@ -1,0 +1,154 @@
+//! What makes an event of an input the same as one that was imported before: its content, and all events before it
+//! (ADR 020).
+//!
+//! Each save leaves a *mark* in the boundary, as a tracked source. The mark's name stands for the events before the save and
+//! the first one of it. Its value says how many events the save covered, and which.
+//!
+//! **Invariant**: marks are stored for good, so these digests never change. A test pins them.
+
+use blake3::{Hash, Hasher};
+use prost::Message;
+use tidemark_proto::v1::{EventToSave, Observation, Tracking};
+use uuid::Uuid;
+
+use super::input::line::compact;
+use crate::{arguments::query::expectation_text, output::event_lines::is_json};
+
+/// The beginning of the names of marks.
+const MARK_PREFIX: &str = "append:";
+
+/// The beginning of a key that `append` has made up.
+const ONCE_PREFIX: &str = "once-";
+
+/// The value of a mark has this many bits of a digest, below its number of events.
+const DIGEST_BITS: u32 = 44;
+
+/// A mark can count this many events.
+pub const MARKED_EVENTS_MAX: usize = (1 << (63 - DIGEST_BITS)) - 1;
+
+/// Among which inputs repeats are looked for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// All files that were imported without a key. Their events are also recognised by their own ids.
+    Files,
+    /// All inputs with this key.
+    Key(String),
+    /// This input alone, which may be repeated with this key. It leaves no marks, because few such inputs ever are: only
+    /// idempotency keys, which expire.
+    Once(String),
+}
+
+impl Scope {
+    /// That of `--key`.
+    pub fn of_key(key: String) -> Self {
+        let is_made_up = key.strip_prefix(ONCE_PREFIX).is_some_and(|rest| Uuid::try_parse(rest).is_ok());
+        if is_made_up { Self::Once(key) } else { Self::Key(key) }
+    }
+
+    /// Whether saves leave marks.
+    pub fn has_marks(&self) -> bool {
+        !matches!(self, Self::Once(_))
+    }
+
+    /// One that no input has had.
+    pub fn once() -> Self {
+        Self::Once(format!("{ONCE_PREFIX}{}", Uuid::new_v4().simple()))
+    }
+}
+
+/// Stands for a scope and the first events of an input.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Chain(Hash);
+
+impl Chain {
+    /// Before the first event.
+    pub fn start(scope: &Scope) -> Self {
+        Self(match scope {
+            Scope::Files => digest_of([&b"files"[..]]),
+            Scope::Key(key) | Scope::Once(key) => digest_of([b"key", key.as_bytes()]),
+        })
+    }
+
+    /// After the events with these [digests](digest).
+    #[must_use]
+    pub fn after(self, events: impl IntoIterator<Item = Hash>) -> Self {
+        Self(
+            events
+                .into_iter()
+                .fold(self.0, |chain, event| blake3::keyed_hash(chain.as_bytes(), event.as_bytes())),
+        )
+    }
+
+    /// The name of the mark of a save that follows and begins with `first`; also its idempotency key. Inputs that agree so far
+    /// and differ within the save take one `fork` each, from 0 on.
+    pub fn mark_name(self, first: Hash, fork: u32) -> String {
+        format!("{MARK_PREFIX}{}.{fork}", &self.after([first]).0.to_hex()[..32])
+    }
+
+    /// The mark of a save of `events` events that ends here.
+    pub fn mark(self, name: String, events: usize) -> Tracking {
+        let bits = u64::from_be_bytes(*self.0.as_bytes().first_chunk().expect("a hash has 32 bytes"));
+        Tracking { source: name, position: (events as u64) << DIGEST_BITS | bits >> (64 - DIGEST_BITS) }
+    }
+
+    /// The idempotency key of a save with conditions that ends here.
+    pub fn conditional_key(self, observations: &[Observation]) -> String {
+        let texts: Vec<String> = observations.iter().map(expectation_text).collect();
+        self.after([digest_of(texts.iter().map(String::as_bytes))]).0.to_hex().to_string()
+    }
+}
+
+/// The number of events that the save of `mark` covered.
+pub fn marked_events(mark: &Tracking) -> usize {
+    (mark.position >> DIGEST_BITS) as usize
+}
+
+/// Stands for all that an event says, however its JSON is spaced.
+pub fn digest(event: &EventToSave) -> Hash {
+    let is_json = is_json(&event.content_type);
+    let plain = EventToSave {
+        data: if is_json { compact(&event.data).into() } else { event.data.clone() },
+        metadata: compact(&event.metadata).into(),
+        // A later release may make other tags of the same text.
+        fire_if: Vec::new(),
+        ..event.clone()
+    };
+    let (plain, fire_if) =
+        (plain.encode_to_vec(), event.fire_if.iter().map(expectation_text).collect::<Vec<_>>());
+    digest_of([&plain[..]].into_iter().chain(fire_if.iter().map(String::as_bytes)))
+}
+
+/// Of the parts with their lengths, so that their borders count.
+pub fn digest_of<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> Hash {
+    let mut hasher = Hasher::new();
+    for part in parts {
+        hasher.update(&(part.len() as u64).to_le_bytes()).update(part);
+    }
+    hasher.finalize()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::input::line::parse, *};
+
+    #[test]
+    fn marks_of_earlier_builds_are_found_again() {
+        let line =
+            br#"{"event_id":"e","event_type":"T","data":{"a": 1},"metadata":{"m":2},"attributes":{"k":"v"},
+            "delay_ms":5,"ttl_ms":6,"fire_if":["none: a=1"]}"#;
+        let (start, event) = (Chain::start(&Scope::Files), digest(&parse(line).unwrap()));
+        let mark = start.after([event]).mark(start.mark_name(event, 0), 1);
+        assert_eq!(marked_events(&mark), 1);
+        assert_eq!(
+            (mark.source.as_str(), mark.position),
+            ("append:a4d96ac85034cc4cc571d6128099c009.0", 28_920_542_692_611)
+        );
+    }
+
+    #[test]
+    fn only_a_key_that_was_made_up_leaves_no_marks() {
+        let Scope::Once(key) = Scope::once() else { panic!("another scope") };
+        assert_eq!(Scope::of_key(key.clone()), Scope::Once(key));
+        assert_eq!(Scope::of_key("once-more".to_owned()), Scope::Key("once-more".to_owned()));
+    }
+}

@@ -1,0 +1,97 @@
+//! Reads events from lines of JSON, from JSON lists and from CSV, in order and with bounded memory.
+
+mod cell;
+mod counted;
+mod csv;
+mod json;
+pub mod line;
+mod source;
+#[cfg(test)]
+mod tests;
+
+use std::io;
+
+use encoding_rs::Encoding;
+use tidemark_proto::v1::EventToSave;
+
+pub use self::{
+    csv::{CsvArgs, CsvError},
+    json::{Prefix, prefix},
+    line::LineError,
+    source::Source,
+};
+use crate::exit::CliError;
+
+/// Longer lines cannot be events of any sensible configuration; a bound keeps a file that holds no events from filling
+/// the memory.
+const MAX_LINE_BYTES: usize = 64 << 20;
+
+/// Editors on Windows start UTF-8 files with these bytes.
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
+/// An input, and how to read it.
+#[derive(Clone, Debug)]
+pub struct Input {
+    /// Where it comes from.
+    pub source: Source,
+    /// Its encoding, unless it is UTF-16.
+    pub encoding: &'static Encoding,
+    /// Absent: it is JSON.
+    pub csv: Option<CsvArgs>,
+}
+
+/// One event of the input, or what stands in its place.
+#[derive(Debug)]
+pub struct Record {
+    /// The line in which it begins, from 1.
+    pub line: u64,
+    /// An error here leaves the following records readable.
+    pub event: Result<EventToSave, LineError>,
+    /// The input up to and including this record, if that has a line of its own.
+    pub prefix: Option<Prefix>,
+}
+
+/// Takes the next record, and says whether it wants more.
+pub type Take<'a> = &'a mut dyn FnMut(Record) -> bool;
+
+/// The input cannot be read beyond this line.
+#[derive(Debug)]
+struct Unreadable {
+    line: u64,
+    reason: LineError,
+}
+
+impl Input {
+    /// JSON in UTF-8 or UTF-16.
+    pub fn json(source: Source) -> Self {
+        Self { source, encoding: encoding_rs::UTF_8, csv: None }
+    }
+
+    /// Hands the records to `take`. Blocks on the input.
+    ///
+    /// # Errors
+    /// The input cannot be opened, or is damaged so that its remaining events cannot be told apart.
+    pub fn read(&self, take: Take<'_>) -> Result<(), CliError> {
+        let text = self.source.open_text(self.encoding)?;
+        let read = match &self.csv {
+            Some(options) => csv::read(text, options, take),
+            None => json::read(text, take),
+        };
+        read.map_err(|unreadable| unreadable.of(&self.source))
+    }
+}
+
+impl Unreadable {
+    fn io(line: u64, error: io::Error) -> Self {
+        let reason = match error.kind() {
+            io::ErrorKind::UnexpectedEof => LineError::Cut,
+            io::ErrorKind::FileTooLarge => LineError::TooLong(MAX_LINE_BYTES),
+            _ => LineError::Io(error),
+        };
+        Self { line, reason }
+    }
+
+    fn of(self, source: &Source) -> CliError {
+        CliError::Line { place: format!("{}:{}", source.label(), self.line), reason: self.reason }
+    }
+}
