@@ -5,8 +5,12 @@ use tidemark_state_machine::{Boundary, Event, Fault, conditional::PendingEvent};
 
 use super::{observation_to_message, position_to_message};
 
-/// Milliseconds since 1970 as a protobuf timestamp.
+/// The end of the year 9999. A protobuf timestamp is invalid after it, and clients in other languages refuse the whole answer.
+const TIMESTAMP_MS_MAX: u64 = 253_402_300_799_999;
+
+/// Milliseconds since 1970 as a protobuf timestamp, at most the latest one that there is.
 pub(crate) fn timestamp(ms: u64) -> prost_types::Timestamp {
+    let ms = ms.min(TIMESTAMP_MS_MAX);
     let seconds = i64::try_from(ms / 1_000).unwrap_or(i64::MAX);
     let nanos = i32::try_from(ms % 1_000 * 1_000_000).expect("less than a second of nanoseconds fits");
     prost_types::Timestamp { seconds, nanos }
@@ -51,4 +55,16 @@ pub(super) fn attribute(attribute: record::Attribute) -> v1::Attribute {
         record::attribute::Value::Integer(integer) => v1::attribute::Value::Integer(integer),
     });
     v1::Attribute { key: attribute.key, value }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A lifetime such as Java's `Long.MAX_VALUE` gave an `expires_at` that no other language could convert.
+    #[test]
+    fn a_far_date_is_still_a_valid_timestamp() {
+        assert_eq!(timestamp(i64::MAX.unsigned_abs()).to_string(), "9999-12-31T23:59:59.999Z");
+        assert_eq!(timestamp(1_500).to_string(), "1970-01-01T00:00:01.500Z");
+    }
 }
