@@ -4,7 +4,7 @@ use std::io::IsTerminal;
 
 use tracing_subscriber::{EnvFilter, fmt, layer::SubscriberExt, util::SubscriberInitExt};
 
-use super::log_targets;
+use super::{log_targets, repeats::Repeats};
 use crate::config::{LogConfig, LogFormat};
 
 /// Why logging could not be set up.
@@ -28,7 +28,7 @@ pub enum LoggingError {
 pub fn init(config: &LogConfig) -> Result<(), LoggingError> {
     let filter = EnvFilter::try_new(log_targets::expand(&config.level))
         .map_err(|source| LoggingError::Filter { filter: config.level.clone(), source })?;
-    let registry = tracing_subscriber::registry().with(filter);
+    let registry = tracing_subscriber::registry().with(filter).with(Repeats::default());
     match config.format {
         LogFormat::Text => {
             let layer = fmt::layer().with_writer(std::io::stderr).with_ansi(std::io::stderr().is_terminal());

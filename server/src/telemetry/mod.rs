@@ -3,3 +3,4 @@
 pub(crate) mod durations;
 mod log_targets;
 pub mod logging;
+mod repeats;

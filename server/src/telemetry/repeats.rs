@@ -1,0 +1,70 @@
+//! Keeps a member that is down from flooding the log: openraft warns of every heartbeat and every retry that fails.
+
+use std::{collections::HashMap, time::Duration};
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use tracing::{Event, Level, Subscriber, callsite::Identifier};
+use tracing_subscriber::{Layer, layer::Context};
+
+/// One place in openraft's code warns at most once in this time.
+const REPEAT_AFTER: Duration = Duration::from_secs(30);
+
+/// Drops the warnings of openraft that come too soon after one from the same place.
+#[derive(Debug, Default)]
+pub(super) struct Repeats {
+    logged: Mutex<HashMap<Identifier, Instant>>,
+}
+
+impl<S: Subscriber> Layer<S> for Repeats {
+    fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
+        let metadata = event.metadata();
+        if *metadata.level() != Level::WARN || !metadata.target().starts_with("openraft") {
+            return true;
+        }
+        let mut logged = self.logged.lock();
+        let is_due = logged.get(&metadata.callsite()).is_none_or(|at| at.elapsed() >= REPEAT_AFTER);
+        if is_due {
+            logged.insert(metadata.callsite(), Instant::now());
+        }
+        is_due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    };
+
+    use tracing_subscriber::layer::SubscriberExt;
+
+    use super::*;
+
+    struct Count(Arc<AtomicUsize>);
+
+    impl<S: Subscriber> Layer<S> for Count {
+        fn on_event(&self, _: &Event<'_>, _: Context<'_, S>) {
+            self.0.fetch_add(1, Relaxed);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_warning_of_openraft_comes_once_and_then_now_and_then_and_all_else_always() {
+        let lines = Arc::new(AtomicUsize::new(0));
+        let subscriber =
+            tracing_subscriber::registry().with(Repeats::default()).with(Count(Arc::clone(&lines)));
+        let _default = tracing::subscriber::set_default(subscriber);
+        for _ in 0..61 {
+            tracing::warn!(target: "openraft::replication", "cannot reach the member");
+            tokio::time::advance(Duration::from_secs(1)).await;
+        }
+        assert_eq!(lines.swap(0, Relaxed), 3);
+        for _ in 0..2 {
+            tracing::error!(target: "openraft::core", "it has stopped");
+            tracing::warn!("the disk is nearly full");
+        }
+        assert_eq!(lines.load(Relaxed), 4);
+    }
+}
