@@ -221,7 +221,8 @@ fn examine_database(
     let unreadable = |fault| problem(&dir, fault);
     view.check_structure()?;
     let rows = Rows { view: &*view, dir: &dir };
-    rows.check_boundaries().and_then(|()| rows.check_index_entries()).map_err(unreadable)?;
+    rows.check_counters().and_then(|()| rows.check_index_entries()).map_err(unreadable)?;
+    rows.check_references().map_err(unreadable)?;
     let Point { applied, last_event_id, clock_ms } = Point::read(&*view).map_err(unreadable)?;
     let database = Database {
         engine,

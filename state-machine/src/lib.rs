@@ -10,6 +10,7 @@
 //! byte; `clippy.toml` bans the rest.
 
 mod apply;
+pub mod audit;
 pub mod boundary;
 pub mod catalog;
 pub mod chunk;

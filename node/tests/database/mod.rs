@@ -1,7 +1,9 @@
 //! How the doctor and backups treat a node's database.
 
+use std::time::Duration;
+
 use futures::StreamExt;
-use tidemark_client::{EventToSave, SaveRequest};
+use tidemark_client::{EventToSave, NOTHING, SaveRequest, tag, v1};
 use tidemark_storage::{Batch, BoundaryHash, Direction, Durability, tables};
 
 use super::{
@@ -16,6 +18,9 @@ async fn the_doctor_and_a_start_notice_rows_that_the_disk_has_lost() {
     let mut source = Cluster::start(1, |_| {}).await;
     let client = source.client(0).await;
     create(&client, boundary("orders")).await;
+    let definition = Some(v1::GroupDefinition { name: "billing".to_owned(), ..Default::default() });
+    let group = v1::CreateGroupRequest { boundary: "orders".to_owned(), definition, after_position: None };
+    client.create_group(group).await.expect("created");
     for number in 0..3 {
         client.save(SaveRequest::new("orders").event(order(number))).await.expect("saved");
     }
@@ -23,7 +28,7 @@ async fn the_doctor_and_a_start_notice_rows_that_the_disk_has_lost() {
     let config = source.config(0).clone();
     let engine = tidemark_storage::by_name("sqlite", &Default::default()).expect("an engine");
     let losses = [
-        (tables::IDEMPOTENCY, Direction::Ascending, "is not what the log has written"),
+        (tables::CONSUMER_GROUPS, Direction::Ascending, "is not what the log has written"),
         (tables::EVENTS, Direction::Descending, "the boundary orders holds 2 events"),
     ];
     for (table, end, expected) in losses {
@@ -43,36 +48,50 @@ async fn the_doctor_and_a_start_notice_rows_that_the_disk_has_lost() {
     assert!(refusal.to_string().contains("the boundary orders lacks an event"), "{refusal}");
 }
 
-/// An old page of an index hid events from queries and conditions, and the doctor found nothing wrong.
+/// Old pages of indexes, keys and tracked sources changed answers, and the doctor found nothing wrong once the log was cut.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_doctor_notices_an_event_that_an_index_lacks() {
+async fn the_doctor_notices_each_row_that_a_save_has_lost() {
     let mut source = Cluster::start(1, |_| {}).await;
     let client = source.client(0).await;
     create(&client, boundary("orders")).await;
-    let mut last = None;
-    for _ in 0..2 {
-        // Events of one save share a row of the index.
-        let events = (0..3).map(|_| EventToSave::new("Unique", "{}"));
-        let save = events.fold(SaveRequest::new("orders"), SaveRequest::event);
-        last = client.save(save).await.expect("saved").log_position;
-    }
+    let hour = Duration::from_secs(3_600);
+    // These events share a row of the index, which sorts last.
+    let events = [0; 3].map(|_| EventToSave::new("ZZZ", "{}").ttl(hour));
+    let save = SaveRequest::new("orders").events(events).event(EventToSave::new("Later", "{}").delay(hour));
+    client.save(save).await.expect("saved");
+    let save = SaveRequest::new("orders").event(EventToSave::new("Decided", "{}")).tracking("feed", 1);
+    client.save(save.observe(tag("a").eq("1"), NOTHING)).await.expect("saved");
     source.stop_node(0).await;
     let directory = source.config(0).data_dir.clone();
     let examine = async || tidemark(&["doctor", directory.to_str().expect("text")]).await;
-    assert_eq!(examine().await.0, Some(0));
-    {
-        let engine = tidemark_storage::by_name("sqlite", &Default::default()).expect("an engine");
-        let db = engine.open(&directory.join("kv/db-1")).expect("opened");
-        let view = db.snapshot().expect("a view");
-        let rows = view.rows(&tables::table_range(tables::INDEX_ENTRIES), Direction::Descending);
-        let mut keys = rows.expect("readable").map(|row| row.expect("readable").0);
-        let mut batch = Batch::new();
-        batch.delete(keys.find(|key| key.windows(6).any(|part| part == b"Unique")).expect("an entry"));
-        db.commit(batch, Durability::Flushed).expect("committed");
+    let engine = tidemark_storage::by_name("sqlite", &Default::default()).expect("an engine");
+    let open = || engine.open(&directory.join("kv/db-1")).expect("opened");
+    let of_orders = |table| tables::boundary_range(table, BoundaryHash::of("orders"));
+    let of_event_types = tables::prefix_range(&[tables::INDEX_ENTRIES, 1]);
+    for (range, expected) in [
+        (of_event_types, "an index of the boundary orders lacks the event"),
+        (tables::table_range(tables::SCHEDULE), "the schedule lacks the event"),
+        (tables::event_expiry_from(0), "lacks the expiry of the event"),
+        (tables::idempotency_expiry_from(0), "are listed for their expiry"),
+        (of_orders(tables::IDEMPOTENCY), "an idempotency key is missing"),
+        (of_orders(tables::TRACKING), "lacks the position of a tracked source"),
+        (of_orders(tables::WRITE_CONTEXTS), "lacks a write context"),
+    ] {
+        let (mut loss, mut repair) = (Batch::new(), Batch::new());
+        {
+            let db = open();
+            let view = db.snapshot().expect("a view");
+            let mut rows = view.rows(&range, Direction::Descending).expect("readable");
+            let (key, value) = rows.next().expect("a row").expect("readable");
+            loss.delete(key.clone());
+            repair.put(key, value);
+            db.commit(loss, Durability::Flushed).expect("committed");
+        }
+        let (code, printed) = examine().await;
+        assert!(code == Some(1) && printed.contains(expected), "{expected}: {printed}");
+        open().commit(repair, Durability::Flushed).expect("committed");
     }
-    let (last, (code, printed)) = (last.expect("a position"), examine().await);
-    let first_lost = format!("lacks the event at {}/{};", last.commit_position, last.prepare_position - 2);
-    assert!(code == Some(1) && printed.contains(&first_lost), "{printed}");
+    assert_eq!(examine().await.0, Some(0));
 }
 
 /// Backups that overlapped let SQLite's WAL grow for ever.

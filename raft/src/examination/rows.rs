@@ -5,12 +5,12 @@
 use std::{ops::ControlFlow, path::Path};
 
 use tidemark_state_machine::{
-    Boundary, BoundaryState, Fault,
+    Boundary, BoundaryState, Fault, WriteId, audit,
     command::{AppendBatch, AppendRequest, Due},
     conditional::is_pending,
     counters::counters,
     first_format::is_first_format,
-    index::audit::first_unindexed,
+    outcome::WrittenEvents,
     read,
 };
 use tidemark_storage::{
@@ -26,15 +26,15 @@ pub(super) struct Rows<'a> {
 }
 
 impl Rows<'_> {
-    /// Compares the events of each boundary with its counters and its indexes.
-    pub(super) fn check_boundaries(&self) -> Result<(), Fault> {
+    /// Counts the events of each boundary, and compares that with its counters.
+    pub(super) fn check_counters(&self) -> Result<(), Fault> {
         if is_first_format(self.view)? {
             return Ok(());
         }
         let boundaries = read::boundaries(self.view, None, usize::MAX)?.boundaries;
         // The counters of a deleted boundary go before its events do.
         let mut active = boundaries.iter().filter(|boundary| boundary.state == BoundaryState::Active);
-        active.try_for_each(|boundary| self.count(boundary).and_then(|()| self.check_indexes(boundary)))
+        active.try_for_each(|boundary| self.count(boundary))
     }
 
     fn count(&self, boundary: &Boundary) -> Result<(), Fault> {
@@ -72,13 +72,9 @@ impl Rows<'_> {
         Ok(())
     }
 
-    fn check_indexes(&self, boundary: &Boundary) -> Result<(), Fault> {
-        let Some(position) = first_unindexed(self.view, boundary)? else { return Ok(()) };
-        Err(self.damage(format!(
-            "an index of the boundary {} lacks the event at {position}; a new backup of this node has all events, and \
-             a restore builds the indexes again",
-            boundary.definition.name
-        )))
+    /// Looks for the rows that go with each event and each idempotency key.
+    pub(super) fn check_references(&self) -> Result<(), Fault> {
+        audit::first_lost(self.view)?.map_or(Ok(()), |lost| Err(self.damage(lost.to_string())))
     }
 
     /// Reads the index entries, which no digest covers, so that the engine checks their checksums.
@@ -97,9 +93,9 @@ impl Rows<'_> {
         }
         let mut first_id = batch.first_event_id.position_part();
         for request in &batch.requests {
-            if let Some(name) = self.lacks_last_event(request, first_id)? {
+            if let Some((name, what)) = self.lacks(request, first_id)? {
                 return Err(self.damage(format!(
-                    "the boundary {name} lacks an event that entry {index} of the log saved"
+                    "the boundary {name} lacks {what} that entry {index} of the log saved"
                 )));
             }
             first_id = first_id.saturating_add_unsigned(request.events.len() as u64);
@@ -107,25 +103,46 @@ impl Rows<'_> {
         Ok(())
     }
 
-    /// The name of the boundary, if the save was accepted and its last event is missing without a reason. The log does not say
-    /// which saves were accepted; their idempotency rows do.
-    fn lacks_last_event(&self, request: &AppendRequest, first_id: i64) -> Result<Option<String>, Fault> {
+    /// The name of the boundary and what it lacks without a reason, if the save was accepted. The log does not say which saves
+    /// were accepted; their idempotency rows do.
+    fn lacks(&self, request: &AppendRequest, first_id: i64) -> Result<Option<(String, &'static str)>, Fault> {
         if let Some(idempotency) = &request.idempotency
-            && request.events.last().is_some_and(|event| event.due == Due::Now && event.ttl_ms.is_none())
             && let Some(boundary) = read::boundary(self.view, request.boundary)?
             && (boundary.state, boundary.incarnation) == (BoundaryState::Active, request.incarnation)
             && let Some(save) = read::recorded_save(self.view, request.boundary, idempotency.key_hash)?
             && (save.written.first.prepare_position, save.request_digest)
                 == (first_id, idempotency.request_digest)
-            && save.written.last > boundary.removed_to
-            && self
-                .view
-                .get(&tables::event_key(&EventKey::at(request.boundary, save.written.last)))?
-                .is_none()
         {
-            return Ok(Some(boundary.definition.name));
+            return Ok(self
+                .lacking_row(request, &boundary, save.written)?
+                .map(|what| (boundary.definition.name, what)));
         }
         Ok(None)
+    }
+
+    fn lacking_row(
+        &self,
+        request: &AppendRequest,
+        boundary: &Boundary,
+        written: WrittenEvents,
+    ) -> Result<Option<&'static str>, Fault> {
+        if let Some(tracking) = &request.tracking
+            && read::tracked_position(self.view, request.boundary, &tracking.source)?
+                < Some(tracking.position)
+        {
+            return Ok(Some("the position of a tracked source"));
+        }
+        let is_lasting =
+            request.events.last().is_some_and(|event| event.due == Due::Now && event.ttl_ms.is_none());
+        if !is_lasting || written.last <= boundary.removed_to {
+            return Ok(None);
+        }
+        if self.view.get(&tables::event_key(&EventKey::at(request.boundary, written.last)))?.is_none() {
+            return Ok(Some("an event"));
+        }
+        let write_id = WriteId::new(EventKey::at(request.boundary, written.first));
+        let lacks_context = request.context.is_some() && read::write_context(self.view, &write_id)?.is_none();
+        Ok(lacks_context.then_some("a write context"))
     }
 
     pub(super) fn damage(&self, what: String) -> Fault {

@@ -53,6 +53,11 @@ impl Removed {
         Ok(Some(Self { list: List { expires_at_ms, first_event_id }, keys: row.get_u32() }))
     }
 
+    /// How many keys are gone from the list with this physical key.
+    pub(crate) fn keys_of(&self, list: &[u8]) -> usize {
+        if self.list.key() == list { self.keys as usize } else { 0 }
+    }
+
     fn encode(&self) -> Bytes {
         let mut row = BytesMut::with_capacity(REMOVED_LENGTH);
         row.put_u64(self.list.expires_at_ms);

@@ -16,7 +16,6 @@
 //! **Invariant**: an entry only proposes an event, and the evaluator decides (ADR 006). An index proposes every visible
 //! event that can match, so it changes how fast an answer comes and never the answer.
 
-pub mod audit;
 pub mod backfill;
 pub mod definition;
 pub mod encoding;

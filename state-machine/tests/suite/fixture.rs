@@ -266,6 +266,8 @@ impl Replica {
     }
 
     pub fn digest(&self) -> StateDigest {
+        // Whatever history has led here, the doctor must not call it damage.
+        assert_eq!(tidemark_state_machine::audit::first_lost(&*self.snapshot()).expect("readable"), None);
         digest::digest(&*self.snapshot()).expect("readable")
     }
 
