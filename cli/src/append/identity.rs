@@ -1,8 +1,8 @@
 //! What makes an event of an input the same as one that was imported before: its content, and all events before it
 //! (ADR 020).
 //!
-//! Each save leaves a *mark* in the boundary, as a tracked source. The mark's name stands for the events before the save and
-//! the first one of it. Its value says how many events the save covered, and which.
+//! Each save leaves a *mark* in the boundary, as a tracked source. The mark's name stands for the events before the save, or
+//! for the first event of the first save. Its value says how many events the save covered, and which.
 //!
 //! **Invariant**: marks are stored for good, so these digests never change. A test pins them.
 
@@ -58,43 +58,48 @@ impl Scope {
 
 /// Stands for a scope and the first events of an input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Chain(Hash);
+pub struct Chain {
+    digest: Hash,
+    has_events: bool,
+}
 
 impl Chain {
     /// Before the first event.
     pub fn start(scope: &Scope) -> Self {
-        Self(match scope {
+        let digest = match scope {
             Scope::Files => digest_of([&b"files"[..]]),
             Scope::Key(key) | Scope::Once(key) => digest_of([b"key", key.as_bytes()]),
-        })
+        };
+        Self { digest, has_events: false }
     }
 
     /// After the events with these [digests](digest).
     #[must_use]
     pub fn after(self, events: impl IntoIterator<Item = Hash>) -> Self {
-        Self(
-            events
-                .into_iter()
-                .fold(self.0, |chain, event| blake3::keyed_hash(chain.as_bytes(), event.as_bytes())),
-        )
+        events.into_iter().fold(self, |chain, event| Self {
+            digest: blake3::keyed_hash(chain.digest.as_bytes(), event.as_bytes()),
+            has_events: true,
+        })
     }
 
     /// The name of the mark of a save that follows and begins with `first`; also its idempotency key. Inputs that agree so far
     /// and differ within the save take one `fork` each, from 0 on.
     pub fn mark_name(self, first: Hash, fork: u32) -> String {
-        format!("{MARK_PREFIX}{}.{fork}", &self.after([first]).0.to_hex()[..32])
+        // A later save leaves its first event out, or a change of that very event would look like growth.
+        let first = if self.has_events { &[][..] } else { first.as_bytes() };
+        format!("{MARK_PREFIX}{}.{fork}", &digest_of([self.digest.as_bytes(), first]).to_hex()[..32])
     }
 
     /// The mark of a save of `events` events that ends here.
     pub fn mark(self, name: String, events: usize) -> Tracking {
-        let bits = u64::from_be_bytes(*self.0.as_bytes().first_chunk().expect("a hash has 32 bytes"));
+        let bits = u64::from_be_bytes(*self.digest.as_bytes().first_chunk().expect("a hash has 32 bytes"));
         Tracking { source: name, position: (events as u64) << DIGEST_BITS | bits >> (64 - DIGEST_BITS) }
     }
 
     /// The idempotency key of a save with conditions that ends here.
     pub fn conditional_key(self, observations: &[Observation]) -> String {
         let texts: Vec<String> = observations.iter().map(expectation_text).collect();
-        self.after([digest_of(texts.iter().map(String::as_bytes))]).0.to_hex().to_string()
+        self.after([digest_of(texts.iter().map(String::as_bytes))]).digest.to_hex().to_string()
     }
 }
 
@@ -139,9 +144,10 @@ mod tests {
         let (start, event) = (Chain::start(&Scope::Files), digest(&parse(line).unwrap()));
         let mark = start.after([event]).mark(start.mark_name(event, 0), 1);
         assert_eq!(marked_events(&mark), 1);
+        assert_eq!(start.after([event]).mark_name(event, 1), "append:9cb6eb2f8c21c57c427c084adbeea139.1");
         assert_eq!(
             (mark.source.as_str(), mark.position),
-            ("append:a4d96ac85034cc4cc571d6128099c009.0", 28_920_542_692_611)
+            ("append:036cdbd2efae63ea6ad485bf36480480.0", 28_920_542_692_611)
         );
     }
 

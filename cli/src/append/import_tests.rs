@@ -200,7 +200,7 @@ async fn files_that_share_some_lines_are_all_written_and_each_once() {
 async fn a_file_that_was_changed_or_shortened_after_its_first_batch_is_refused_there() {
     let cluster = FakeCluster::default();
     cluster.file("abcdef", 2).await.unwrap();
-    for letters in ["abcxef", "abc"] {
+    for letters in ["abcxef", "abxdef", "abc"] {
         let refused = cluster.file(letters, 2).await.unwrap_err().to_string();
         assert!(refused.starts_with("f:3: ") && refused.contains("--key"), "{refused}");
     }
