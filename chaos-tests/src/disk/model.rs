@@ -151,7 +151,8 @@ impl Disk {
     /// Bytes in all, and free ones.
     pub(super) fn space(&self) -> Result<(u64, u64)> {
         self.check()?;
-        Ok((self.capacity_bytes, self.capacity_bytes.saturating_sub(self.used_bytes())))
+        // A disk that another program fills keeps its size, and a node derives its minimum from that at its start.
+        Ok((CAPACITY_BYTES, self.capacity_bytes.saturating_sub(self.used_bytes())))
     }
 
     fn inode(&mut self, inode: u64) -> Result<&mut Inode> {
