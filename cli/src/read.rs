@@ -1,6 +1,9 @@
 //! `tidemark read`: prints the events of a boundary.
 
-use std::time::{Duration, Instant};
+use std::{
+    io::IsTerminal,
+    time::{Duration, Instant},
+};
 
 use clap::{Args, ValueEnum};
 use serde_json::json;
@@ -156,13 +159,22 @@ async fn print_all(client: &Client, args: ReadArgs, output: Output) -> Result<()
     }
     drop(bar);
     if is_first && left > 0 {
-        note(if args.query.is_some() || args.from.is_some() {
-            "no event matches"
+        note_nothing(&args);
+    }
+    Ok(())
+}
+
+/// A program that copies or polls a whole boundary gets no message: it may take any for a failure.
+fn note_nothing(args: &ReadArgs) {
+    if args.query.is_some() {
+        note("no event matches");
+    } else if args.format == Format::Table || std::io::stderr().is_terminal() {
+        note(if args.from.is_some() {
+            "there are no events from this position on"
         } else {
             "the boundary has no events"
         });
     }
-    Ok(())
 }
 
 /// Names the index that the query lacks. The search goes on whether or not the node can tell.

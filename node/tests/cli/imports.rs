@@ -123,6 +123,8 @@ async fn what_is_no_result_goes_to_standard_error() {
             "{output:?}"
         );
     };
+    assert_eq!(text(&shell.run(&["read", "shop"], "").await.stderr), "", "a program reads it");
+    check("read shop --query a=1", "", 0, "no event matches").await;
     check("read shop --format table", "", 0, "has no events").await;
     check("schedule list shop", "", 0, "nothing is scheduled").await;
     check("boundary create my-orders", "", 0, "try: tidemark boundary create my_orders").await;
