@@ -3,10 +3,13 @@
 use clap::Args;
 use serde_json::json;
 use tidemark_client::Client;
-use tidemark_proto::v1::{GetWriteContextRequest, Observation};
+use tidemark_proto::{
+    query_text::expected_text,
+    v1::{GetWriteContextRequest, Observation},
+};
 
 use crate::{
-    arguments::query::{expectation_text, observed_text, query_text},
+    arguments::query::{expectation_text, query_text},
     exit::CliError,
     output::{Form, Output},
 };
@@ -34,7 +37,7 @@ pub async fn run(client: &Client, args: ContextArgs, output: Output) -> Result<(
         let observation = |observation: &Observation| {
             json!({
                 "query": observation.query.as_ref().map(query_text),
-                "position": observed_text(observation.position.as_ref()),
+                "position": expected_text(observation),
             })
         };
         return output.json(&context.observations.iter().map(observation).collect::<Vec<_>>());

@@ -1,16 +1,28 @@
 //! `tidemark explain`: shows how a node answers a query.
 
+use std::time::Duration;
+
 use clap::Args;
 use serde_json::json;
 use tidemark_client::Client;
-use tidemark_proto::v1::ExplainQueryRequest;
+use tidemark_proto::{
+    query_text::name_text,
+    v1::{Criterion, CriterionPlan, ExplainQueryRequest, ExplainQueryResponse, Query, Tag},
+};
+use tokio::time::timeout;
 
 use crate::{
-    arguments::query::{self, QueryText, criterion_text, observed_text},
+    arguments::{
+        consistency::Consistency,
+        query::{self, QueryText, criterion_text, observed_text},
+    },
     exit::CliError,
     index::create_command,
-    output::{Form, Output, Table, Tone, grouped},
+    output::{Form, Output, Table, Tone, grouped, note},
 };
+
+/// A hint delays a command by at most this time.
+const HINT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Shows which indexes a query uses, what it costs, and what to index
 ///
@@ -20,7 +32,7 @@ pub struct ExplainArgs {
     /// The boundary.
     #[arg(long, short)]
     boundary: String,
-    #[arg(value_name = "QUERY", help = format!("For example {:?}", query::EXAMPLE))]
+    #[arg(value_name = "QUERY", help = query::HELP)]
     query: QueryText,
 }
 
@@ -34,13 +46,15 @@ pub async fn run(client: &Client, args: ExplainArgs, output: Output) -> Result<(
         ..Default::default()
     };
     let plan = client.explain_query(request).await?;
+    hints(&plan).for_each(note);
     let latest = observed_text(plan.latest_position.as_ref());
     if output.form() == Form::Json {
-        let criterion = |plan: &tidemark_proto::v1::CriterionPlan| {
+        let criterion = |plan: &CriterionPlan| {
             json!({
                 "criterion": plan.criterion.as_ref().map(criterion_text),
                 "indexes": plan.indexes,
                 "description": plan.description,
+                "filters": filters_text(plan),
             })
         };
         return output.json(&json!({
@@ -49,14 +63,16 @@ pub async fn run(client: &Client, args: ExplainArgs, output: Output) -> Result<(
             "budget_exceeded": plan.budget_exceeded,
             "latest": latest,
             "advised_fields": plan.advised_fields,
+            "unseen_fields": plan.unseen_fields,
         }));
     }
-    let mut table = Table::new(["criterion", "indexes", "how"]);
+    let mut table = Table::new(["criterion", "indexes", "how", "only filters"]);
     for plan in &plan.plans {
         table.row([
             plan.criterion.as_ref().map(criterion_text).unwrap_or_default(),
             if plan.indexes.is_empty() { "none".to_owned() } else { plan.indexes.join(", ") },
             plan.description.clone(),
+            filters_text(plan),
         ]);
     }
     table.print(&output)?;
@@ -73,4 +89,45 @@ pub async fn run(client: &Client, args: ExplainArgs, output: Output) -> Result<(
         output.line(output.paint(Tone::Warning, &text))?;
     }
     Ok(())
+}
+
+fn filters_text(plan: &CriterionPlan) -> String {
+    criterion_text(&Criterion { tags: plan.filters.clone() })
+}
+
+/// Says which names of `queries` the newest events lack. The command goes on whether or not the node can tell.
+pub async fn note_unseen<'q>(
+    client: &Client,
+    boundary: &str,
+    queries: impl IntoIterator<Item = &'q Query>,
+    consistency: Consistency,
+) {
+    let criteria = queries.into_iter().flat_map(|query| &query.criteria);
+    let mut tags: Vec<Tag> =
+        criteria.flat_map(|criterion| &criterion.tags).filter(|tag| !tag.field.is_empty()).cloned().collect();
+    if tags.is_empty() {
+        return;
+    }
+    // Only the names matter. No event is this old, so the node searches nothing.
+    tags.push(Tag::new("__dateCreated", "lt", "1970-01-01T00:00:00.000Z"));
+    let request = ExplainQueryRequest {
+        boundary: boundary.to_owned(),
+        query: Some([Criterion { tags }].into_iter().collect()),
+        consistency: Some(consistency.into()),
+        ..Default::default()
+    };
+    if let Ok(Ok(plan)) = timeout(HINT_TIMEOUT, client.explain_query(request)).await {
+        hints(&plan).for_each(note);
+    }
+}
+
+fn hints(plan: &ExplainQueryResponse) -> impl Iterator<Item = String> {
+    plan.unseen_fields.iter().zip(&plan.nearest_fields).map(|(unseen, nearest)| {
+        let meant = if nearest.is_empty() {
+            String::new()
+        } else {
+            format!("; did you mean {}?", name_text(nearest))
+        };
+        format!("none of the newest events has a value of {}{meant}", name_text(unseen))
+    })
 }

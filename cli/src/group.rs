@@ -18,6 +18,7 @@ use crate::{
         position::{PositionText, shown},
         query::{self, QueryText, query_text},
         time::{parse_duration, timestamp},
+        time_span::TimeSpan,
     },
     exit::CliError,
     output::{
@@ -79,9 +80,11 @@ pub struct Name {
 pub struct CreateArgs {
     #[command(flatten)]
     name: Name,
-    #[arg(long, short, value_name = "QUERY", help = format!("Only events that match, for example {:?}", query::EXAMPLE))]
+    #[arg(long, short, value_name = "QUERY", help = query::HELP)]
     query: Option<QueryText>,
-    /// Starts after this position [default: new events only].
+    #[command(flatten)]
+    times: TimeSpan,
+    /// Starts after this position [default: new events only; with --since or --until, all events of that time].
     #[arg(long, value_name = "COMMIT/PREPARE")]
     after: Option<PositionText>,
     /// Starts at the oldest event.
@@ -151,7 +154,7 @@ pub struct PurgeArgs {
 pub async fn run(client: &Client, command: GroupCommand, output: Output) -> Result<(), CliError> {
     match command {
         GroupCommand::Create(args) => {
-            let group = client.create_group(creation(*args)).await?;
+            let group = client.create_group(creation(*args)?).await?;
             match output.form() {
                 Form::Json => output.json(&as_json(&group)),
                 Form::Human => output.line(format!("group {} collects events", definition(&group).name)),
@@ -239,14 +242,14 @@ fn warn_of_unlikely_field(field: &str) {
     }
 }
 
-fn creation(args: CreateArgs) -> CreateGroupRequest {
+fn creation(args: CreateArgs) -> Result<CreateGroupRequest, CliError> {
     if let Some(field) = args.ordered_by.as_deref().filter(|field| !field.is_empty()) {
         warn_of_unlikely_field(field);
     }
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let definition = GroupDefinition {
         name: args.name.name,
-        query: args.query.map(|QueryText(query)| query),
+        query: args.times.narrow(args.query)?,
         ack_timeout_ms: ms(args.ack_timeout),
         max_attempts: args.max_attempts,
         shortest_backoff_ms: ms(args.shortest_backoff),
@@ -254,12 +257,12 @@ fn creation(args: CreateArgs) -> CreateGroupRequest {
         max_in_flight: args.max_in_flight,
         ordered_by: args.ordered_by.unwrap_or_default(),
     };
-    let start = args.all.then(Position::default);
-    CreateGroupRequest {
+    let start = (args.all || args.times.is_given()).then(Position::default);
+    Ok(CreateGroupRequest {
         boundary: args.name.boundary,
         definition: Some(definition),
         after_position: args.after.map(Position::from).or(start),
-    }
+    })
 }
 
 fn list(boundary: &str, groups: &[Group], output: Output) -> Result<(), CliError> {
@@ -277,7 +280,7 @@ fn list(boundary: &str, groups: &[Group], output: Output) -> Result<(), CliError
         table.row([
             definition.name,
             or_dash(definition.query.as_ref().map(query_text).unwrap_or_default()),
-            grouped(group.backlog),
+            format!("{}{}", up_to(group), grouped(group.backlog)),
             waited(group),
             grouped(group.in_flight),
             grouped(group.retrying),
@@ -286,6 +289,11 @@ fn list(boundary: &str, groups: &[Group], output: Output) -> Result<(), CliError
         ]);
     }
     table.print(&output)
+}
+
+/// What stands before a backlog that the node has not counted to its end.
+fn up_to(group: &Group) -> &'static str {
+    if group.backlog_is_exact || group.backlog == 0 { "" } else { "up to " }
 }
 
 fn show(group: &Group, output: Output) -> Result<(), CliError> {
@@ -304,7 +312,7 @@ fn show(group: &Group, output: Output) -> Result<(), CliError> {
     row("backoff", format!("{} to {}", exact_ms(shortest), exact_ms(longest)));
     row("created", or_dash(group.created_at.as_ref().map(timestamp).unwrap_or_default()));
     row("settled up to", or_dash(shown(group.floor.as_ref())));
-    row("behind", counted(group.backlog, "event"));
+    row("behind", format!("{}{}", up_to(group), counted(group.backlog, "event")));
     row("oldest waits for", waited(group));
     row("in flight", format!("{} of {}", grouped(group.in_flight), grouped(definition.max_in_flight.into())));
     row("retrying", grouped(group.retrying));
@@ -390,6 +398,7 @@ fn as_json(group: &Group) -> serde_json::Value {
         "created_at": group.created_at.as_ref().map(timestamp),
         "floor": group.floor.map(|position| shown(Some(&position))),
         "backlog": group.backlog,
+        "backlog_is_exact": group.backlog_is_exact,
         "in_flight": group.in_flight,
         "retrying": group.retrying,
         "parked": group.parked,

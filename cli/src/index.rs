@@ -6,10 +6,10 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use tidemark_client::Client;
 use tidemark_proto::{
-    query_text::{QueryTextError, parse_field},
+    query_text::{QueryTextError, name_text, parse_field},
     v1::{
         ConditionCombinator, Criterion, Index, IndexDefinition, IndexField, IndexState, IndexValueType,
-        ListIndexesRequest, Query, Tag,
+        ListIndexesRequest,
     },
 };
 use tokio::time::sleep;
@@ -76,11 +76,11 @@ pub struct CreateArgs {
     boundary: String,
     /// The name: at most 63 letters, digits and underscores, not starting with a digit.
     name: String,
-    /// A root field of data or an attribute. Repeat the flag for more fields, the most significant first. Types: any
+    /// A name as in queries, for example orderId, customer.name or items.sku; an array needs no mark. Repeat the flag for more fields, the most significant first. Types: any
     /// (the default), text, number, boolean, time.
     #[arg(long = "field", required = true, value_name = "NAME[:TYPE]")]
     fields: Vec<FieldText>,
-    /// Indexes only matching events. Join tags with `and` or with `or`, not both.
+    /// Indexes only matching events. The index then serves queries that have all comparisons of one alternative of this one.
     #[arg(long = "where", value_name = "QUERY")]
     condition: Option<QueryText>,
     /// Waits until existing events are indexed on the node that answers.
@@ -141,10 +141,6 @@ pub async fn run(client: &Client, command: IndexCommand, output: Output) -> Resu
 }
 
 async fn create(client: &Client, args: CreateArgs, output: Output) -> Result<(), CliError> {
-    let (conditions, combinator) = match args.condition {
-        Some(QueryText(query)) => conditions(query)?,
-        None => (Vec::new(), ConditionCombinator::And),
-    };
     let fields = args
         .fields
         .into_iter()
@@ -152,8 +148,8 @@ async fn create(client: &Client, args: CreateArgs, output: Output) -> Result<(),
     let definition = IndexDefinition {
         name: args.name.clone(),
         fields: fields.collect(),
-        conditions,
-        condition_combinator: combinator.into(),
+        r#where: args.condition.map(|QueryText(query)| query),
+        ..Default::default()
     };
     let mut index = client.create_index(args.boundary.as_str(), definition).await?;
     if args.wait {
@@ -166,18 +162,6 @@ async fn create(client: &Client, args: CreateArgs, output: Output) -> Result<(),
         bar.finish_and_clear();
     }
     print(&index, output)
-}
-
-/// A condition is a list of tags, of which all or any must match.
-fn conditions(query: Query) -> Result<(Vec<Tag>, ConditionCombinator), CliError> {
-    let single = query.criteria.len() == 1;
-    if !single && query.criteria.iter().any(|criterion| criterion.tags.len() > 1) {
-        return Err(CliError::Usage(
-            "--where takes tags joined by `and` or single tags joined by `or`, not both: create one index for each part",
-        ));
-    }
-    let combinator = if single { ConditionCombinator::And } else { ConditionCombinator::Or };
-    Ok((query.criteria.into_iter().flat_map(|criterion| criterion.tags).collect(), combinator))
 }
 
 async fn list(client: &Client, boundary: String, all: bool, output: Output) -> Result<(), CliError> {
@@ -232,11 +216,9 @@ fn scanned(index: &Index) -> Option<u64> {
 /// The command that creates an index on `fields`.
 pub fn create_command(boundary: &str, fields: &[String]) -> String {
     let names = fields.iter().map(|key| {
-        let tags = vec![Tag { key: key.clone(), operator: "eq".to_owned(), value: "1".to_owned() }];
-        let text = query_text(&Query { criteria: vec![Criterion { tags }] });
-        let name = text.strip_suffix("=1").unwrap_or(key);
+        let name = name_text(key);
         // After a colon of a bare name, `--field` expects a type.
-        let name = if name == key && key.contains(':') { format!("\"{key}\"") } else { name.to_owned() };
+        let name = if name == *key && key.contains(':') { format!("\"{key}\"") } else { name };
         format!(" --field {}", shlex::try_quote(&name).unwrap_or_default())
     });
     let index = valid_name(&format!("by_{}", fields.join("_")));
@@ -264,13 +246,16 @@ fn fields_text(definition: &IndexDefinition) -> String {
 }
 
 fn condition_text(definition: &IndexDefinition) -> String {
+    if let Some(query) = &definition.r#where {
+        return query_text(query);
+    }
     let tags = definition.conditions.clone();
     let criteria = match definition.condition_combinator() {
         _ if tags.is_empty() => Vec::new(),
         ConditionCombinator::Or => tags.into_iter().map(|tag| Criterion { tags: vec![tag] }).collect(),
         ConditionCombinator::And | ConditionCombinator::Unspecified => vec![Criterion { tags }],
     };
-    query_text(&Query { criteria })
+    query_text(&criteria.into_iter().collect())
 }
 
 fn as_json(index: &Index) -> serde_json::Value {
@@ -332,17 +317,15 @@ mod tests {
 
     #[test]
     fn a_condition_is_shown_as_it_was_written() {
-        for text in ["a=1 and b>2", "a=1 or b>2", "a=1"] {
+        for (text, combinator) in
+            [("a=1 and b>2", ConditionCombinator::And), ("a=1 or b>2", ConditionCombinator::Or)]
+        {
             let QueryText(query) = text.parse().unwrap();
-            let (conditions, combinator) = conditions(query).unwrap();
-            let definition = IndexDefinition {
-                conditions,
-                condition_combinator: combinator.into(),
-                ..IndexDefinition::default()
-            };
-            assert_eq!(condition_text(&definition), text);
+            let conditions = query.criteria.iter().flat_map(|criterion| criterion.tags.clone()).collect();
+            let listed =
+                IndexDefinition { conditions, condition_combinator: combinator.into(), ..Default::default() };
+            let as_query = IndexDefinition { r#where: Some(query), ..Default::default() };
+            assert_eq!([condition_text(&listed), condition_text(&as_query)], [text, text]);
         }
-        let QueryText(mixed) = "a=1 and b=2 or c=3".parse().unwrap();
-        assert!(conditions(mixed).is_err());
     }
 }

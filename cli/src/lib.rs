@@ -15,6 +15,7 @@ mod cluster;
 mod completions;
 mod consume;
 mod context;
+mod count;
 mod demo;
 mod doctor;
 mod exit;
@@ -87,6 +88,12 @@ enum Command {
         connection: Connection,
         #[command(flatten)]
         args: read::ReadArgs,
+    },
+    Count {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: count::CountArgs,
     },
     Subscribe {
         #[command(flatten)]
@@ -281,6 +288,7 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
             append::run(connection.client().await, args, output).await
         }
         Command::Read { connection, args } => read::run(&connection.client().await?, args, output).await,
+        Command::Count { connection, args } => count::run(&connection.client().await?, args, output).await,
         Command::Subscribe { connection, args } => {
             subscribe::run(&connection.client().await?, args, output).await
         }

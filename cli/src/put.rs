@@ -1,6 +1,6 @@
 //! `tidemark put`: appends one event that is given as arguments.
 
-use std::{str::FromStr, time::Duration};
+use std::{collections::BTreeMap, str::FromStr, time::Duration};
 
 use clap::Args;
 use serde_json::{json, value::RawValue};
@@ -11,11 +11,13 @@ use crate::{
     append::{Draft, Section, attribute_value, string},
     arguments::{
         command_line,
+        consistency::Consistency,
         position::shown,
-        query::Expectation,
+        query::{EXPECT_HELP, Expectation},
         time::{parse_duration, parse_moment},
     },
     exit::CliError,
+    explain::note_unseen,
     output::{self, Form, Output},
 };
 
@@ -34,9 +36,7 @@ pub struct PutArgs {
     /// NAME:=JSON gives any other value, for example 'items:=["a","b"]' or 'zip:="12345"'.
     #[arg(value_name = "NAME=VALUE")]
     fields: Vec<Field>,
-    /// Appends only if the latest event that matches the query is at this position; none means that no event may match.
-    /// Repeat the flag for several conditions; all must hold. Get the position with read --query QUERY --context.
-    #[arg(long = "expect", value_name = "POSITION:QUERY")]
+    #[arg(long = "expect", value_name = "POSITION:QUERY", help = EXPECT_HELP)]
     expectations: Vec<Expectation>,
     /// The id of the event [default: the server makes one].
     #[arg(long, value_name = "ID")]
@@ -44,7 +44,7 @@ pub struct PutArgs {
     /// A field of metadata, written like one of data; may be repeated.
     #[arg(long, value_name = "NAME=VALUE")]
     metadata: Vec<Field>,
-    /// An attribute: an integer or a text; may be repeated.
+    /// An attribute: an integer or a text. May be repeated, also with the same name.
     #[arg(long = "attribute", value_name = "NAME=VALUE")]
     attributes: Vec<Field>,
     /// The event happens at this time, for example 2026-12-24T18:00:00Z; a date alone is midnight UTC.
@@ -124,6 +124,8 @@ pub async fn run(client: &Client, args: PutArgs, output: Output) -> Result<(), C
         idempotency_key: args.key.clone().unwrap_or_default(),
         tracking: None,
     };
+    let queries = request.consistency.iter().filter_map(|fact| fact.query.as_ref());
+    note_unseen(client, &request.boundary, queries, Consistency::Local).await;
     let written = client.save(SaveRequest::from(request)).await.map_err(|error| match error {
         Error::OutcomeUnknown { idempotency_key } => {
             let again = command_line::with_key(args.key.is_none().then_some(&idempotency_key));
@@ -158,11 +160,15 @@ fn event(args: &PutArgs) -> Result<EventToSave, CliError> {
             draft.set(Section::Event, name, &json);
         }
     }
-    for (section, fields) in [
-        (Section::Data, &args.fields),
-        (Section::Metadata, &args.metadata),
-        (Section::Attributes, &args.attributes),
-    ] {
+    let mut attributes: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for field in &args.attributes {
+        attributes.entry(&field.name).or_default().push(field.json(Section::Attributes));
+    }
+    for (name, values) in attributes {
+        let json = if let [only] = &values[..] { only.clone() } else { format!("[{}]", values.join(",")) };
+        draft.set(Section::Attributes, name, &json);
+    }
+    for (section, fields) in [(Section::Data, &args.fields), (Section::Metadata, &args.metadata)] {
         for (index, field) in fields.iter().enumerate() {
             if fields[..index].iter().any(|earlier| earlier.name == field.name) {
                 let advice = format!("for a list write '{}:=[…]'", field.name);
@@ -212,6 +218,13 @@ mod tests {
             .unwrap();
         assert_eq!((event.event_id.as_str(), &event.metadata[..]), ("7", &br#"{"by":"me"}"#[..]));
         assert_eq!((event.attributes.len(), event.ttl_ms), (1, Some(60_000)));
+        let tagged =
+            parsed(&["T", "--attribute", "tag=a", "--attribute", "n:=[1,2]", "--attribute", "tag=b"])
+                .unwrap();
+        assert_eq!(
+            tagged.attributes.iter().map(|attribute| &attribute.key).collect::<Vec<_>>(),
+            ["n", "n", "tag", "tag"]
+        );
     }
 
     #[test]

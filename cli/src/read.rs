@@ -18,8 +18,10 @@ use crate::{
         consistency::Consistency,
         position::{PositionText, shown},
         query::{self, QueryText, observed_text},
+        time_span::TimeSpan,
     },
     exit::CliError,
+    explain::note_unseen,
     index::create_command,
     output::{
         Form, Output, Table,
@@ -42,13 +44,15 @@ pub struct ReadArgs {
     /// The boundary.
     #[arg(long, short)]
     boundary: String,
-    #[arg(long, short, value_name = "QUERY", help = format!("Only events that match, for example {:?}", query::EXAMPLE))]
+    #[arg(long, short, value_name = "QUERY", help = query::HELP)]
     query: Option<QueryText>,
+    #[command(flatten)]
+    times: TimeSpan,
     /// Only the latest match of each criterion of the query.
     #[arg(long, requires = "query", conflicts_with_all = ["from", "limit", "descending"])]
     latest: bool,
     /// Prints the position of the latest match instead of events, for use with append --expect.
-    #[arg(long, requires = "query", conflicts_with_all = ["from", "limit", "descending", "latest", "format"])]
+    #[arg(long, requires = "query", conflicts_with_all = ["from", "limit", "descending", "latest", "format", "since", "until"])]
     context: bool,
     /// The position to start at, inclusive [default: the oldest event; the newest with --descending].
     #[arg(long, value_name = "COMMIT/PREPARE")]
@@ -60,7 +64,7 @@ pub struct ReadArgs {
     #[arg(long)]
     descending: bool,
     /// Keeps running and prints new events, one JSON object per line.
-    #[arg(long, conflicts_with_all = ["descending", "latest", "context", "format"])]
+    #[arg(long, conflicts_with_all = ["descending", "latest", "context", "format", "until"])]
     follow: bool,
     /// Read consistency: linearizable (includes every acknowledged save), local (the node's current state), or a
     /// position that the node must have reached.
@@ -80,10 +84,14 @@ enum Format {
 }
 
 /// Runs the command.
-pub async fn run(client: &Client, args: ReadArgs, output: Output) -> Result<(), CliError> {
+pub async fn run(client: &Client, mut args: ReadArgs, output: Output) -> Result<(), CliError> {
+    args.query = args.times.narrow(args.query.take())?.map(QueryText);
     match &args.query {
         Some(query) if args.latest || args.context => {
             let latest = latest(client, &args, query.clone()).await?;
+            if latest.results.iter().all(|found| found.event.is_none()) {
+                note_unseen(client, &args.boundary, [&query.0], args.consistency).await;
+            }
             if args.context {
                 return print_context(&latest, output);
             }
@@ -160,6 +168,7 @@ async fn print_all(client: &Client, args: ReadArgs, output: Output) -> Result<()
     drop(bar);
     if is_first && left > 0 {
         note_nothing(&args);
+        note_unseen(client, &args.boundary, args.query.iter().map(|query| &query.0), args.consistency).await;
     }
     Ok(())
 }

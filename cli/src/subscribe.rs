@@ -12,6 +12,7 @@ use crate::{
         consistency::Consistency,
         position::PositionText,
         query::{self, QueryText},
+        time_span::TimeSpan,
     },
     exit::CliError,
     output::{Output, event_lines::ndjson, note},
@@ -22,15 +23,17 @@ use crate::{
 /// Positions are committed at most this often.
 const COMMIT_EVERY: Duration = Duration::from_millis(500);
 
-/// Prints events as they happen, one JSON object per line. Starts at the latest match by default.
+/// Prints events as they happen, one JSON object per line. Starts at the latest match by default, and at the oldest one with --since or --until.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("start").args(["after", "all", "new"])))]
 pub struct SubscribeArgs {
     /// The boundary.
     #[arg(long, short)]
     boundary: String,
-    #[arg(long, short, value_name = "QUERY", help = format!("Only events that match, for example {:?}", query::EXAMPLE))]
+    #[arg(long, short, value_name = "QUERY", help = query::HELP)]
     query: Option<QueryText>,
+    #[command(flatten)]
+    times: TimeSpan,
     /// Starts after this position.
     #[arg(long, value_name = "COMMIT/PREPARE")]
     after: Option<PositionText>,
@@ -65,7 +68,7 @@ pub struct SubscribeArgs {
 pub async fn run(client: &Client, args: SubscribeArgs, output: Output) -> Result<(), CliError> {
     let start = match args.after {
         Some(after) => Some(after.into()),
-        None if args.all => Some(Position::default()),
+        None if args.all || args.times.is_given() && !args.new => Some(Position::default()),
         None if args.new => Some(newest(client, &args.boundary, args.consistency).await?),
         None => None,
     };
@@ -76,7 +79,7 @@ pub async fn run(client: &Client, args: SubscribeArgs, output: Output) -> Result
     }
     let subscription = client.subscribe(CatchUpSubscribeToEventsRequest {
         boundary: args.boundary,
-        query: args.query.map(|QueryText(query)| query),
+        query: args.times.narrow(args.query)?,
         after_position: start,
         subscriber_name: args.name.unwrap_or_default(),
         consistency: Some(args.consistency.into()),

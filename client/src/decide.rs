@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tidemark_proto::query_text::parse_query;
 use tidemark_proto::v1::read_consistency::Level;
 use tidemark_proto::{ApiError, v1};
 use tokio::time::sleep;
@@ -289,9 +290,13 @@ impl Decide {
     }
 
     async fn read_latest<E>(&self, query: &v1::Query) -> Result<Found, DecideError<E>> {
+        let criteria = match query.text.as_str() {
+            "" => query.criteria.clone(),
+            text => parse_query(text).map_err(|error| Error::Api(error.refusal("query.text")))?.criteria,
+        };
         let request = v1::GetLatestByCriteriaRequest {
             boundary: self.boundary.clone(),
-            criteria: query.criteria.clone(),
+            criteria,
             consistency: linearizable(),
             ..Default::default()
         };

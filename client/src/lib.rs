@@ -115,6 +115,8 @@ pub use options::{Discovery, Options};
 pub use query::{Criterion, Key, Ordered, Query, Value, any_of, criterion, event_type, tag, write_id};
 pub use reader::Reader;
 pub use subscription::{Received, Subscription};
-pub use tidemark_proto::{ApiError, LeaderHint, LimitKind, Retry, UnknownCause, v1};
+pub use tidemark_proto::{
+    ApiError, LeaderHint, LimitKind, Retry, UnknownCause, query_text::QueryTextError, v1,
+};
 pub use types::{EventToSave, NOTHING, SaveRequest};
 pub use worker::{NotDone, Summary, Work, Worker};

@@ -3,10 +3,15 @@
 //! A [`Criterion`] matches an event if all its tags do. A [`Query`] matches if any of its criteria does. Only criteria
 //! offer `and`, so the ambiguous `a.or(b).and(c)` does not compile.
 
-use tidemark_proto::v1;
+use std::{ops::Not, str::FromStr};
 
-/// Names a root field of an event's data, an attribute, or a store-owned field. A comparison turns it into a
-/// [`Criterion`]. A dot is part of the name.
+use tidemark_proto::{
+    query_text::{NOT, QueryTextError, parse_query},
+    v1,
+};
+
+/// Names a field of an event's data, an attribute, or a store-owned field. A comparison turns it into a [`Criterion`].
+/// Dots join the keys of nested objects, and an array stands for its elements: `tag("items.sku")`.
 ///
 /// ```
 /// use tidemark_client::{Query, event_type, tag, v1};
@@ -16,7 +21,7 @@ use tidemark_proto::v1;
 /// assert_eq!(v1::Query::from(query).criteria.len(), 2);
 /// ```
 pub fn tag(key: impl Into<String>) -> Key {
-    Key(key.into())
+    Key { name: key.into(), negated: false }
 }
 
 /// Events of this type.
@@ -31,32 +36,33 @@ pub fn write_id(write_id: impl Into<String>) -> Criterion {
 
 /// A criterion that matches events with all of these values. Values are texts, also for numbers: `"17"`.
 pub fn criterion<K: Into<String>, V: Into<String>>(tags: impl IntoIterator<Item = (K, V)>) -> v1::Criterion {
-    let tags = tags
-        .into_iter()
-        .map(|(key, value)| v1::Tag { key: key.into(), operator: String::new(), value: value.into() })
-        .collect();
+    let tags = tags.into_iter().map(|(key, value)| v1::Tag::new(key, "", value)).collect();
     v1::Criterion { tags }
 }
 
 /// A query that matches what any of the criteria matches. A node refuses a query without criteria.
 pub fn any_of<C: Into<v1::Criterion>>(criteria: impl IntoIterator<Item = C>) -> v1::Query {
-    v1::Query { criteria: criteria.into_iter().map(Into::into).collect() }
+    criteria.into_iter().map(Into::into).collect()
 }
 
 /// The field to compare; created by [`tag`].
 #[derive(Debug, Clone)]
 #[must_use = "a key does nothing until it is compared with a value"]
-pub struct Key(String);
+pub struct Key {
+    name: String,
+    negated: bool,
+}
 
 impl Key {
     /// The stored text has the same bytes, or the stored number the same exact decimal value, or the stored boolean
     /// is this one.
     pub fn eq(self, value: impl Into<Value>) -> Criterion {
-        // An empty operator means `eq`.
-        self.compared("", value.into())
+        // An empty operator means `eq`, and repeats of a save must spell it as earlier clients did.
+        let operator = if self.negated { "eq" } else { "" };
+        self.compared(operator, value.into())
     }
 
-    /// There is a value, and it is not equal. Absent and null values do not match, nor do arrays and objects.
+    /// There is a value, and none is equal. Absent and null values do not match, nor do objects.
     pub fn ne(self, value: impl Into<Value>) -> Criterion {
         self.compared("ne", value.into())
     }
@@ -82,8 +88,33 @@ impl Key {
         self.compared("lte", value.into())
     }
 
+    /// The stored value is a text that begins so.
+    pub fn starts_with(self, beginning: impl Into<String>) -> Criterion {
+        self.compared("prefix", Value(beginning.into()))
+    }
+
+    /// There is a text, a number or a boolean at the name or below it.
+    pub fn exists(self) -> Criterion {
+        self.compared("exists", Value(String::new()))
+    }
+
     fn compared(self, operator: &str, value: Value) -> Criterion {
-        Criterion { tags: vec![v1::Tag { key: self.0, operator: operator.to_owned(), value: value.0 }] }
+        Criterion {
+            tags: vec![v1::Tag::new(
+                self.name,
+                format!("{}{operator}", if self.negated { NOT } else { "" }),
+                value.0,
+            )],
+        }
+    }
+}
+
+/// `(!tag("a")).eq(1)` matches the events that `tag("a").eq(1)` does not, also those without `a`.
+impl Not for Key {
+    type Output = Self;
+
+    fn not(self) -> Self {
+        Self { negated: !self.negated, ..self }
     }
 }
 
@@ -150,7 +181,7 @@ pub struct Criterion {
 }
 
 impl Criterion {
-    /// The other criterion must hold of the same event, too. The same key may come twice, for a range.
+    /// The other criterion must hold of the same event, too. The same name may come twice: for a range, or for two values of an array.
     pub fn and(mut self, other: Criterion) -> Self {
         self.tags.extend(other.tags);
         self
@@ -173,6 +204,22 @@ impl Query {
     pub fn or(mut self, other: impl Into<Query>) -> Self {
         self.criteria.extend(other.into().criteria);
         self
+    }
+}
+
+/// Reads a query text, as the command line does.
+///
+/// ```
+/// let query: tidemark_client::Query = "@type in (Enrolled, Left) and students=s1".parse()?;
+/// # Ok::<(), tidemark_client::QueryTextError>(())
+/// ```
+impl FromStr for Query {
+    type Err = QueryTextError;
+
+    fn from_str(text: &str) -> Result<Self, QueryTextError> {
+        let criteria =
+            parse_query(text)?.criteria.into_iter().map(|criterion| Criterion { tags: criterion.tags });
+        Ok(Self { criteria: criteria.collect() })
     }
 }
 
@@ -217,7 +264,7 @@ mod tests {
     use super::*;
 
     fn shown(query: impl Into<v1::Query>) -> Vec<Vec<String>> {
-        let shown = |tag: v1::Tag| format!("{} {} {}", tag.key, tag.operator, tag.value);
+        let shown = |tag: v1::Tag| format!("{} {} {}", tag.name(), tag.operator, tag.value);
         query.into().criteria.into_iter().map(|all| all.tags.into_iter().map(shown).collect()).collect()
     }
 
@@ -244,6 +291,12 @@ mod tests {
         let all = [key().eq(1), key().ne(1), key().gt(1), key().gte(1), key().lt(1), key().lte(1)];
         let operators: Vec<_> = all.iter().map(|criterion| criterion.tags[0].operator.as_str()).collect();
         assert_eq!(operators, ["", "ne", "gt", "gte", "lt", "lte"]);
+    }
+
+    #[test]
+    fn built_criteria_are_those_of_the_text() {
+        let built = tag("a.b").starts_with("x").and((!tag("c")).exists()).and((!tag("__eventType")).eq("T"));
+        assert_eq!("a.b^=x and not c exists and not @type=T".parse(), Ok(Query::from(built)));
     }
 
     #[test]

@@ -50,7 +50,7 @@ impl EventToSave {
         self
     }
 
-    /// A text to find the event by, beside the root fields of its data.
+    /// A text to find the event by, beside the fields of its data. A key may have several different values.
     pub fn text_attribute(self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.attribute(key.into(), v1::attribute::Value::Text(value.into()))
     }
@@ -92,8 +92,13 @@ impl EventToSave {
     ///     .fire_if(paid, NOTHING);
     /// ```
     pub fn fire_if(mut self, query: impl Into<v1::Query>, position: v1::Position) -> Self {
-        let observation = v1::Observation { query: Some(query.into()), position: Some(position) };
-        self.message.fire_if.push(observation);
+        self.message.fire_if.push(v1::Observation::at(query, position));
+        self
+    }
+
+    /// As [`fire_if`](Self::fire_if), with the condition of [`SaveRequest::observe_after`].
+    pub fn fire_if_none_after(mut self, query: impl Into<v1::Query>, position: v1::Position) -> Self {
+        self.message.fire_if.push(v1::Observation::after(query, position));
         self
     }
 
@@ -138,9 +143,14 @@ impl SaveRequest {
 
     /// The save is accepted only if the latest match of the query is at the position ([`NOTHING`]: no event matches).
     pub fn observe(mut self, query: impl Into<v1::Query>, position: v1::Position) -> Self {
-        self.message
-            .consistency
-            .push(v1::Observation { query: Some(query.into()), position: Some(position) });
+        self.message.consistency.push(v1::Observation::at(query, position));
+        self
+    }
+
+    /// The save is accepted only if no event after the position matches the query. Any position up to the head will do;
+    /// every read gives the head in its [`ReadState`](v1::ReadState).
+    pub fn observe_after(mut self, query: impl Into<v1::Query>, position: v1::Position) -> Self {
+        self.message.consistency.push(v1::Observation::after(query, position));
         self
     }
 

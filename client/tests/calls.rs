@@ -48,7 +48,7 @@ async fn reads_other_than_of_events_arrive_and_come_back_as_they_are() {
     assert_eq!(client.get_latest_by_criteria(request.clone()).await, Ok(latest));
     assert_eq!(state.latest.asked(), [GetLatestByCriteriaRequest { count: u32::MAX, ..request }]);
 
-    let observations = vec![Observation { query: None, position: Some(at(2)) }];
+    let observations = vec![Observation { query: None, position: Some(at(2)), ..Default::default() }];
     let context = GetWriteContextResponse { observations, read_state: None, ..Default::default() };
     let answer = context.clone();
     state.write_contexts.on(move |_, _| Ok(answer.clone()));

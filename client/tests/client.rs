@@ -489,7 +489,10 @@ async fn a_built_save_arrives_as_it_was_built() {
 
     let seen = seen.recv().unwrap();
     assert_eq!((seen.boundary.as_str(), seen.idempotency_key.as_str()), ("orders", "k"));
-    assert_eq!(seen.consistency, [v1::Observation { query: Some(query), position: Some(NOTHING) }]);
+    assert_eq!(
+        seen.consistency,
+        [v1::Observation { query: Some(query), position: Some(NOTHING), ..Default::default() }]
+    );
     assert_eq!(seen.tracking, Some(v1::Tracking { source: "billing".to_owned(), position: 17 }));
     let [event] = seen.events.as_slice() else { panic!("one event was saved: {seen:?}") };
     assert_eq!((event.event_id.as_str(), event.event_type.as_str()), ("e1", "Placed"));

@@ -52,7 +52,7 @@ fn linearizable() -> Option<ReadConsistency> {
 }
 
 fn observation(query: impl Into<v1::Query>, position: v1::Position) -> Observation {
-    Observation { query: Some(query.into()), position: Some(position) }
+    Observation { query: Some(query.into()), position: Some(position), ..Default::default() }
 }
 
 /// Answers saves as a script says, and keeps them.

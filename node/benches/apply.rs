@@ -87,8 +87,9 @@ impl Run {
         };
         // The index on the event type is complete at once.
         let prefix = [&[1][..], &boundary.incarnation.get().to_be_bytes()].concat();
-        let progress =
-            LocalIndexesRow { indexes: vec![LocalIndexRow { prefix: prefix.into(), building: None }] };
+        let progress = LocalIndexesRow {
+            indexes: vec![LocalIndexRow { prefix: prefix.into(), building: None, ..Default::default() }],
+        };
         let mut batch = Batch::new();
         batch.put(tables::boundary_key(boundary.hash()), boundary.encode());
         batch.put(tables::local_indexes_key(boundary.hash()), progress.encode_to_vec());

@@ -98,10 +98,41 @@ async fn reads_take_queries() {
     assert_eq!(code, Some(2));
     assert!(
         message.contains(
-            "invalid value for --query: one of = != > >= < <= or in is missing here\n  sku\n     ^"
+            "invalid value for --query: one of = != > >= < <= ^= in exists is missing at the end\n  sku\n     ^"
         ),
         "{message}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_are_counted_by_names_and_times_and_a_misspelt_name_gets_a_hint() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let shell = Shell::new(&cluster).await;
+    let line =
+        r#"{"event_type":"Placed","data":{"items":[{"sku":"a"},{"sku":"b"}]},"attributes":{"tag":["x",7]}}"#;
+    shell.append(&format!("{STOCK}{line}")).await;
+    let count = async |more: &[&str]| shell.ok(&[&["count", "shop"], more].concat(), "").await;
+    assert_eq!(
+        [count(&[]).await, count(&["items.sku=b and tag=7"]).await, count(&["-q", "not sku^=s-"]).await],
+        ["5", "1", "2"]
+    );
+    assert_eq!([count(&["--since", "1h"]).await, count(&["@type=Sold", "--until", "1h"]).await], ["5", "0"]);
+    let read = shell.ok(&["read", "shop", "-q", "tag=x", "--since", "2020-01-01"], "").await;
+    assert!(read.contains(r#""attributes":{"tag":["x",7]}"#), "{read}");
+    assert_eq!(
+        labels(&shell.ok(&["subscribe", "shop", "--since", "1h", "--until-caught-up"], "").await).len(),
+        5
+    );
+
+    let head: Value = serde_json::from_str(&count(&["--json"]).await).expect("JSON");
+    let after = format!("after {}: skuu=s-1 or sku=s-1", head["head"].as_str().expect("a position"));
+    let put = ["put", "shop", "Sold", "sku=s-1", "--expect", &after];
+    let first = shell.run(&put, "").await;
+    assert!(
+        first.status.success() && text(&first.stderr).ends_with("a value of skuu; did you mean sku?"),
+        "{first:?}"
+    );
+    assert_eq!(shell.fails(&put, "").await.0, Some(1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

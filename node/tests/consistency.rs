@@ -75,12 +75,13 @@ fn criterion(tags: &[RawTag]) -> v1::Criterion {
         key: tag.key.clone(),
         operator: tag.operator.clone(),
         value: tag.value.clone(),
+        ..Default::default()
     });
     v1::Criterion { tags: tags.collect() }
 }
 
 fn query(criteria: &[Vec<RawTag>]) -> v1::Query {
-    v1::Query { criteria: criteria.iter().map(|tags| criterion(tags)).collect() }
+    v1::Query { criteria: criteria.iter().map(|tags| criterion(tags)).collect(), ..Default::default() }
 }
 
 /// One scenario against a boundary of its own; each step goes to another node.
@@ -118,6 +119,7 @@ impl Run {
             .map(|observed| v1::Observation {
                 query: Some(query(&observed.query)),
                 position: Some(self.position(observed.observed)),
+                ..Default::default()
             })
             .collect();
         let observed = consistency.len();

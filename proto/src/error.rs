@@ -184,8 +184,8 @@ pub enum ApiError {
     },
     /// The search for a latest match exceeded its scan budget; nothing was written.
     #[error(
-        "the search for the latest match of query {index} exceeds {limit} ({maximum}): create an index on {}",
-        .fields.join(", ")
+        "the search for the latest match of query {index} exceeds {limit} ({maximum}): {}",
+        index_advice(.fields)
     )]
     ScanBudgetExceeded {
         /// Name of the limit as in the configuration: `check_scan_keys` or `check_scan_ms` for a save,
@@ -195,7 +195,7 @@ pub enum ApiError {
         maximum: u64,
         /// Index of the observation of a save, or of the criterion of a read.
         index: u32,
-        /// Fields that an index should cover.
+        /// Fields that an index should cover; none: no index can help.
         fields: Vec<String>,
     },
     /// The event has happened: it can be neither cancelled nor moved any more; nothing was changed.
@@ -417,6 +417,13 @@ impl ApiError {
     pub fn invalid(field: impl Into<String>, why: impl Into<String>) -> Self {
         Self::InvalidRequest { field: field.into(), why: why.into() }
     }
+}
+
+fn index_advice(fields: &[String]) -> String {
+    if fields.is_empty() {
+        return "no index can help: give each alternative a comparison with =, ^=, < or > on an indexed field".to_owned();
+    }
+    format!("create an index on {}", fields.join(", "))
 }
 
 /// Codes that libraries and proxies also use for broken connections are read as "may have been written".

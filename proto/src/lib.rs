@@ -11,6 +11,8 @@ mod error;
 #[cfg(feature = "grpc")]
 mod event_batch;
 #[cfg(feature = "grpc")]
+mod queries;
+#[cfg(feature = "grpc")]
 pub mod query_text;
 #[cfg(feature = "grpc")]
 mod status;

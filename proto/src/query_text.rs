@@ -20,16 +20,21 @@
 
 mod criteria;
 mod error;
+mod habits;
 mod mistakes;
 mod moment;
+mod observation;
 mod reader;
 #[cfg(test)]
 mod tests;
 mod tree;
 mod written;
 
-pub use error::{QueryTextError, QueryTextErrorKind};
-pub use written::{criterion_text, query_text};
+pub use error::{GRAMMAR, QueryTextError, QueryTextErrorKind};
+pub use observation::{
+    ObservationTextError, expected_text, observation_text, observed_text, parse_observation, parse_position,
+};
+pub use written::{criterion_text, name_text, query_text};
 
 use crate::v1;
 
@@ -39,6 +44,9 @@ const STORE_FIELDS: [(&str, &str); 4] =
 
 /// Fields of the store that have no other name.
 const STORE_POSITIONS: [&str; 2] = ["__commitPosition", "__preparePosition"];
+
+/// Negates the operator of a tag that follows it.
+pub const NOT: &str = "not ";
 
 /// Longest text, in bytes.
 pub const TEXT_BYTES_MAX: usize = 64 * 1024;
@@ -58,9 +66,23 @@ pub fn parse_field(text: &str) -> Result<(String, Option<&str>), QueryTextError>
 ///
 /// The first mistake from the left.
 pub fn parse_query(text: &str) -> Result<v1::Query, QueryTextError> {
+    Ok(criteria::to_query(criteria::minimal(criteria::of(&parse(text)?)?)))
+}
+
+/// As [`parse_query`], but keeps criteria that repeat or contain others. Its time grows with the size of the result only,
+/// so a node can afford it for any text.
+///
+/// # Errors
+///
+/// The first mistake from the left.
+pub fn parse_redundant_query(text: &str) -> Result<v1::Query, QueryTextError> {
+    Ok(criteria::to_query(criteria::of(&parse(text)?)?))
+}
+
+fn parse(text: &str) -> Result<tree::Parsed, QueryTextError> {
     if text.len() > TEXT_BYTES_MAX {
         let why = format!("a query has at most {TEXT_BYTES_MAX} bytes, and this one {}", text.len());
         return Err(QueryTextError::new(QueryTextErrorKind::TooLarge, 0, why));
     }
-    tree::parse(text, true)?.query()
+    tree::parse(text, true).map_err(|error| habits::corrected(text, error))
 }

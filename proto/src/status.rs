@@ -11,6 +11,7 @@ use tonic_types::pb;
 
 use crate::causes::with_causes;
 use crate::error::{ApiError, FOR_FIELD, LimitKind, UnknownCause};
+use crate::query_text::QueryTextError;
 use crate::v1;
 use crate::v1::Reason;
 use crate::v1::error::Detail;
@@ -91,9 +92,15 @@ impl From<ApiError> for v1::Error {
 }
 
 fn detail_of(error: ApiError) -> Option<Detail> {
+    let mistake = QueryTextError::of_refusal(&error);
     match error {
         ApiError::InvalidRequest { field, why } => {
-            Some(Detail::InvalidArgument(v1::InvalidArgument { field: cut(field), why: cut(why) }))
+            let mut invalid = v1::InvalidArgument { field: cut(field), why: cut(why), ..Default::default() };
+            if let Some(QueryTextError { kind, at, instead, .. }) = mistake {
+                (invalid.at, invalid.kind, invalid.instead) =
+                    (at.try_into().ok(), kind.as_str().to_owned(), instead.unwrap_or_default());
+            }
+            Some(Detail::InvalidArgument(invalid))
         }
         ApiError::ContextConflict { observation_index, expected, actual } => {
             Some(Detail::ContextConflict(v1::ContextConflict {
@@ -190,7 +197,9 @@ fn typed(reason: Reason, detail: Option<Detail>) -> Option<ApiError> {
     Some(match reason {
         Reason::Unspecified => return None,
         Reason::InvalidRequest => {
-            let Detail::InvalidArgument(v1::InvalidArgument { field, why }) = detail? else { return None };
+            let Detail::InvalidArgument(v1::InvalidArgument { field, why, .. }) = detail? else {
+                return None;
+            };
             ApiError::InvalidRequest { field, why }
         }
         Reason::IdempotencyKeyReused => ApiError::IdempotencyKeyReused,

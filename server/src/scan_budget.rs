@@ -45,6 +45,11 @@ impl ScanBudget {
         self.ended_by == Some(Bound::Time)
     }
 
+    /// Milliseconds since it began.
+    pub fn elapsed_ms(&self) -> u64 {
+        u64::try_from(self.clock.monotonic().saturating_sub(self.began).as_millis()).unwrap_or(u64::MAX)
+    }
+
     /// Keys looked at so far.
     pub fn keys(&self) -> u64 {
         self.keys

@@ -69,6 +69,8 @@ fn of_events(view: &dyn Snapshot, boundary: &Boundary) -> Result<Option<Lost>, F
     let (hash, name) = (boundary.hash(), || boundary.definition.name.clone());
     let indexes = BoundaryIndexes::load(view, hash, boundary.incarnation)?;
     let progress = Progress::load(view, hash)?;
+    let by_name: Vec<&[u8]> =
+        progress.prefixes().filter(|prefix| progress.of(prefix).serves_names()).collect();
     let now = boundary.clock_bucket(read::clock_ms(view)?);
     for row in view.rows(&tables::boundary_range(tables::EVENTS, hash), Direction::Ascending)? {
         let (key, value) = row?;
@@ -82,8 +84,10 @@ fn of_events(view: &dyn Snapshot, boundary: &Boundary) -> Result<Option<Lost>, F
         if key.bucket > now && view.get(&tables::schedule_key(boundary.due_ms(key.bucket), &key))?.is_none() {
             return Ok(Some(Lost::Schedule(name(), position)));
         }
-        for beginning in
-            indexes.entries(&event, &mut LazyFields::of(&event), |prefix| progress.is_ready(prefix))
+        let entries =
+            indexes.entries(&mut LazyFields::of(&event), |prefix| progress.of(prefix).serves_keys());
+        let serves_names = |beginning: &Vec<u8>| by_name.iter().any(|prefix| beginning.starts_with(prefix));
+        for beginning in entries.of_keys.into_iter().chain(entries.of_names.into_iter().filter(serves_names))
         {
             if !has_entry(view, &beginning, position)? {
                 return Ok(Some(Lost::IndexEntry(name(), position)));

@@ -13,10 +13,10 @@ use tidemark_storage::Position;
 
 use crate::{
     fault::Malformed,
-    query::{Criterion, Operator, Query, Tag},
+    query::{Comparison, Criterion, Predicate, Query, Tag},
 };
 
-/// One fact: the latest visible event that matches `query` is the one at `position`.
+/// One fact: the latest visible event that matches `query` is the one at `position`, or as its [`ObservationKind`] says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Observation {
     /// In canonical form.
@@ -25,18 +25,46 @@ pub struct Observation {
     pub position: Position,
 }
 
+/// What an observation says of its position.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ObservationKind {
+    /// The latest match is there.
+    Latest,
+    /// Nothing after it matches, whatever is there or before it.
+    After,
+}
+
 /// The observations of one save, decoded and as the bytes that the log and the table of write contexts hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WriteContext {
     observations: Arc<[Observation]>,
+    /// One for each observation; none if all are [`ObservationKind::Latest`], which spares most saves an allocation.
+    kinds: Option<Arc<[ObservationKind]>>,
     encoded: Bytes,
 }
 
 impl WriteContext {
-    /// The context of these observations, at least one.
+    /// The context of these observations of latest matches, at least one.
     pub fn new(observations: Vec<Observation>) -> Self {
+        Self::of_kinds(
+            observations.into_iter().map(|observation| (observation, ObservationKind::Latest)).collect(),
+        )
+    }
+
+    /// The context of these observations, at least one.
+    pub fn of_kinds(observations: Vec<(Observation, ObservationKind)>) -> Self {
         let record = record::WriteContext { observations: observations.iter().map(to_record).collect() };
-        Self { observations: observations.into(), encoded: record.encode_to_vec().into() }
+        Self::with_encoding(observations, record.encode_to_vec().into())
+    }
+
+    fn with_encoding(observations: Vec<(Observation, ObservationKind)>, encoded: Bytes) -> Self {
+        let kinds = || observations.iter().map(|(_, kind)| *kind);
+        let kinds = kinds().any(|kind| kind != ObservationKind::Latest).then(|| kinds().collect());
+        Self {
+            observations: observations.into_iter().map(|(observation, _)| observation).collect(),
+            kinds,
+            encoded,
+        }
     }
 
     /// Reads the encoded form.
@@ -47,12 +75,23 @@ impl WriteContext {
         if observations.is_empty() {
             return Err(Malformed::Context);
         }
-        Ok(Self { observations: observations.into(), encoded })
+        Ok(Self::with_encoding(observations, encoded))
     }
 
     /// The observations, in the order of the request.
     pub fn observations(&self) -> &[Observation] {
         &self.observations
+    }
+
+    /// The observations with their kinds.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&Observation, ObservationKind)> {
+        let kind = |index: usize| self.kinds.as_ref().map_or(ObservationKind::Latest, |kinds| kinds[index]);
+        self.observations.iter().enumerate().map(move |(index, observation)| (observation, kind(index)))
+    }
+
+    /// Whether it needs [feature level 11](crate::command::FEATURE_LEVEL_NAMES).
+    pub fn is_extended(&self) -> bool {
+        self.kinds.is_some() || self.observations.iter().any(|observation| observation.query.is_extended())
     }
 
     /// The encoded form.
@@ -100,26 +139,28 @@ impl CheckedHistory {
     }
 }
 
-fn to_record(observation: &Observation) -> record::Observation {
+fn to_record((observation, kind): &(Observation, ObservationKind)) -> record::Observation {
     record::Observation {
         query: Some(query_to_record(&observation.query)),
         position: Some(position_to_record(observation.position)),
+        after: *kind == ObservationKind::After,
     }
 }
 
-fn from_record(observation: record::Observation) -> Result<Observation, Malformed> {
+fn from_record(observation: record::Observation) -> Result<(Observation, ObservationKind), Malformed> {
+    let kind = if observation.after { ObservationKind::After } else { ObservationKind::Latest };
     let (Some(query), Some(position)) = (observation.query, observation.position) else {
         return Err(Malformed::Context);
     };
-    Ok(Observation { query: query_from_record(query)?, position: position_from_record(position) })
+    Ok((Observation { query: query_from_record(query)?, position: position_from_record(position) }, kind))
 }
 
 /// A query as it is stored.
 pub fn query_to_record(query: &Query) -> record::Query {
-    let tag = |tag: &Tag| record::Tag {
-        key: tag.key.clone(),
-        operator: operator_to_record(tag.operator).into(),
-        value: tag.value.clone(),
+    let tag = |tag: &Tag| {
+        let Predicate { comparison, by_name, negated } = tag.operator.predicate();
+        let operator = comparison_to_record(comparison).into();
+        record::Tag { key: tag.key.clone(), operator, value: tag.value.clone(), by_name, negated }
     };
     let criterion =
         |criterion: &Criterion| record::Criterion { tags: criterion.tags.iter().map(tag).collect() };
@@ -129,8 +170,10 @@ pub fn query_to_record(query: &Query) -> record::Query {
 /// Reads a stored query. One that could not have been accepted is malformed: in the log it would have no meaning.
 pub fn query_from_record(query: record::Query) -> Result<Query, Malformed> {
     let tag = |tag: record::Tag| {
-        let operator = record::Operator::try_from(tag.operator).map_err(|_| Malformed::Context)?;
-        Ok(Tag { key: tag.key, operator: operator_from_record(operator), value: tag.value })
+        let record::Tag { key, operator, value, by_name, negated } = tag;
+        let is_it = |comparison: &Comparison| i32::from(comparison_to_record(*comparison)) == operator;
+        let comparison = Comparison::ALL.into_iter().find(is_it).ok_or(Malformed::Context)?;
+        Ok(Tag { key, operator: Predicate { comparison, by_name, negated }.into(), value })
     };
     let criterion = |criterion: record::Criterion| {
         Ok(Criterion { tags: criterion.tags.into_iter().map(tag).collect::<Result<_, Malformed>>()? })
@@ -141,25 +184,16 @@ pub fn query_from_record(query: record::Query) -> Result<Query, Malformed> {
     Ok(query)
 }
 
-fn operator_to_record(operator: Operator) -> record::Operator {
-    match operator {
-        Operator::Eq => record::Operator::Eq,
-        Operator::Ne => record::Operator::Ne,
-        Operator::Gt => record::Operator::Gt,
-        Operator::Gte => record::Operator::Gte,
-        Operator::Lt => record::Operator::Lt,
-        Operator::Lte => record::Operator::Lte,
-    }
-}
-
-fn operator_from_record(operator: record::Operator) -> Operator {
-    match operator {
-        record::Operator::Eq => Operator::Eq,
-        record::Operator::Ne => Operator::Ne,
-        record::Operator::Gt => Operator::Gt,
-        record::Operator::Gte => Operator::Gte,
-        record::Operator::Lt => Operator::Lt,
-        record::Operator::Lte => Operator::Lte,
+fn comparison_to_record(comparison: Comparison) -> record::Operator {
+    match comparison {
+        Comparison::Eq => record::Operator::Eq,
+        Comparison::Ne => record::Operator::Ne,
+        Comparison::Gt => record::Operator::Gt,
+        Comparison::Gte => record::Operator::Gte,
+        Comparison::Lt => record::Operator::Lt,
+        Comparison::Lte => record::Operator::Lte,
+        Comparison::Prefix => record::Operator::Prefix,
+        Comparison::Exists => record::Operator::Exists,
     }
 }
 
@@ -179,6 +213,7 @@ pub fn position_from_record(position: record::Position) -> Position {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::query::Operator;
 
     fn observation(operator: Operator, position: Position) -> Observation {
         let tag = Tag { key: "a".into(), operator, value: "1".into() };
@@ -194,6 +229,21 @@ mod tests {
         let decoded = WriteContext::decode(context.encoded().clone()).expect("well formed");
         assert_eq!(decoded, context);
         assert_eq!(decoded.observations(), observations);
+        assert!(!decoded.is_extended());
+    }
+
+    #[test]
+    fn names_negations_and_kinds_round_trip_and_need_the_newer_level() {
+        for comparison in Comparison::ALL {
+            for bits in 1..8 {
+                let predicate = Predicate { comparison, by_name: bits & 1 != 0, negated: bits & 2 != 0 };
+                let kind = if bits & 4 == 0 { ObservationKind::Latest } else { ObservationKind::After };
+                let observation = observation(predicate.into(), Position::START);
+                let encoded = WriteContext::of_kinds(vec![(observation.clone(), kind)]).encoded().clone();
+                let decoded = WriteContext::decode(encoded).expect("well formed");
+                assert!(decoded.iter().eq([(&observation, kind)]) && decoded.is_extended(), "{decoded:?}");
+            }
+        }
     }
 
     #[test]
@@ -204,13 +254,13 @@ mod tests {
             observations: vec![record::Observation {
                 query: Some(record::Query::default()),
                 position: Some(record::Position::default()),
+                after: false,
             }],
         };
         assert!(WriteContext::decode(no_criteria.encode_to_vec().into()).is_err());
-        let no_position =
-            record::WriteContext { observations: vec![record::Observation { query: None, position: None }] };
+        let no_position = record::WriteContext { observations: vec![record::Observation::default()] };
         assert!(WriteContext::decode(no_position.encode_to_vec().into()).is_err());
-        let unknown = record::Tag { key: "a".into(), operator: 9, value: "1".into() };
+        let unknown = record::Tag { key: "a".into(), operator: 9, value: "1".into(), ..Default::default() };
         let query = record::Query { criteria: vec![record::Criterion { tags: vec![unknown] }] };
         assert!(query_from_record(query).is_err());
     }

@@ -84,7 +84,7 @@ impl State<'_> {
         let event = Event::decode(key, kept)?;
         let mut fields = LazyFields::of(&event);
         self.index_fields(boundary, &event, &mut fields, now_ms, entries)?;
-        if let Some(known_values) = self.cache.windows.known_values(boundary, &event, &mut fields) {
+        if let Some(known_values) = self.cache.windows.known_values(boundary, &mut fields) {
             // Before the row is there, or a window that looks for what came due would find it twice.
             self.cache.windows.add(&self.overlay, boundary, event, known_values, now_ms)?;
         }
@@ -114,7 +114,7 @@ impl State<'_> {
         }
         let indexes = self.indexes(key.boundary, boundary.incarnation)?;
         self.overlay.delete(tables::event_key(&key));
-        for beginning in indexes.entries(event, &mut LazyFields::of(event), |_| true) {
+        for beginning in indexes.entries(&mut LazyFields::of(event), |_| true).beginnings() {
             self.remove_entry(key, &beginning)?;
         }
         Ok(())
@@ -131,7 +131,11 @@ impl State<'_> {
         named.next().transpose()?;
         while let Some(position) = named.next().transpose()? {
             if self.overlay.get(&tables::event_key(&EventKey::at(key.boundary, position)))?.is_some() {
-                self.overlay.put(entry::key(beginning, position), named.into_others());
+                // A backfill may have given it a row of its own, and so all events before it.
+                let row = entry::key(beginning, position);
+                if self.overlay.get(&row)?.is_none() {
+                    self.overlay.put(row, named.into_others());
+                }
                 break;
             }
         }

@@ -46,7 +46,7 @@ pub use conditional::ConditionalEvent;
 #[doc(hidden)]
 pub use consumer_group as group;
 pub use consumer_group::{Group, GroupDefinition, GroupLife, GroupProgress};
-pub use context::{CheckedHistory, Observation, WriteContext};
+pub use context::{CheckedHistory, Observation, ObservationKind, WriteContext};
 pub use digest::StateDigest;
 pub use fault::Fault;
 pub use idempotency::RecordedSave;

@@ -22,6 +22,7 @@ use crate::{
         BoundaryIndexes,
         entry::NewEntries,
         progress::{Cursor, Progress},
+        values::Multiplicity,
     },
     lease::{Fence, LeaseRows, LeaseTime, Leases},
     query::LazyFields,
@@ -57,6 +58,8 @@ pub(crate) struct ApplyCache {
     pub(crate) recent_keys: RecentKeys,
     pub(crate) windows: Windows,
     indexes: BTreeMap<(BoundaryHash, EventId), Arc<BoundaryIndexes>>,
+    /// By the prefix of an index: no more than its row says.
+    multiplicities: BTreeMap<Vec<u8>, Multiplicity>,
     /// Indexes were added or dropped, so the history is to be gone through.
     pub(crate) indexes_changed: bool,
     pub(crate) lease_time: LeaseTime,
@@ -85,6 +88,7 @@ impl ApplyCache {
             recent_keys: RecentKeys::default(),
             windows: Windows::default(),
             indexes: BTreeMap::new(),
+            multiplicities: BTreeMap::new(),
             indexes_changed: false,
             lease_time: LeaseTime::read(overlay)?,
             leases: None,
@@ -203,6 +207,7 @@ impl<'a> State<'a> {
         cache.nothing_expires_before_ms = 0;
         cache.windows = Windows::default();
         cache.indexes.clear();
+        cache.multiplicities.clear();
         cache.indexes_changed = true;
         cache.upcoming = Upcoming::default();
         cache.swept = SweepProgress::default();
@@ -350,15 +355,40 @@ impl<'a> State<'a> {
             let mut more = (*indexes).clone();
             let mut progress = Progress::load(&self.overlay, hash)?;
             for prefix in more.add_attributes(event, now_ms) {
-                // The history may have root fields of this name.
-                progress.set(prefix, Some(Cursor::default()));
+                // The history may have fields of this name.
+                progress.set(&prefix, Some(Cursor::default()));
             }
             self.put_indexes(hash, more, &progress);
             indexes = self.indexes(hash, boundary.incarnation)?;
         }
-        for beginning in indexes.entries(event, fields, |_| true) {
-            entries.add(beginning, event.position());
+        let mut own = indexes.entries(fields, |_| true);
+        for (prefix, multiplicity) in own.multiple.drain(..) {
+            self.note_multiplicity(hash, prefix, multiplicity)?;
         }
+        own.beginnings().for_each(|beginning| entries.add(beginning, event.position()));
+        Ok(())
+    }
+
+    /// Tells searches that an event has several values in the index with `prefix`.
+    fn note_multiplicity(
+        &mut self,
+        boundary: BoundaryHash,
+        prefix: Vec<u8>,
+        new: Multiplicity,
+    ) -> Result<(), Fault> {
+        let noted = &mut self.cache.multiplicities;
+        if noted.get(&prefix).is_some_and(|known| known.or(new) == *known) {
+            return Ok(());
+        }
+        let mut progress = Progress::load(&self.overlay, boundary)?;
+        if progress.note(&prefix, new) {
+            self.overlay.put(tables::local_indexes_key(boundary), progress.encode());
+        }
+        if noted.len() >= REMEMBERED_BOUNDARIES_MAX {
+            noted.clear();
+        }
+        let known = progress.of(&prefix).multiplicity;
+        noted.insert(prefix, known);
         Ok(())
     }
 

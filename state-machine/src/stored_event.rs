@@ -91,17 +91,14 @@ impl<'a> EventHeader<'a> {
     fn find(mut rest: &'a [u8]) -> Result<Self, DecodeError> {
         let mut header = Self::default();
         while !rest.is_empty() {
-            let (tag, wire_type) = encoding::decode_key(&mut rest)?;
-            let before = rest;
-            encoding::skip_field(wire_type, tag, &mut rest, DecodeContext::default())?;
-            let mut field = &before[..before.len() - rest.len()];
+            let (tag, wire_type, mut field) = next_field(&mut rest)?;
             match tag {
                 3 => {
                     encoding::check_wire_type(WireType::LengthDelimited, wire_type)?;
                     encoding::decode_varint(&mut field)?;
                     header.event_type = field;
                 }
-                7 => header.has_attributes = true,
+                ATTRIBUTES_TAG => header.has_attributes = true,
                 18 => {
                     let expires_at_ms = header.expires_at_ms.get_or_insert_default();
                     encoding::fixed64::merge(wire_type, expires_at_ms, &mut field, DecodeContext::default())?;
@@ -116,6 +113,32 @@ impl<'a> EventHeader<'a> {
     pub(crate) fn type_without_attributes(&self) -> Option<&'a str> {
         if self.has_attributes { None } else { str::from_utf8(self.event_type).ok() }
     }
+}
+
+/// The number of `StoredEvent.attributes`.
+const ATTRIBUTES_TAG: u32 = 7;
+
+/// Takes the next field of a message: its number, its wire type, and the bytes after those.
+fn next_field<'a>(rest: &mut &'a [u8]) -> Result<(u32, WireType, &'a [u8]), DecodeError> {
+    let (tag, wire_type) = encoding::decode_key(rest)?;
+    let before = *rest;
+    encoding::skip_field(wire_type, tag, rest, DecodeContext::default())?;
+    Ok((tag, wire_type, &before[..before.len() - rest.len()]))
+}
+
+/// Whether the encoded event has an attribute several times. The leader asks this of every event, so it decodes nothing else.
+pub(crate) fn repeats_an_attribute(mut stored: &[u8]) -> bool {
+    let (mut first, mut others) = (None, Vec::new());
+    while !stored.is_empty()
+        && let Ok((tag, _, mut attribute)) = next_field(&mut stored)
+    {
+        if tag == ATTRIBUTES_TAG && encoding::decode_varint(&mut attribute).is_ok() {
+            let key = std::iter::from_fn(|| next_field(&mut attribute).ok()).find(|(tag, ..)| *tag == 1);
+            others.extend(first.replace(key.map_or(&[][..], |(.., key)| key)));
+        }
+    }
+    others.sort_unstable();
+    first.is_some_and(|key| others.contains(&key)) || others.windows(2).any(|pair| pair[0] == pair[1])
 }
 
 /// One event as it is stored, with its place.

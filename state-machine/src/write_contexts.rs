@@ -68,17 +68,15 @@ impl NewContexts {
     }
 }
 
-/// Whether the value of a row is well formed.
-pub(crate) fn is_intact(row: &Bytes) -> bool {
-    let mut contexts = row.clone();
-    while contexts.len() >= HEAD_LENGTH {
-        contexts.advance(POSITION_LENGTH);
-        let length = contexts.get_u32() as usize;
-        if length > contexts.len() || WriteContext::decode(contexts.split_to(length)).is_err() {
-            return false;
-        }
+/// The contexts in the value of a row; nothing unless it is well formed.
+pub(crate) fn decode_all(row: &Bytes) -> Option<Vec<WriteContext>> {
+    let (mut rest, mut contexts) = (row.clone(), Vec::new());
+    while rest.len() >= HEAD_LENGTH {
+        rest.advance(POSITION_LENGTH);
+        let length = Some(rest.get_u32() as usize).filter(|length| *length <= rest.len())?;
+        contexts.push(WriteContext::decode(rest.split_to(length)).ok()?);
     }
-    contexts.is_empty()
+    rest.is_empty().then_some(contexts)
 }
 
 /// The context of the save of `boundary` whose first event is at `first`; nothing if it had none, or if there was no such

@@ -152,12 +152,16 @@ pub(super) fn event(event_id: String, event_type: &str, texts: &[(&str, String)]
 
 fn observation(observation: &Observation) -> v1::Observation {
     let position = Some(to_message(observation.position));
-    v1::Observation { query: Some(query(&observation.query)), position }
+    v1::Observation { query: Some(query(&observation.query)), position, ..Default::default() }
 }
 
 /// A query on the wire.
 pub(super) fn query(query: &Query) -> v1::Query {
-    let tag = |tag: &Tag| v1::Tag { key: tag.key.clone(), operator: String::new(), value: tag.value.clone() };
+    // Clients of earlier releases send keys, and those of this one names.
+    let tag = |Tag { key, value }: &Tag| match key.as_str() {
+        ACCOUNT_KEY => v1::Tag { key: key.clone(), value: value.clone(), ..Default::default() },
+        name => v1::Tag::new(name, "", value),
+    };
     let criterion = |tags: &Vec<Tag>| v1::Criterion { tags: tags.iter().map(tag).collect() };
-    v1::Query { criteria: query.0.iter().map(criterion).collect() }
+    v1::Query { criteria: query.0.iter().map(criterion).collect(), ..Default::default() }
 }

@@ -27,8 +27,13 @@ use tidemark_client::Client;
 
 use self::{destination::Destination, input::CsvArgs, progress::Progress};
 use crate::{
-    arguments::{command_line, query::Expectation},
+    arguments::{
+        command_line,
+        consistency::Consistency,
+        query::{EXPECT_HELP, Expectation},
+    },
     exit::CliError,
+    explain::note_unseen,
     output::{self, Output},
     signals,
 };
@@ -102,12 +107,10 @@ pub struct AppendArgs {
     /// The progress file; implies --resume.
     #[arg(long, value_name = "FILE")]
     progress: Option<PathBuf>,
-    /// Appends only if the latest event that matches the query is at this position; none means that no event may match.
-    /// All events then go into one save. Repeat the flag for several conditions; all must hold. Get the position with
-    /// read --query QUERY --context.
     #[arg(
         long = "expect",
         value_name = "POSITION:QUERY",
+        help = format!("{EXPECT_HELP}. All events then go into one save"),
         conflicts_with_all = ["batch", "unordered", "resume", "progress", "rate", "skip_invalid"],
     )]
     expectations: Vec<Expectation>,
@@ -187,6 +190,8 @@ pub async fn run(client: Result<Client, CliError>, args: AppendArgs, output: Out
         return preview::run(destination, &options, args.entries(), output).await;
     }
     let client = client.map_err(|error| not_begun(error, output))?;
+    let queries = options.observations.iter().filter_map(|fact| fact.query.as_ref());
+    note_unseen(&client, &args.boundary, queries, Consistency::Local).await;
     let template = Progress {
         boundary: args.boundary.clone(),
         source: source_name(&args),

@@ -92,14 +92,9 @@ impl StoredIds {
             let ids: Vec<&str> =
                 events.iter().map(|event| event.event_id.as_str()).filter(|id| !id.is_empty()).collect();
             for ids in ids.chunks(IDS_PER_QUERY) {
-                let tag = |id: &str| Tag {
-                    key: ID_FIELD.to_owned(),
-                    operator: "eq".to_owned(),
-                    value: id.to_owned(),
-                };
-                let criteria = ids.iter().map(|id| Criterion { tags: vec![tag(id)] }).collect();
+                let criteria = ids.iter().map(|id| Criterion { tags: vec![Tag::new(ID_FIELD, "eq", *id)] });
                 let mut request = GetEventsRequest {
-                    query: Some(Query { criteria }),
+                    query: Some(criteria.collect::<Query>()),
                     from_position: Some(newest),
                     ..newest_first(options)
                 };

@@ -5,3 +5,4 @@ pub mod consistency;
 pub mod position;
 pub mod query;
 pub mod time;
+pub mod time_span;

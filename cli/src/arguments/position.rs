@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use tidemark_proto::v1::Position;
+use tidemark_proto::{query_text::parse_position, v1::Position};
 
 /// A position as people write it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,11 +37,8 @@ impl FromStr for PositionText {
     type Err = PositionError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let numbers = || {
-            let (commit, prepare) = text.split_once('/')?;
-            Some(Self { commit: commit.parse().ok()?, prepare: prepare.parse().ok()? })
-        };
-        numbers().ok_or_else(|| PositionError(text.to_owned()))
+        let position = parse_position(text).ok_or_else(|| PositionError(text.to_owned()))?;
+        Ok(Self { commit: position.commit_position, prepare: position.prepare_position })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Queries on the command line, and the facts that a save depends on. The language is that of `tidemark_proto::query_text`.
 
-use std::{ffi::OsStr, fmt, str::FromStr};
+use std::{ffi::OsStr, str::FromStr};
 
 use clap::{
     Arg, Command,
@@ -8,52 +8,31 @@ use clap::{
     error::ErrorKind,
 };
 use tidemark_proto::{
-    query_text::{QueryTextError, parse_query},
+    query_text::{GRAMMAR, parse_observation, parse_query},
     v1,
 };
 
-use super::position::{PositionText, shown};
+pub use tidemark_proto::query_text::{
+    ObservationTextError as TextError, criterion_text, observation_text as expectation_text, observed_text,
+    query_text,
+};
 
-pub use tidemark_proto::query_text::{criterion_text, query_text};
+/// The help of arguments that take a query.
+pub const HELP: &str = "Only events that match, for example \"@type in (Placed, Paid) and customer.name=Bob and amount>=100\". \
+    There are = != > >= < <= ^= (begins with) in exists, and, or, not and parentheses; docs/queries.md has the grammar";
 
-/// For the help of flags that take a query.
-pub const EXAMPLE: &str = "origin=JFK and distance>=1000 or @type=FlightCancelled";
+/// The help of `--expect`.
+pub const EXPECT_HELP: &str = "Appends only if the condition holds. 'none: QUERY': no event matches. '13/42: QUERY': the latest match is \
+    at this position, which read --query QUERY --context prints. 'after 13/42: QUERY': nothing after this position matches. Repeat \
+    the flag for several conditions; all must hold. docs/queries.md has the grammar";
 
 /// A query as people write it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct QueryText(pub v1::Query);
 
-/// A query and the position of its latest match: `1357000000000/42: sku=s-17`, or `none: sku=s-17`.
+/// A condition of a save: `1357000000000/42: sku=s-17`, `none: sku=s-17`, or `after 1357000000000/42: sku=s-17`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Expectation(pub v1::Observation);
-
-/// The text is not a valid query or expectation.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TextError {
-    /// The text does not begin as an expectation does.
-    Position(String),
-    /// What is wrong with the query in it.
-    Query {
-        /// Characters before the query.
-        before: usize,
-        /// What and where.
-        error: QueryTextError,
-    },
-}
-
-impl fmt::Display for TextError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Position(text) => write!(
-                f,
-                "{text:?} does not begin with a position or none, and a colon; for example 1357000000000/42: sku=s-17"
-            ),
-            Self::Query { error, .. } => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for TextError {}
 
 impl FromStr for QueryText {
     type Err = TextError;
@@ -67,15 +46,7 @@ impl FromStr for Expectation {
     type Err = TextError;
 
     fn from_str(text: &str) -> Result<Self, TextError> {
-        let wrong = || TextError::Position(text.to_owned());
-        let (position, query) = text.split_once(':').ok_or_else(wrong)?;
-        let before = position.chars().count() + 1;
-        let position = match position.trim() {
-            "none" => tidemark_client::NOTHING,
-            position => position.parse::<PositionText>().map_err(|_| wrong())?.into(),
-        };
-        let query = parse_query(query).map_err(|error| TextError::Query { before, error })?;
-        Ok(Self(v1::Observation { query: Some(query), position: Some(position) }))
+        parse_observation(text).map(Self)
     }
 }
 
@@ -96,7 +67,7 @@ impl<T: FromStr<Err = TextError> + Clone + Send + Sync + 'static> TypedValuePars
                 TextError::Position(_) => error.to_string(),
                 TextError::Query { before, error } => error.shown_in(&text, before),
             };
-            let message = format!("invalid value for {flag}: {shown}\n");
+            let message = format!("invalid value for {flag}: {shown}\n{GRAMMAR}\n");
             clap::Error::raw(ErrorKind::ValueValidation, message).with_cmd(command)
         })
     }
@@ -118,20 +89,6 @@ impl ValueParserFactory for Expectation {
     }
 }
 
-/// The observation as [`Expectation`] reads it.
-pub fn expectation_text(observation: &v1::Observation) -> String {
-    let query = observation.query.as_ref().map(query_text).unwrap_or_default();
-    format!("{}: {query}", observed_text(observation.position.as_ref()))
-}
-
-/// A position to observe: `none` if nothing matched.
-pub fn observed_text(position: Option<&v1::Position>) -> String {
-    match position {
-        Some(position) if *position == tidemark_client::NOTHING => "none".to_owned(),
-        position => shown(position),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -140,11 +97,26 @@ mod tests {
 
     #[test]
     fn an_expectation_is_a_position_and_a_query() {
-        for text in ["none: a=1", "1357000000000/42: @type=T and t=10:15 or a=1"] {
+        for text in [
+            "none: a=1",
+            "1357000000000/42: @type=T and t=10:15 or a=1",
+            "after 13/42: not a.b exists",
+            "after 0/0: *",
+        ] {
             let Expectation(observation) = text.parse().unwrap();
             assert_eq!(expectation_text(&observation), text);
         }
-        for wrong in ["", "a=1", "1: a=1", "nothing: a=1", "none:", "none: a", "none: event_type=X"] {
+        for wrong in [
+            "",
+            "a=1",
+            "1: a=1",
+            "nothing: a=1",
+            "none:",
+            "none: a",
+            "none: event_type=X",
+            "after: a=1",
+            "before 1/2: a=1",
+        ] {
             assert!(wrong.parse::<Expectation>().is_err(), "{wrong:?}");
         }
     }

@@ -8,11 +8,14 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use tidemark_proto::v1::{CompareReplicasResponse, GetClusterInfoResponse, MemberInfo, Role};
+use tidemark_proto::v1::{
+    CompareReplicasResponse, CostlyCondition, GetClusterInfoResponse, MemberInfo, Role,
+};
 
 use crate::{
     api::Api,
     exit::CliError,
+    index::create_command,
     output::{Form, Output, Table, Tone, bytes, duration_ms, grouped},
 };
 
@@ -83,6 +86,9 @@ fn status(info: &GetClusterInfoResponse, output: Output) -> Result<(), CliError>
                 );
                 output.line(output.paint(Tone::Warning, &text))?;
             }
+            for costly in info.members.iter().flat_map(|member| &member.costly_conditions) {
+                output.line(output.paint(Tone::Warning, &costly_text(costly)))?;
+            }
             if let Some(text) = upgrade_to_finish(info) {
                 output.line(output.paint(Tone::Warning, &text))?;
             }
@@ -92,6 +98,17 @@ fn status(info: &GetClusterInfoResponse, output: Output) -> Result<(), CliError>
         Health::Good | Health::Degraded => Ok(()),
         Health::Down => Err(CliError::CheckFailed("the cluster cannot take writes")),
     }
+}
+
+fn costly_text(CostlyCondition { boundary, fields, budget_percent }: &CostlyCondition) -> String {
+    let advice = if fields.is_empty() {
+        "narrow it with a comparison that an index finds".to_owned()
+    } else {
+        format!("run: {}", create_command(boundary, fields))
+    };
+    format!(
+        "a condition in {boundary} used {budget_percent} % of its scan budget and will be refused at 100 %; {advice}"
+    )
 }
 
 /// Which members keep the others from using what is new in their release.
@@ -164,6 +181,7 @@ fn role_name(member: &MemberInfo) -> &'static str {
 }
 
 fn status_json(info: &GetClusterInfoResponse, verdict: &Verdict) -> serde_json::Value {
+    let costly = |costly: &CostlyCondition| json!({"boundary": costly.boundary, "fields": costly.fields, "budget_percent": costly.budget_percent});
     let members = info.members.iter().map(|member| {
         json!({
             "node_id": member.node_id, "role": role_name(member), "voter": member.voter,
@@ -180,6 +198,7 @@ fn status_json(info: &GetClusterInfoResponse, verdict: &Verdict) -> serde_json::
             "clock_offset_ms": member.clock_offset_ms, "stamp_offset_ms": member.stamp_offset_ms,
             "feature_level": member.feature_level, "free_bytes": member.free_bytes,
             "min_free_bytes": member.min_free_bytes,
+            "costly_conditions": member.costly_conditions.iter().map(costly).collect::<Vec<_>>(),
         })
     });
     json!({

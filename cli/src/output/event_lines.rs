@@ -2,7 +2,8 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{json, value::RawValue};
-use tidemark_proto::v1::{Event, EventToSave, attribute, event_to_save::Delivery};
+use tidemark_proto::v1::{Event, EventToSave, event_to_save::Delivery};
+use tidemark_server::convert::attributes_to_json;
 
 use crate::{
     arguments::{position::shown, query::expectation_text, time::timestamp},
@@ -61,18 +62,7 @@ pub fn unsaved_ndjson(event: &EventToSave) -> Result<String, CliError> {
 
 /// Type, data, metadata and attributes.
 fn content_fields(event: &Event) -> Result<String, CliError> {
-    let attributes: serde_json::Map<String, serde_json::Value> = event
-        .attributes
-        .iter()
-        .map(|attribute| {
-            let value = match &attribute.value {
-                Some(attribute::Value::Text(text)) => json!(text),
-                Some(attribute::Value::Integer(number)) => json!(number),
-                None => serde_json::Value::Null,
-            };
-            (attribute.key.clone(), value)
-        })
-        .collect();
+    let attributes = attributes_to_json(&event.attributes);
     let mut line = format!("\"event_type\":{}{}", json!(event.event_type), data_fields(event)?);
     if !event.metadata.is_empty() {
         line.push_str(&format!(",\"metadata\":{}", payload(&event.metadata)?));
@@ -120,6 +110,8 @@ pub fn date(event: &Event) -> String {
 
 #[cfg(test)]
 mod tests {
+    use tidemark_proto::v1::attribute;
+
     use tidemark_proto::v1::{Attribute, Position};
 
     use super::*;

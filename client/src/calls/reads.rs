@@ -2,7 +2,7 @@
 
 use futures::Stream;
 use futures::stream::try_unfold;
-use tidemark_proto::v1;
+use tidemark_proto::v1::{self, read_consistency::Level};
 
 use crate::client::Client;
 use crate::error::Error;
@@ -54,6 +54,37 @@ impl Client {
     /// node. The stream opens when you ask for the first event.
     pub fn read_events(&self, request: v1::ReadEventsRequest) -> Reader {
         Reader::new(self.clone(), request)
+    }
+
+    /// Counts matching events, in as many calls as that takes, up to the head that the first answer gives. The result has
+    /// the sum, and otherwise what the first answer has.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events).
+    pub async fn count_events(
+        &self,
+        mut request: v1::CountEventsRequest,
+    ) -> Result<v1::CountEventsResponse, Error> {
+        let ask = |request| {
+            self.event_store(request, |mut client, request| async move { client.count_events(request).await })
+        };
+        let mut total = ask(request.clone()).await?;
+        let ends = [request.until_position, total.head_position].into_iter().flatten();
+        request.until_position = ends.min_by_key(|end| (end.commit_position, end.prepare_position));
+        // Another node may answer next, and must have all that the first one had.
+        let is_linearizable = !matches!(
+            request.consistency.and_then(|wanted| wanted.level),
+            Some(Level::Local(_) | Level::AtLeast(_))
+        );
+        if !is_linearizable {
+            request.consistency =
+                Some(v1::ReadConsistency { level: total.head_position.map(Level::AtLeast) });
+        }
+        while let Some(next) = total.next_position {
+            let page = ask(v1::CountEventsRequest { from_position: Some(next), ..request.clone() }).await?;
+            (total.count, total.next_position) = (total.count + page.count, page.next_position);
+        }
+        Ok(total)
     }
 
     /// The latest match of each criterion, all from one view. The answer's `context_position` is the position to

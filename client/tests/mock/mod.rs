@@ -386,6 +386,13 @@ impl EventStore for Services {
         Ok(Response::new(self.0.reads.answer(request.into_inner())?))
     }
 
+    async fn count_events(
+        &self,
+        _: Request<tidemark_client::v1::CountEventsRequest>,
+    ) -> Result<Response<tidemark_client::v1::CountEventsResponse>, Status> {
+        Err(Status::unimplemented("real nodes count in the tests of queries"))
+    }
+
     type ReadEventsStream = BoxStream<'static, Result<ReadEventsResponse, Status>>;
 
     async fn read_events(

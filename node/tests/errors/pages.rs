@@ -65,7 +65,7 @@ async fn reads_come_in_pages_that_the_client_joins() {
     assert_eq!(client.get_write_context(request).await.expect("read").observations.len(), ITEMS);
     let request = v1::ExplainQueryRequest {
         boundary: boundary(),
-        query: Some(v1::Query { criteria }),
+        query: Some(v1::Query { criteria, ..Default::default() }),
         ..Default::default()
     };
     assert_eq!(client.explain_query(request).await.expect("explained").plans.len(), ITEMS);

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::{
-    STORE_FIELDS,
+    NOT, STORE_FIELDS,
     error::{QueryTextError, QueryTextErrorKind as Kind},
-    tree::{Comparison, Tree},
+    tree::{Comparison, Parsed, Tree},
 };
 use crate::v1;
 
@@ -15,39 +15,52 @@ const CRITERIA_MAX: usize = 1_024;
 /// Maximum number of tags in those criteria.
 const TAGS_MAX: usize = 16_384;
 
+/// Maximum number of bytes in their names and values: each criterion has its own copy, and gRPC carries 4 MiB.
+const BYTES_MAX: usize = 4 << 20;
+
 /// A comparison, and whether it is negated.
-pub(super) type Tag<'t> = (&'t Comparison, bool);
+type Tag<'t> = (&'t Comparison, bool);
 
 /// Tags in the order in which they were written.
 pub(super) type Criterion<'t> = Vec<Tag<'t>>;
 
-/// The criteria of a tree: at least one, none of which contains another one.
-pub(super) fn of(tree: &Tree) -> Result<Vec<Criterion<'_>>, QueryTextError> {
+/// The criteria of a text that an event can match: at least one.
+pub(super) fn of(Parsed { tree, is_flat }: &Parsed) -> Result<Vec<Criterion<'_>>, QueryTextError> {
+    let too_large = |what: String| {
+        let why = format!("written out, this query has more than {what}: ask for less at once");
+        Err(QueryTextError::new(Kind::TooLarge, 0, why))
+    };
     let (criteria, tags) = size(tree, false);
-    if criteria > CRITERIA_MAX || tags > TAGS_MAX {
-        let why = format!(
-            "written out, this query has more than {CRITERIA_MAX} alternatives or {TAGS_MAX} comparisons: ask for less at once"
-        );
-        return Err(QueryTextError::new(Kind::TooLarge, 0, why));
+    if !is_flat && (criteria > CRITERIA_MAX || tags > TAGS_MAX) {
+        return too_large(format!("{CRITERIA_MAX} alternatives or {TAGS_MAX} comparisons"));
     }
     let mut possible = expand(tree, false);
+    let bytes =
+        possible.iter().flatten().map(|(comparison, _)| comparison.name.len() + comparison.value.len());
+    if bytes.sum::<usize>() > BYTES_MAX {
+        return too_large(format!("{BYTES_MAX} bytes"));
+    }
+    for criterion in &mut possible {
+        let mut seen = BTreeSet::new();
+        criterion.retain(|tag| seen.insert(*tag));
+    }
     possible.retain(|criterion| can_be(criterion));
     if possible.is_empty() {
         let why = "no event can match: each has one type, one id, one write id and one time";
         return Err(QueryTextError::new(Kind::Impossible, 0, why));
     }
-    let sets: Vec<BTreeSet<Tag<'_>>> =
-        possible.iter().map(|criterion| criterion.iter().copied().collect()).collect();
-    let is_needed = |at: usize| {
-        !sets.iter().enumerate().any(|(other, set)| {
-            let is_first = other < at && set.len() == sets[at].len();
-            (set.len() < sets[at].len() || is_first) && set.is_subset(&sets[at])
-        })
-    };
-    let needed: Vec<bool> = (0..sets.len()).map(is_needed).collect();
-    let mut needed = needed.into_iter();
-    possible.retain(|_| needed.next() == Some(true));
     Ok(possible)
+}
+
+/// Drops each criterion that repeats or contains another one.
+pub(super) fn minimal(criteria: Vec<Criterion<'_>>) -> Vec<Criterion<'_>> {
+    let sets: Vec<BTreeSet<Tag<'_>>> =
+        criteria.iter().map(|criterion| criterion.iter().copied().collect()).collect();
+    let mut seen = BTreeSet::new();
+    let needed = criteria.into_iter().zip(&sets).filter(|(_, own)| {
+        seen.insert(*own) && !sets.iter().any(|other| other.len() < own.len() && other.is_subset(own))
+    });
+    needed.map(|(criterion, _)| criterion).collect()
 }
 
 /// How many criteria and tags the tree makes, before anything is left out.
@@ -82,15 +95,17 @@ fn expand(tree: &Tree, negated: bool) -> Vec<Criterion<'_>> {
     if !multiplies {
         return parts.flatten().collect();
     }
-    parts.fold(vec![Vec::new()], |product, part| {
-        product.iter().flat_map(|left| part.iter().map(move |right| both(left, right))).collect()
+    parts.fold(vec![Vec::new()], |mut product, part| match part.as_slice() {
+        // Thousands of `and` must not copy what is there thousands of times.
+        [only] => {
+            product.iter_mut().for_each(|left| left.extend(only));
+            product
+        }
+        _ => product
+            .iter()
+            .flat_map(|left| part.iter().map(move |right| [&left[..], right].concat()))
+            .collect(),
     })
-}
-
-fn both<'t>(left: &Criterion<'t>, right: &Criterion<'t>) -> Criterion<'t> {
-    let mut both = left.clone();
-    both.extend(right.iter().filter(|tag| !left.contains(tag)));
-    both
 }
 
 /// An event has one value of each field of the store.
@@ -104,23 +119,11 @@ fn can_be(criterion: &Criterion<'_>) -> bool {
 }
 
 /// The criteria as they are sent.
-pub(super) fn to_query(criteria: Vec<Criterion<'_>>) -> Result<v1::Query, QueryTextError> {
-    for criterion in &criteria {
-        for (at, (comparison, _)) in criterion.iter().enumerate() {
-            let is_second = |(other, _): &Tag<'_>| {
-                other.name == comparison.name && other.operator == "eq" && comparison.operator == "eq"
-            };
-            if criterion[..at].iter().any(is_second) {
-                let why = format!("two values of {} in one event cannot be asked for yet", comparison.name);
-                return Err(QueryTextError::new(Kind::Unsupported, 0, why));
-            }
-        }
-    }
-    let tag = |(comparison, _): Tag<'_>| v1::Tag {
-        key: comparison.name.clone(),
-        operator: comparison.operator.to_owned(),
-        value: comparison.value.clone(),
+pub(super) fn to_query(criteria: Vec<Criterion<'_>>) -> v1::Query {
+    let tag = |(Comparison { name, operator, value }, negated): Tag<'_>| {
+        let not = if negated { NOT } else { "" };
+        v1::Tag::new(name.as_str(), format!("{not}{operator}"), value.as_str())
     };
     let criterion = |tags: Criterion<'_>| v1::Criterion { tags: tags.into_iter().map(tag).collect() };
-    Ok(v1::Query { criteria: criteria.into_iter().map(criterion).collect() })
+    criteria.into_iter().map(criterion).collect()
 }

@@ -2,6 +2,18 @@
 
 use std::fmt;
 
+use crate::ApiError;
+
+/// Where people find the grammar.
+pub const GRAMMAR: &str = "docs/queries.md has the grammar";
+
+/// In the error of a request, these stand before the place and before the suggestion.
+const PLACE: &str = " (character ";
+const WRITE: &str = "; write: ";
+
+/// The longest suggestion in the error of a request. Errors are cut on the wire, and a part of a query is another query.
+const SUGGESTION_BYTES_MAX: usize = 700;
+
 /// The text is not a valid query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueryTextError {
@@ -40,11 +52,23 @@ pub enum QueryTextErrorKind {
     TooLarge,
     /// No event can match.
     Impossible,
-    /// The query uses a feature that is not supported yet.
-    Unsupported,
 }
 
 impl QueryTextErrorKind {
+    const ALL: [Self; 11] = [
+        Self::Name,
+        Self::Operator,
+        Self::Value,
+        Self::Join,
+        Self::Paren,
+        Self::Quote,
+        Self::Unknown,
+        Self::Mistake,
+        Self::Time,
+        Self::TooLarge,
+        Self::Impossible,
+    ];
+
     /// The name of the kind, for programs.
     pub fn as_str(self) -> &'static str {
         match self {
@@ -59,7 +83,6 @@ impl QueryTextErrorKind {
             Self::Time => "time",
             Self::TooLarge => "too_large",
             Self::Impossible => "impossible",
-            Self::Unsupported => "unsupported",
         }
     }
 }
@@ -72,6 +95,29 @@ impl QueryTextError {
     pub(super) fn instead(mut self, query: impl Into<String>) -> Self {
         self.instead = Some(query.into().trim().to_owned());
         self
+    }
+
+    /// The error of a request that has the text in `field`.
+    pub fn refusal(self, field: &str) -> ApiError {
+        let Self { kind, at, why, instead } = self;
+        let instead = instead.filter(|query| query.len() + why.len() <= SUGGESTION_BYTES_MAX);
+        let write = instead.map(|query| format!("{WRITE}{query}")).unwrap_or_default();
+        ApiError::invalid(field, format!("{why}{PLACE}{}, {}; {GRAMMAR}){write}", at + 1, kind.as_str()))
+    }
+
+    /// The mistake for which a node has refused a query text; nothing for any other error. It is read from the error's text,
+    /// because a new variant of [`ApiError`] would break programs that match all of them.
+    pub fn of_refusal(error: &ApiError) -> Option<Self> {
+        let ApiError::InvalidRequest { field, why } = error else { return None };
+        let (why, rest) = why.split_once(PLACE).filter(|_| field.ends_with(".text"))?;
+        let (character, rest) = rest.split_once(", ")?;
+        let (kind, rest) = rest.split_once("; ")?;
+        Some(Self {
+            kind: QueryTextErrorKind::ALL.into_iter().find(|known| known.as_str() == kind)?,
+            at: character.parse::<usize>().ok()?.checked_sub(1)?,
+            why: why.to_owned(),
+            instead: rest.split_once(WRITE).map(|(_, query)| query.to_owned()),
+        })
     }
 
     /// Shows `text` with a mark under the mistake. The query starts after the first `before` characters of `text`.

@@ -59,7 +59,10 @@ pub(super) fn in_value(word: &str, name: &str, operator: &str) -> Option<Mistake
         return Some(mistake);
     }
     if word.ends_with('*') || word.starts_with(['~', '^']) {
-        return Mistake::new("there are no patterns; in quotes these are characters", None);
+        return Mistake::new(
+            "there are no patterns, only ^= for a beginning; in quotes these are characters",
+            None,
+        );
     }
     if word.starts_with(['[', '{', '|', '&', ',']) {
         return Mistake::new(
@@ -137,11 +140,20 @@ pub(super) fn no_name(rest: &str) -> &'static str {
     }
 }
 
+/// Why no operator is found at `rest`.
+pub(super) fn no_operator(rest: &str) -> &'static str {
+    match rest.chars().next() {
+        None => "one of = != > >= < <= ^= in exists is missing at the end",
+        Some(_) => "one of = != > >= < <= ^= in exists is missing here",
+    }
+}
+
 /// Why no value is found at `rest`.
 pub(super) fn no_value(rest: &str) -> &'static str {
     match rest.chars().next() {
         None => "a value is missing at the end",
         Some('=') => "one = is enough",
+        Some('>') => "not equal is written !=",
         Some('(') => "a value that begins with ( needs quotes; several values are written in (A, B)",
         Some(_) => "a value is missing here",
     }

@@ -1,10 +1,10 @@
-//! Checks the parser against vectors from a model of the language. It must refuse unsupported criteria as unsupported.
+//! Checks the parser against vectors from a model of the language.
 
 use std::collections::BTreeSet;
 
 use serde::Deserialize;
 
-use super::{QueryTextError, QueryTextErrorKind as Kind, parse_query, query_text, reader::OPERATORS};
+use super::{QueryTextErrorKind as Kind, parse_query, query_text};
 
 #[derive(Deserialize)]
 struct Vectors {
@@ -36,24 +36,17 @@ fn cases() -> Vec<Case> {
     vectors.sets.into_iter().flat_map(|set| set.cases).collect()
 }
 
-/// Whether a criterion needs a feature that is not supported yet.
-fn is_ahead(tags: &[(String, String, String)]) -> bool {
-    let is_new =
-        |operator: &str| operator == "prefix" || !OPERATORS.iter().any(|(_, known)| *known == operator);
-    let wanted: Vec<_> =
-        tags.iter().filter(|(_, operator, _)| operator == "eq").map(|(name, ..)| name).collect();
-    let is_repeated = wanted.iter().collect::<BTreeSet<_>>().len() < wanted.len();
-    is_repeated || tags.iter().any(|(name, operator, _)| is_new(operator) || name.contains('.'))
-}
-
 #[test]
 fn texts_have_the_criteria_and_the_mistakes_of_the_model() {
-    let (mut read, mut ahead, mut wrong) = (0, 0, 0);
+    let (mut read, mut wrong) = (0, 0);
     for Case { text, criteria, error } in cases() {
         let found = parse_query(&text);
         match (found, criteria, error) {
             (Ok(query), Some(expected), None) => {
-                let tag = |tag: crate::v1::Tag| (tag.key, tag.operator, tag.value);
+                let tag = |tag: crate::v1::Tag| {
+                    assert_eq!(tag.field.is_empty(), tag.name().starts_with("__"), "{text}");
+                    (tag.name().to_owned(), tag.operator, tag.value)
+                };
                 let found: BTreeSet<BTreeSet<_>> = query
                     .criteria
                     .into_iter()
@@ -62,10 +55,6 @@ fn texts_have_the_criteria_and_the_mistakes_of_the_model() {
                 let expected = expected.into_iter().map(|tags| tags.into_iter().collect()).collect();
                 assert_eq!(found, expected, "{text}");
                 read += 1;
-            }
-            (Err(QueryTextError { kind: Kind::Unsupported, .. }), Some(expected), None) => {
-                assert!(expected.iter().any(|tags| is_ahead(tags)), "{text}: {expected:?}");
-                ahead += 1;
             }
             (Err(error), None, Some(Place { at, kind })) => {
                 assert_eq!((error.at, error.kind.as_str()), (at, kind.as_str()), "{text}: {error}");
@@ -77,7 +66,7 @@ fn texts_have_the_criteria_and_the_mistakes_of_the_model() {
             }
         }
     }
-    assert!(read > 200 && ahead > 100 && wrong > 200, "{read}, {ahead}, {wrong}");
+    assert!(read > 600 && wrong > 200, "{read}, {wrong}");
 }
 
 #[test]
@@ -112,24 +101,35 @@ fn an_error_is_shown_under_its_place() {
     );
     for (text, why, instead) in [
         ("event_type=X", "the store calls this @type", Some("@type=X")),
-        ("a=null", "null is equal to nothing", None),
+        ("a=null", "null is equal to nothing", Some("not a exists")),
         ("n>1,000", "this is no number", Some("n>1000")),
         ("n>1,5", "this is no number", None),
         ("n>-.5", "this is no number", Some("n>-0.5")),
         ("a=\u{201c}A B\u{201d}", "this is no straight quote", None),
         ("a=\u{201c}A\u{201d}", "this is no straight quote", Some("a=\"A\"")),
-        ("@type=X,Y", "@type in (X, Y)", None),
-        // Nothing is suggested that asks for something else.
-        ("-a=1", "such a name needs quotes", None),
-        ("metadata.a=1", "metadata is not searched", None),
-        ("a=A*", "there are no patterns", None),
+        ("@type=X,Y", "@type in (X, Y)", Some("@type in (X,Y)")),
+        ("-a=1", "such a name needs quotes", Some("not a=1")),
+        ("a=A* and b=1", "there are no patterns", Some("a^=A and b=1")),
+        ("a=[A,B]", "several values are written in", Some("a in (A,B)")),
+        ("a^=''", "everything begins with", Some("a exists")),
+        ("a != null", "null is equal to nothing", Some("a exists")),
         ("students[]=s1", "such a name needs quotes", Some("students=s1")),
         ("n:>5", "such a name needs quotes", Some("n>5")),
-        ("a==1", "one = is enough", None),
-        ("a=1 && b=2", "comparisons are joined by and", None),
-        ("not a=1", "not cannot be asked for yet", None),
-        ("customer.name=Bob", "a name with a dot that is not in quotes cannot be asked for yet", None),
-        ("a=1 and a=2", "two values of a in one event cannot be asked for yet", None),
+        ("a==1", "one = is enough", Some("a=1")),
+        ("a<>1", "not equal is written !=", Some("a!=1")),
+        ("a=1 && b==2 || c=3", "comparisons are joined by and", Some("a=1 and b=2 or c=3")),
+        ("a:1 and b:2", "is missing here", Some("a=1 and b=2")),
+        ("b=1 and a IS NULL", "is missing here", Some("b=1 and not a exists")),
+        ("a is not null", "is missing here", Some("a exists")),
+        ("a not in (1, 2)", "is missing here", Some("not a in (1, 2)")),
+        ("a like 'o-%'", "is missing here", Some("a^=\"o-\"")),
+        ("not n between 1 and 5", "is missing here", Some("not (n>=1 and n<=5)")),
+        // Nothing is suggested that asks for something else.
+        ("a like '%o%'", "is missing here", None),
+        ("a=A*B*", "there are no patterns", None),
+        ("a=~A.*", "there are no patterns", None),
+        ("n>=null", "null is equal to nothing", None),
+        ("metadata.a=1", "metadata is not searched", None),
         ("a=1)", "this ) closes nothing", Some("a=1")),
         ("((a=1 or b=2", "this ( is not closed", Some("((a=1 or b=2))")),
     ] {
@@ -142,9 +142,33 @@ fn an_error_is_shown_under_its_place() {
 #[test]
 fn a_text_beyond_a_limit_is_refused_at_once() {
     let many = |joined: &str| (0..7_000).map(|n| format!("a{n}=1")).collect::<Vec<_>>().join(joined);
-    for text in [many(" or "), many(" and "), "(".repeat(60_000), "a=1 or ".repeat(20_000)] {
+    let list = |count: usize| (0..count).map(|n| n.to_string()).collect::<Vec<_>>().join(",");
+    let copied = format!("a={} and b in ({})", "x".repeat(50_000), list(100));
+    let listed = format!("a in ({})", list(1_025));
+    for text in [many(" or "), many(" and "), "(".repeat(60_000), "a=1 or ".repeat(20_000), copied, listed] {
         let began = std::time::Instant::now();
         assert_eq!(parse_query(&text).map_err(|error| error.kind), Err(Kind::TooLarge));
         assert!(began.elapsed().as_secs() < 5, "{:?}", began.elapsed());
+    }
+}
+
+#[test]
+fn a_text_without_parentheses_has_only_the_limits_of_the_node() {
+    let text = (0..4_096).map(|n| format!("a={n}")).collect::<Vec<_>>().join(" or ");
+    assert_eq!(parse_query(&text).expect("as large as a node allows").criteria.len(), 4_096);
+    assert_eq!(parse_query(&format!("({text})")).map_err(|error| error.kind), Err(Kind::TooLarge));
+}
+
+#[test]
+fn a_mistake_reaches_clients_in_its_parts() {
+    for case in cases().iter().filter(|case| case.error.is_some()) {
+        let mistake = parse_query(&case.text).expect_err("it is wrong");
+        let sent = crate::v1::Error::from(mistake.clone().refusal("query.text"));
+        let Some(crate::v1::error::Detail::InvalidArgument(invalid)) = &sent.detail else {
+            panic!("{sent:?}")
+        };
+        assert_eq!((invalid.at, &*invalid.kind), (Some(mistake.at as u32), mistake.kind.as_str()));
+        assert_eq!(invalid.instead, mistake.instead.clone().unwrap_or_default());
+        assert_eq!(super::QueryTextError::of_refusal(&sent.into()), Some(mistake));
     }
 }

@@ -1,14 +1,12 @@
 //! Parses a text into a tree of comparisons.
 
 use super::{
-    STORE_FIELDS, STORE_POSITIONS,
-    criteria::{self, Tag},
+    STORE_FIELDS, STORE_POSITIONS, criteria,
     error::{QueryTextError, QueryTextErrorKind as Kind},
     mistakes::{self, Mistake},
     moment,
     reader::{Reader, Stands, Token},
 };
-use crate::v1;
 
 /// Maximum nesting depth of `(` and `not`.
 const DEPTH_MAX: usize = 64;
@@ -29,50 +27,26 @@ pub(super) struct Comparison {
     /// The operator's name on the wire, or `exists`.
     pub(super) operator: &'static str,
     pub(super) value: String,
-    /// The name has a dot, and no quotes: it stands for a field within an object, too.
-    pub(super) is_nested: bool,
-}
-
-impl Comparison {
-    fn can_be_asked_for(&self) -> bool {
-        !self.is_nested && !matches!(self.operator, "prefix" | "exists")
-    }
 }
 
 /// A text that has no mistake.
 pub(super) struct Parsed {
     pub(super) tree: Tree,
-    /// The first unsupported feature in the text. It is no error if the final criteria do not need it.
-    pub(super) unsupported: Option<QueryTextError>,
-}
-
-impl Parsed {
-    /// The query, if it is supported.
-    pub(super) fn query(&self) -> Result<v1::Query, QueryTextError> {
-        let criteria = criteria::of(&self.tree)?;
-        let is_new = |(comparison, negated): &Tag<'_>| *negated || !comparison.can_be_asked_for();
-        match &self.unsupported {
-            Some(error) if criteria.iter().flatten().any(is_new) => Err(error.clone()),
-            _ => criteria::to_query(criteria),
-        }
-    }
+    /// It has no `(`, `in` or `not`, so its criteria are no larger than the text.
+    pub(super) is_flat: bool,
 }
 
 /// Reads a text. Errors say what may have been meant if `suggests`.
 pub(super) fn parse(text: &str, suggests: bool) -> Result<Parsed, QueryTextError> {
     if text.trim() == "*" {
-        let everything = Comparison {
-            name: STORE_POSITIONS[0].to_owned(),
-            operator: "gte",
-            value: "0".to_owned(),
-            is_nested: false,
-        };
-        return Ok(Parsed { tree: Tree::Comparison(everything), unsupported: None });
+        let everything =
+            Comparison { name: STORE_POSITIONS[0].to_owned(), operator: "gte", value: "0".to_owned() };
+        return Ok(Parsed { tree: Tree::Comparison(everything), is_flat: true });
     }
-    let mut parser = Parser { reader: Reader::new(text), suggests, open: 0, unsupported: None };
+    let mut parser = Parser::new(text, suggests);
     let tree = parser.query(0)?;
     match parser.reader.next() {
-        None => Ok(Parsed { tree, unsupported: parser.unsupported }),
+        None => Ok(Parsed { tree, is_flat: parser.is_flat }),
         Some(')') => {
             let at = parser.reader.at;
             let without = parser.reader.with((at, at + 1), "");
@@ -89,16 +63,18 @@ pub(super) fn parse_field(text: &str) -> Result<(String, Option<&str>), QueryTex
         Some((name, suffix)) if !is_quoted || !suffix.contains(['"', '\'']) => (name, Some(suffix)),
         _ => (text, None),
     };
-    let mut parser = Parser { reader: Reader::new(name), suggests: false, open: 0, unsupported: None };
+    let mut parser = Parser::new(name, false);
     let Name { name, .. } = parser.name()?;
-    match (parser.reader.next(), parser.unsupported) {
-        (Some(_), _) => {
-            let at = parser.reader.at;
-            Err(parser.reader.error(Kind::Name, at, "a name with such characters needs quotes"))
-        }
-        (None, Some(unsupported)) => Err(unsupported),
-        (None, None) => Ok((name, suffix)),
+    if parser.reader.next().is_some() {
+        let at = parser.reader.at;
+        return Err(parser.reader.error(Kind::Name, at, "a name with such characters needs quotes"));
     }
+    Ok((name, suffix))
+}
+
+/// Whether `text` is a valid query.
+pub(super) fn is_query(text: &str) -> bool {
+    parse(text, false).is_ok_and(|parsed| criteria::of(&parsed).is_ok())
 }
 
 struct Name {
@@ -106,7 +82,6 @@ struct Name {
     name: String,
     /// It is `@time`, whose values are written in more than one way.
     is_time: bool,
-    is_nested: bool,
 }
 
 struct Parser<'a> {
@@ -114,10 +89,14 @@ struct Parser<'a> {
     suggests: bool,
     /// How many `(` have no `)` yet.
     open: usize,
-    unsupported: Option<QueryTextError>,
+    is_flat: bool,
 }
 
-impl Parser<'_> {
+impl<'a> Parser<'a> {
+    fn new(text: &'a str, suggests: bool) -> Self {
+        Self { reader: Reader::new(text), suggests, open: 0, is_flat: true }
+    }
+
     fn query(&mut self, depth: usize) -> Result<Tree, QueryTextError> {
         let mut parts = vec![self.both(depth)?];
         while self.reader.keyword(&["or"]).is_some() {
@@ -153,8 +132,8 @@ impl Parser<'_> {
             let why = format!("more than {DEPTH_MAX} ( and not stand in each other");
             return Err(self.reader.error(Kind::TooLarge, begin, why));
         }
+        self.is_flat = false;
         if !opens {
-            self.note_unsupported(begin, "not");
             return Ok(Tree::Not(Box::new(self.term(depth + 1)?)));
         }
         self.reader.take('(');
@@ -171,27 +150,22 @@ impl Parser<'_> {
     }
 
     fn comparison(&mut self) -> Result<Tree, QueryTextError> {
-        let Name { name, is_time, is_nested } = self.name()?;
+        let Name { name, is_time } = self.name()?;
         self.reader.next();
         let begin = self.reader.at;
         let operator = self.reader.operator().or_else(|| self.reader.keyword(&["in", "exists"]));
         let compares_order = operator.is_some_and(mistakes::compares_order);
         let fits = !(is_time && !compares_order || operator == Some("exists") && name.starts_with("__"));
         let Some(operator) = operator.filter(|_| fits) else {
-            let why = if is_time {
-                "@time has > >= < and <= only"
-            } else {
-                "one of = != > >= < <= or in is missing here"
+            let why = match operator {
+                _ if is_time => "@time has > >= < and <= only",
+                Some(_) => "every event has this field",
+                None => mistakes::no_operator(self.reader.rest()),
             };
             return Err(self.reader.error(Kind::Operator, begin, why));
         };
-        match operator {
-            "exists" => self.note_unsupported(begin, "exists"),
-            "prefix" => self.note_unsupported(begin, "^="),
-            _ => {}
-        }
         let comparison =
-            |operator, value| Tree::Comparison(Comparison { name: name.clone(), operator, value, is_nested });
+            |operator, value| Tree::Comparison(Comparison { name: name.clone(), operator, value });
         match operator {
             "exists" => Ok(comparison(operator, String::new())),
             "in" => {
@@ -214,7 +188,7 @@ impl Parser<'_> {
 
     fn name(&mut self) -> Result<Name, QueryTextError> {
         let token = self.reader.string_or_word(Stands::BeforeOperator)?;
-        let (begin, mut is_nested) = (token.span.0, false);
+        let begin = token.span.0;
         if token.text.is_empty() {
             return Err(self.reader.error(Kind::Name, begin, mistakes::no_name(self.reader.rest())));
         }
@@ -225,14 +199,10 @@ impl Parser<'_> {
                     "only @type, @id, @write_id and @time begin with @; in quotes it is a field of the event";
                 let (written, sent) = known.ok_or_else(|| self.reader.error(Kind::Unknown, begin, why))?;
                 let is_time = *written == "@time";
-                return Ok(Name { name: (*sent).to_owned(), is_time, is_nested });
+                return Ok(Name { name: (*sent).to_owned(), is_time });
             }
             if let Some(mistake) = mistakes::in_name(&token.text) {
                 return Err(self.mistake(&token, mistake));
-            }
-            if token.text.contains('.') {
-                self.note_unsupported(begin, "a name with a dot that is not in quotes");
-                is_nested = true;
             }
         }
         let is_known = STORE_FIELDS.iter().any(|(_, sent)| *sent == token.text)
@@ -241,7 +211,7 @@ impl Parser<'_> {
             let why = "names that begin with __ are the store's, and it has no such field";
             return Err(self.reader.error(Kind::Unknown, begin, why));
         }
-        Ok(Name { name: token.text, is_time: false, is_nested })
+        Ok(Name { name: token.text, is_time: false })
     }
 
     fn value(&mut self, name: &str, operator: &str, stands: Stands) -> Result<Token, QueryTextError> {
@@ -268,6 +238,7 @@ impl Parser<'_> {
             return Err(self.reader.error(Kind::Value, begin, "the values stand in parentheses: in (A, B)"));
         }
         self.open += 1;
+        self.is_flat = false;
         let mut values = Vec::new();
         loop {
             values.push(self.value(name, "eq", Stands::InList)?.text);
@@ -304,18 +275,9 @@ impl Parser<'_> {
     /// An error at the byte `at`. It suggests `instead` if that is a valid query.
     fn wrong(&self, kind: Kind, at: usize, why: &str, instead: Option<String>) -> QueryTextError {
         let error = self.reader.error(kind, at, why);
-        let is_right = |text: &String| parse(text, false).is_ok_and(|parsed| parsed.query().is_ok());
-        match instead.filter(|text| self.suggests && is_right(text)) {
+        match instead.filter(|text| self.suggests && is_query(text)) {
             Some(text) => error.instead(text),
             None => error,
-        }
-    }
-
-    /// Records an unsupported feature, unless one is recorded already.
-    fn note_unsupported(&mut self, at: usize, what: &str) {
-        if self.unsupported.is_none() {
-            let why = format!("{what} cannot be asked for yet");
-            self.unsupported = Some(self.reader.error(Kind::Unsupported, at, why));
         }
     }
 }

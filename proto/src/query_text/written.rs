@@ -1,15 +1,21 @@
 //! Formats a query as a text that parses to the same query.
 
 use super::{
-    STORE_FIELDS, mistakes,
+    NOT, STORE_FIELDS, STORE_POSITIONS, mistakes, moment,
     reader::{OPERATORS, in_word},
 };
 use crate::v1;
 
-/// The query as [`parse_query`](super::parse_query) reads it.
+/// The query as [`parse_query`](super::parse_query) reads it. A tag with a `key` comes back with a `field`.
 pub fn query_text(query: &v1::Query) -> String {
+    if !query.text.is_empty() {
+        return query.text.clone();
+    }
     let criteria: Vec<String> = query.criteria.iter().map(criterion_text).collect();
-    criteria.join(" or ")
+    match criteria.join(" or ") {
+        all if all.strip_prefix(STORE_POSITIONS[0]) == Some(">=0") => "*".to_owned(),
+        some => some,
+    }
 }
 
 /// As [`query_text`].
@@ -19,23 +25,37 @@ pub fn criterion_text(criterion: &v1::Criterion) -> String {
 }
 
 fn tag_text(tag: &v1::Tag) -> String {
-    let operator = OPERATORS.iter().find(|(_, sent)| *sent == tag.operator);
+    let (not, operator) = tag.operator.strip_prefix(NOT).map_or(("", &*tag.operator), |rest| (NOT, rest));
+    if operator == "exists" {
+        // Alone, `not exists` would be read as the beginning of a negation.
+        let is_keyword = tag.name().eq_ignore_ascii_case("not");
+        return format!(
+            "{not}{} exists",
+            if is_keyword { quoted(tag.name()) } else { name_text(tag.name()) }
+        );
+    }
     // Empty on the wire means eq.
-    let (written, sent) = operator.copied().unwrap_or(("=", "eq"));
-    format!("{}{written}{}", name(&tag.key), value(&tag.value, &tag.key, sent))
+    let (written, sent) = OPERATORS.into_iter().find(|(_, sent)| *sent == operator).unwrap_or(("=", "eq"));
+    let name = match name_text(tag.name()) {
+        // `@time` takes less than its key does.
+        time if time == "@time"
+            && !(mistakes::compares_order(sent)
+                && moment::as_stored(&tag.value).as_ref() == Some(&tag.value)) =>
+        {
+            tag.name().to_owned()
+        }
+        name => name,
+    };
+    format!("{not}{name}{written}{}", value(&tag.value, tag.name(), sent))
 }
 
-fn name(key: &str) -> String {
-    if let Some((written, _)) = STORE_FIELDS.iter().find(|(_, sent)| *sent == key) {
-        // The time is written in one way only where it is compared with another one.
-        return if *written == "@time" { key.to_owned() } else { (*written).to_owned() };
+/// The name of a field as a text has it: `@type` for `__eventType`, and in quotes where it needs them.
+pub fn name_text(name: &str) -> String {
+    if let Some((written, _)) = STORE_FIELDS.iter().find(|(_, sent)| *sent == name) {
+        return (*written).to_owned();
     }
-    let is_word = !key.is_empty() && !key.starts_with(['@', '\'']) && key.chars().all(in_word);
-    if is_word && !key.contains('.') && mistakes::in_name(key).is_none() {
-        key.to_owned()
-    } else {
-        quoted(key)
-    }
+    let is_word = !name.is_empty() && !name.starts_with(['@', '\'']) && name.chars().all(in_word);
+    if is_word && mistakes::in_name(name).is_none() { name.to_owned() } else { quoted(name) }
 }
 
 fn value(value: &str, key: &str, operator: &str) -> String {

@@ -23,8 +23,11 @@ impl Api {
         let progress = *self.raft.progress().borrow();
         let log = self.raft.log().stats();
         let (raft, db) = (self.raft.clone(), self.raft.database());
-        let on_disk = self.environment.blocking(move || (raft.durable_applied_index(), db.disk_bytes()));
-        let (durable, database_bytes) = on_disk.await;
+        let (write_path, now) = (self.write_path().clone(), Instant::now());
+        let on_disk = self.environment.blocking(move || {
+            (raft.durable_applied_index(), db.disk_bytes(), write_path.costly_conditions().recent(&*db, now))
+        });
+        let (durable, database_bytes, costly_conditions) = on_disk.await;
         let stamp_offset_ms = self.stamp_offset_ms(&self.raft.clocks());
         peer::DescribeResponse {
             node_id: self.raft.identity().node_id,
@@ -50,6 +53,7 @@ impl Api {
             stamp_offset_ms,
             feature_level: self.raft.contacts().own_feature_level(),
             disk: self.raft.space().own(),
+            costly_conditions,
         }
     }
 
@@ -151,6 +155,7 @@ impl Api {
                 feature_level: described.feature_level,
                 free_bytes: described.disk.map(|disk| disk.free_bytes),
                 min_free_bytes: described.disk.map_or(0, |disk| disk.min_free_bytes),
+                costly_conditions: described.costly_conditions.into_iter().map(costly_condition).collect(),
                 ..known
             },
         }
@@ -228,6 +233,12 @@ impl Api {
             }
         }
     }
+}
+
+fn costly_condition(
+    peer::CostlyCondition { boundary, fields, budget_percent }: peer::CostlyCondition,
+) -> v1::CostlyCondition {
+    v1::CostlyCondition { boundary, fields, budget_percent }
 }
 
 fn role(name: &str) -> v1::Role {

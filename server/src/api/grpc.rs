@@ -105,6 +105,14 @@ impl EventStore for Services {
         reply(self.api.get_events(request.into_inner(), deadline).await)
     }
 
+    async fn count_events(
+        &self,
+        request: Request<v1::CountEventsRequest>,
+    ) -> Result<Response<v1::CountEventsResponse>, Status> {
+        let deadline = self.deadline(request.metadata());
+        reply(self.api.count_events(request.into_inner(), deadline).await)
+    }
+
     async fn read_events(
         &self,
         request: Request<v1::ReadEventsRequest>,

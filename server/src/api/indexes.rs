@@ -193,8 +193,7 @@ fn created_message(index: &CreatedIndex, built: BackfillProgress) -> v1::Index {
 
 fn built_in(name: String, key: &str, built: BackfillProgress, created_at_ms: u64) -> v1::Index {
     let field = v1::IndexField { json_key: key.to_owned(), value_type: v1::IndexValueType::Any.into() };
-    let definition =
-        v1::IndexDefinition { name, fields: vec![field], conditions: vec![], condition_combinator: 0 };
+    let definition = v1::IndexDefinition { name, fields: vec![field], ..Default::default() };
     message(definition, true, built, created_at_ms)
 }
 

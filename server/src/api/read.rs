@@ -1,6 +1,7 @@
 //! The calls that read events, one file each.
 
 mod context;
+mod count;
 mod explain;
 mod latest;
 mod page;

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::{AppendOutcome, catalog::ADMIN_BOUNDARY, command::AppendRequest, first_format};
+use tidemark_state_machine::{
+    AppendOutcome, ObservationKind, catalog::ADMIN_BOUNDARY, command::AppendRequest, first_format, read,
+};
 use tidemark_storage::BoundaryHash;
 use tokio::time::Instant;
 
@@ -13,6 +15,7 @@ use super::{
 };
 use crate::{
     convert::{errors, write_result},
+    reads::ReadLevel,
     write_path::{WriteAnswer, WriteRequest},
 };
 
@@ -78,6 +81,7 @@ impl Api {
         let request = AppendRequest::from_record(valid.request).map_err(|error| {
             ApiError::InvalidRequest { field: "events".to_owned(), why: error.to_string() }
         })?;
+        self.check_later_conditions(&name, &request, deadline).await?;
         let mut request = Arc::new(request);
         let (name, conditional) = (&name, &conditional);
         let submit = |incarnation| {
@@ -97,6 +101,32 @@ impl Api {
             }
         };
         self.reads.with_boundary(name, deadline, submit).await.map_err(named)
+    }
+
+    /// Refuses a `fire_if` with an `after` beyond the head. The history check sees it only when the event is due.
+    async fn check_later_conditions(
+        &self,
+        name: &str,
+        request: &AppendRequest,
+        deadline: Instant,
+    ) -> Result<(), ApiError> {
+        let contexts =
+            request.events.iter().enumerate().filter_map(|(at, event)| Some((at, event.fire_if.as_ref()?)));
+        let afters = contexts.flat_map(|(event, context)| {
+            let afters = context.iter().enumerate().filter(|(_, (_, kind))| *kind == ObservationKind::After);
+            afters.map(move |(index, (observation, _))| (observation.position, event, index))
+        });
+        let Some((latest, event, index)) = afters.max() else { return Ok(()) };
+        let head = |level| {
+            self.reads.read(name, level, deadline, |snapshot, boundary| read::head(snapshot, boundary))
+        };
+        if head(ReadLevel::Local).await.is_ok_and(|(head, _)| latest <= head) {
+            return Ok(());
+        }
+        match head(ReadLevel::Linearizable).await? {
+            (head, _) if latest <= head => Ok(()),
+            (head, _) => Err(errors::beyond_head(format!("events[{event}].fire_if[{index}].after"), head)),
+        }
     }
 
     /// The outcome of a request that was accepted before there was a catalog, and is repeated now. Everything of that

@@ -25,6 +25,7 @@ pub use group::{
 };
 pub use index::{boundary_of, create_index, index_name};
 pub use query::ValidContext;
+pub(crate) use read::count_events;
 pub(crate) use read::level;
 pub use read::{
     ValidLatest, ValidRead, ValidStream, explain_query, get_events, get_latest, get_tracking,

@@ -9,7 +9,6 @@ use tidemark_raft::environment::Clock;
 use tidemark_state_machine::{
     Boundary, BoundaryState, Event, Fault, Group, GroupLife, GroupProgress,
     consumer_group::{self, Retry},
-    counters::counters,
     query::fields::Fields,
     read::{self, Budget, PageRequest, PreparedQuery},
 };
@@ -22,7 +21,7 @@ use crate::{convert::event, scan_budget::ScanBudget};
 pub(super) const CANDIDATES_MAX: usize = 64;
 
 /// Keys that one fetch reads while it searches.
-const KEYS_MAX: u64 = 256;
+pub(super) const KEYS_MAX: u64 = 256;
 
 /// Time that one fetch may take to search, in milliseconds.
 const SCAN_MS_MAX: u64 = 5;
@@ -223,63 +222,6 @@ fn key_of(event: &Event, field: &str) -> Option<Key> {
     let identity = Fields::of(event).get(field)?.identity()?;
     let digest = blake3::hash(identity.as_bytes());
     digest.as_bytes().first_chunk().copied()
-}
-
-/// What the state says of a group, as cheaply as it can be said.
-pub(crate) struct Described {
-    pub(crate) progress: GroupProgress,
-    /// An upper bound on the unsettled events after the floor, whether or not they match.
-    pub(crate) backlog: u64,
-    /// How long the oldest event has waited that is not settled, in milliseconds; 0: there is none.
-    pub(crate) oldest_unsettled_ms: u64,
-}
-
-/// Describes `group`; nothing if this incarnation of it is over. A short backlog is counted, a long one estimated from
-/// above.
-pub(crate) fn describe(
-    source: &(impl Read + ?Sized),
-    boundary: &Boundary,
-    group: &Group,
-    clock: &Arc<dyn Clock>,
-) -> Result<Option<Described>, Fault> {
-    let request = |asked| FetchRequest {
-        life: group.life.clone(),
-        incarnation: boundary.incarnation,
-        asked,
-        ordered_by: None,
-        after: None,
-        wanted: Vec::new(),
-        with_retries: false,
-    };
-    let Some(progress) = consumer_group::progress(source, &group.life)? else { return Ok(None) };
-    let all = FetchRequest { after: Some(progress.floor), ..request(None) };
-    let Some(all) = fetch(source, &all, clock)? else { return Ok(None) };
-    let mut backlog = all.open.len() as u64;
-    if all.more {
-        let events = counters(source, boundary.hash())?.events;
-        let last = read::last(source, boundary)?.map_or(0, |last| last.prepare_position);
-        let ids = last.saturating_sub(progress.floor.prepare_position);
-        backlog = events.min(u64::try_from(ids).unwrap_or(0)).max(backlog);
-    }
-    let matching = match group.definition.query.clone() {
-        None => all,
-        Some(query) => {
-            let asked = Some(Arc::new(PreparedQuery::new(query)));
-            let matching = FetchRequest { after: Some(progress.floor), ..request(asked) };
-            let Some(matching) = fetch(source, &matching, clock)? else { return Ok(None) };
-            matching
-        }
-    };
-    let retry = match progress.retries {
-        0 => None,
-        _ => consumer_group::retries(source, &group.life)?.first().map(|retry| retry.position),
-    };
-    let first = matching.open.first().copied().or(matching.more.then_some(matching.cursor));
-    let oldest = [first, retry].into_iter().flatten().min();
-    let now_ms = clock.wall_ms().max(read::clock_ms(source)?);
-    let since_ms = oldest.map(|position| boundary.due_ms(position.parts().0));
-    let oldest_unsettled_ms = since_ms.map_or(0, |since_ms| now_ms.saturating_sub(since_ms).max(1));
-    Ok(Some(Described { progress, backlog, oldest_unsettled_ms }))
 }
 
 /// The event at `position` as clients see it; nothing if it has expired.

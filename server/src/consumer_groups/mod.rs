@@ -3,6 +3,7 @@
 //! `session` (one consumer) ⇄ `dispatcher` (one group) → `settler` (all groups) → the log. What is in flight is known here
 //! only, to the task of its group; what is settled, waits or is parked is in the state, so another leader goes on from there.
 
+mod backlog;
 mod cleaner;
 mod deliveries;
 mod delivery_tags;
@@ -43,7 +44,8 @@ use self::{
 };
 use crate::write_path::{ActiveLeadership, LeaderClock, WritePath};
 
-pub(crate) use fetch::{describe, event_at};
+pub(crate) use backlog::describe;
+pub(crate) use fetch::event_at;
 pub(crate) use session::{ConsumeStream, HEARTBEAT, Opening, Requests};
 pub(crate) use stats::GroupStats;
 

@@ -114,6 +114,19 @@ pub fn with_boundary(error: ApiError, name: &str) -> ApiError {
     }
 }
 
+/// The path of `after` in an observation of a save.
+pub(crate) fn after_field(index: u32) -> String {
+    format!("consistency[{index}].after")
+}
+
+/// The `after` in `field` is beyond the boundary's `head`.
+pub(crate) fn beyond_head(field: String, head: Position) -> ApiError {
+    let why = format!(
+        "lies beyond the head of the boundary, {head}, so it would guard nothing: use a position from a read of this boundary"
+    );
+    ApiError::invalid(field, why)
+}
+
 /// An error about an observation of a context, with the observation's index in the request.
 pub fn with_observation(error: ApiError, indexes: &[u32]) -> ApiError {
     let in_request = |index: u32| indexes.get(index as usize).copied().unwrap_or(index);
@@ -123,6 +136,15 @@ pub fn with_observation(error: ApiError, indexes: &[u32]) -> ApiError {
         }
         ApiError::ScanBudgetExceeded { limit, maximum, index, fields } => {
             ApiError::ScanBudgetExceeded { limit, maximum, index: in_request(index), fields }
+        }
+        ApiError::InvalidRequest { field, why } => {
+            let index = field
+                .strip_prefix("consistency[")
+                .and_then(|rest| rest.strip_suffix("].after")?.parse().ok());
+            ApiError::InvalidRequest {
+                field: index.map_or(field, |index| after_field(in_request(index))),
+                why,
+            }
         }
         error => error,
     }

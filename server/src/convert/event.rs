@@ -42,7 +42,7 @@ pub(crate) fn to_message(event: Event) -> Result<v1::Event, Fault> {
 pub(crate) fn pending_to_message(pending: &PendingEvent, boundary: &Boundary) -> Result<v1::Event, Fault> {
     let condition = v1::Condition {
         handle: pending.key.handle.get(),
-        fire_if: pending.fire_if.observations().iter().map(observation_to_message).collect(),
+        fire_if: pending.fire_if.iter().map(observation_to_message).collect(),
         next_index: 0,
     };
     let event = to_message(pending.to_event(boundary)?)?;

@@ -11,7 +11,12 @@ pub fn index_to_message(definition: &IndexDefinition) -> v1::IndexDefinition {
         json_key: field.key.clone(),
         value_type: value_type_message(field.value_type).into(),
     };
-    let (conditions, combinator) = definition.condition.as_ref().map_or_else(
+    // Earlier clients know `conditions` only.
+    let is_list = |condition: &&Query| {
+        !condition.is_extended()
+            && (condition.criteria.len() == 1 || condition.criteria.len() == condition.tags().count())
+    };
+    let (conditions, combinator) = definition.condition.as_ref().filter(is_list).map_or_else(
         || (Vec::new(), v1::ConditionCombinator::Unspecified),
         |condition| (tags(condition), combinator(condition)),
     );
@@ -20,6 +25,7 @@ pub fn index_to_message(definition: &IndexDefinition) -> v1::IndexDefinition {
         fields: definition.fields.iter().map(field).collect(),
         conditions,
         condition_combinator: combinator.into(),
+        r#where: definition.condition.as_ref().filter(|condition| !is_list(condition)).map(query_to_message),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Turns outcomes, faults, events and queries into messages and errors of the API.
 
+mod attributes;
 pub mod errors;
 pub(crate) mod event;
 pub(crate) mod event_batch;
@@ -8,8 +9,9 @@ mod position;
 mod query;
 mod write_result;
 
+pub use attributes::attributes_to_json;
 pub use index::index_to_message;
 pub(crate) use position::position_from_message;
 pub use position::position_to_message;
-pub(crate) use query::{criterion_to_message, observation_to_message, query_to_message};
+pub(crate) use query::{criterion_to_message, observation_to_message, query_to_message, tag_to_message};
 pub use write_result::write_result;

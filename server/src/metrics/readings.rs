@@ -168,6 +168,11 @@ impl Readings {
             "Size of the writes that wait or are in entries not yet applied; limits.queue_bytes bounds it",
             bytes as u64,
         )?;
+        page.counter(
+            "tidemark_costly_checks",
+            "Checks of conditions that used more than a tenth of their scan budget",
+            write_path.costly_conditions().checks(),
+        )?;
         let stats = write_path.sequencer_stats();
         let (entries, events) = (stats.entries.load(Ordering::Relaxed), stats.events.load(Ordering::Relaxed));
         page.counter(

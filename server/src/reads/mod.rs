@@ -21,11 +21,16 @@ use tidemark_state_machine::{
     Boundary, BoundaryState, Fault,
     read::{self, FirstVisiblePositions},
 };
-use tidemark_storage::{Snapshot, contract::Db};
+use tidemark_storage::{Position, Snapshot, contract::Db};
 use tokio::{sync::watch, time::Instant};
 
 use self::stats::ReadStats;
-use crate::{catalog::Catalog, config::limits::Limits, convert::errors, scan_budget::ScanBudget};
+use crate::{
+    catalog::Catalog,
+    config::limits::Limits,
+    convert::{errors, position_to_message},
+    scan_budget::ScanBudget,
+};
 
 /// What a read found in one view of the state, and what that view had.
 struct View<T> {
@@ -34,6 +39,8 @@ struct View<T> {
     applied_index: u64,
     clock_ms: u64,
     last_event_id: u64,
+    /// That of the boundary, if it is known.
+    head: Option<Position>,
 }
 
 /// Reads the state of this replica for requests, subscriptions and relays.
@@ -126,6 +133,7 @@ impl StateReader {
             applied_index: view.applied_index,
             applied_event_id: view.last_event_id,
             clock_ms: view.clock_ms,
+            head_position: view.head.map(position_to_message),
             leader_contact_ms: if leads {
                 Some(0)
             } else {
@@ -148,7 +156,11 @@ fn read_view<T>(
     applied_index: u64,
 ) -> Result<View<T>, Fault> {
     let snapshot = db.snapshot()?;
-    let found = match read::boundary_by_name(&*snapshot, name)? {
+    let (clock_ms, last_event_id) = (read::clock_ms(&*snapshot)?, read::last_event_id(&*snapshot)?);
+    let boundary = read::boundary_by_name(&*snapshot, name)?;
+    let head =
+        boundary.as_ref().map(|boundary| Position::new(boundary.clock_bucket(clock_ms), last_event_id));
+    let found = match boundary {
         Some(boundary) if boundary.state == BoundaryState::Active => Ok(job(&*snapshot, &boundary)?),
         Some(boundary) => Err(errors::unavailable(&boundary)),
         None => Err(ApiError::BoundaryUnknown { boundary: name.to_owned() }),
@@ -157,7 +169,8 @@ fn read_view<T>(
         found,
         // Taken before the snapshot, so the snapshot has at least this.
         applied_index,
-        clock_ms: read::clock_ms(&*snapshot)?,
-        last_event_id: read::last_event_id(&*snapshot)?.get(),
+        clock_ms,
+        last_event_id: last_event_id.get(),
+        head,
     })
 }

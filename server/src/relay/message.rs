@@ -8,6 +8,8 @@ use tidemark_proto::v1;
 use tidemark_state_machine::seeded;
 use tidemark_storage::{EventId, Position};
 
+use crate::convert::attributes_to_json;
+
 /// The place of an event, with the incarnation of its boundary.
 pub(super) const POSITION: &str = "Tidemark-Position";
 
@@ -238,14 +240,7 @@ fn one_line(json: &[u8]) -> String {
 }
 
 fn attributes(attributes: &[v1::Attribute]) -> String {
-    let value = |attribute: &v1::Attribute| match &attribute.value {
-        Some(v1::attribute::Value::Text(text)) => serde_json::Value::from(text.as_str()),
-        Some(v1::attribute::Value::Integer(integer)) => serde_json::Value::from(*integer),
-        None => serde_json::Value::Null,
-    };
-    let object: serde_json::Map<String, serde_json::Value> =
-        attributes.iter().map(|attribute| (attribute.key.clone(), value(attribute))).collect();
-    serde_json::Value::from(object).to_string()
+    serde_json::Value::from(attributes_to_json(attributes)).to_string()
 }
 
 #[cfg(test)]

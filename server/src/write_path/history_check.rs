@@ -8,6 +8,7 @@
 //! came. What a deposed leader remembers proves nothing.
 
 mod attempt;
+mod costly;
 mod lanes;
 mod repeats;
 
@@ -31,8 +32,10 @@ use super::{
     request::{SubmitError, WriteAnswer, WriteRequest},
     sequencer::{Sequencer, idempotency_key},
 };
+use crate::convert::errors;
 
 pub(super) use attempt::Attempt;
+pub(crate) use costly::CostlyConditions;
 
 /// Bounds of the check; see `limits` and `sequencer` in the configuration.
 #[derive(Clone, Debug)]
@@ -63,6 +66,10 @@ impl HistoryChecker {
     ) -> Self {
         let lanes = Lanes::start(&raft, environment, &sequencer, &options);
         Self { raft, sequencer, lanes, repeats: Arc::default(), options }
+    }
+
+    pub(super) fn costly(&self) -> &CostlyConditions {
+        self.lanes.costly()
     }
 
     /// Checks a context in the lane for long searches. `None`: the database cannot be read.
@@ -110,7 +117,8 @@ impl HistoryChecker {
                 }
                 AttemptResult::Checked(checked) => checked,
             };
-            let rejection = match checked {
+            let rejected = |rejection| WriteAnswer::Append(AppendOutcome::Rejected(rejection));
+            let refusal = match checked {
                 Checked::Found(HistoryCheck::Holds(checked)) => {
                     request.checked = Some(checked);
                     let answer = self
@@ -124,9 +132,12 @@ impl HistoryChecker {
                 }
                 Checked::Found(HistoryCheck::Recorded(answer)) => return Ok(WriteAnswer::Append(answer)),
                 Checked::Found(HistoryCheck::Differs { observation_index, expected, actual }) => {
-                    AppendRejection::ContextConflict { observation_index, expected, actual }
+                    rejected(AppendRejection::ContextConflict { observation_index, expected, actual })
                 }
-                Checked::Found(HistoryCheck::Rejected(rejection)) => rejection,
+                Checked::Found(HistoryCheck::BeyondHead { observation_index, head }) => {
+                    WriteAnswer::Refused(errors::beyond_head(errors::after_field(observation_index), head))
+                }
+                Checked::Found(HistoryCheck::Rejected(rejection)) => rejected(rejection),
                 Checked::Found(HistoryCheck::OverBudget { observation_index }) => {
                     let limit = ("check_scan_keys", self.options.scan_keys);
                     return Err(over_budget(&request, observation_index, limit));
@@ -138,7 +149,7 @@ impl HistoryChecker {
                 Checked::Failed => return Err(SubmitError::Stopping),
             };
             if confirmed || seeded!(ConflictWithoutBarrier) {
-                return Ok(WriteAnswer::Append(AppendOutcome::Rejected(rejection)));
+                return Ok(refusal);
             }
             if let Err(error) = self.raft.read_barrier(deadline).await {
                 tracing::debug!(%error, "a conflict cannot be confirmed");

@@ -8,6 +8,7 @@ mod disk_space;
 mod forwarding;
 mod group_request;
 mod history_check;
+mod level_gate;
 mod request;
 mod router;
 mod sequencer;
@@ -30,7 +31,10 @@ use tidemark_raft::{Handle, environment::Environment};
 use tidemark_state_machine::{command::AppendRequest, read::HistoryCheck};
 use tokio::{sync::watch, time::Instant};
 
-use self::{history_check::HistoryChecker, sequencer::size};
+use self::{
+    history_check::{CostlyConditions, HistoryChecker},
+    sequencer::size,
+};
 
 /// A cheap, cloneable handle: the way into the sequencer for saves with and without a context.
 #[derive(Clone)]
@@ -59,6 +63,11 @@ impl WritePath {
     /// Counters of the sequencer since the start.
     pub fn sequencer_stats(&self) -> &SequencerStats {
         self.inner.sequencer.stats()
+    }
+
+    /// The conditions whose checks were costly on this node.
+    pub(crate) fn costly_conditions(&self) -> &CostlyConditions {
+        self.inner.history.costly()
     }
 
     /// Requests that wait for an entry, and the bytes of those that wait or are in flight.

@@ -9,6 +9,7 @@ use tokio::{sync::watch, time::Instant};
 use super::{
     WritePath,
     forwarding::Forwarder,
+    level_gate,
     request::{SubmitError, WriteAnswer, WriteRequest},
 };
 
@@ -46,6 +47,9 @@ impl Router {
     ///
     /// [`ApiError`]; only `OutcomeUnknown` means that something may have been written.
     pub async fn submit(&self, request: WriteRequest, deadline: Instant) -> Result<WriteAnswer, ApiError> {
+        if level_gate::is_ahead(&self.raft, &request) {
+            Box::pin(level_gate::await_agreement(&self.raft, deadline)).await?;
+        }
         let mut leadership = self.leadership.clone();
         loop {
             let current = *leadership.borrow_and_update();

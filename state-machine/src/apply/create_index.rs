@@ -36,7 +36,7 @@ fn check(state: &mut State<'_>, create: &CreateIndex) -> Result<Option<CreateInd
     }
     let indexes = state.indexes(create.boundary, create.incarnation)?;
     if let Some(existing) = indexes.find(&create.definition.name) {
-        return Ok(Some(if existing.definition == create.definition {
+        return Ok(Some(if existing.definition.is_same_as(&create.definition) {
             CreateIndexOutcome::AlreadyExists(existing.clone())
         } else {
             CreateIndexOutcome::Rejected(IndexRejection::IndexExists)
@@ -53,7 +53,7 @@ fn created(state: &mut State<'_>, create: &CreateIndex, now_ms: u64) -> Result<C
     let mut indexes = (*state.indexes(create.boundary, create.incarnation)?).clone();
     indexes.add_created(index.clone());
     let mut progress = Progress::load(&state.overlay, create.boundary)?;
-    progress.set(created_prefix(index.id), Some(Cursor::default()));
+    progress.set(&created_prefix(index.id), Some(Cursor::default()));
     state.put_indexes(create.boundary, indexes, &progress);
     Ok(index)
 }

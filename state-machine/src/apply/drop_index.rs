@@ -19,7 +19,7 @@ pub(super) fn apply(state: &mut State<'_>, drop: &DropIndex) -> Result<Outcome, 
     };
     let mut progress = Progress::load(&state.overlay, drop.boundary)?;
     // Mentioned also where its building has not begun: new events have entries already, and they must go.
-    progress.set(created_prefix(dropped.id), None);
+    progress.set(&created_prefix(dropped.id), None);
     state.put_indexes(drop.boundary, indexes, &progress);
     Ok(Outcome::DropIndex(DropIndexOutcome::Dropped))
 }

@@ -89,7 +89,9 @@ impl Row {
                 let has_id = (1..=IMPORTED_ID_MAX).contains(&event.key.event_id.get());
                 return (is_own && has_id && event.write_id().is_ok()).then_some(Self::Event(event.key));
             }
-            tables::WRITE_CONTEXTS => rest.len() == size_of::<EventId>() && write_contexts::is_intact(value),
+            tables::WRITE_CONTEXTS => {
+                rest.len() == size_of::<EventId>() && write_contexts::decode_all(value).is_some()
+            }
             tables::TRACKING => !rest.is_empty() && value.len() == size_of::<u64>(),
             tables::POSITIONS => positions::is_intact(key, value),
             tables::CONSUMER_GROUPS => consumer_group::is_intact(key, value),

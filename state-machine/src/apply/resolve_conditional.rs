@@ -13,7 +13,7 @@ use crate::{
     boundary::{Boundary, BoundaryState},
     command::{FireOrDrop, Resolution, ResolveConditional},
     conditional::{ConditionalEvent, DroppedEvent, PendingEvent, pending},
-    context::{CheckedHistory, Observation},
+    context::{CheckedHistory, Observation, ObservationKind},
     fault::Fault,
     outcome::{Outcome, ResolutionOutcome},
     read::{PreparedQuery, latest},
@@ -78,9 +78,10 @@ fn resolve_one(
             TailResult::Outdated => None,
         },
         FireOrDrop::Drop { observation_index, actual } => {
-            let observation = event.fire_if.observations().get(*observation_index as usize);
-            match observation {
-                Some(observation) if is_refuted(state, &boundary, observation, *actual, now_ms)? => {
+            match event.fire_if.iter().nth(*observation_index as usize) {
+                Some((observation, kind))
+                    if is_refuted(state, &boundary, (observation, kind), *actual, now_ms)? =>
+                {
                     Some(DroppedEvent {
                         observation_index: *observation_index,
                         expected: observation.position,
@@ -136,7 +137,7 @@ fn fire(
 fn is_refuted(
     state: &State<'_>,
     boundary: &Boundary,
-    observation: &Observation,
+    (observation, kind): (&Observation, ObservationKind),
     actual: Position,
     now_ms: u64,
 ) -> Result<bool, Fault> {
@@ -154,6 +155,7 @@ fn is_refuted(
     if actual > observation.position {
         is_match(actual)
     } else {
-        Ok(observation.position != Position::NONE && !is_match(observation.position)?)
+        let names_an_event = kind == ObservationKind::Latest && observation.position != Position::NONE;
+        Ok(names_an_event && !is_match(observation.position)?)
     }
 }

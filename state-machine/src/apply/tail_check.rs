@@ -9,7 +9,7 @@ use tidemark_storage::Position;
 
 use crate::{
     boundary::Boundary,
-    context::{CheckedHistory, WriteContext},
+    context::{CheckedHistory, ObservationKind, WriteContext},
     fault::Fault,
     seeded,
     state::State,
@@ -49,7 +49,7 @@ pub(super) fn check(
     // A window may remember events that were removed since; without one they are not there.
     let removed_to = if seeded!(RemovalUnseen) { Position::NONE } else { boundary.removed_to };
     let frontier = removed_to.max(*frontier);
-    for ((index, observation), expires_at_ms) in (0..).zip(context.observations()).zip(observed_expires_at_ms)
+    for ((index, (observation, kind)), expires_at_ms) in (0..).zip(context.iter()).zip(observed_expires_at_ms)
     {
         let (overlay, windows) = (&state.overlay, &mut state.cache.windows);
         let actual = windows.latest_match(overlay, boundary, observation, frontier, now_ms)?;
@@ -64,7 +64,7 @@ pub(super) fn check(
         // Nothing newer matches, and what was observed is gone: something older is the latest match now.
         let has_expired = expires_at_ms.is_some_and(|expires_at_ms| expires_at_ms <= now_ms);
         let is_removed = observation.position != Position::NONE && observation.position <= removed_to;
-        if has_expired || is_removed {
+        if kind == ObservationKind::Latest && (has_expired || is_removed) {
             return Ok(TailResult::Outdated);
         }
     }

@@ -193,7 +193,7 @@ pub(crate) fn begin_life(
 ) -> Result<(), Fault> {
     // What is left of indexes of an earlier life stays mentioned, so that it gets removed.
     let mut progress = Progress::load(&state.overlay, hash)?;
-    progress.set(type_prefix(incarnation), None);
+    progress.set(&type_prefix(incarnation), None);
     state.overlay.put(tables::local_indexes_key(hash), progress.encode());
     state.cache.indexes_changed = true;
     Ok(())

@@ -137,7 +137,9 @@ impl AppendBatch {
 impl AppendRequest {
     /// The feature level that a replica must support to apply this request.
     pub fn feature_level(&self) -> u32 {
-        if self.is_about_import() {
+        if self.is_extended() {
+            super::FEATURE_LEVEL_NAMES
+        } else if self.is_about_import() {
             FEATURE_LEVEL_AGREED
         } else if self.has_conditional() {
             FEATURE_LEVEL_CONDITIONAL
@@ -152,6 +154,14 @@ impl AppendRequest {
         } else {
             FEATURE_LEVEL_FIRST
         }
+    }
+
+    fn is_extended(&self) -> bool {
+        let of_event = |event: &EventToAppend| {
+            event.fire_if.as_ref().is_some_and(WriteContext::is_extended)
+                || crate::stored_event::repeats_an_attribute(&event.stored)
+        };
+        self.context.as_ref().is_some_and(WriteContext::is_extended) || self.events.iter().any(of_event)
     }
 
     fn is_about_import(&self) -> bool {

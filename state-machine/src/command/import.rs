@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use tidemark_proto::record;
-use tidemark_storage::{BoundaryHash, EventId};
+use tidemark_storage::{BoundaryHash, EventId, tables};
 
-use super::{checked_id, checked_time};
-use crate::fault::Malformed;
+use super::{FEATURE_LEVEL_AGREED, FEATURE_LEVEL_NAMES, checked_id, checked_time};
+use crate::{consumer_group, fault::Malformed, stored_event, write_contexts};
 
 /// Largest event id that can be imported: half of all, so that a file that lies leaves the cluster enough.
 pub const IMPORTED_ID_MAX: u64 = EventId::MAX.get() / 2;
@@ -26,6 +26,18 @@ pub struct ImportRows {
 }
 
 impl ImportRows {
+    /// The feature level that a replica must support to apply it, and to read its rows rightly.
+    pub fn feature_level(&self) -> u32 {
+        let is_extended = |(key, value): &(Bytes, Bytes)| match key.first().copied() {
+            Some(tables::EVENTS) => stored_event::repeats_an_attribute(value),
+            Some(tables::WRITE_CONTEXTS) => write_contexts::decode_all(value)
+                .is_some_and(|all| all.iter().any(|context| context.is_extended())),
+            Some(tables::CONSUMER_GROUPS) => consumer_group::is_extended(key, value),
+            _ => false,
+        };
+        if self.rows.iter().any(is_extended) { FEATURE_LEVEL_NAMES } else { FEATURE_LEVEL_AGREED }
+    }
+
     /// The command as it is forwarded and logged.
     pub fn to_record(&self) -> record::ImportRows {
         let row =

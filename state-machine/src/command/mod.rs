@@ -67,8 +67,11 @@ pub const FEATURE_LEVEL_AGREED: u32 = 9;
 /// The feature level of changes of consumer groups that name the incarnations of their boundaries.
 pub const FEATURE_LEVEL_INCARNATIONS: u32 = 10;
 
+/// The feature level of tags by name, of `prefix`, `exists`, `not` and `after`, and of attributes with several values.
+pub const FEATURE_LEVEL_NAMES: u32 = 11;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_INCARNATIONS;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_NAMES;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.
@@ -284,15 +287,17 @@ impl Command {
     pub fn feature_level(&self) -> u32 {
         match self {
             Self::AppendBatch(batch) => append::feature_level(&batch.requests),
-            Self::RaiseFeatureLevel(_) | Self::ImportRows(_) => FEATURE_LEVEL_AGREED,
+            Self::ImportRows(import) => import.feature_level(),
+            Self::CreateGroup(create) => create.feature_level(),
+            Self::CreateIndex(create) => create.feature_level(),
+            Self::RaiseFeatureLevel(_) => FEATURE_LEVEL_AGREED,
             Self::ChangeGroups(_) => FEATURE_LEVEL_INCARNATIONS,
             Self::GiveNodeIds(_) => FEATURE_LEVEL_MEMBERS,
             Self::ResolveConditional(_)
             | Self::ChangeScheduled(ChangeScheduled { event: ScheduledEvent::Conditional(_), .. }) => {
                 FEATURE_LEVEL_CONDITIONAL
             }
-            Self::CreateGroup(_)
-            | Self::DeleteGroup(_)
+            Self::DeleteGroup(_)
             | Self::Settle(_)
             | Self::AdvanceFloors(_)
             | Self::ReplayParked(_)
@@ -305,7 +310,7 @@ impl Command {
             | Self::ReleaseLease(_)
             | Self::Bootstrap(_)
             | Self::EraseBoundary(_) => FEATURE_LEVEL_LEASES,
-            Self::CreateIndex(_) | Self::DropIndex(_) => FEATURE_LEVEL_CONTEXTS,
+            Self::DropIndex(_) => FEATURE_LEVEL_CONTEXTS,
             Self::Tick(_) | Self::Digest(_) | Self::CreateBoundary(_) => FEATURE_LEVEL_FIRST,
         }
     }

@@ -97,7 +97,10 @@ pub fn verdict(checked: &HistoryCheck) -> Option<FireOrDrop> {
         HistoryCheck::Differs { observation_index, actual, .. } => {
             Some(FireOrDrop::Drop { observation_index: *observation_index, actual: *actual })
         }
-        HistoryCheck::OverBudget { .. } | HistoryCheck::Rejected(_) | HistoryCheck::Recorded(_) => None,
+        HistoryCheck::OverBudget { .. }
+        | HistoryCheck::BeyondHead { .. }
+        | HistoryCheck::Rejected(_)
+        | HistoryCheck::Recorded(_) => None,
     }
 }
 

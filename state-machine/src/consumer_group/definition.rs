@@ -85,6 +85,15 @@ pub enum GroupDefinitionError {
 }
 
 impl GroupDefinition {
+    /// Whether the two differ at most in that one has keys in its query where the other has names.
+    pub(crate) fn is_same_as(&self, other: &Self) -> bool {
+        let by_name = |definition: &Self| Self {
+            query: definition.query.as_ref().map(Query::by_name),
+            ..definition.clone()
+        };
+        by_name(self) == by_name(other)
+    }
+
     /// A group called `name` of all events, in any order, with the usual limits.
     pub fn new(name: impl Into<String>) -> Self {
         Self {

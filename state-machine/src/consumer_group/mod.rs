@@ -47,8 +47,8 @@ pub use read::{
     settled, unfinished,
 };
 pub use retention::removable;
-pub(crate) use rows::is_intact;
 pub use rows::{Group, GroupProgress, Parked, Retry, SettledRange};
+pub(crate) use rows::{is_extended, is_intact};
 
 /// Maximum number of groups of one boundary, including those whose rows are being removed. Each gets every event,
 /// so a much higher limit would cost more than the boundary itself.

@@ -172,6 +172,13 @@ impl Parked {
     }
 }
 
+/// Whether a row of the table holds a query that needs [feature level 11](crate::command::FEATURE_LEVEL_NAMES).
+pub(crate) fn is_extended(physical: &[u8], value: &[u8]) -> bool {
+    matches!(tables::parse_group_row(physical), Ok(GroupRow::Group))
+        && Group::decode(physical, value)
+            .is_ok_and(|group| group.definition.query.is_some_and(|query| query.is_extended()))
+}
+
 /// Whether a row of the table is well formed.
 pub(crate) fn is_intact(physical: &[u8], value: &[u8]) -> bool {
     match tables::parse_group_row(physical) {

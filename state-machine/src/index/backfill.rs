@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     boundary::{Boundary, BoundaryState},
+    command::FEATURE_LEVEL_NAMES,
     fault::Fault,
     first_format::is_first_format,
     query::LazyFields,
@@ -104,17 +105,31 @@ fn step_of(
     if backfill.removes_only {
         return Ok(None);
     }
+    begin_names(source, &indexes, &mut progress)?;
     // Those that are equally far are built together: after a snapshot that is all of them.
-    let unfinished = |prefix: &Vec<u8>| progress.cursor(prefix).map(|cursor| (cursor, prefix.clone()));
+    let unfinished = |prefix: &Vec<u8>| progress.of(prefix).cursor.map(|cursor| (cursor, prefix.clone()));
     let unfinished: Vec<_> = prefixes.iter().filter_map(unfinished).collect();
     let Some(first) = unfinished.iter().map(|(cursor, _)| *cursor).min() else { return Ok(None) };
     let together: Vec<_> =
         unfinished.into_iter().filter(|(cursor, _)| *cursor == first).map(|(_, prefix)| prefix).collect();
     let mut batch = Batch::new();
-    let cursor = build(source, hash, &indexes, &together, first, rows_max, &mut batch)?;
-    together.into_iter().for_each(|prefix| progress.set(prefix, cursor));
+    let cursor = build(source, hash, &indexes, &together, first, rows_max, (&mut batch, &mut progress))?;
+    together.iter().for_each(|prefix| progress.set(prefix, cursor));
     batch.put(tables::local_indexes_key(hash), progress.encode());
     Ok(Some(batch))
+}
+
+/// Once the members have agreed on names, each index needs a pass that begins after that. Types have no names.
+fn begin_names(
+    source: &(impl Read + ?Sized),
+    indexes: &BoundaryIndexes,
+    progress: &mut Progress,
+) -> Result<(), Fault> {
+    if !indexes.has_only_type() && read::feature_level(source)? >= FEATURE_LEVEL_NAMES {
+        let others = indexes.prefixes().into_iter().filter(|prefix| *prefix != indexes.type_prefix());
+        others.for_each(|prefix| progress.of_mut(&prefix).begin_names());
+    }
+    Ok(())
 }
 
 /// Writes the entries of the next events; gives where it got, nothing at the end.
@@ -125,7 +140,7 @@ fn build(
     together: &[Vec<u8>],
     mut cursor: Cursor,
     rows_max: usize,
-    batch: &mut Batch,
+    (batch, progress): (&mut Batch, &mut Progress),
 ) -> Result<Option<Cursor>, Fault> {
     let lower = cursor
         .last
@@ -147,11 +162,14 @@ fn build(
             match event {
                 Ok((key, event)) => {
                     let wanted = |prefix: &[u8]| together.iter().any(|building| building == prefix);
-                    let entries = indexes.entries(&event, &mut LazyFields::of(&event), wanted);
+                    let entries = indexes.entries(&mut LazyFields::of(&event), wanted);
+                    for (prefix, multiplicity) in &entries.multiple {
+                        progress.note(prefix, *multiplicity);
+                    }
                     // Each has a row of its own, which takes the place of one that names several events once its last one is
                     // looked at.
-                    entries.iter().for_each(|beginning| {
-                        batch.put(entry::key(beginning, event.position()), Bytes::new())
+                    entries.beginnings().for_each(|beginning| {
+                        batch.put(entry::key(&beginning, event.position()), Bytes::new())
                     });
                     cursor = Cursor { last: Some(key), events: cursor.events + 1 };
                     ControlFlow::Continue(())
@@ -227,7 +245,8 @@ pub fn built(
 ) -> Result<(BoundaryIndexes, Vec<BackfillProgress>), Fault> {
     let hash = boundary.hash();
     let indexes = BoundaryIndexes::load(source, hash, boundary.incarnation)?;
-    let progress = Progress::load(source, hash)?;
+    let mut progress = Progress::load(source, hash)?;
+    begin_names(source, &indexes, &mut progress)?;
     let (first, last) = (boundary.incarnation.get(), read::last_event_id(source)?.get());
     let of = |cursor: Cursor| {
         let done = cursor.last.map_or(0, |key| key.event_id.get().saturating_sub(first));
@@ -237,7 +256,9 @@ pub fn built(
         BackfillProgress::Building { events_scanned: cursor.events, percent }
     };
     let prefixes = indexes.prefixes();
-    let all =
-        prefixes.iter().map(|prefix| progress.cursor(prefix).map_or(BackfillProgress::Ready, of)).collect();
+    let all = prefixes
+        .iter()
+        .map(|prefix| progress.of(prefix).cursor.map_or(BackfillProgress::Ready, of))
+        .collect();
     Ok((indexes, all))
 }

@@ -36,7 +36,7 @@ pub struct IndexDefinition {
 /// One field of an index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexField {
-    /// A root key of the data, an attribute, or a field of the store's own.
+    /// A name as queries have it, or a field of the store's own.
     pub key: String,
     /// The values that are told apart.
     pub value_type: ValueType,
@@ -102,6 +102,15 @@ impl IndexDefinition {
             return Err(DefinitionError::Conditions);
         }
         Ok(())
+    }
+
+    /// Whether the two differ at most in that one has keys in its condition where the other has names.
+    pub(crate) fn is_same_as(&self, other: &Self) -> bool {
+        let by_name = |definition: &Self| Self {
+            condition: definition.condition.as_ref().map(Query::by_name),
+            ..definition.clone()
+        };
+        by_name(self) == by_name(other)
     }
 
     /// The definition as it is stored.

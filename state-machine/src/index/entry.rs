@@ -19,6 +19,9 @@ use crate::{fault::Fault, query::Value};
 /// prefix become equal; the evaluator checks each proposed event anyway.
 const VALUE_BYTES_MAX: usize = 256;
 
+/// Stands for all values of an event that has too many for an entry each: sorts before everything else.
+pub(super) const MANY: u8 = 0x07;
+
 /// Stands for a field that is missing, null, an object or an array: sorts before all values.
 pub(super) const NOTHING: u8 = 0x08;
 

@@ -10,7 +10,7 @@
 //! ```
 //!
 //! Every boundary has an index on the event type and one on each attribute, from the attribute's first appearance on;
-//! root fields of JSON data are indexed on request. Definitions are replicated; entries, and how much of the history
+//! fields of JSON data are indexed on request. Definitions are replicated; entries, and how much of the history
 //! has some, belong to each replica, which makes them from its events.
 //!
 //! **Invariant**: an entry only proposes an event, and the evaluator decides (ADR 006). An index proposes every visible
@@ -24,6 +24,8 @@ pub(crate) mod plan;
 pub(crate) mod progress;
 pub(crate) mod search;
 pub(crate) mod set;
+pub(crate) mod spans;
+pub(crate) mod values;
 
 #[doc(hidden)]
 pub use backfill as fill;

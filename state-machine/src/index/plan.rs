@@ -8,13 +8,15 @@ use tidemark_storage::{KeyRange, Read, tables};
 
 use super::{
     BoundaryIndexes, IndexField, ValueType,
-    entry::{NOTHING, OTHER, put_value},
-    progress::Progress,
+    entry::{MANY, created_prefix},
+    progress::{IndexProgress, Progress},
+    spans::{Span, equal_values, is_bound, is_prefix, spans},
+    values::{Multiplicity, followed_by},
 };
 use crate::{
     boundary::Boundary,
     fault::Fault,
-    query::{Criterion, Decimal, Operator, Query, Tag, Value, fields::StoreField},
+    query::{Comparison, Criterion, Query, Tag, fields::StoreField},
 };
 
 /// Places of one index that a criterion leads to. More are not worth their searches.
@@ -51,7 +53,8 @@ pub(crate) struct Lists {
     pub(crate) index: String,
     /// How the entries of each place begin, without the table's tag.
     pub(crate) beginnings: Vec<Vec<u8>>,
-    keys: Vec<String>,
+    /// The tags of the criterion that lead there, by their places in it.
+    pub(crate) tags: Vec<usize>,
 }
 
 /// Places whose entries have different values.
@@ -59,6 +62,8 @@ pub(crate) struct Lists {
 pub(crate) struct Ranges {
     pub(crate) index: String,
     pub(crate) ranges: Vec<KeyRange>,
+    /// As in [`Lists`].
+    pub(crate) tags: Vec<usize>,
     /// Fields that are compared with `eq`, and bounds: the more, the fewer entries.
     strength: usize,
 }
@@ -84,63 +89,77 @@ impl Planner {
     }
 }
 
-/// An index whose entries cover the history.
+/// An index whose entries cover the history, at least for keys.
 #[derive(Debug)]
 struct Usable {
     name: String,
     prefix: Vec<u8>,
     fields: Vec<IndexField>,
-    condition: Option<Query>,
+    /// It has the events that match one of these; none: all.
+    conditions: Vec<Query>,
+    progress: IndexProgress,
 }
 
 fn usable(indexes: &BoundaryIndexes, progress: &Progress) -> Vec<Usable> {
-    let any = |key: &str| vec![IndexField { key: key.to_owned(), value_type: ValueType::Any }];
-    let mut all = vec![Usable {
-        name: type_index_name().to_owned(),
-        prefix: indexes.type_prefix(),
-        fields: any(StoreField::EventType.key()),
-        condition: None,
-    }];
-    all.extend(indexes.attributes().enumerate().map(|(ordinal, (key, _))| Usable {
-        name: attribute_index_name(key),
-        prefix: indexes.attribute_prefix(ordinal),
-        fields: any(key),
-        condition: None,
+    let built_in = |name: String, prefix: Vec<u8>, key: &str| {
+        let fields = vec![IndexField { key: key.to_owned(), value_type: ValueType::Any }];
+        Usable { name, progress: progress.of(&prefix), prefix, fields, conditions: Vec::new() }
+    };
+    let mut all =
+        vec![built_in(type_index_name().to_owned(), indexes.type_prefix(), StoreField::EventType.key())];
+    let attributes = indexes.attributes().enumerate();
+    all.extend(attributes.map(|(ordinal, (key, _))| {
+        built_in(attribute_index_name(key), indexes.attribute_prefix(ordinal), key)
     }));
-    all.extend(indexes.created().iter().map(|index| Usable {
-        name: index.definition.name.clone(),
-        prefix: super::entry::created_prefix(index.id),
-        fields: index.definition.fields.clone(),
-        condition: index.definition.condition.clone(),
+    all.extend(indexes.created().iter().map(|index| {
+        let prefix = created_prefix(index.id);
+        let progress = progress.of(&prefix);
+        let conditions = index.conditions().take(1 + usize::from(progress.serves_names())).cloned().collect();
+        Usable {
+            name: index.definition.name.clone(),
+            prefix,
+            fields: index.definition.fields.clone(),
+            conditions,
+            progress,
+        }
     }));
-    all.retain(|index| progress.is_ready(&index.prefix));
+    all.retain(|index| index.progress.serves_keys());
     all
 }
 
 fn plan_criterion(criterion: &Criterion, usable: &[Usable]) -> Option<CriterionPlan> {
-    let bound = usable.iter().filter(|index| implies(criterion, index.condition.as_ref()));
     let mut lists = Vec::new();
     let mut best: Option<Ranges> = None;
-    for bound in bound.filter_map(|index| bind(criterion, index)) {
-        match bound {
-            Bound::Lists(found) => lists.push(found),
-            Bound::Ranges(found) => {
-                if best.as_ref().is_none_or(|best| found.strength > best.strength) {
-                    best = Some(found);
+    for index in usable.iter().filter(|index| implies(criterion, &index.conditions)) {
+        // A criterion may want several values of one field: each has a list.
+        for nth in 0..INTERSECTED_MAX {
+            let Some((bound, has_more)) = bind(criterion, index, nth) else { break };
+            match bound {
+                Bound::Lists(found) => lists.push(found),
+                Bound::Ranges(found) => {
+                    if best.as_ref().is_none_or(|best| found.strength > best.strength) {
+                        best = Some(found);
+                    }
                 }
+            }
+            if !has_more {
+                break;
             }
         }
     }
-    // An index whose fields are all in another one of more fields adds nothing.
-    lists.sort_by_key(|lists: &Lists| std::cmp::Reverse(lists.keys.len()));
+    // An index whose tags are all found by another one of more fields adds nothing.
+    lists.sort_by_key(|lists: &Lists| std::cmp::Reverse(lists.tags.len()));
     let mut kept: Vec<Lists> = Vec::new();
     for found in lists {
-        let is_covered = kept.iter().any(|kept| found.keys.iter().all(|key| kept.keys.contains(key)));
+        let is_covered = kept.iter().any(|kept| found.tags.iter().all(|tag| kept.tags.contains(tag)));
         if !is_covered && kept.len() < INTERSECTED_MAX {
             kept.push(found);
         }
     }
-    let only_type = kept.iter().all(|kept| kept.keys == [StoreField::EventType.key()]);
+    let only_type = kept
+        .iter()
+        .flat_map(|kept| &kept.tags)
+        .all(|tag| criterion.tags[*tag].key == StoreField::EventType.key());
     match best {
         // Few events have a certain value, many have a certain type.
         Some(best) if kept.is_empty() || (only_type && best.strength >= EQUAL_STRENGTH) => {
@@ -151,11 +170,11 @@ fn plan_criterion(criterion: &Criterion, usable: &[Usable]) -> Option<CriterionP
     }
 }
 
-/// Whether every event that matches `criterion` matches `condition`: one of its criteria has no tag beyond those.
-fn implies(criterion: &Criterion, condition: Option<&Query>) -> bool {
-    condition.is_none_or(|condition| {
-        condition.criteria.iter().any(|needed| needed.tags.iter().all(|tag| criterion.tags.contains(tag)))
-    })
+/// Whether every event that matches `criterion` matches one of `conditions`: one of their criteria has no tag beyond those.
+fn implies(criterion: &Criterion, conditions: &[Query]) -> bool {
+    let has = |needed: &Tag| criterion.tags.iter().any(|tag| tag.implies(needed));
+    let mut criteria = conditions.iter().flat_map(|condition| &condition.criteria);
+    conditions.is_empty() || criteria.any(|needed| needed.tags.iter().all(has))
 }
 
 enum Bound {
@@ -163,120 +182,58 @@ enum Bound {
     Ranges(Ranges),
 }
 
-/// Where `criterion` leads in `index`; nothing if no tag says anything of its first field.
-fn bind(criterion: &Criterion, index: &Usable) -> Option<Bound> {
-    let mut places = vec![index.prefix.clone()];
-    let mut keys = Vec::new();
+/// Where `criterion` leads in `index`; nothing if no tag says anything of its first field. Of several values that a field
+/// shall equal it takes the `nth`, and says whether there are more.
+fn bind(criterion: &Criterion, index: &Usable, nth: usize) -> Option<(Bound, bool)> {
+    let serves = |tag: &Tag| index.progress.serves_names() || !tag.operator.predicate().by_name;
+    let of_field =
+        |key| criterion.tags.iter().enumerate().filter(move |(_, tag)| tag.key == key && serves(tag));
+    of_field(index.fields[0].key.as_str()).next()?;
+    let Multiplicity { has_several, has_many, .. } = multiplicity(criterion, index);
+    let many = has_many.then(|| [&index.prefix[..], &[MANY]].concat());
+    let (mut places, mut tags, mut has_more) = (vec![index.prefix.clone()], Vec::new(), false);
     for field in &index.fields {
-        let of_field: Vec<&Tag> = criterion.tags.iter().filter(|tag| tag.key == field.key).collect();
-        if let Some(tag) = of_field.iter().find(|tag| tag.operator == Operator::Eq) {
+        let equal =
+            || of_field(&field.key).filter(|(_, tag)| tag.operator.narrowing() == Some(Comparison::Eq));
+        if let Some((at, tag)) = equal().take(nth + 1).last() {
             let values = equal_values(&tag.value, field.value_type);
             if places.len() * values.len() <= PLACES_MAX {
-                let with = |place: &Vec<u8>, value: &Vec<u8>| [place.as_slice(), value].concat();
-                places = places.iter().flat_map(|p| values.iter().map(move |v| with(p, v))).collect();
-                keys.push(field.key.clone());
+                places = followed_by(&places, &values);
+                tags.push(at);
+                has_more |= equal().nth(nth + 1).is_some();
                 continue;
             }
         }
-        let spans = spans(&of_field, field.value_type);
-        if keys.is_empty() && spans.is_none() {
+        let mut bounds: Vec<(usize, &Tag)> = of_field(&field.key).filter(|(_, tag)| is_bound(tag)).collect();
+        if has_several {
+            // Two values may meet two bounds, so only one of them narrows.
+            bounds.sort_by_key(|(_, tag)| !is_prefix(tag));
+            bounds.truncate(1);
+        }
+        let (bounding, bounds): (Vec<usize>, Vec<&Tag>) = bounds.into_iter().unzip();
+        let spans = spans(&bounds, field.value_type);
+        if tags.is_empty() && spans.is_none() {
             return None;
         }
-        let strength = EQUAL_STRENGTH * keys.len() + spans.as_ref().map_or(0, |spans| spans.bounds);
+        let strength = EQUAL_STRENGTH * tags.len() + spans.as_ref().map_or(0, |spans| spans.bounds);
         let spans = spans.map_or_else(|| vec![Span::default()], |spans| spans.spans);
         let ranges = places.iter().flat_map(|place| spans.iter().map(move |span| range(place, span)));
-        return Some(Bound::Ranges(Ranges { index: index.name.clone(), ranges: ranges.collect(), strength }));
+        let ranges = ranges.chain(many.map(|many| range(&many, &Span::default()))).collect();
+        tags.extend(bounding);
+        return Some((Bound::Ranges(Ranges { index: index.name.clone(), ranges, tags, strength }), has_more));
     }
-    Some(Bound::Lists(Lists { index: index.name.clone(), beginnings: places, keys }))
+    places.extend(many);
+    Some((Bound::Lists(Lists { index: index.name.clone(), beginnings: places, tags }), has_more))
+}
+
+/// What of the index's events with several values concerns `criterion`. Arrays are nothing to a key.
+fn multiplicity(criterion: &Criterion, index: &Usable) -> Multiplicity {
+    let all = index.progress.multiplicity;
+    let has_names = || criterion.tags.iter().any(|tag| tag.operator.predicate().by_name);
+    if all.has_repeated_attribute || all.has_several && has_names() { all } else { Multiplicity::default() }
 }
 
 fn range(place: &[u8], span: &Span) -> KeyRange {
     let at = |bytes: &[u8]| tables::prefixed(tables::INDEX_ENTRIES, &[place, bytes].concat());
     KeyRange { lower: Some(at(&span.from)), upper: tables::prefix_range(&at(&span.to)).upper }
 }
-
-/// The encodings of all values that `text` is equal to, in a field of this type.
-fn equal_values(text: &str, value_type: ValueType) -> Vec<Vec<u8>> {
-    let mut values = vec![Value::Text(text.into())];
-    if Decimal::parse(text).is_some() {
-        values.push(Value::Number(text.into()));
-    }
-    if let Ok(boolean) = text.parse() {
-        values.push(Value::Boolean(boolean));
-    }
-    let mut encoded: Vec<_> = values.iter().map(|value| encoded(value, value_type)).collect();
-    encoded.sort();
-    encoded.dedup();
-    encoded
-}
-
-fn encoded(value: &Value<'_>, value_type: ValueType) -> Vec<u8> {
-    let mut out = Vec::new();
-    put_value(Some(value), value_type, &mut out);
-    out
-}
-
-/// Encoded values from `from` on, up to everything that begins with `to`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Span {
-    pub(crate) from: Vec<u8>,
-    pub(crate) to: Vec<u8>,
-}
-
-/// Parts of a field's values.
-pub(crate) struct Spans {
-    pub(crate) spans: Vec<Span>,
-    /// How many of its ends were named.
-    bounds: usize,
-}
-
-/// Where values that meet the bounds of `tags` can be; nothing without bounds.
-pub(crate) fn spans(tags: &[&Tag], value_type: ValueType) -> Option<Spans> {
-    let bounds: Vec<&&Tag> = tags
-        .iter()
-        .filter(|tag| match tag.operator {
-            Operator::Gt | Operator::Gte | Operator::Lt | Operator::Lte => true,
-            Operator::Eq | Operator::Ne => false,
-        })
-        .collect();
-    if bounds.is_empty() {
-        return None;
-    }
-    let texts = span(&bounds, value_type, |text| Some(Value::Text(text.into())), (b"\x30", b"\x30"));
-    let number = |text| Decimal::parse(text).map(|_| Value::Number(text.into()));
-    let numbers = span(&bounds, value_type, number, (b"\x20", b"\x22"));
-    let mut spans: Vec<_> = [numbers, texts].into_iter().flatten().collect();
-    spans.dedup();
-    let sides = [true, false].into_iter().filter(|lower| bounds.iter().any(|tag| is_lower(tag) == *lower));
-    Some(Spans { bounds: sides.count(), spans })
-}
-
-fn is_lower(tag: &Tag) -> bool {
-    matches!(tag.operator, Operator::Gt | Operator::Gte)
-}
-
-/// The span of one kind of values, between the markers `from` and `to`; nothing if a bound is of no such kind, for
-/// then no such value meets it.
-fn span<'t>(
-    bounds: &[&&'t Tag],
-    value_type: ValueType,
-    value: impl Fn(&'t str) -> Option<Value<'t>>,
-    (from, to): (&[u8], &[u8]),
-) -> Option<Span> {
-    let mut span = Span { from: from.to_vec(), to: to.to_vec() };
-    for tag in bounds {
-        let encoded = encoded(&value(&tag.value)?, value_type);
-        if encoded == [OTHER] {
-            // All values of this kind stand together.
-            return Some(Span { from: vec![OTHER], to: vec![OTHER] });
-        }
-        if is_lower(tag) {
-            span.from = span.from.max(encoded);
-        } else {
-            span.to = if span.to == to { encoded } else { span.to.min(encoded) };
-        }
-    }
-    Some(span)
-}
-
-const _: () = assert!(NOTHING < OTHER);

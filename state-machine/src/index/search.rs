@@ -1,6 +1,6 @@
 //! Positions that indexes propose for a query, in the order of positions and in either direction.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 
 use tidemark_storage::{Direction, KeyRange, Position, Read, tables};
 
@@ -17,7 +17,7 @@ const RANGE_ENTRIES_MAX: usize = 10_000;
 const READ_AHEAD: [usize; 2] = [4, 128];
 
 /// After all events.
-const LAST: Position = Position { commit_position: i64::MAX, prepare_position: i64::MAX };
+pub(crate) const LAST: Position = Position { commit_position: i64::MAX, prepare_position: i64::MAX };
 
 /// What a search proposes next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,10 +66,15 @@ impl<'s, R: Read + ?Sized> Search<'s, R> {
         Ok(Some(Self { source, direction, criteria }))
     }
 
-    /// The first position at `from` or after it, in the direction of the search.
+    /// The first position at `from` or after it, in the direction of the search, unless it is beyond `within`.
     ///
     /// Also over its budget a search gets further than `from`, unless that is what it proposes: so pages advance.
-    pub(crate) fn seek(&mut self, from: Position, budget: &mut dyn Budget) -> Result<Proposed, Fault> {
+    pub(crate) fn seek(
+        &mut self,
+        from: Position,
+        within: &RangeInclusive<Position>,
+        budget: &mut dyn Budget,
+    ) -> Result<Proposed, Fault> {
         let direction = self.direction;
         let mut first: Option<(Position, Reached)> = None;
         for criterion in self.criteria.iter_mut().filter(|criterion| !criterion.at_end) {
@@ -78,7 +83,7 @@ impl<'s, R: Read + ?Sized> Search<'s, R> {
                 Some(next) => Proposed::At(next),
                 None => {
                     let mut budget = AtLeast { keys: KEYS_AT_LEAST, budget };
-                    intersect(self.source, &mut criterion.cursors, from, direction, &mut budget)?
+                    intersect(self.source, &mut criterion.cursors, (from, within), direction, &mut budget)?
                 }
             };
             let (position, reached) = match found {
@@ -112,7 +117,7 @@ enum Reached {
 }
 
 /// Enough for every list of one criterion to say where it goes on.
-const KEYS_AT_LEAST: usize = READ_AHEAD[0] * PLACES_MAX * INTERSECTED_MAX;
+const KEYS_AT_LEAST: usize = READ_AHEAD[0] * (PLACES_MAX + 1) * INTERSECTED_MAX;
 
 /// A budget that allows a few keys in any case.
 struct AtLeast<'b> {
@@ -159,7 +164,7 @@ pub(crate) fn step(position: Position, direction: Direction) -> Option<Position>
 fn intersect(
     source: &(impl Read + ?Sized),
     cursors: &mut [Cursor],
-    from: Position,
+    (from, within): (Position, &RangeInclusive<Position>),
     direction: Direction,
     budget: &mut dyn Budget,
 ) -> Result<Proposed, Fault> {
@@ -168,6 +173,7 @@ fn intersect(
     let count = cursors.len();
     for turn in (0..count).cycle() {
         match cursors[turn].seek(source, wanted, direction, budget)? {
+            Proposed::At(position) if !within.contains(&position) => return Ok(Proposed::End),
             Proposed::At(position) if position == wanted && agreed > 0 => agreed += 1,
             Proposed::At(position) => {
                 wanted = position;

@@ -1,5 +1,7 @@
 //! All indexes of one boundary: the replicated row of their definitions, and the entries that an event has in them.
 
+use std::iter;
+
 use prost::Message;
 use tidemark_proto::record;
 use tidemark_storage::{BoundaryHash, EventId, Read, tables};
@@ -8,10 +10,11 @@ use super::{
     IndexDefinition, ValueType,
     definition::ATTRIBUTES_MAX,
     entry::{attribute_prefix, created_prefix, put_value, type_prefix},
+    values::Entries,
 };
 use crate::{
     fault::Fault,
-    query::{Fields, LazyFields, Matcher, Value},
+    query::{LazyFields, Matcher, Query, Value, names::Names},
     stored_event::Event,
 };
 
@@ -21,6 +24,8 @@ pub struct BoundaryIndexes {
     incarnation: EventId,
     created: Vec<CreatedIndex>,
     attributes: Vec<AttributeIndex>,
+    /// The fields of all of them.
+    names: Names,
 }
 
 /// An index that was created on request.
@@ -32,7 +37,7 @@ pub struct CreatedIndex {
     pub created_at_ms: u64,
     /// What was asked for.
     pub definition: IndexDefinition,
-    condition: Option<Matcher>,
+    conditions: Vec<(Query, Matcher)>,
 }
 
 /// An index on an attribute.
@@ -44,8 +49,11 @@ pub(crate) struct AttributeIndex {
 
 impl CreatedIndex {
     pub(crate) fn new(id: EventId, created_at_ms: u64, definition: IndexDefinition) -> Self {
-        let condition = definition.condition.as_ref().map(Matcher::new);
-        Self { id, created_at_ms, definition, condition }
+        let given = definition.condition.as_ref();
+        let by_name = given.map(Query::by_name).filter(|by_name| Some(by_name) != given);
+        let conditions =
+            given.into_iter().chain(&by_name).map(|query| (query.clone(), Matcher::new(query))).collect();
+        Self { id, created_at_ms, definition, conditions }
     }
 
     /// Reads a stored or forwarded row.
@@ -66,7 +74,7 @@ impl CreatedIndex {
 
 impl PartialEq for CreatedIndex {
     fn eq(&self, other: &Self) -> bool {
-        // The condition is compiled from the definition.
+        // The conditions are compiled from the definition.
         (self.id, self.created_at_ms, &self.definition) == (other.id, other.created_at_ms, &other.definition)
     }
 }
@@ -82,7 +90,12 @@ impl BoundaryIndexes {
     ) -> Result<Self, Fault> {
         let physical = tables::indexes_key(boundary);
         let Some(row) = source.get(&physical)? else {
-            return Ok(Self { incarnation, created: Vec::new(), attributes: Vec::new() });
+            return Ok(Self {
+                incarnation,
+                created: Vec::new(),
+                attributes: Vec::new(),
+                names: Names::default(),
+            });
         };
         let corrupt = |source| Fault::CorruptRow { table: "indexes", key: physical.to_vec(), source };
         let row = record::IndexesRow::decode(row).map_err(|source| corrupt(Some(source)))?;
@@ -95,7 +108,9 @@ impl BoundaryIndexes {
             incarnation,
             created: created.ok_or_else(|| corrupt(None))?,
             attributes: row.attributes.into_iter().map(attribute).collect(),
-        })
+            names: Names::default(),
+        }
+        .with_names())
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
@@ -132,11 +147,14 @@ impl BoundaryIndexes {
     pub(crate) fn add_created(&mut self, index: CreatedIndex) {
         let at = self.created.partition_point(|other| other.definition.name < index.definition.name);
         self.created.insert(at, index);
+        self.collect_names();
     }
 
     pub(crate) fn remove_created(&mut self, name: &str) -> Option<CreatedIndex> {
         let at = self.created.iter().position(|index| index.definition.name == name)?;
-        Some(self.created.remove(at))
+        let removed = self.created.remove(at);
+        self.collect_names();
+        Some(removed)
     }
 
     /// Adds indexes for attributes of `event` that have none yet; gives their prefixes.
@@ -147,6 +165,7 @@ impl BoundaryIndexes {
                 self.attributes.push(AttributeIndex { key: attribute.key.clone(), created_at_ms: now_ms });
             }
         }
+        self.collect_names();
         (before..self.attributes.len()).map(|ordinal| self.attribute_prefix(ordinal)).collect()
     }
 
@@ -174,7 +193,9 @@ impl BoundaryIndexes {
 
     /// Index and value of the entry that events of this type have in the index on it.
     pub(crate) fn type_entry(&self, event_type: &str) -> Vec<u8> {
-        with_value(self.type_prefix(), &Value::Text(event_type.into()))
+        let mut beginning = self.type_prefix();
+        put_value(Some(&Value::Text(event_type.into())), ValueType::Any, &mut beginning);
+        beginning
     }
 
     pub(crate) fn type_prefix(&self) -> Vec<u8> {
@@ -185,62 +206,62 @@ impl BoundaryIndexes {
         attribute_prefix(self.incarnation, ordinal)
     }
 
-    /// Index and values of all entries that `event` has, except in indexes that `wanted` leaves out.
-    pub(crate) fn entries(
-        &self,
-        event: &Event,
-        fields: &mut LazyFields<'_>,
-        wanted: impl Fn(&[u8]) -> bool,
-    ) -> Vec<Vec<u8>> {
-        let mut beginnings = Vec::with_capacity(1 + event.attributes().len() + self.created.len());
+    /// All entries that the event with `fields` has, except in indexes that `wanted` leaves out.
+    pub(crate) fn entries(&self, fields: &mut LazyFields<'_>, wanted: impl Fn(&[u8]) -> bool) -> Entries {
+        let event = fields.event();
+        let mut entries = Entries::default();
         if wanted(&self.type_prefix()) {
-            beginnings.push(self.type_entry(&event.stored.event_type));
+            entries.of_keys.push(self.type_entry(&event.stored.event_type));
         }
-        if !self.has_only_type() {
-            let fields = fields.get();
-            for (ordinal, index) in self.attributes.iter().enumerate() {
-                // Also a root field of this name: a query asks for both.
-                match fields.get(&index.key) {
-                    None | Some(Value::Other) => {}
-                    Some(value) => {
-                        let prefix = self.attribute_prefix(ordinal);
-                        if wanted(&prefix) {
-                            beginnings.push(with_value(prefix, value));
-                        }
-                    }
-                }
-            }
-            for index in &self.created {
-                let prefix = created_prefix(index.id);
-                if wanted(&prefix) {
-                    beginnings.extend(index.entry(prefix, fields));
-                }
+        if self.has_only_type() {
+            return entries;
+        }
+        let leaves = self.names.select(fields);
+        let of = |key: &str| self.names.find(key).map_or(&[][..], |name| leaves.of(name));
+        for (ordinal, index) in self.attributes.iter().enumerate() {
+            // Also the data's values of this name: a query asks for both.
+            let values = of(&index.key);
+            if !values.is_empty() && wanted(&self.attribute_prefix(ordinal)) {
+                entries.add((self.attribute_prefix(ordinal), true), iter::once((values, ValueType::Any)));
             }
         }
-        beginnings
+        for index in &self.created {
+            let (prefix, indexed) = (created_prefix(index.id), &index.definition.fields);
+            if wanted(&prefix)
+                && !of(&indexed[0].key).is_empty()
+                && let Some(condition) = index.first_match(fields)
+            {
+                entries.add(
+                    (prefix, condition == 0),
+                    indexed.iter().map(|field| (of(&field.key), field.value_type)),
+                );
+            }
+        }
+        entries
+    }
+
+    fn with_names(mut self) -> Self {
+        self.collect_names();
+        self
+    }
+
+    fn collect_names(&mut self) {
+        let created =
+            self.created.iter().flat_map(|index| &index.definition.fields).map(|field| field.key.as_str());
+        self.names = Names::new(created.chain(self.attributes.iter().map(|index| index.key.as_str())));
     }
 }
 
 impl CreatedIndex {
-    /// Index, which is `prefix`, and values of the entry of an event with these fields; none if the first field has no value or the condition does not match.
-    fn entry(&self, prefix: Vec<u8>, fields: &Fields<'_>) -> Option<Vec<u8>> {
-        let first = fields.get(&self.definition.fields[0].key);
-        if matches!(first, None | Some(Value::Other)) {
-            return None;
-        }
-        if self.condition.as_ref().is_some_and(|condition| !condition.matches_fields(fields)) {
-            return None;
-        }
-        let mut beginning = prefix;
-        for field in &self.definition.fields {
-            put_value(fields.get(&field.key), field.value_type, &mut beginning);
-        }
-        Some(beginning)
+    /// The first of [`Self::conditions`] that the event matches; 0 if there are none.
+    fn first_match(&self, fields: &mut LazyFields<'_>) -> Option<usize> {
+        let matching = self.conditions.iter().position(|(_, matcher)| matcher.matches_lazily(fields));
+        matching.or(self.conditions.is_empty().then_some(0))
     }
-}
 
-fn with_value(prefix: Vec<u8>, value: &Value<'_>) -> Vec<u8> {
-    let mut beginning = prefix;
-    put_value(Some(value), ValueType::Any, &mut beginning);
-    beginning
+    /// Events that match one of these have entries; none: all do. The first is the condition as it was given. If that has
+    /// keys, the second has names in their place, so that the index also serves query texts.
+    pub(super) fn conditions(&self) -> impl Iterator<Item = &Query> {
+        self.conditions.iter().map(|(query, _)| query)
+    }
 }

@@ -22,6 +22,17 @@ pub(crate) fn rfc3339(time_ms: u64) -> String {
     text.map(char::from).iter().collect()
 }
 
+/// The first millisecond whose text is `late_enough`; nothing if none is. A tag may compare times with any text, so the
+/// text is searched for instead of parsed.
+pub(super) fn first_time(late_enough: impl Fn(&str) -> bool) -> Option<u64> {
+    let (mut low, mut high) = (0, YEAR_10000_MS);
+    while low < high {
+        let middle = low.midpoint(high);
+        if late_enough(&rfc3339(middle)) { high = middle } else { low = middle + 1 }
+    }
+    (low < YEAR_10000_MS).then_some(low)
+}
+
 /// Writes `number` over all of `place`, with leading zeros.
 fn write_digits(mut number: i64, place: &mut [u8]) {
     for digit in place.iter_mut().rev() {

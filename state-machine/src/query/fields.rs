@@ -11,7 +11,7 @@ use std::{borrow::Cow, fmt, str};
 
 use serde::{
     Deserialize, Deserializer,
-    de::{Error, IgnoredAny, MapAccess, Visitor},
+    de::{Error, MapAccess, Visitor},
 };
 use serde_json::value::RawValue;
 use tidemark_proto::record::attribute;
@@ -23,6 +23,9 @@ use crate::{
 
 /// Keys that start so belong to the store.
 pub const STORE_PREFIX: &str = "__";
+
+/// Room for the root keys of most events.
+const TYPICAL_MEMBERS: usize = 16;
 
 /// A field that the store itself gives every event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,7 +46,7 @@ pub enum StoreField {
 
 /// Whether an event can have a field of this name.
 pub(crate) fn is_field(key: &str) -> bool {
-    let is_of_store = StoreField::ALL.iter().any(|field| field.key() == key);
+    let is_of_store = StoreField::of_key(key).is_some();
     !key.is_empty() && !key.contains('\0') && (is_of_store || !key.starts_with(STORE_PREFIX))
 }
 
@@ -57,6 +60,11 @@ impl StoreField {
         Self::DateCreated,
         Self::WriteId,
     ];
+
+    /// The one with this key.
+    pub(crate) fn of_key(key: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|field| field.key() == key)
+    }
 
     /// The key in queries.
     pub fn key(self) -> &'static str {
@@ -84,9 +92,10 @@ impl StoreField {
     }
 }
 
-/// Every field of an event, once.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Every root field of an event, once. Of an attribute with several values it has the last one.
+#[derive(Clone, Debug)]
 pub struct Fields<'a> {
+    pub(super) event: &'a Event,
     /// Sorted by key, each key once.
     entries: Vec<(Cow<'a, str>, Value<'a>)>,
 }
@@ -94,11 +103,8 @@ pub struct Fields<'a> {
 impl<'a> Fields<'a> {
     /// The fields of `event`.
     pub fn of(event: &'a Event) -> Self {
-        let mut entries = Vec::new();
-        let wanted = |key: Cow<'a, str>| (!key.starts_with(STORE_PREFIX)).then_some(key);
-        if !scan_data(event, wanted, |key, raw| entries.push((key, from_json(raw)))) {
-            entries.clear();
-        }
+        let mut entries: Vec<_> =
+            members(event).into_iter().map(|(key, json)| (key, from_json(json))).collect();
         for attribute in event.attributes() {
             if let Some(value) = &attribute.value
                 && !attribute.key.starts_with(STORE_PREFIX)
@@ -118,7 +124,7 @@ impl<'a> Fields<'a> {
             }
             same
         });
-        Self { entries }
+        Self { event, entries }
     }
 
     /// The value of the field `key`.
@@ -133,22 +139,43 @@ impl<'a> Fields<'a> {
     }
 }
 
+impl PartialEq for Fields<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.entries == other.entries
+    }
+}
+
+impl Eq for Fields<'_> {}
+
+/// A root key of the data, and the JSON text of its value.
+pub(super) type Member<'a> = (Cow<'a, str>, &'a str);
+
 /// The fields of an event, parsed on first use.
 #[derive(Debug)]
 pub struct LazyFields<'a> {
     event: &'a Event,
     fields: Option<Fields<'a>>,
+    members: Option<Vec<Member<'a>>>,
 }
 
 impl<'a> LazyFields<'a> {
     /// The fields of `event`, not looked for yet.
     pub fn of(event: &'a Event) -> Self {
-        Self { event, fields: None }
+        Self { event, fields: None, members: None }
     }
 
     /// The fields.
     pub fn get(&mut self) -> &Fields<'a> {
         self.fields.get_or_insert_with(|| Fields::of(self.event))
+    }
+
+    pub(crate) fn event(&self) -> &'a Event {
+        self.event
+    }
+
+    /// As [`members`].
+    pub(super) fn members(&mut self) -> &[Member<'a>] {
+        self.members.get_or_insert_with(|| members(self.event))
     }
 }
 
@@ -157,23 +184,16 @@ pub(crate) fn has_json(event: &Event) -> bool {
     event.content_type() == "application/json"
 }
 
-/// Walks the root object of the data once. Keys go to `wanted` in their order, with repetitions; for those that it
-/// makes something of, the JSON text of the value goes to `take`. Values are not expanded, and only keys with
-/// escapes are copied.
-///
-/// Returns whether the data has fields. If not, whatever `take` was given counts for nothing.
-pub(crate) fn scan_data<'a, K>(
-    event: &'a Event,
-    wanted: impl FnMut(Cow<'a, str>) -> Option<K>,
-    take: impl FnMut(K, &'a str),
-) -> bool {
+/// The members of the root object in their order, with repetitions, without those that have the store's prefix. Values
+/// are not expanded, and only keys with escapes are copied.
+fn members(event: &Event) -> Vec<Member<'_>> {
     if !has_json(event) {
-        return false;
+        return Vec::new();
     }
     // Text that is known to be UTF-8 is parsed without checking that again string by string.
-    let Ok(text) = str::from_utf8(&event.stored.data) else { return false };
+    let Ok(text) = str::from_utf8(&event.stored.data) else { return Vec::new() };
     let mut parser = serde_json::Deserializer::from_str(text);
-    parser.deserialize_map(Root { wanted, take }).and_then(|()| parser.end()).is_ok()
+    parser.deserialize_map(Root).and_then(|members| parser.end().map(|()| members)).unwrap_or_default()
 }
 
 /// The value of an attribute.
@@ -229,31 +249,24 @@ impl<'de> Visitor<'de> for TextVisitor {
     }
 }
 
-/// The walk of [`scan_data`].
-struct Root<W, T> {
-    wanted: W,
-    take: T,
-}
+/// The walk of [`members`].
+struct Root;
 
-impl<'de, K, W, T> Visitor<'de> for Root<W, T>
-where
-    W: FnMut(Cow<'de, str>) -> Option<K>,
-    T: FnMut(K, &'de str),
-{
-    type Value = ();
+impl<'de> Visitor<'de> for Root {
+    type Value = Vec<Member<'de>>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object")
     }
 
-    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<(), A::Error> {
-        while let Some(Text(key)) = map.next_key()? {
-            match (self.wanted)(key) {
-                Some(key) => (self.take)(key, map.next_value::<&RawValue>()?.get()),
-                None => drop(map.next_value::<IgnoredAny>()?),
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let mut members = Vec::with_capacity(TYPICAL_MEMBERS);
+        while let Some((Text(key), value)) = map.next_entry::<_, &RawValue>()? {
+            if !key.starts_with(STORE_PREFIX) {
+                members.push((key, value.get()));
             }
         }
-        Ok(())
+        Ok(members)
     }
 }
 

@@ -1,238 +1,175 @@
 //! Compiles a query and evaluates it against events.
 //!
-//! Tests are grouped by key, so that each field is looked for, unescaped and parsed once however many tags name it.
+//! Tests are grouped by name, so that each field is looked for, unescaped and parsed once however many tags name it.
 //! What costs nothing is asked first: the store's own fields, then attributes, then whether the data has in it what it
 //! must have. The data is scanned at most once, and not at all when the answer is known before.
 
-use std::{borrow::Cow, collections::BTreeMap};
-
-use tidemark_proto::record::attribute;
+use std::collections::BTreeMap;
 
 use crate::{
     query::{
-        Operator, Query,
-        fields::{self, Fields, STORE_PREFIX, StoreField},
+        Comparison, LazyFields, Predicate, Query,
+        fields::{Fields, StoreField},
+        names::{Leaf, Leaves, Names, Source},
         needle::{self, Needle},
-        value::{Operand, Scalar, Value},
+        value::{Operand, Value},
+        values::Values,
     },
     stored_event::Event,
 };
 
-/// With at most this many criteria and keys, matching does not allocate.
+/// With at most this many criteria, their progress is not allocated.
 const FEW: usize = 8;
 
 /// With at most this many tags, needles are searched for before the data is scanned. More of them could cost more
 /// than the scan.
-const NEEDLE_TAGS_MAX: u32 = 16;
+const NEEDLE_TAGS_MAX: usize = 16;
 
 /// A compiled query.
 #[derive(Clone, Debug)]
 pub struct Matcher {
     /// The tests of the store's own fields, cheapest field first.
     of_store: Vec<(StoreField, Vec<Test>)>,
-    /// All other fields, sorted by key.
-    names: Vec<Name>,
+    /// All other fields.
+    names: Names,
+    /// The tests of each of `names`: those of its key, and those by name.
+    of_names: Vec<[Vec<Test>; 2]>,
     /// How many tests each criterion has.
     test_counts: Vec<u32>,
-}
-
-/// A field of the data or an attribute.
-#[derive(Clone, Debug)]
-struct Name {
-    key: Box<str>,
-    needle: Option<Needle>,
-    tests: Vec<Test>,
 }
 
 /// One tag of one criterion, without its key.
 #[derive(Clone, Debug)]
 struct Test {
     criterion: usize,
-    operator: Operator,
+    predicate: Predicate,
     operand: Operand,
-    needle: Option<Needle>,
+    /// Strings that the data must have for the test to hold: the key and the value.
+    needles: [Option<Needle>; 2],
 }
 
 impl Matcher {
     /// Compiles `query`, which has passed [`Query::check`].
     pub fn new(query: &Query) -> Self {
-        // A criterion that names a field which no event has is never met.
-        let possible = query
-            .criteria
-            .iter()
-            .filter(|criterion| criterion.tags.iter().all(|tag| Source::of(&tag.key).is_some()));
+        let has_needles = query.tags().count() <= NEEDLE_TAGS_MAX;
         let mut of_store: BTreeMap<StoreField, Vec<Test>> = BTreeMap::new();
-        let mut of_names: BTreeMap<Box<str>, Vec<Test>> = BTreeMap::new();
-        let mut test_counts = Vec::new();
-        for (index, criterion) in possible.enumerate() {
-            for tag in &criterion.tags {
-                let operand = Operand::new(&tag.value);
-                let test = Test { criterion: index, operator: tag.operator, operand, needle: None };
-                match Source::of(&tag.key) {
-                    Some(Source::Store(field)) => of_store.entry(field).or_default().push(test),
-                    Some(Source::Name) => of_names.entry(tag.key.as_str().into()).or_default().push(test),
-                    None => {}
+        let mut of_names: BTreeMap<&str, [Vec<Test>; 2]> = BTreeMap::new();
+        for (criterion, tags) in query.criteria.iter().map(|criterion| &criterion.tags).enumerate() {
+            for tag in tags {
+                let (predicate, operand) = (tag.operator.predicate(), Operand::new(&tag.value));
+                let mut test = Test { criterion, predicate, operand, needles: [None, None] };
+                if let Some(field) = StoreField::of_key(&tag.key) {
+                    of_store.entry(field).or_default().push(test);
+                    continue;
                 }
+                if has_needles {
+                    test.add_needles(&tag.key);
+                }
+                of_names.entry(&tag.key).or_default()[usize::from(predicate.by_name)].push(test);
             }
-            test_counts.push(criterion.tags.len() as u32);
         }
-        let names = of_names.into_iter().map(|(key, tests)| Name { key, needle: None, tests });
-        let mut names: Vec<Name> = names.collect();
-        if test_counts.iter().sum::<u32>() <= NEEDLE_TAGS_MAX {
-            names.iter_mut().for_each(Name::add_needles);
+        let mut names = Names::new(of_names.keys().copied());
+        for (name, [_, by_name]) in of_names.values().enumerate() {
+            if by_name.iter().any(|test| test.predicate.comparison == Comparison::Exists) {
+                names.want_below(name);
+            }
         }
-        Self { of_store: of_store.into_iter().collect(), names, test_counts }
+        Self {
+            of_store: of_store.into_iter().collect(),
+            names,
+            of_names: of_names.into_values().collect(),
+            test_counts: query.criteria.iter().map(|criterion| criterion.tags.len() as u32).collect(),
+        }
     }
 
     /// Whether `event` matches the query.
     pub fn matches(&self, event: &Event) -> bool {
-        self.with_progress(|progress| {
-            self.of_store
-                .iter()
-                .find_map(|(field, tests)| progress.take(tests, field.value(event).as_ref()))
-                .unwrap_or_else(|| self.names_match(event, progress))
-        })
+        self.matches_lazily(&mut LazyFields::of(event))
     }
 
-    /// Whether an event with these fields matches the query.
+    /// Whether the event with these fields matches the query.
     pub fn matches_fields(&self, fields: &Fields<'_>) -> bool {
-        self.with_progress(|progress| {
-            let of_store = self.of_store.iter().map(|(field, tests)| (field.key(), tests));
-            let of_names = self.names.iter().map(|name| (&*name.key, &name.tests));
-            of_store
-                .chain(of_names)
-                .find_map(|(key, tests)| progress.take(tests, fields.get(key)))
-                .unwrap_or(false)
-        })
+        self.matches(fields.event)
+    }
+
+    /// As [`Self::matches`], for a caller that reads the fields for other purposes, too.
+    pub(crate) fn matches_lazily(&self, fields: &mut LazyFields<'_>) -> bool {
+        let (mut few, mut many) = ([0; FEW], Vec::new());
+        let unmet = few.get_mut(..self.test_counts.len()).unwrap_or_else(|| {
+            many.resize(self.test_counts.len(), 0);
+            &mut many
+        });
+        unmet.copy_from_slice(&self.test_counts);
+        let progress = &mut Progress { alive: unmet.len(), unmet };
+        let of_store = self.of_store.iter().find_map(|(field, tests)| {
+            let value = field.value(fields.event());
+            progress.take(tests, &Values::of(value.iter().map(Value::scalar)), false)
+        });
+        of_store.or_else(|| self.names_match(fields, progress)).unwrap_or(false)
     }
 
     /// Goes on with attributes and data.
-    fn names_match(&self, event: &Event, progress: &mut Progress<'_>) -> bool {
-        let mut few = [Slot::Empty; FEW];
-        let mut many = Vec::new();
-        let slots = room(&mut few, &mut many, self.names.len(), Slot::Empty);
-        for attribute in event.attributes() {
-            if let Some(value) = &attribute.value
-                && let Some(at) = self.name_at(&attribute.key)
-            {
-                slots[at] = Slot::Attribute(value);
-            }
+    fn names_match(&self, fields: &mut LazyFields<'_>, progress: &mut Progress<'_>) -> Option<bool> {
+        let event = fields.event();
+        let mut leaves = self.names.select_outside_data(event);
+        let complete: Vec<usize> =
+            (0..self.of_names.len()).filter(|name| self.names.is_complete(*name, &leaves)).collect();
+        if let Some(answer) = complete.iter().find_map(|name| self.test(*name, &leaves, progress)) {
+            return Some(answer);
         }
-        let in_attributes = slots.iter().zip(&self.names).filter(|(slot, _)| slot.is_attribute());
-        for (slot, name) in in_attributes {
-            if let Some(answer) = progress.take(&name.tests, slot.value().as_ref()) {
-                return answer;
-            }
+        self.fail_by_needles(&event.stored.data, &leaves, progress);
+        if progress.alive == 0 {
+            return Some(false);
         }
-        // All criteria that are left have a test of a field that no attribute has given.
-        fields::has_json(event)
-            && self.data_can_match(event, slots, progress)
-            && self.data_matches(event, slots, progress)
+        self.names.add_data(fields, &mut leaves);
+        let mut open = (0..self.of_names.len()).filter(|name| complete.binary_search(name).is_err());
+        open.find_map(|name| self.test(name, &leaves, progress))
     }
 
-    /// Fails tests of fields in the data as far as that can be told without a scan; gives whether any criterion is
-    /// left.
-    fn data_can_match(&self, event: &Event, slots: &[Slot<'_>], progress: &mut Progress<'_>) -> bool {
-        if !needle::can_be_searched(&event.stored.data) {
-            return true;
+    /// Fails tests of fields in the data as far as that can be told without a scan.
+    fn fail_by_needles(&self, data: &[u8], outside_data: &Leaves<'_>, progress: &mut Progress<'_>) {
+        if !needle::can_be_searched(data) {
+            return;
         }
-        let elsewhere = slots.iter().zip(&self.names).filter(|(slot, _)| !slot.is_attribute());
-        for (_, name) in elsewhere {
-            let is_lacking = |needle: &Option<Needle>| {
-                needle.as_ref().is_some_and(|needle| !needle.is_in(&event.stored.data))
-            };
-            let key_is_lacking = is_lacking(&name.needle);
-            for test in &name.tests {
-                if key_is_lacking || is_lacking(&test.needle) {
+        for (_, tests) in
+            self.of_names.iter().enumerate().filter(|(name, _)| outside_data.of(*name).is_empty())
+        {
+            for test in tests.iter().flatten() {
+                if test.needles.iter().flatten().any(|needle| !needle.is_in(data)) {
                     progress.fail(test.criterion);
                 }
             }
         }
-        progress.alive > 0
     }
 
-    /// Scans the data and runs the tests of the fields that are no attributes.
-    fn data_matches<'e>(
-        &self,
-        event: &'e Event,
-        slots: &mut [Slot<'e>],
-        progress: &mut Progress<'_>,
-    ) -> bool {
-        let wanted = |key: Cow<'_, str>| self.name_at(&key);
-        let has_fields = fields::scan_data(event, wanted, |at, raw| {
-            if !slots[at].is_attribute() {
-                slots[at] = Slot::Json(raw);
+    /// Runs all tests of the name at this place; gives the answer once it is known.
+    fn test(&self, name: usize, leaves: &Leaves<'_>, progress: &mut Progress<'_>) -> Option<bool> {
+        let ([of_key, by_name], leaves) = (&self.of_names[name], leaves.of(name));
+        let mut run = |tests: &[Test], counts: fn(&&Leaf<'_>) -> bool| {
+            if tests.is_empty() {
+                return None;
             }
-        });
-        // Fields that are in neither place fail their tests.
-        let elsewhere = slots.iter().zip(&self.names).filter(|(slot, _)| !slot.is_attribute());
-        has_fields
-            && elsewhere
-                .map(|(slot, name)| progress.take(&name.tests, slot.value().as_ref()))
-                .find_map(|answer| answer)
-                .unwrap_or(false)
-    }
-
-    fn name_at(&self, key: &str) -> Option<usize> {
-        self.names.binary_search_by(|name| (*name.key).cmp(key)).ok()
-    }
-
-    fn with_progress(&self, run: impl FnOnce(&mut Progress<'_>) -> bool) -> bool {
-        let mut few = [0; FEW];
-        let mut many = Vec::new();
-        let unmet = room(&mut few, &mut many, self.test_counts.len(), 0);
-        unmet.copy_from_slice(&self.test_counts);
-        let alive = unmet.len();
-        alive > 0 && run(&mut Progress { unmet, alive })
+            let values = Values::of(leaves.iter().filter(counts).map(|leaf| leaf.value.scalar()));
+            progress.take(
+                tests,
+                &values,
+                leaves.iter().filter(counts).any(|leaf| leaf.source == Source::Below),
+            )
+        };
+        run(of_key, |leaf| leaf.source == Source::Root).or_else(|| run(by_name, |_| true))
     }
 }
 
-impl Name {
-    fn add_needles(&mut self) {
-        self.needle = Some(Needle::of_string(&self.key));
-        for test in &mut self.tests {
-            if test.operator == Operator::Eq {
-                test.needle = test.operand.only_text().map(Needle::of_string);
-            }
+impl Test {
+    fn add_needles(&mut self, key: &str) {
+        let Predicate { comparison, by_name, negated } = self.predicate;
+        if negated {
+            return;
         }
-    }
-}
-
-/// Where the field of a key is.
-enum Source {
-    Store(StoreField),
-    Name,
-}
-
-impl Source {
-    fn of(key: &str) -> Option<Self> {
-        if key.starts_with(STORE_PREFIX) {
-            StoreField::ALL.into_iter().find(|field| field.key() == key).map(Self::Store)
-        } else {
-            Some(Self::Name)
-        }
-    }
-}
-
-/// A field before it is looked at.
-#[derive(Clone, Copy, Debug)]
-enum Slot<'a> {
-    Empty,
-    Attribute(&'a attribute::Value),
-    Json(&'a str),
-}
-
-impl<'a> Slot<'a> {
-    fn is_attribute(&self) -> bool {
-        matches!(self, Self::Attribute(_))
-    }
-
-    fn value(self) -> Option<Value<'a>> {
-        match self {
-            Self::Empty => None,
-            Self::Attribute(value) => Some(fields::from_attribute(value)),
-            Self::Json(raw) => Some(fields::from_json(raw)),
-        }
+        // A name may be made of several keys, and what exists below a name may have a longer key.
+        let is_one_key = !by_name || !key.contains('.') && comparison != Comparison::Exists;
+        let text = self.operand.only_text().filter(|_| comparison == Comparison::Eq);
+        self.needles = [is_one_key.then_some(key), text].map(|text| text.map(Needle::of_string));
     }
 }
 
@@ -247,16 +184,17 @@ struct Progress<'a> {
 const FAILED: u32 = u32::MAX;
 
 impl Progress<'_> {
-    /// Runs all tests of one field; gives the answer once it is known.
-    fn take(&mut self, tests: &[Test], value: Option<&Value<'_>>) -> Option<bool> {
-        // A missing field fails like one that is null.
-        let scalar = value.map_or(Scalar::Other, Value::scalar);
+    /// Runs tests of one field, which may have values below it; gives the answer once it is known.
+    fn take(&mut self, tests: &[Test], values: &Values<'_>, has_below: bool) -> Option<bool> {
         for test in tests {
             let unmet = &mut self.unmet[test.criterion];
             if *unmet == FAILED {
                 continue;
             }
-            if scalar.holds(test.operator, &test.operand) {
+            let Predicate { comparison, negated, .. } = test.predicate;
+            let compares =
+                values.compare(comparison, &test.operand) || has_below && comparison == Comparison::Exists;
+            if compares != negated {
                 *unmet -= 1;
                 if *unmet == 0 {
                     return Some(true);
@@ -277,20 +215,5 @@ impl Progress<'_> {
             *unmet = FAILED;
             self.alive -= 1;
         }
-    }
-}
-
-/// The first `count` of `few`, or as many new elements in `many` if there are not enough.
-fn room<'r, T: Clone, const N: usize>(
-    few: &'r mut [T; N],
-    many: &'r mut Vec<T>,
-    count: usize,
-    element: T,
-) -> &'r mut [T] {
-    if count <= N {
-        &mut few[..count]
-    } else {
-        many.resize(count, element);
-        many
     }
 }

@@ -9,6 +9,11 @@
 //! | `eq` | same bytes | same decimal, if the tag's value is a JSON number | `true` or `false`, exactly | never |
 //! | `ne` | not `eq` | not `eq` | not `eq` | never |
 //! | `gt gte lt lte` | byte order | decimal order, if the tag's value is a JSON number | never | never |
+//! | `prefix` | begins with the same bytes | never | never | never |
+//! | `exists` | always | always | always | never |
+//!
+//! A field may have several values: an attribute that is given several times, or the elements of arrays for a tag that is
+//! [by name](Predicate::by_name). One of them must compare as the tag says; for `ne`, none may be equal.
 //!
 //! **Invariant**: numbers are compared as exact decimals and never become machine numbers, so replicas agree on
 //! numbers of any size.
@@ -18,17 +23,25 @@ mod date;
 pub mod decimal;
 pub mod fields;
 pub mod matcher;
+pub(crate) mod names;
 mod needle;
+mod nested;
+mod operator;
+pub(crate) mod times;
 pub mod value;
+mod values;
 
 use std::collections::BTreeMap;
 
 use thiserror::Error;
 
+use self::fields::STORE_PREFIX;
+
 pub use date::civil_date;
 pub use decimal::Decimal;
 pub use fields::{Fields, LazyFields};
 pub use matcher::Matcher;
+pub use operator::{Comparison, Operator, Predicate};
 pub use value::{Operand, Value};
 
 /// Events that match at least one criterion.
@@ -49,7 +62,8 @@ pub struct Criterion {
 /// two operators is a range.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Tag {
-    /// A root key of the data, an attribute, or a field of the store's own. A dot in it is a dot.
+    /// A root key of the data, an attribute, or a field of the store's own. A dot in it is a dot, unless the
+    /// operator is [by name](Predicate::by_name).
     pub key: String,
     /// How the stored value, on the left, compares with `value`, on the right.
     pub operator: Operator,
@@ -57,47 +71,29 @@ pub struct Tag {
     pub value: String,
 }
 
-/// How a stored value compares with the value of a tag.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Operator {
-    /// Equal.
-    Eq,
-    /// There, and not equal.
-    Ne,
-    /// Greater.
-    Gt,
-    /// Greater or equal.
-    Gte,
-    /// Less.
-    Lt,
-    /// Less or equal.
-    Lte,
-}
-
-impl Operator {
-    /// The operator called `text`; no text stands for `eq`.
-    pub fn parse(text: &str) -> Option<Self> {
-        match text {
-            "" | "eq" => Some(Self::Eq),
-            "ne" => Some(Self::Ne),
-            "gt" => Some(Self::Gt),
-            "gte" => Some(Self::Gte),
-            "lt" => Some(Self::Lt),
-            "lte" => Some(Self::Lte),
-            _ => None,
-        }
+impl Tag {
+    /// Whether no index can find the events that match: they have to be looked at.
+    pub fn only_filters(&self) -> bool {
+        self.operator.narrowing().is_none()
     }
 
-    /// The operator's name.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Eq => "eq",
-            Self::Ne => "ne",
-            Self::Gt => "gt",
-            Self::Gte => "gte",
-            Self::Lt => "lt",
-            Self::Lte => "lte",
+    /// The tag that a query text makes of the same words.
+    fn by_name(&self) -> Self {
+        let predicate =
+            Predicate { by_name: !self.key.starts_with(STORE_PREFIX), ..self.operator.predicate() };
+        Self { operator: predicate.into(), ..self.clone() }
+    }
+
+    /// Whether every event that matches this tag matches `other`, as far as their words show.
+    pub(crate) fn implies(&self, other: &Self) -> bool {
+        if self.key != other.key || self.value != other.value {
+            return false;
         }
+        let own = self.operator.predicate();
+        // A name has the values of its key, and perhaps more.
+        let holds_with_more_values = !own.negated && own.comparison != Comparison::Ne;
+        self.operator == other.operator
+            || holds_with_more_values && other.operator.predicate() == Predicate { by_name: true, ..own }
     }
 }
 
@@ -137,7 +133,7 @@ pub enum QueryError {
         /// Which of its tags.
         tag: usize,
     },
-    /// One field shall equal two texts. That is a mistake, also where both texts are the same number.
+    /// One key shall equal two texts. That is a mistake, also where both texts are the same number.
     #[error("tag {tag} of criterion {criterion} wants another value of {key:?} than an earlier tag does")]
     TwoValues {
         /// Which criterion.
@@ -167,6 +163,24 @@ impl Query {
     #[must_use]
     pub fn into_canonical(self) -> Self {
         canonical::canonical(self)
+    }
+
+    /// Whether a tag needs [feature level 11](crate::command::FEATURE_LEVEL_NAMES).
+    pub fn is_extended(&self) -> bool {
+        self.tags().any(|tag| matches!(tag.operator, Operator::Extended(_)))
+    }
+
+    /// The canonical query that a text makes of the same words: each key becomes a name.
+    #[must_use]
+    pub fn by_name(&self) -> Self {
+        let criterion =
+            |criterion: &Criterion| Criterion { tags: criterion.tags.iter().map(Tag::by_name).collect() };
+        Self { criteria: self.criteria.iter().map(criterion).collect() }.into_canonical()
+    }
+
+    /// The tags of all criteria.
+    pub fn tags(&self) -> impl Iterator<Item = &Tag> {
+        self.criteria.iter().flat_map(|criterion| &criterion.tags)
     }
 }
 
@@ -202,18 +216,6 @@ mod tests {
 
     fn query<const N: usize>(criteria: [&[Tag]; N]) -> Query {
         Query { criteria: criteria.into_iter().map(|tags| Criterion { tags: tags.to_vec() }).collect() }
-    }
-
-    #[test]
-    fn operators_are_parsed_from_their_names_and_nothing_is_eq() {
-        for operator in [Operator::Eq, Operator::Ne, Operator::Gt, Operator::Gte, Operator::Lt, Operator::Lte]
-        {
-            assert_eq!(Operator::parse(operator.as_str()), Some(operator));
-        }
-        assert_eq!(Operator::parse(""), Some(Operator::Eq));
-        for text in ["EQ", "=", " eq", "like"] {
-            assert_eq!(Operator::parse(text), None, "{text}");
-        }
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! A value as queries see it, and the table of operators.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, cmp::Ordering};
 
 use crate::query::{
-    Operator,
+    Comparison, Operator,
     decimal::{Decimal, OwnedDecimal},
 };
 
@@ -23,7 +23,8 @@ pub enum Value<'a> {
 impl Value<'_> {
     /// Whether this value, on the left, compares with `operand`, on the right, as `operator` says.
     pub fn holds(&self, operator: Operator, operand: &Operand) -> bool {
-        self.scalar().holds(operator, operand)
+        let predicate = operator.predicate();
+        self.scalar().compares(predicate.comparison, operand) != predicate.negated
     }
 
     /// The value, ready to be compared many times.
@@ -96,29 +97,31 @@ pub(crate) enum Scalar<'a> {
 }
 
 impl Scalar<'_> {
-    /// The table of operators that [`crate::query`] shows.
-    pub(crate) fn holds(&self, operator: Operator, operand: &Operand) -> bool {
-        let ordering = match self {
+    /// How this value, on the left, compares with `operand`; nothing if they have no order.
+    pub(super) fn order(&self, operand: &Operand) -> Option<Ordering> {
+        match self {
             Self::Text(text) => Some((*text).cmp(&operand.text)),
             Self::Number(number) => operand.number.as_ref().map(|operand| number.cmp(&operand.as_decimal())),
-            Self::Boolean(boolean) => {
-                let equal = &*operand.text == if *boolean { "true" } else { "false" };
-                return match operator {
-                    Operator::Eq => equal,
-                    Operator::Ne => !equal,
-                    Operator::Gt | Operator::Gte | Operator::Lt | Operator::Lte => false,
-                };
+            Self::Boolean(_) | Self::Other => None,
+        }
+    }
+
+    /// The table of operators that [`crate::query`] shows.
+    pub(super) fn compares(&self, comparison: Comparison, operand: &Operand) -> bool {
+        match (comparison, self) {
+            (_, Self::Other) => false,
+            (Comparison::Exists, _) => true,
+            (Comparison::Eq, Self::Boolean(boolean)) => {
+                &*operand.text == if *boolean { "true" } else { "false" }
             }
-            Self::Other => return false,
-        };
-        // A number and a text that is none are not comparable, hence not equal.
-        match operator {
-            Operator::Eq => ordering.is_some_and(|ordering| ordering.is_eq()),
-            Operator::Ne => ordering.is_none_or(|ordering| ordering.is_ne()),
-            Operator::Gt => ordering.is_some_and(|ordering| ordering.is_gt()),
-            Operator::Gte => ordering.is_some_and(|ordering| ordering.is_ge()),
-            Operator::Lt => ordering.is_some_and(|ordering| ordering.is_lt()),
-            Operator::Lte => ordering.is_some_and(|ordering| ordering.is_le()),
+            (Comparison::Eq, _) => self.order(operand).is_some_and(Ordering::is_eq),
+            (Comparison::Ne, _) => !self.compares(Comparison::Eq, operand),
+            (Comparison::Gt, _) => self.order(operand).is_some_and(Ordering::is_gt),
+            (Comparison::Gte, _) => self.order(operand).is_some_and(Ordering::is_ge),
+            (Comparison::Lt, _) => self.order(operand).is_some_and(Ordering::is_lt),
+            (Comparison::Lte, _) => self.order(operand).is_some_and(Ordering::is_le),
+            (Comparison::Prefix, Self::Text(text)) => text.starts_with(&*operand.text),
+            (Comparison::Prefix, _) => false,
         }
     }
 }

@@ -1,14 +1,14 @@
 //! Pages of visible events, with or without a query.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 
 use bytes::Bytes;
-use tidemark_storage::{BoundaryHash, Direction, EventKey, KeyRange, Position, Read, key, tables};
+use tidemark_storage::{Direction, EventKey, KeyRange, Position, Read, key, tables};
 
 use crate::{
     boundary::Boundary,
     fault::Fault,
-    index::plan::Planner,
+    index::{plan::Planner, search::LAST},
     read::{
         Budget, PreparedQuery, clock_ms,
         indexed::{Found, IndexedSearch},
@@ -56,10 +56,37 @@ pub fn read_events(
     asked: Option<&PreparedQuery>,
     budget: &mut dyn Budget,
 ) -> Result<Page, Fault> {
+    search(source, boundary, request, asked, budget, None)
+}
+
+/// Counts what [`read_events`] would read from `from` to `until`, both included, as far as the budget allows. Gives the
+/// number, and where the count goes on if it is not complete.
+pub fn count_events(
+    source: &(impl Read + ?Sized),
+    boundary: &Boundary,
+    (from, until): (Option<Position>, Option<Position>),
+    asked: Option<&PreparedQuery>,
+    budget: &mut dyn Budget,
+) -> Result<(u64, Option<Position>), Fault> {
+    let request = PageRequest { from, until, direction: Direction::Ascending, count_max: 0, bytes_max: 0 };
+    let mut count = 0;
+    let next = search(source, boundary, &request, asked, budget, Some(&mut count))?.next;
+    Ok((count, next))
+}
+
+/// With a `counter`, matches are counted in it instead of being put into the page.
+fn search(
+    source: &(impl Read + ?Sized),
+    boundary: &Boundary,
+    request: &PageRequest,
+    asked: Option<&PreparedQuery>,
+    budget: &mut dyn Budget,
+    counter: Option<&mut u64>,
+) -> Result<Page, Fault> {
     let clock_ms = clock_ms(source)?;
     let clock_bucket = boundary.clock_bucket(clock_ms);
     let frontier = Position::new(clock_bucket, last_event_id(source)?);
-    let mut page = PageBuilder::new(request, asked, budget, (clock_ms, frontier));
+    let mut page = PageBuilder { counter, ..PageBuilder::new(request, asked, budget, (clock_ms, frontier)) };
     if let Some(asked) = asked
         && let Some(search) = IndexedSearch::open(
             source,
@@ -67,7 +94,7 @@ pub fn read_events(
             boundary,
             asked,
             clock_ms,
-            (request.from, request.direction),
+            (request.positions(), request.direction),
             page.budget,
         )?
     {
@@ -75,7 +102,12 @@ pub fn read_events(
         return Ok(page.page);
     }
     let shown = if seeded!(ShowsAhead) { boundary.clock_bucket(clock_ms + 1_000) } else { clock_bucket };
-    let range = visible_range(boundary.hash(), request, key::due_upper(boundary.hash(), shown));
+    let (hash, wanted) = (boundary.hash(), request.positions());
+    let (first, last) = asked.map_or((Position::START, LAST), |asked| asked.positions(boundary));
+    let range = KeyRange::new(
+        key::position_lower(hash, first.max(*wanted.start())),
+        key::position_upper(hash, last.min(*wanted.end())).min(key::due_upper(hash, shown)),
+    );
     page.scan(source, &range)
 }
 
@@ -99,19 +131,12 @@ pub fn read_scheduled(
     PageBuilder::new(&request, None, budget, (clock_ms, frontier)).scan(source, &range)
 }
 
-/// The rows of the boundary that are not in a future bucket, from the page's first position on.
-fn visible_range(boundary: BoundaryHash, request: &PageRequest, due_upper: Bytes) -> KeyRange {
-    let lower = key::boundary_lower(boundary);
-    let upper = match request.until {
-        Some(until) => key::position_upper(boundary, until).min(due_upper.clone()),
-        None => due_upper.clone(),
-    };
-    match (request.direction, request.from) {
-        (Direction::Ascending, None) => KeyRange::new(lower, upper),
-        (Direction::Descending, None) => KeyRange::new(lower, due_upper),
-        (Direction::Ascending, Some(from)) => KeyRange::new(key::position_lower(boundary, from), upper),
-        (Direction::Descending, Some(from)) => {
-            KeyRange::new(lower, key::position_upper(boundary, from).min(due_upper))
+impl PageRequest {
+    /// The positions that the page may include.
+    fn positions(&self) -> RangeInclusive<Position> {
+        match self.direction {
+            Direction::Ascending => self.from.unwrap_or(Position::START)..=self.until.unwrap_or(LAST),
+            Direction::Descending => Position::START..=self.from.unwrap_or(LAST),
         }
     }
 }
@@ -124,6 +149,7 @@ struct PageBuilder<'a> {
     clock_ms: u64,
     bytes: usize,
     is_first_row: bool,
+    counter: Option<&'a mut u64>,
 }
 
 impl<'a> PageBuilder<'a> {
@@ -134,7 +160,7 @@ impl<'a> PageBuilder<'a> {
         (clock_ms, frontier): (u64, Position),
     ) -> Self {
         let page = Page { events: Vec::new(), next: None, frontier };
-        Self { page, request, asked, budget, clock_ms, bytes: 0, is_first_row: true }
+        Self { page, request, asked, budget, clock_ms, bytes: 0, is_first_row: true, counter: None }
     }
 
     /// Takes what the rows of `range` hold, one after another.
@@ -166,12 +192,19 @@ impl<'a> PageBuilder<'a> {
         {
             return Ok(ControlFlow::Continue(()));
         }
-        if !self.has_room_for(&value) {
-            return Ok(self.end_before(key));
+        Ok(self.take(key, value))
+    }
+
+    fn take(&mut self, key: EventKey, value: Bytes) -> ControlFlow<()> {
+        if let Some(counter) = &mut self.counter {
+            **counter += 1;
+        } else if self.has_room_for(&value) {
+            self.bytes += value.len();
+            self.page.events.push((key, value));
+        } else {
+            return self.end_before(key);
         }
-        self.bytes += value.len();
-        self.page.events.push((key, value));
-        Ok(ControlFlow::Continue(()))
+        ControlFlow::Continue(())
     }
 
     /// Takes what a search through indexes finds.
@@ -183,16 +216,10 @@ impl<'a> PageBuilder<'a> {
                     self.page.next = Some(at);
                     return Ok(());
                 }
-                Found::Event(key, ..) if self.request.until.is_some_and(|until| key.position() > until) => {
-                    return Ok(());
-                }
                 Found::Event(key, value, _) => {
-                    if !self.has_room_for(&value) {
-                        let _ = self.end_before(key);
+                    if self.take(key, value).is_break() {
                         return Ok(());
                     }
-                    self.bytes += value.len();
-                    self.page.events.push((key, value));
                 }
             }
         }

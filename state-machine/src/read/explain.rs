@@ -6,7 +6,7 @@ use crate::{
     boundary::Boundary,
     fault::Fault,
     index::plan::{CriterionPlan, Planner},
-    query::{Criterion, Query},
+    query::{Criterion, Query, Tag},
 };
 
 /// How one criterion is searched for.
@@ -39,17 +39,29 @@ pub fn explain(
     boundary: &Boundary,
     query: &Query,
 ) -> Result<Vec<CriterionExplanation>, Fault> {
+    Ok(explain_with_filters(source, boundary, query)?.into_iter().map(|(explained, _)| explained).collect())
+}
+
+/// As [`explain`], each with its tags that no index finds: they only filter the events that are looked at.
+pub fn explain_with_filters(
+    source: &(impl Read + ?Sized),
+    boundary: &Boundary,
+    query: &Query,
+) -> Result<Vec<(CriterionExplanation, Vec<Tag>)>, Fault> {
     let plans = Planner::load(source, boundary)?.plan(query);
     let explained = query.criteria.iter().zip(plans).map(|(criterion, plan)| {
-        let (indexes, way) = match plan {
-            None => (Vec::new(), AccessPath::Scan),
-            Some(CriterionPlan::Ranges(ranges)) => (vec![ranges.index], AccessPath::Range),
+        let (indexes, way, found) = match plan {
+            None => (Vec::new(), AccessPath::Scan, Vec::new()),
+            Some(CriterionPlan::Ranges(ranges)) => (vec![ranges.index], AccessPath::Range, ranges.tags),
             Some(CriterionPlan::Intersect(lists)) => {
                 let way = if lists.len() == 1 { AccessPath::Seek } else { AccessPath::Intersect };
-                (lists.into_iter().map(|lists| lists.index).collect(), way)
+                let found = lists.iter().flat_map(|lists| &lists.tags).copied().collect();
+                (lists.into_iter().map(|lists| lists.index).collect(), way, found)
             }
         };
-        CriterionExplanation { criterion: criterion.clone(), indexes, way }
+        let filters = criterion.tags.iter().enumerate().filter(|(at, _)| !found.contains(at));
+        let filters = filters.map(|(_, tag)| tag.clone()).collect();
+        (CriterionExplanation { criterion: criterion.clone(), indexes, way }, filters)
     });
     Ok(explained.collect())
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tidemark_storage::{BoundaryHash, Direction, EventId, Position, Read};
 
-use super::{Budget, Page, PageRequest, PreparedQuery, applied, clock_ms, end, last_event_id, read_events};
+use super::{Budget, Page, PageRequest, PreparedQuery, applied, clock_ms, end, head, read_events};
 use crate::{boundary::Boundary, fault::Fault};
 
 /// At most this many boundaries are remembered; beyond it the cache is cleared.
@@ -69,8 +69,7 @@ impl FirstVisiblePositions {
         let beginning = self.of(source, boundary)?;
         let first = end(source, boundary, beginning, Direction::Ascending)?;
         let Some(first) = first else {
-            let frontier = Position::new(boundary.clock_bucket(clock_ms(source)?), last_event_id(source)?);
-            self.learn(source, boundary, beginning, Some(frontier))?;
+            self.learn(source, boundary, beginning, Some(head(source, boundary)?))?;
             return Ok(None);
         };
         self.learn(source, boundary, beginning, Some(first))?;
@@ -78,7 +77,7 @@ impl FirstVisiblePositions {
     }
 
     /// Where the visible events of `boundary` begin at the earliest.
-    fn of(&self, source: &(impl Read + ?Sized), boundary: &Boundary) -> Result<Position, Fault> {
+    pub fn of(&self, source: &(impl Read + ?Sized), boundary: &Boundary) -> Result<Position, Fault> {
         let life = (boundary.hash(), boundary.incarnation);
         let Some(known) = self.known.lock().get(&life).cloned() else { return Ok(Position::START) };
         // Snapshots may be older than what others have read since.

@@ -10,7 +10,7 @@ use tidemark_storage::{BoundaryHash, EventId, Position, Read, tables::Idempotenc
 use crate::{
     boundary::Boundary,
     command::AppendRequest,
-    context::CheckedHistory,
+    context::{CheckedHistory, ObservationKind, WriteContext},
     fault::Fault,
     idempotency,
     index::plan::Planner,
@@ -35,6 +35,14 @@ pub enum HistoryCheck {
         expected: Position,
         /// The position of the latest match in this view.
         actual: Position,
+    },
+    /// This one asks that nothing match after a position that this view has not reached. A match before that position
+    /// could still be written, and would pass.
+    BeyondHead {
+        /// Index of the observation within the context.
+        observation_index: u32,
+        /// The frontier of this view.
+        head: Position,
     },
     /// The boundary does not take the save.
     Rejected(AppendRejection),
@@ -101,19 +109,24 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
         if seeded!(FrontierLate) {
             frontier.prepare_position += 1;
         }
-        let observations = request.context.as_ref().map_or(&[][..], |context| context.observations());
-        let mut observed_expires_at_ms = Vec::with_capacity(observations.len());
-        for (index, observation) in observations.iter().enumerate() {
+        let mut observed_expires_at_ms = Vec::new();
+        for (index, (observation, kind)) in request.context.iter().flat_map(WriteContext::iter).enumerate() {
             let asked = PreparedQuery::new(observation.query.clone());
             let mut search =
                 |after| latest_planned(source, planner, boundary, &asked, after, clock_ms, budget);
             let observation_index = index as u32;
+            if kind == ObservationKind::After && observation.position > frontier {
+                return Ok(HistoryCheck::BeyondHead { observation_index, head: frontier });
+            }
             let checked = request.checked.as_ref();
             let known = checked.map(|checked| (checked.frontier, checked.observed_expires_at_ms[index]));
             // What was observed is the latest match up to the frontier of the earlier check, unless it has expired.
             let known = known.filter(|(_, expires_at_ms)| expires_at_ms.is_none_or(|at| at > clock_ms));
             let (after, otherwise) = match known {
                 Some((frontier, expires_at_ms)) => (frontier, (observation.position, expires_at_ms)),
+                None if kind == ObservationKind::After => {
+                    (observation.position, (observation.position, None))
+                }
                 None => (Position::NONE, (Position::NONE, None)),
             };
             let (actual, expires_at_ms) = match search(after)? {

@@ -1,5 +1,7 @@
 //! Events found through indexes: an entry proposes, the evaluator decides.
 
+use std::ops::RangeInclusive;
+
 use bytes::Bytes;
 use tidemark_storage::{Direction, EventId, EventKey, Position, Read, tables};
 
@@ -9,7 +11,7 @@ use crate::{
     fault::Fault,
     index::{
         plan::Planner,
-        search::{Proposed, Search, step},
+        search::{LAST, Proposed, Search, step},
     },
     stored_event::Event,
 };
@@ -22,6 +24,8 @@ pub(super) struct IndexedSearch<'s, R: Read + ?Sized> {
     clock_ms: u64,
     direction: Direction,
     search: Search<'s, R>,
+    /// Matches outside of these are not looked for.
+    positions: RangeInclusive<Position>,
     next: Option<Position>,
     /// The first event is looked at whatever the budget says.
     is_first: bool,
@@ -36,36 +40,48 @@ pub(super) enum Found {
 }
 
 impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
-    /// A search from `from` on; nothing if a scan answers sooner, or there is no other way.
+    /// A search of `positions`; nothing if a scan answers sooner, or there is no other way.
     pub(super) fn open(
         source: &'s R,
         planner: &Planner,
         boundary: &'s Boundary,
         asked: &'s PreparedQuery,
         clock_ms: u64,
-        (from, direction): (Option<Position>, Direction),
+        (positions, direction): (RangeInclusive<Position>, Direction),
         budget: &mut dyn Budget,
     ) -> Result<Option<Self>, Fault> {
         let plans: Option<Vec<_>> = planner.plan(asked.query()).into_iter().collect();
         let Some(plans) = plans else { return Ok(None) };
         let Some(search) = Search::open(source, plans, direction, budget)? else { return Ok(None) };
         let newest = Position::new(boundary.clock_bucket(clock_ms), EventId::MAX);
-        let next = match direction {
-            Direction::Ascending => from.unwrap_or(Position::START).max(Position::START),
-            Direction::Descending => from.map_or(newest, |from| from.min(newest)),
-        };
-        let next = (next >= Position::START).then_some(next);
-        Ok(Some(Self { source, boundary, asked, clock_ms, direction, search, next, is_first: true }))
+        let (first, last) = asked.positions(boundary);
+        let positions = first.max(*positions.start())..=last.min(newest).min(*positions.end());
+        let next = Some(match direction {
+            Direction::Ascending => *positions.start(),
+            Direction::Descending => *positions.end(),
+        });
+        Ok(Some(Self {
+            source,
+            boundary,
+            asked,
+            clock_ms,
+            direction,
+            search,
+            positions,
+            next,
+            is_first: true,
+        }))
     }
 
     /// The next visible match, in the direction of the search.
     pub(super) fn next(&mut self, budget: &mut dyn Budget) -> Result<Found, Fault> {
-        let newest = Position::new(self.boundary.clock_bucket(self.clock_ms), EventId::MAX);
         loop {
-            let Some(from) = self.next else { return Ok(Found::End) };
-            let position = match self.search.seek(from, budget)? {
-                Proposed::At(position) if position <= newest => position,
-                Proposed::At(_) | Proposed::End => return Ok(Found::End),
+            let Some(from) = self.next.filter(|from| self.positions.contains(from)) else {
+                return Ok(Found::End);
+            };
+            let position = match self.search.seek(from, &self.positions, budget)? {
+                Proposed::At(position) => position,
+                Proposed::End => return Ok(Found::End),
                 Proposed::OverBudget(at) => return Ok(Found::OverBudget(at)),
             };
             if !budget.spend() && !self.is_first {
@@ -97,15 +113,17 @@ pub(super) fn latest_match(
     clock_ms: u64,
     budget: &mut dyn Budget,
 ) -> Result<Option<Latest>, Fault> {
-    let from = (None, Direction::Descending);
-    let Some(mut search) = IndexedSearch::open(source, planner, boundary, asked, clock_ms, from, budget)?
+    let Some(first) = step(after.max(Position::START), Direction::Ascending) else {
+        return Ok(Some(Latest::Nothing));
+    };
+    let searched = (first..=LAST, Direction::Descending);
+    let Some(mut search) = IndexedSearch::open(source, planner, boundary, asked, clock_ms, searched, budget)?
     else {
         return Ok(None);
     };
     Ok(Some(match search.next(budget)? {
-        Found::Event(key, _, event) if key.position() > after => Latest::Found(event),
-        Found::Event(..) | Found::End => Latest::Nothing,
-        Found::OverBudget(from) if from <= after => Latest::Nothing,
+        Found::Event(_, _, event) => Latest::Found(event),
+        Found::End => Latest::Nothing,
         Found::OverBudget(_) => Latest::OverBudget,
     }))
 }

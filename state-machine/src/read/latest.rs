@@ -9,7 +9,7 @@ use crate::{
     boundary::Boundary,
     fault::Fault,
     index::plan::Planner,
-    query::{Matcher, Query, fields::StoreField},
+    query::{Matcher, Query, Tag, fields::StoreField, times::Times},
     read::{Budget, indexed},
     seeded,
     stored_event::{self, Event},
@@ -20,12 +20,13 @@ use crate::{
 pub struct PreparedQuery {
     pub(crate) query: Query,
     pub(crate) matcher: Matcher,
+    times: Times,
 }
 
 impl PreparedQuery {
     /// Makes `query` ready; it has passed [`Query::check`].
     pub fn new(query: Query) -> Self {
-        Self { matcher: Matcher::new(&query), query }
+        Self { matcher: Matcher::new(&query), times: Times::of(&query), query }
     }
 
     /// The query.
@@ -37,13 +38,23 @@ impl PreparedQuery {
     pub fn matches(&self, event: &Event) -> bool {
         self.matcher.matches(event)
     }
+
+    /// The first and the last position that a match can have in `boundary`.
+    pub(super) fn positions(&self, boundary: &Boundary) -> (Position, Position) {
+        self.times.positions(boundary.definition.time_bucket_ms)
+    }
 }
 
-/// The fields that `query` compares and that only an index on request makes fast, ascending.
+/// The fields that `query` compares and that only an index on request makes fast, ascending. None if a criterion has only
+/// tags that filter: no index can help then.
 pub fn fields_to_index(query: &Query) -> Vec<String> {
-    let tags = query.criteria.iter().flat_map(|criterion| &criterion.tags);
-    let keys: BTreeSet<&str> =
-        tags.map(|tag| tag.key.as_str()).filter(|key| *key != StoreField::EventType.key()).collect();
+    // Times bound the positions of a search without an index.
+    let can_find = |tag: &&Tag| !tag.only_filters() && tag.key != StoreField::DateCreated.key();
+    if !query.criteria.iter().all(|criterion| criterion.tags.iter().any(|tag| can_find(&tag))) {
+        return Vec::new();
+    }
+    let keys = query.tags().filter(can_find).map(|tag| tag.key.as_str());
+    let keys: BTreeSet<&str> = keys.filter(|key| *key != StoreField::EventType.key()).collect();
     keys.into_iter().map(str::to_owned).collect()
 }
 
@@ -115,9 +126,10 @@ pub(crate) fn latest_planned(
         return Ok(found);
     }
     let hash = boundary.hash();
+    let (first, last) = asked.positions(boundary);
     let range = KeyRange::new(
-        key::position_upper(hash, after),
-        key::due_upper(hash, boundary.clock_bucket(clock_ms)),
+        key::position_upper(hash, after).max(key::position_lower(hash, first)),
+        key::due_upper(hash, boundary.clock_bucket(clock_ms)).min(key::position_upper(hash, last)),
     );
     scan_latest(source, &range, asked, clock_ms, budget)
 }

@@ -10,6 +10,7 @@ mod first_visible;
 mod history_check;
 mod indexed;
 pub(crate) mod latest;
+mod unseen;
 
 use std::ops::ControlFlow;
 
@@ -31,11 +32,12 @@ use crate::{
 };
 
 pub use budget::{Budget, RowBudget, Unlimited};
-pub use events::{Page, PageRequest, read_events, read_scheduled};
-pub use explain::{AccessPath, CriterionExplanation, explain};
+pub use events::{Page, PageRequest, count_events, read_events, read_scheduled};
+pub use explain::{AccessPath, CriterionExplanation, explain, explain_with_filters};
 pub use first_visible::FirstVisiblePositions;
 pub use history_check::{HistoryCheck, HistoryView, check_history};
 pub use latest::{Latest, PreparedQuery, fields_to_index, latest_match, latest_matches};
+pub use unseen::{UnseenNames, unseen_names};
 
 #[doc(hidden)]
 pub use AccessPath as Way;
@@ -55,6 +57,11 @@ pub fn clock_ms(source: &(impl Read + ?Sized)) -> Result<u64, Fault> {
 /// The last assigned event id; 0 if there is none yet.
 pub fn last_event_id(source: &(impl Read + ?Sized)) -> Result<EventId, Fault> {
     Ok(metadata::read_last_id(source)?)
+}
+
+/// Whatever becomes visible in `boundary` later sorts after this position.
+pub fn head(source: &(impl Read + ?Sized), boundary: &Boundary) -> Result<Position, Fault> {
+    Ok(Position::new(boundary.clock_bucket(clock_ms(source)?), last_event_id(source)?))
 }
 
 /// The newest feature level that every member supports: commands up to it may be in the log.

@@ -2,10 +2,10 @@
 
 use super::{
     columns::{Beginning, Columns},
-    postings::Postings,
+    postings::{Hash, Postings},
 };
 use crate::{
-    query::{Criterion, LazyFields, Query, Value, fields::StoreField},
+    query::{Criterion, LazyFields, Query},
     stored_event::Event,
 };
 
@@ -19,7 +19,7 @@ pub(super) struct KnownFields {
 /// One event's values in the known fields. No field may become known before the event is added.
 #[derive(Debug)]
 pub(crate) struct KnownValues {
-    hashes: Vec<u64>,
+    hashes: Vec<Hash>,
     beginnings: Vec<Beginning>,
 }
 
@@ -40,12 +40,9 @@ pub(super) enum Candidates {
 }
 
 impl KnownFields {
-    /// The values of `event` in the known fields.
-    pub(super) fn known_values(&self, event: &Event, fields: &mut LazyFields<'_>) -> KnownValues {
-        KnownValues {
-            hashes: self.postings.hashes(event, fields),
-            beginnings: self.columns.beginnings(event, fields),
-        }
+    /// The values of an event in the known fields.
+    pub(super) fn known_values(&self, fields: &mut LazyFields<'_>) -> KnownValues {
+        KnownValues { hashes: self.postings.hashes(fields), beginnings: self.columns.beginnings(fields) }
     }
 
     /// Adds the newest event.
@@ -99,20 +96,6 @@ impl KnownFields {
             Some(equal) => equal.into_iter().filter(|number| bounded.may_hold(*number)).collect(),
             None => (from..end).filter(|number| bounded.may_hold(*number)).collect(),
         })
-    }
-}
-
-/// What `with` makes of the value that `event` has under `key`.
-pub(super) fn with_value<T>(
-    key: &str,
-    event: &Event,
-    fields: &mut LazyFields<'_>,
-    with: impl FnOnce(Option<&Value<'_>>) -> T,
-) -> T {
-    // The store's own fields are at hand, the others have to be looked for.
-    match StoreField::ALL.into_iter().find(|field| field.key() == key) {
-        Some(field) => with(field.value(event).as_ref()),
-        None => with(fields.get().get(key)),
     }
 }
 
@@ -177,7 +160,7 @@ mod tests {
             "\"9\"",
             "true",
             "null",
-            "[1]",
+            "{}",
             "9007199254740993",
             "0.1",
             "\"\"",
@@ -188,7 +171,7 @@ mod tests {
             for (at, value) in (0u64..).zip(values) {
                 let number = round * values.len() as u64 + at;
                 let event = event(number, value);
-                let known_values = known.known_values(&event, &mut LazyFields::of(&event));
+                let known_values = known.known_values(&mut LazyFields::of(&event));
                 known.add(number, known_values);
                 events.push((number, event));
             }
@@ -216,6 +199,30 @@ mod tests {
                 check(&mut known, &events, vec![tag("value", Operator::Ne, "7")], from, false);
             }
         }
+    }
+
+    #[test]
+    fn an_event_with_several_values_is_a_candidate_for_each_and_passes_every_bound() {
+        let many = format!("{:?}", (100..200).collect::<Vec<_>>());
+        let events: Vec<_> = (0..)
+            .zip(["[5,25,5]", "15", "30", &many])
+            .map(|(number, value)| (number, event(number, value)))
+            .collect();
+        let mut known = KnownFields::default();
+        for (number, event) in &events {
+            let known_values = known.known_values(&mut LazyFields::of(event));
+            known.add(*number, known_values);
+        }
+        let mut candidates = |tags: &[(Operator, &str)]| {
+            let tags = tags.iter().map(|(operator, value)| tag("value", *operator, value)).collect();
+            let query = Query { criteria: vec![Criterion { tags }] }.by_name();
+            known.candidates(&query, 0, events.iter().map(|(number, event)| (*number, event)))
+        };
+        assert_eq!(candidates(&[(Operator::Eq, "25")]), Candidates::These(vec![0, 3]));
+        assert_eq!(
+            candidates(&[(Operator::Gte, "10"), (Operator::Lt, "20")]),
+            Candidates::These(vec![0, 1, 3])
+        );
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The values of a window's events in the fields that queries bound with `gt`, `gte`, `lt` or `lte`.
+//! The values of a window's events in the fields that queries bound with `gt`, `gte`, `lt`, `lte` or `prefix`.
 //!
 //! A column holds an order-preserving prefix of each value's encoding, and is much faster to scan than the events.
 //! Values with the same prefix look equal, so the evaluator checks each candidate. A field gets a column when a
@@ -7,10 +7,12 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::{
-    index::{ValueType, encoding, plan},
-    query::{Criterion, LazyFields, Tag},
+    index::{ValueType, encoding, spans},
+    query::{
+        Criterion, LazyFields, Tag,
+        names::{Leaf, Names},
+    },
     stored_event::Event,
-    window::candidates::with_value,
 };
 
 /// Fields with a column. Bounds of others do not narrow a search.
@@ -21,10 +23,15 @@ pub(super) type Beginning = [u64; BEGINNING_WORDS];
 
 const BEGINNING_WORDS: usize = 4;
 
+/// Stands for several values, and passes every bound. No encoding begins so.
+const SEVERAL: Beginning = [u64::MAX; BEGINNING_WORDS];
+
 /// Columns of a window. Events are known by their numbers, which ascend by one.
 #[derive(Debug, Default)]
 pub(super) struct Columns {
     by_key: BTreeMap<Box<str>, VecDeque<Beginning>>,
+    /// The same keys.
+    names: Names,
     /// The number of the first event in each column.
     first_number: u64,
 }
@@ -50,15 +57,16 @@ impl Bounded<'_> {
         let at = (number - self.first_number) as usize;
         self.columns.iter().all(|(column, spans)| {
             let value = &column[at];
-            spans.iter().any(|(from, to)| from <= value && value <= to)
+            *value == SEVERAL || spans.iter().any(|(from, to)| from <= value && value <= to)
         })
     }
 }
 
 impl Columns {
-    /// What `event` has in each column.
-    pub(super) fn beginnings(&self, event: &Event, fields: &mut LazyFields<'_>) -> Vec<Beginning> {
-        self.by_key.keys().map(|key| beginning_of(key, event, fields)).collect()
+    /// What an event has in each column.
+    pub(super) fn beginnings(&self, fields: &mut LazyFields<'_>) -> Vec<Beginning> {
+        let leaves = self.names.select(fields);
+        (0..self.by_key.len()).map(|name| beginning_of(leaves.of(name))).collect()
     }
 
     /// Adds the newest event, whose values are given.
@@ -83,19 +91,22 @@ impl Columns {
         events: impl Iterator<Item = &'a Event> + Clone,
     ) -> Bounded<'_> {
         let mut by_key: BTreeMap<&str, Vec<&Tag>> = BTreeMap::new();
-        for tag in &criterion.tags {
+        for tag in criterion.tags.iter().filter(|tag| spans::is_bound(tag)) {
             by_key.entry(&tag.key).or_default().push(tag);
         }
         let mut bounds = Vec::new();
         for (key, tags) in by_key {
-            let Some(spans) = plan::spans(&tags, ValueType::Any) else { continue };
+            let Some(spans) = spans::spans(&tags, ValueType::Any) else { continue };
             if self.by_key.contains_key(key) || self.by_key.len() < KEYS_MAX {
                 if !self.by_key.contains_key(key) {
-                    let column =
-                        events.clone().map(|event| beginning_of(key, event, &mut LazyFields::of(event)));
+                    let alone = Names::new([key]);
+                    let column = events
+                        .clone()
+                        .map(|event| beginning_of(alone.select(&mut LazyFields::of(event)).of(0)));
                     self.by_key.insert(key.into(), column.collect());
+                    self.names = Names::new(self.by_key.keys().map(|key| &**key));
                 }
-                let ends = |span: plan::Span| (beginning(&span.from, 0), beginning(&span.to, u8::MAX));
+                let ends = |span: spans::Span| (beginning(&span.from, 0), beginning(&span.to, u8::MAX));
                 bounds.push((key, spans.spans.into_iter().map(ends).collect()));
             }
         }
@@ -104,14 +115,14 @@ impl Columns {
     }
 }
 
-fn beginning_of(key: &str, event: &Event, fields: &mut LazyFields<'_>) -> Beginning {
-    with_value(key, event, fields, |value| {
-        let mut encoded = Vec::with_capacity(64);
-        if let Some(value) = value {
-            encoding::encode(value, &mut encoded);
-        }
-        beginning(&encoded, 0)
-    })
+fn beginning_of(leaves: &[Leaf<'_>]) -> Beginning {
+    let mut encoded = Vec::with_capacity(64);
+    match leaves {
+        [] => {}
+        [only] => encoding::encode(&only.value, &mut encoded),
+        _ => return SEVERAL,
+    }
+    beginning(&encoded, 0)
 }
 
 fn beginning(encoded: &[u8], fill: u8) -> Beginning {

@@ -79,11 +79,10 @@ impl Windows {
     pub(crate) fn known_values(
         &self,
         boundary: &Boundary,
-        event: &Event,
         fields: &mut LazyFields<'_>,
     ) -> Option<KnownValues> {
         let entry = self.windows.get(&(boundary.hash(), boundary.incarnation))?;
-        Some(entry.window.known_values(event, fields))
+        Some(entry.window.known_values(fields))
     }
 
     /// Takes note of an event that an entry at `now_ms` is about to write.

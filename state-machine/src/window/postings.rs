@@ -1,54 +1,67 @@
 //! Posting lists of a window: its events by value, for the fields that queries compare with `eq`.
 //!
 //! A posting is under the hash of the value's encoding: values of the same hash share one, so the evaluator checks
-//! each event. A field gets postings when a query asks for it first.
+//! each event. An event is posted under each of its values. A field gets postings when a query asks for it first.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque, btree_map::Entry};
 
 use xxhash_rust::xxh64::xxh64;
 
 use crate::{
     index::encoding,
-    query::{Criterion, Decimal, LazyFields, Operator, Value},
+    query::{
+        Comparison, Criterion, Decimal, LazyFields, Value,
+        names::{Leaf, Names},
+    },
     stored_event::Event,
-    window::candidates::with_value,
 };
 
 /// Fields with postings. Tags of others do not narrow a search.
 const KEYS_MAX: usize = 64;
 
+/// An event with more values in a field is posted under [`MANY`] alone.
+const VALUES_MAX: usize = 64;
+
+/// Stands for all values of an event that has too many. Every search reads it.
+const MANY: u64 = 0;
+
+/// A field, by the order in which fields got postings, and the hash of a value in it.
+pub(super) type Hash = (usize, u64);
+
 /// Postings of a window. Events are known by their numbers, which ascend.
 #[derive(Debug, Default)]
 pub(super) struct Postings {
-    by_key: BTreeMap<Box<str>, BTreeMap<u64, VecDeque<u64>>>,
-    /// The hashes of each event under each key, so that the oldest event can be forgotten.
-    hashes: VecDeque<Vec<u64>>,
+    keys: Vec<Box<str>>,
+    names: Names,
+    by_hash: BTreeMap<Hash, VecDeque<u64>>,
+    /// Where each event is posted, so that the oldest event can be forgotten.
+    hashes: VecDeque<Vec<Hash>>,
 }
 
 impl Postings {
-    /// The hashes of `event` under each key that has postings.
-    pub(super) fn hashes(&self, event: &Event, fields: &mut LazyFields<'_>) -> Vec<u64> {
-        self.by_key.keys().map(|key| hash_of(key, event, fields)).collect()
+    /// Where an event is to be posted.
+    pub(super) fn hashes(&self, fields: &mut LazyFields<'_>) -> Vec<Hash> {
+        let leaves = self.names.select(fields);
+        let mut hashes = Vec::with_capacity(self.keys.len());
+        for (field, name) in self.keys.iter().filter_map(|key| self.names.find(key)).enumerate() {
+            add_hashes(field, leaves.of(name), &mut hashes);
+        }
+        hashes
     }
 
     /// Adds the newest event, whose hashes are given.
-    pub(super) fn add(&mut self, number: u64, hashes: Vec<u64>) {
-        for (postings, hash) in self.by_key.values_mut().zip(&hashes) {
-            post(postings, *hash, number);
-        }
+    pub(super) fn add(&mut self, number: u64, hashes: Vec<Hash>) {
+        hashes.iter().for_each(|hash| self.by_hash.entry(*hash).or_default().push_back(number));
         self.hashes.push_back(hashes);
     }
 
     /// Forgets the oldest event, whose number is `number`.
     pub(super) fn forget(&mut self, number: u64) {
-        let hashes = self.hashes.pop_front().unwrap_or_default();
-        for (postings, hash) in self.by_key.values_mut().zip(hashes) {
-            if let Some(numbers) = postings.get_mut(&hash) {
-                if numbers.front() == Some(&number) {
-                    numbers.pop_front();
-                }
-                if numbers.is_empty() {
-                    postings.remove(&hash);
+        for hash in self.hashes.pop_front().unwrap_or_default() {
+            if let Entry::Occupied(mut numbers) = self.by_hash.entry(hash) {
+                numbers.get_mut().pop_front_if(|oldest| *oldest == number);
+                if numbers.get().is_empty() {
+                    numbers.remove();
                 }
             }
         }
@@ -63,11 +76,11 @@ impl Postings {
         events: impl Iterator<Item = (u64, &'a Event)> + Clone,
     ) -> Option<Vec<u64>> {
         let mut fewest: Option<Vec<u64>> = None;
-        for tag in criterion.tags.iter().filter(|tag| tag.operator == Operator::Eq) {
-            let Some(postings) = self.of_key(&tag.key, events.clone()) else { continue };
+        for tag in criterion.tags.iter().filter(|tag| tag.operator.narrowing() == Some(Comparison::Eq)) {
+            let Some(field) = self.field(&tag.key, events.clone()) else { continue };
             let mut numbers = Vec::new();
-            for hash in hashes_of_operand(&tag.value) {
-                if let Some(posted) = postings.get(&hash) {
+            for hash in hashes_of_operand(&tag.value).chain([MANY]) {
+                if let Some(posted) = self.by_hash.get(&(field, hash)) {
                     let start = posted.partition_point(|number| *number < from);
                     numbers.extend(posted.range(start..));
                 }
@@ -83,54 +96,42 @@ impl Postings {
         fewest
     }
 
-    fn of_key<'a>(
-        &mut self,
-        key: &str,
-        events: impl Iterator<Item = (u64, &'a Event)>,
-    ) -> Option<&BTreeMap<u64, VecDeque<u64>>> {
-        if !self.by_key.contains_key(key) {
-            if self.by_key.len() >= KEYS_MAX {
-                return None;
+    /// The number of the field `key`, which gets postings if it has none; nothing if too many have.
+    fn field<'a>(&mut self, key: &str, events: impl Iterator<Item = (u64, &'a Event)>) -> Option<usize> {
+        let field = self.keys.iter().position(|known| **known == *key).unwrap_or(self.keys.len());
+        if field == self.keys.len() && field < KEYS_MAX {
+            self.keys.push(key.into());
+            self.names = Names::new(self.keys.iter().map(|key| &**key));
+            let alone = Names::new([key]);
+            for ((number, event), hashes) in events.zip(&mut self.hashes) {
+                let before = hashes.len();
+                add_hashes(field, alone.select(&mut LazyFields::of(event)).of(0), hashes);
+                hashes[before..]
+                    .iter()
+                    .for_each(|hash| self.by_hash.entry(*hash).or_default().push_back(number));
             }
-            self.add_key(key, events);
         }
-        self.by_key.get(key)
-    }
-
-    fn add_key<'a>(&mut self, key: &str, events: impl Iterator<Item = (u64, &'a Event)>) {
-        let mut postings = BTreeMap::new();
-        // Hashes stand in the order of the keys.
-        let at = self.by_key.keys().take_while(|known| &***known < key).count();
-        for ((number, event), hashes) in events.zip(&mut self.hashes) {
-            let hash = hash_of(key, event, &mut LazyFields::of(event));
-            hashes.insert(at, hash);
-            post(&mut postings, hash, number);
-        }
-        self.by_key.insert(key.into(), postings);
+        (field < KEYS_MAX).then_some(field)
     }
 }
 
-/// Stands for events without a value that could be equal to something; they are not posted.
-const NO_VALUE: u64 = 0;
-
-fn post(postings: &mut BTreeMap<u64, VecDeque<u64>>, hash: u64, number: u64) {
-    if hash != NO_VALUE {
-        postings.entry(hash).or_default().push_back(number);
+/// Adds the different hashes of the values of one field.
+fn add_hashes(field: usize, leaves: &[Leaf<'_>], hashes: &mut Vec<Hash>) {
+    if leaves.len() > VALUES_MAX {
+        return hashes.push((field, MANY));
     }
-}
-
-fn hash_of(key: &str, event: &Event, fields: &mut LazyFields<'_>) -> u64 {
-    with_value(key, event, fields, |value| value.map_or(NO_VALUE, hash_of_value))
+    let before = hashes.len();
+    for hash in leaves.iter().map(|leaf| (field, hash_of_value(&leaf.value))) {
+        if !hashes[before..].contains(&hash) {
+            hashes.push(hash);
+        }
+    }
 }
 
 fn hash_of_value(value: &Value<'_>) -> u64 {
-    if matches!(value, Value::Other) {
-        return NO_VALUE;
-    }
     let mut encoded = Vec::with_capacity(64);
     encoding::encode(value, &mut encoded);
-    // A hash that happens to be the mark for nothing is moved to another one.
-    xxh64(&encoded, 0).max(NO_VALUE + 1)
+    xxh64(&encoded, 0)
 }
 
 /// The hashes of all values that are equal to `operand`: a text, and a number or a boolean if it reads like one.

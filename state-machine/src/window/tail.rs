@@ -128,8 +128,8 @@ impl Window {
     }
 
     /// The values of an event in the fields that this window knows.
-    pub(super) fn known_values(&self, event: &Event, fields: &mut LazyFields<'_>) -> KnownValues {
-        self.fields.known_values(event, fields)
+    pub(super) fn known_values(&self, fields: &mut LazyFields<'_>) -> KnownValues {
+        self.fields.known_values(fields)
     }
 
     /// As [`super::Windows::latest_match`].
@@ -226,7 +226,7 @@ impl Window {
             self.start = left_out;
         }
         for event in newest.into_iter().rev() {
-            let known_values = self.fields.known_values(&event, &mut LazyFields::of(&event));
+            let known_values = self.fields.known_values(&mut LazyFields::of(&event));
             self.push(event, known_values);
         }
         Ok(())

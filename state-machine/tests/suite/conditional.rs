@@ -189,7 +189,7 @@ impl Run {
             Observation { query: query.clone(), position }
         };
         let fire_if: Vec<_> = event.fire_if.iter().map(observe).collect();
-        let data = format!(r#"{{"n":{},"t":"{}"}}"#, event.field, event.kind);
+        let data = contexts::data(event.field, event.kind);
         Known {
             due_ms: reference.clock_ms + event.delay_ms.max(1),
             event: EventToAppend {

@@ -6,13 +6,13 @@ use std::{num::NonZeroU64, sync::Arc};
 use proptest::{collection::vec, prelude::*, sample::Index};
 use tidemark_state_machine::{
     AppendOutcome, AppendRejection, Command, CreateGroupOutcome, Event, GroupDefinition, GroupLife,
-    Observation, Outcome, RemoveSettledOutcome, WriteContext, WriteId,
+    Observation, ObservationKind, Outcome, RemoveSettledOutcome, WriteContext, WriteId,
     boundary::{BoundaryDefinition, Retention},
     command::{
         AdvanceFloors, AppendBatch, AppendRequest, CreateGroup, Due, EventToAppend, FloorAdvance,
         RemoveSettled, Tick,
     },
-    query::{Criterion, Operator, Query, Tag},
+    query::{Comparison, Criterion, Operator, Predicate, Query, Tag},
     read::{self, HistoryCheck, Unlimited, check_history},
 };
 use tidemark_storage::{BoundaryHash, Bucket, EventId, EventKey, Position, Snapshot};
@@ -44,6 +44,8 @@ struct Wish {
     query: Query,
     /// Takes what the checked state says, so that the history check passes.
     honest: bool,
+    /// Asks instead that nothing match after the head of a state that is this many entries older still.
+    after: Option<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -73,9 +75,13 @@ fn tag() -> impl Strategy<Value = Tag> {
         operator: Operator::Eq,
         value: kind.to_string(),
     });
-    let field = (prop_oneof![Just("n"), Just("t")], operator, 0u8..3)
+    let operator =
+        (operator, any::<bool>(), prop::bool::weighted(0.1)).prop_map(|(operator, by_name, negated)| {
+            Predicate { by_name, negated, ..operator.predicate() }.into()
+        });
+    let field = (prop_oneof![Just("n"), Just("t"), Just("l.v")], operator, 0u8..3)
         .prop_map(|(key, operator, value)| Tag { key: key.into(), operator, value: value.to_string() });
-    prop_oneof![kind, field]
+    prop_oneof![1 => kind, 2 => field]
 }
 
 pub fn query() -> impl Strategy<Value = Query> {
@@ -93,7 +99,8 @@ fn save() -> impl Strategy<Value = Save> {
         delay_ms,
         ttl_ms,
     });
-    let wish = (query(), prop::bool::weighted(0.9)).prop_map(|(query, honest)| Wish { query, honest });
+    let wish = (query(), prop::bool::weighted(0.9), prop::option::weighted(0.3, 0usize..3))
+        .prop_map(|(query, honest, after)| Wish { query, honest, after });
     (vec(event, 1..3), vec(wish, 0..3), 0usize..6).prop_map(|(events, observations, age)| Save {
         events,
         observations,
@@ -141,21 +148,31 @@ impl Reference {
     }
 }
 
+pub fn data(n: u8, t: u8) -> String {
+    format!(r#"{{"n":{n},"t":"{t}","l":[{{"v":{n}}},{{"v":{t}}}]}}"#)
+}
+
 fn holds(event: &Event, tag: &Tag) -> bool {
     let data = std::str::from_utf8(&event.stored.data).expect("text");
-    // {"n":1,"t":"1"}: one digit stands after each key.
-    let stored = match tag.key.as_str() {
-        "__eventType" => event.stored.event_type.clone(),
-        "n" => data[5..6].to_owned(),
-        _ => data[12..13].to_owned(),
+    // {"n":1,"t":"2","l":[{"v":1},{"v":2}]}: one digit stands after each key.
+    let (n, t) = (&data[5..6], &data[12..13]);
+    let Predicate { comparison, by_name, negated } = tag.operator.predicate();
+    let values = match tag.key.as_str() {
+        "__eventType" => vec![event.stored.event_type.as_str()],
+        "n" => vec![n],
+        "t" => vec![t],
+        _ if by_name => vec![n, t],
+        _ => Vec::new(),
     };
-    match tag.operator {
-        Operator::Eq => stored == tag.value,
-        Operator::Ne => stored != tag.value,
-        Operator::Gt => stored > tag.value,
-        Operator::Lte => stored <= tag.value,
-        Operator::Gte | Operator::Lt => panic!("not generated"),
-    }
+    let wanted = tag.value.as_str();
+    let compares = match comparison {
+        Comparison::Eq => values.contains(&wanted),
+        Comparison::Ne => !values.is_empty() && !values.contains(&wanted),
+        Comparison::Gt => values.iter().any(|value| *value > wanted),
+        Comparison::Lte => values.iter().any(|value| *value <= wanted),
+        other => panic!("{other:?} is not generated"),
+    };
+    compares != negated
 }
 
 pub struct Run {
@@ -272,20 +289,21 @@ impl Run {
         let boundary = read::boundary_by_name(&**state, NAME).expect("readable").expect("created");
         let clock_ms = read::clock_ms(&**state).expect("readable");
         let observe = |wish: &Wish| {
+            if let Some(older) = wish.after {
+                let read_in = &self.states[self.states.len().saturating_sub(1 + save.age + older)];
+                let position = read::head(&**read_in, &boundary).expect("readable");
+                return (Observation { query: wish.query.clone(), position }, ObservationKind::After);
+            }
             let asked = read::PreparedQuery::new(wish.query.clone());
             let latest =
                 read::latest_match(&**state, &boundary, &asked, Position::NONE, clock_ms, &mut Unlimited);
             let latest = latest.expect("readable").position().expect("nothing bounds the search");
             let position = if wish.honest { latest } else { Position::NONE };
-            Observation { query: wish.query.clone(), position }
+            (Observation { query: wish.query.clone(), position }, ObservationKind::Latest)
         };
         let observations: Vec<_> = save.observations.iter().map(observe).collect();
         let events = save.events.iter().enumerate().map(|(index, event)| EventToAppend {
-            stored: stored_json(
-                &event.kind.to_string(),
-                &format!(r#"{{"n":{},"t":"{}"}}"#, event.field, event.kind),
-                index,
-            ),
+            stored: stored_json(&event.kind.to_string(), &data(event.field, event.kind), index),
             due: if event.delay_ms == 0 { Due::Now } else { Due::After { delay_ms: event.delay_ms } },
             ttl_ms: event.ttl_ms.and_then(NonZeroU64::new),
             fire_if: None,
@@ -296,7 +314,7 @@ impl Run {
             incarnation: EventId::new(1).expect("in range"),
             events: events.collect(),
             idempotency: None,
-            context: (!observations.is_empty()).then(|| WriteContext::new(observations)),
+            context: (!observations.is_empty()).then(|| WriteContext::of_kinds(observations)),
             checked: None,
             tracking: None,
         };
@@ -316,10 +334,14 @@ impl Run {
     }
 
     fn compare(&mut self, request: &AppendRequest, outcome: &AppendOutcome, first_id: u64) {
-        let observations = request.context.as_ref().map_or(&[][..], |context| context.observations());
-        let differing = (0u32..).zip(observations).find_map(|(index, observation)| {
+        let observations = request.context.iter().flat_map(WriteContext::iter);
+        let differing = (0u32..).zip(observations).find_map(|(index, (observation, kind))| {
             let actual = self.reference.latest(&observation.query);
-            (actual != observation.position).then_some((index, observation.position, actual))
+            let differs = match kind {
+                ObservationKind::Latest => actual != observation.position,
+                ObservationKind::After => actual > observation.position,
+            };
+            differs.then_some((index, observation.position, actual))
         });
         match (outcome, differing) {
             (AppendOutcome::Written(written), None) => {
@@ -410,8 +432,11 @@ fn large_contexts_of_one_entry_are_kept_as_well() {
         let query = Query { criteria: vec![Criterion { tags }] };
         let event = NewEvent { kind: 0, field: 0, delay_ms: (number % 2) as u64 * 50, ttl_ms: None };
         // Some saves in between have none.
-        let observations =
-            if number.is_multiple_of(7) { Vec::new() } else { vec![Wish { query, honest: true }] };
+        let observations = if number.is_multiple_of(7) {
+            Vec::new()
+        } else {
+            vec![Wish { query, honest: true, after: None }]
+        };
         Save { events: vec![event], observations, age: 0 }
     });
     let mut run = Run::new(10);

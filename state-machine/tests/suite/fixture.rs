@@ -177,7 +177,7 @@ impl Replica {
         // The index on the event type is complete at once.
         let prefix = [&[1][..], &event_id.get().to_be_bytes()].concat();
         let progress =
-            LocalIndexesRow { indexes: vec![LocalIndexRow { prefix: prefix.into(), building: None }] };
+            LocalIndexesRow { indexes: vec![LocalIndexRow { prefix: prefix.into(), ..Default::default() }] };
         let mut batch = Batch::new();
         batch.put(tables::boundary_key(hash), boundary.encode());
         batch.put(tables::local_indexes_key(hash), progress.encode_to_vec());
@@ -259,6 +259,13 @@ impl Replica {
     /// Forgets what is remembered between chunks.
     pub fn forget(&mut self) {
         self.machine = StateMachine::new();
+    }
+
+    /// Changes a row as no command would.
+    pub fn overwrite(&mut self, key: Bytes, value: Bytes) {
+        let mut batch = Batch::new();
+        batch.put(key, value);
+        self.db.commit(batch, Durability::Flushed).expect("the disk has room");
     }
 
     pub fn snapshot(&self) -> Arc<dyn Snapshot> {

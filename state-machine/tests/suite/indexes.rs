@@ -29,7 +29,7 @@ use crate::{
 const NAME: &str = "orders";
 
 #[derive(Clone, Debug)]
-enum Step {
+pub enum Step {
     Save {
         events: Vec<(ModelEvent, u64, Option<u64>)>,
         elapsed_ms: u64,
@@ -95,14 +95,14 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-struct Run {
-    replica: Replica,
+pub struct Run {
+    pub replica: Replica,
     log: Vec<Entry>,
-    time_ms: u64,
+    pub time_ms: u64,
 }
 
 impl Run {
-    fn new() -> Self {
+    pub fn new() -> Self {
         let install = Install {
             time_ms: 100,
             event_id: EventId::new(1).expect("in range"),
@@ -113,18 +113,18 @@ impl Run {
         run
     }
 
-    fn apply(&mut self, command: &Command) -> Outcome {
+    pub fn apply(&mut self, command: &Command) -> Outcome {
         self.log.push(Entry::command(command));
         let mut outcomes = self.replica.apply_chunk(&self.log, 1);
         outcomes.pop().flatten().expect("a command has an outcome")
     }
 
-    fn next_id(&self) -> EventId {
+    pub fn next_id(&self) -> EventId {
         let last = read::last_event_id(&*self.replica.snapshot()).expect("readable");
         last.checked_add(1).expect("in range")
     }
 
-    fn step(&mut self, step: &Step) {
+    pub fn step(&mut self, step: &Step) {
         match step {
             Step::Save { events, elapsed_ms } => {
                 self.time_ms += elapsed_ms;
@@ -194,7 +194,7 @@ impl Run {
         assert!(matches!(&outcome, Outcome::ChangeScheduled(changed) if is_changed(changed)), "{outcome:?}");
     }
 
-    fn append(&mut self, events: Vec<EventToAppend>) {
+    pub fn append(&mut self, events: Vec<EventToAppend>) {
         let request = AppendRequest {
             fence: None,
             boundary: BoundaryHash::of(NAME),
@@ -213,12 +213,12 @@ impl Run {
         assert!(matches!(outcomes[..], [AppendOutcome::Written(_)]), "{outcomes:?}");
     }
 
-    fn boundary(&self) -> Boundary {
+    pub fn boundary(&self) -> Boundary {
         read::boundary_by_name(&*self.replica.snapshot(), NAME).expect("readable").expect("created")
     }
 
     /// Asks a query in every way and compares with all rows, one after another.
-    fn ask(&self, query: &Query, after: usize, count_max: usize) {
+    pub fn ask(&self, query: &Query, after: usize, count_max: usize) {
         let (snapshot, boundary) = (self.replica.snapshot(), self.boundary());
         let clock_ms = read::clock_ms(&*snapshot).expect("readable");
         let expected = matches_by_hand(&self.replica, query, clock_ms);
@@ -231,6 +231,8 @@ impl Run {
             let expected = expected.last().copied().filter(|last| *last > after);
             assert_eq!(latest, expected.unwrap_or(Position::NONE), "{query:?} by {:?}", ways());
         }
+        let counted = read::count_events(&*snapshot, &boundary, (None, None), Some(&asked), &mut Unlimited);
+        assert_eq!(counted.expect("readable"), (expected.len() as u64, None), "{query:?} by {:?}", ways());
         for direction in [Direction::Ascending, Direction::Descending] {
             let mut expected = expected.clone();
             if direction == Direction::Descending {
@@ -336,17 +338,17 @@ fn tag(key: &str, operator: Operator, value: &str) -> Tag {
     Tag { key: key.into(), operator, value: value.into() }
 }
 
-fn query(tags: &[Tag]) -> Query {
+pub fn query(tags: &[Tag]) -> Query {
     Query { criteria: vec![Criterion { tags: tags.to_vec() }] }
 }
 
-fn index(name: &str, keys: &[&str]) -> IndexDefinition {
+pub fn index(name: &str, keys: &[&str]) -> IndexDefinition {
     let field = |key: &&str| IndexField { key: (*key).into(), value_type: ValueType::Any };
     IndexDefinition { name: name.into(), fields: keys.iter().map(field).collect(), condition: None }
 }
 
 #[track_caller]
-fn assert_way(run: &Run, query: &Query, way: AccessPath, indexes: &[&str]) {
+pub fn assert_way(run: &Run, query: &Query, way: AccessPath, indexes: &[&str]) {
     let explained = explain(&*run.replica.snapshot(), &run.boundary(), query).expect("readable");
     let [explained] = explained.as_slice() else { panic!("one criterion") };
     assert_eq!(

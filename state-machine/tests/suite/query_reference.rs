@@ -48,6 +48,7 @@ impl Model {
         match (operator, order) {
             (Operator::Eq, order) => order == Some(Ordering::Equal),
             (Operator::Ne, order) => order != Some(Ordering::Equal),
+            (Operator::Extended(_), _) => panic!("`names` has the model of those"),
             (_, None) => false,
             (Operator::Gt, Some(order)) => ranges && order == Ordering::Greater,
             (Operator::Gte, Some(order)) => ranges && order != Ordering::Less,

@@ -105,7 +105,7 @@ struct Line<'a> {
     #[serde(borrow)]
     metadata: Option<&'a RawValue>,
     #[serde(default)]
-    attributes: BTreeMap<String, Value>,
+    attributes: BTreeMap<String, Values>,
     /// The event happens this many milliseconds after it is appended.
     delay_ms: Option<u64>,
     /// It happens then, in milliseconds since 1970.
@@ -134,6 +134,22 @@ enum Value {
     Text(String),
 }
 
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Values {
+    One(Value),
+    Several(Vec<Value>),
+}
+
+impl Values {
+    fn into_vec(self) -> Vec<Value> {
+        match self {
+            Self::One(value) => vec![value],
+            Self::Several(values) => values,
+        }
+    }
+}
+
 /// The event that a line describes; `data` and `metadata` keep their bytes.
 pub fn parse(line: &[u8]) -> Result<EventToSave, LineError> {
     if line.starts_with(b"PK\x03\x04") {
@@ -148,7 +164,10 @@ pub fn parse(line: &[u8]) -> Result<EventToSave, LineError> {
     }
     let parsed: Line<'_> = serde_json::from_slice(line).map_err(|error| explain(&error, line))?;
     let data = data(&parsed)?;
-    let attributes = parsed.attributes.into_iter().map(|(key, value)| {
+    let attributes = parsed.attributes.into_iter();
+    let attributes = attributes
+        .flat_map(|(key, values)| values.into_vec().into_iter().map(move |value| (key.clone(), value)));
+    let attributes = attributes.map(|(key, value)| {
         let value = match value {
             Value::Integer(number) => attribute::Value::Integer(number),
             Value::Text(text) => attribute::Value::Text(text),
@@ -220,8 +239,8 @@ pub(super) fn reason(error: &serde_json::Error) -> String {
     let text = error.to_string();
     let reason = text.rsplit_once(" at line ").map_or(&*text, |(reason, _)| reason);
     reason.replace("EOF while parsing", "the input ends inside").replace(
-        "data did not match any variant of untagged enum Value",
-        "an attribute is a text or an integer",
+        "data did not match any variant of untagged enum Values",
+        "an attribute is a text or an integer, or a list of those",
     )
 }
 

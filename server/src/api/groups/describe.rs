@@ -199,15 +199,17 @@ impl Api {
             return Err(ApiError::NotLeader { leader: None });
         }
         let (name, clock) = (name.to_owned(), std::sync::Arc::clone(&self.environment.clock));
+        let budgets = self.reads.read_budgets();
         let found =
             self.reads.read(boundary, ReadLevel::Linearizable, deadline, move |snapshot, boundary| {
+                let mut budget = budgets();
                 let mut found = match name.as_str() {
                     "" => consumer_group::groups(snapshot, boundary.hash(), "", GROUPS_MAX)?.groups,
                     name => consumer_group::group(snapshot, boundary.hash(), name)?.into_iter().collect(),
                 };
                 found.retain(|group| !group.is_deleted);
                 let described = found.into_iter().map(|group| {
-                    let state = consumer_groups::describe(snapshot, boundary, &group, &clock)?;
+                    let state = consumer_groups::describe(snapshot, boundary, &group, &clock, &mut budget)?;
                     Ok(state.map(|state| (group, state, boundary.incarnation)))
                 });
                 described.filter_map(Result::transpose).collect::<Result<Vec<_>, _>>()
@@ -218,6 +220,7 @@ impl Api {
             v1::Group {
                 floor: Some(position_to_message(state.progress.floor)),
                 backlog: state.backlog,
+                backlog_is_exact: state.backlog_is_exact,
                 in_flight: live.in_flight,
                 retrying: state.progress.retries.into(),
                 parked: state.progress.parked.into(),

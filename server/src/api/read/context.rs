@@ -1,7 +1,7 @@
 //! Reads the context that a save checked, and the tracked position of an external source.
 
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::{ConditionalEvent, Observation, conditional::conditional_event, read};
+use tidemark_state_machine::{ConditionalEvent, WriteContext, conditional::conditional_event, read};
 use tidemark_storage::{Read, tables};
 use tokio::time::Instant;
 
@@ -21,11 +21,11 @@ impl Api {
         request: v1::GetWriteContextRequest,
         deadline: Instant,
     ) -> Result<v1::GetWriteContextResponse, ApiError> {
-        let (observations, state) = match request.handle {
+        let (context, state) = match request.handle {
             0 => self.context_of_save(&request, deadline).await?,
             _ => self.context_of_pending(&request, deadline).await?,
         };
-        let messages = observations.iter().map(observation_to_message);
+        let messages = context.iter().flat_map(WriteContext::iter).map(observation_to_message);
         let (observations, next_index) =
             self.page_size(request.count).take_from(request.from_index, messages);
         Ok(v1::GetWriteContextResponse { observations, next_index, read_state: Some(state) })
@@ -35,7 +35,7 @@ impl Api {
         &self,
         request: &v1::GetWriteContextRequest,
         deadline: Instant,
-    ) -> Result<(Vec<Observation>, v1::ReadState), ApiError> {
+    ) -> Result<(Option<WriteContext>, v1::ReadState), ApiError> {
         let (handle, level) = validate::pending_context(request, &self.limits)?;
         let found = self.reads.read(&request.boundary, level, deadline, move |snapshot, boundary| {
             conditional_event(snapshot, &tables::ConditionalKey { boundary: boundary.hash(), handle })
@@ -43,14 +43,14 @@ impl Api {
         let (Some(ConditionalEvent::Pending(event)), state) = found.await? else {
             return Err(ApiError::NotFound { what: format!("a pending event with handle {handle}") });
         };
-        Ok((event.fire_if.observations().to_vec(), state))
+        Ok((Some(event.fire_if), state))
     }
 
     async fn context_of_save(
         &self,
         request: &v1::GetWriteContextRequest,
         deadline: Instant,
-    ) -> Result<(Vec<Observation>, v1::ReadState), ApiError> {
+    ) -> Result<(Option<WriteContext>, v1::ReadState), ApiError> {
         let (write_id, level) = validate::get_write_context(request, &self.limits)?;
         let found = self.reads.read(&request.boundary, level, deadline, move |snapshot, _| {
             let context = read::write_context(snapshot, &write_id)?;
@@ -58,11 +58,11 @@ impl Api {
                 let first = tables::event_key(&write_id.first_event());
                 Read::get(snapshot, &first)?.is_some()
             };
-            Ok(is_known.then(|| context.map_or_else(Vec::new, |context| context.observations().to_vec())))
+            Ok(is_known.then_some(context))
         });
-        let (observations, state) = found.await?;
+        let (context, state) = found.await?;
         let missing = || ApiError::NotFound { what: format!("save {}", request.write_id) };
-        Ok((observations.ok_or_else(missing)?, state))
+        Ok((context.ok_or_else(missing)?, state))
     }
 
     /// How far a source has been taken over into a boundary.

@@ -1,19 +1,35 @@
 //! Explains which indexes a query uses and how many keys it scans.
 
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::read::{
-    self, AccessPath, CriterionExplanation, Latest, PreparedQuery, explain, fields_to_index, latest_match,
+use tidemark_state_machine::{
+    query::Tag,
+    read::{
+        self, AccessPath, CriterionExplanation, Latest, PreparedQuery, UnseenNames, explain_with_filters,
+        fields_to_index, latest_match, unseen_names,
+    },
 };
 use tidemark_storage::Position;
 use tokio::time::Instant;
 
 use crate::{
     api::{Api, validate},
-    convert::{criterion_to_message, position_to_message},
+    config::most_similar,
+    convert::{criterion_to_message, position_to_message, tag_to_message},
 };
 
 /// Bounds the advice, which could otherwise fill the answer to a query with many fields.
 const ADVISED_FIELDS_MAX: usize = 1_000;
+
+/// Bounds the hints, each of which is compared with every known name.
+const UNSEEN_FIELDS_MAX: usize = 16;
+
+/// What people call the fields of the store, in lower case and without `_`.
+const STORE_NAMES: [(&[&str], &str); 4] = [
+    (&["type", "eventtype"], "__eventType"),
+    (&["id", "eventid"], "__eventId"),
+    (&["writeid"], "__writeId"),
+    (&["time", "date", "timestamp", "datecreated"], "__dateCreated"),
+];
 
 impl Api {
     /// Which indexes a query uses, and how many keys the search for its latest match looks at.
@@ -32,12 +48,12 @@ impl Api {
         let explained = self.reads.read(&request.boundary, level, deadline, move |snapshot, boundary| {
             let mut budget = budgets();
             let clock_ms = read::clock_ms(snapshot)?;
-            let plans = explain(snapshot, boundary, asked.query())?;
+            let plans = explain_with_filters(snapshot, boundary, asked.query())?;
             let latest = latest_match(snapshot, boundary, &asked, Position::NONE, clock_ms, &mut budget)?;
-            Ok((plans, latest, budget.keys()))
+            Ok((plans, latest, budget.keys(), hints(unseen_names(snapshot, boundary, asked.query())?)))
         });
-        let ((plans, latest, keys_examined), state) = explained.await?;
-        let needs_scan = plans.iter().any(|plan| plan.way == AccessPath::Scan);
+        let ((plans, latest, keys_examined, (unseen_fields, nearest_fields)), state) = explained.await?;
+        let needs_scan = plans.iter().any(|(plan, _)| plan.way == AccessPath::Scan);
         let mut advised_fields = if needs_scan { fields_to_index(&query) } else { Vec::new() };
         advised_fields.truncate(ADVISED_FIELDS_MAX);
         let (plans, next_index) =
@@ -49,13 +65,33 @@ impl Api {
             budget_exceeded: latest == Latest::OverBudget,
             latest_position: Some(position_to_message(latest.position().unwrap_or(Position::NONE))),
             advised_fields,
+            unseen_fields,
+            nearest_fields,
             read_state: Some(state),
         })
     }
 }
 
-fn plan_message(plan: CriterionExplanation) -> v1::CriterionPlan {
+/// The unseen names, and the nearest one to each.
+fn hints(UnseenNames { unseen, known, .. }: UnseenNames) -> (Vec<String>, Vec<String>) {
+    let plain = |name: &str| name.to_lowercase().replace('_', "");
+    let nearest = |name: &String| {
+        let (plain_name, ending) = (plain(name), format!(".{name}"));
+        let of_store = STORE_NAMES.iter().find(|(habits, _)| habits.contains(&plain_name.as_str()));
+        let same = known.iter().find(|known| plain(known) == plain_name).cloned();
+        same.or_else(|| of_store.map(|(_, key)| (*key).to_owned()))
+            .or_else(|| known.iter().find(|known| known.ends_with(&ending)).cloned())
+            .or_else(|| most_similar(name, known.iter().filter(|known| *known != name).cloned()))
+    };
+    let named = unseen.into_iter().take(UNSEEN_FIELDS_MAX);
+    named.map(|name| (name.clone(), nearest(&name).unwrap_or_default())).unzip()
+}
+
+fn plan_message((plan, filters): (CriterionExplanation, Vec<Tag>)) -> v1::CriterionPlan {
     let description = match plan.way {
+        AccessPath::Scan if plan.criterion.tags.iter().all(Tag::only_filters) => {
+            "no index can help with !=, exists and not: all events are looked at"
+        }
         AccessPath::Scan => "all events of the boundary are looked at",
         AccessPath::Seek => "events with these values are looked at, the newest first",
         AccessPath::Intersect => "events that are in all of these indexes are looked at, the newest first",
@@ -65,5 +101,6 @@ fn plan_message(plan: CriterionExplanation) -> v1::CriterionPlan {
         criterion: Some(criterion_to_message(&plan.criterion)),
         indexes: plan.indexes,
         description: description.to_owned(),
+        filters: filters.iter().map(tag_to_message).collect(),
     }
 }

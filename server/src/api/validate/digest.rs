@@ -8,14 +8,16 @@
 //! event       = event_id event_type data metadata content_type attributes delivery ttl
 //! attributes  = count (key value)*                 value = 0 | 1 text | 2 integer
 //! delivery    = [3 consistency] (0 | 1 deliver_at_ms | 2 delay_ms)   ttl = 0 | 1 ttl_ms
-//! observation = query position                     query = 0 | 1 count criterion*
-//! criterion   = count tag*                         tag = key operator value
-//! position    = 0 | 1 commit_position prepare_position    tracking = 0 | 1 source position
+//! observation = query position                     query = 0 | 1 count criterion* | 2 text
+//! criterion   = count tag*                         tag = (key or field) operator value
+//! position    = 0 | 1 place | 2 place (of `after`)  place = commit_position prepare_position
+//! tracking    = 0 | 1 source position
 //! ```
 //!
 //! Counts, integers and lengths are little-endian `u64` (or `i64`), texts and byte strings begin with their length, and
 //! choices are one byte. So no two requests have the same encoding. What the client sent goes in, not what the server
 //! made of it: an `event_id` that was left empty stays empty, or no retry would ever have the same digest.
+//! A `field` counts as the `key` of the same words, so a newer client can repeat the save of an older one.
 
 use bytes::Bytes;
 use tidemark_proto::v1;
@@ -164,16 +166,20 @@ impl Encoder {
     fn observation(&mut self, observation: &v1::Observation) {
         match &observation.query {
             None => self.choice(0),
+            Some(query) if !query.text.is_empty() => {
+                self.choice(2);
+                self.bytes(query.text.as_bytes());
+            }
             Some(query) => {
                 self.choice(1);
                 self.count(query.criteria.len());
                 query.criteria.iter().for_each(|criterion| self.criterion(criterion));
             }
         }
-        match observation.position {
+        match observation.position.or(observation.after) {
             None => self.choice(0),
             Some(position) => {
-                self.choice(1);
+                self.choice(if observation.after.is_some() { 2 } else { 1 });
                 self.number(position.commit_position.to_le_bytes());
                 self.number(position.prepare_position.to_le_bytes());
             }
@@ -183,7 +189,7 @@ impl Encoder {
     fn criterion(&mut self, criterion: &v1::Criterion) {
         self.count(criterion.tags.len());
         for tag in &criterion.tags {
-            self.bytes(tag.key.as_bytes());
+            self.bytes(tag.name().as_bytes());
             self.bytes(tag.operator.as_bytes());
             self.bytes(tag.value.as_bytes());
         }

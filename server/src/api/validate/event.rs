@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use bytes::Bytes;
 use prost::{Message, encoding::encoded_len_varint};
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::{WriteContext, outcome::DELAY_MS_MAX};
+use tidemark_state_machine::outcome::DELAY_MS_MAX;
 
 use super::{
     field::{Field, size},
@@ -61,7 +61,7 @@ pub(super) fn fire_if(
     if context.observations.len() < event.fire_if.len() {
         return Err(field.invalid("holds equivalent observations: give each of them once"));
     }
-    Ok(Some(WriteContext::new(context.observations).encoded().clone()))
+    Ok(Some(context.encode().0))
 }
 
 /// Whether `content_type` says that the data is JSON. Case and parameters do not matter (RFC 9110, section 8.3.1), and
@@ -128,9 +128,7 @@ fn check_attributes<'a>(
             let why = format!("{:?}: keys that start with {RESERVED_PREFIX:?} are reserved", attribute.key);
             return Err(key.invalid(why));
         }
-        if !names.insert(attribute.key.as_str()) {
-            return Err(key.invalid(format!("{:?} is there twice", attribute.key)));
-        }
+        names.insert(attribute.key.as_str());
         match &attribute.value {
             Some(v1::attribute::Value::Text(text)) => {
                 let value = Field::Attribute(index, nth, "text");
@@ -141,6 +139,15 @@ fn check_attributes<'a>(
             None => {
                 return Err(Field::Attribute(index, nth, "value").invalid("must be a text or an integer"));
             }
+        }
+    }
+    if names.len() < attributes.len() {
+        let mut seen = HashSet::with_capacity(attributes.len());
+        if let Some((nth, repeated)) =
+            attributes.iter().enumerate().find(|(_, attribute)| !seen.insert(*attribute))
+        {
+            let why = format!("{:?} is there twice with the same value", repeated.key);
+            return Err(Field::Attribute(index, nth, "key").invalid(why));
         }
     }
     Ok(names)

@@ -78,10 +78,20 @@ fn value_type(value_type: i32) -> Option<ValueType> {
     })
 }
 
-/// One criterion with all conditions for AND, one for each of them for OR.
+/// The query of `where`; or one criterion with all conditions for AND, one for each of them for OR.
 fn condition(definition: &v1::IndexDefinition, limits: &Limits) -> Result<Option<Query>, ApiError> {
     if definition.conditions.is_empty() {
-        return Ok(None);
+        return definition
+            .r#where
+            .as_ref()
+            .map(|query| Queries::new(limits).check("definition.where", query))
+            .transpose();
+    }
+    if definition.r#where.is_some() {
+        return Err(ApiError::invalid(
+            "definition.where",
+            "must be absent if there are conditions: give one of the two",
+        ));
     }
     let combinator = v1::ConditionCombinator::try_from(definition.condition_combinator).map_err(|_| {
         let why = format!("{} is none", definition.condition_combinator);
@@ -102,7 +112,7 @@ fn condition(definition: &v1::IndexDefinition, limits: &Limits) -> Result<Option
         _ => path.replace("definition.criteria[0].tags", "definition.conditions"),
     };
     Queries::new(limits)
-        .check("definition", &v1::Query { criteria })
+        .check("definition", &criteria.into_iter().collect())
         .map(Some)
         .map_err(|error| renamed(error, rename))
 }

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use tidemark_proto::{ApiError, v1};
+use bytes::Bytes;
+use prost::Message;
+use tidemark_proto::{ApiError, query_text::parse_redundant_query, v1};
 use tidemark_state_machine::{
-    Observation,
-    query::{Criterion, Operator, Query, QueryError, Tag},
+    Observation, ObservationKind, WriteContext,
+    query::{Comparison, Criterion, Operator, Predicate, Query, QueryError, Tag, fields::STORE_PREFIX},
 };
 use tidemark_storage::Position;
 
@@ -21,16 +23,37 @@ pub(super) struct Queries<'a> {
     observations: u64,
     criteria: u64,
     tags: u64,
+    /// Of what texts came to.
+    text_bytes: u64,
 }
 
 impl<'a> Queries<'a> {
     pub(super) fn new(limits: &'a Limits) -> Self {
-        Self { limits, observations: 0, criteria: 0, tags: 0 }
+        Self { limits, observations: 0, criteria: 0, tags: 0, text_bytes: 0 }
     }
 
     /// Checks the query in the field `path`.
     pub(super) fn check(&mut self, path: &str, query: &v1::Query) -> Result<Query, ApiError> {
-        let criteria = &query.criteria;
+        if query.text.is_empty() {
+            return self.check_criteria(path, &query.criteria);
+        }
+        let field = format!("{path}.text");
+        if !query.criteria.is_empty() {
+            return Err(ApiError::invalid(field, "must be empty if there are criteria: give one of the two"));
+        }
+        let parsed = parse_redundant_query(&query.text).map_err(|error| error.refusal(&field))?;
+        // A short text may stand for many copies of a long value.
+        self.text_bytes += parsed.encoded_len() as u64;
+        size("max_save_bytes", self.text_bytes, self.limits.max_save_bytes)?;
+        // The client has sent no criteria that an error could name.
+        let rename = |name: &str| {
+            name.split_once(&format!("{path}.criteria"))
+                .map_or_else(|| name.to_owned(), |(limit, _)| format!("{limit}{field}"))
+        };
+        self.check_criteria(path, &parsed.criteria).map_err(|error| renamed(error, rename))
+    }
+
+    fn check_criteria(&mut self, path: &str, criteria: &[v1::Criterion]) -> Result<Query, ApiError> {
         self.criteria += criteria.len() as u64;
         self.tags += criteria.iter().map(|criterion| criterion.tags.len() as u64).sum::<u64>();
         size("max_criteria", self.criteria, self.limits.max_criteria as u64)?;
@@ -41,7 +64,7 @@ impl<'a> Queries<'a> {
             .map(|(index, criterion)| self.criterion(&format!("{path}.criteria[{index}]"), criterion))
             .collect::<Result<_, _>>()?;
         let query = Query { criteria };
-        query.check().map_err(|error| invalid(path, &error))?;
+        query.check().map_err(|error| invalid(path, &query, &error))?;
         Ok(query.into_canonical())
     }
 
@@ -60,21 +83,32 @@ impl<'a> Queries<'a> {
             ApiError::field_too_large(format!("{}.{what}", path()), limit, maximum, bytes as u64)
         };
         let (key_max, value_max) = (self.limits.max_key_bytes, self.limits.max_tag_value_bytes);
-        if tag.key.len() > key_max {
-            return Err(too_long("key", tag.key.len(), "max_key_bytes", key_max as u64));
+        let invalid = |what: &str, why: &str| ApiError::invalid(format!("{}.{what}", path()), why);
+        if !tag.key.is_empty() && !tag.field.is_empty() {
+            return Err(invalid("field", "must be empty if there is a key: give one of the two"));
+        }
+        let name = tag.name();
+        if name.len() > key_max {
+            let what = if tag.field.is_empty() { "key" } else { "field" };
+            return Err(too_long(what, name.len(), "max_key_bytes", key_max as u64));
         }
         if tag.value.len() as u64 > value_max {
             return Err(too_long("value", tag.value.len(), "max_tag_value_bytes", value_max));
         }
         let operator = Operator::parse(&tag.operator).ok_or_else(|| {
-            let why = format!("{:?} is none of eq, ne, gt, gte, lt, lte", tag.operator);
-            ApiError::invalid(format!("{}.operator", path()), why)
+            let known = "eq, ne, gt, gte, lt, lte, prefix, exists, nor one of them after \"not \"";
+            invalid("operator", &format!("{:?} is none of {known}", tag.operator))
         })?;
-        Ok(Tag { key: tag.key.clone(), operator, value: tag.value.clone() })
+        let by_name = !tag.field.is_empty() && !name.starts_with(STORE_PREFIX);
+        let predicate = Predicate { by_name, ..operator.predicate() };
+        if predicate.comparison == Comparison::Exists && !tag.value.is_empty() {
+            return Err(invalid("value", "must be empty with exists; for the opposite write \"not exists\""));
+        }
+        Ok(Tag { key: name.to_owned(), operator: predicate.into(), value: tag.value.clone() })
     }
 }
 
-fn invalid(path: &str, error: &QueryError) -> ApiError {
+fn invalid(path: &str, query: &Query, error: &QueryError) -> ApiError {
     let (field, why) = match error {
         QueryError::NoCriteria => (format!("{path}.criteria"), "must hold at least one criterion".to_owned()),
         QueryError::NoTags { criterion } => {
@@ -84,7 +118,9 @@ fn invalid(path: &str, error: &QueryError) -> ApiError {
             (format!("{path}.criteria[{criterion}].tags[{tag}].key"), "must not be empty".to_owned())
         }
         QueryError::NulInKey { criterion, tag } => {
-            (format!("{path}.criteria[{criterion}].tags[{tag}].key"), "must not contain NUL".to_owned())
+            let by_name = query.criteria[*criterion].tags[*tag].operator.predicate().by_name;
+            let what = if by_name { "field" } else { "key" };
+            (format!("{path}.criteria[{criterion}].tags[{tag}].{what}"), "must not contain NUL".to_owned())
         }
         QueryError::NulInValue { criterion, tag } => {
             (format!("{path}.criteria[{criterion}].tags[{tag}].value"), "must not contain NUL".to_owned())
@@ -104,10 +140,9 @@ pub(super) fn each_criterion(criteria: &[v1::Criterion], limits: &Limits) -> Res
     }
     let mut queries = Queries::new(limits);
     let queries = criteria.iter().enumerate().map(|(index, criterion)| {
-        let one = v1::Query { criteria: vec![criterion.clone()] };
         // The path of the only criterion of a query of its own, made the path of this one.
         let rename = |path: &str| path.replacen(".criteria[0]", &format!("criteria[{index}]"), 1);
-        queries.check("", &one).map_err(|error| renamed(error, rename))
+        queries.check_criteria("", std::slice::from_ref(criterion)).map_err(|error| renamed(error, rename))
     });
     queries.collect()
 }
@@ -117,8 +152,21 @@ pub(super) fn each_criterion(criteria: &[v1::Criterion], limits: &Limits) -> Res
 pub struct ValidContext {
     /// In the order of the request, equivalent ones merged.
     pub observations: Vec<Observation>,
-    /// Where each stands in the request; of several that were merged the first.
+    /// Where each stands in the request; of several that were merged the first that has its position.
     pub indexes: Vec<u32>,
+    /// What each says of its position.
+    pub kinds: Vec<ObservationKind>,
+}
+
+impl ValidContext {
+    /// The context as it is logged, or no bytes without observations; and the indexes.
+    pub(super) fn encode(self) -> (Bytes, Vec<u32>) {
+        if self.observations.is_empty() {
+            return (Bytes::new(), self.indexes);
+        }
+        let context = WriteContext::of_kinds(self.observations.into_iter().zip(self.kinds).collect());
+        (context.encoded().clone(), self.indexes)
+    }
 }
 
 /// Checks the observations in the field `field`.
@@ -129,32 +177,41 @@ pub(super) fn context(
 ) -> Result<ValidContext, ApiError> {
     queries.observations += observations.len() as u64;
     size("max_observations", queries.observations, queries.limits.max_observations as u64)?;
-    let mut known: BTreeMap<Query, (usize, Position)> = BTreeMap::new();
+    // The place of each in `valid`.
+    let mut known: BTreeMap<(Query, ObservationKind), usize> = BTreeMap::new();
     let mut valid = ValidContext::default();
-    for (index, observation) in observations.iter().enumerate() {
+    for (index, observation) in (0..).zip(observations) {
         let path = |what: &str| format!("{field}[{index}].{what}");
         let missing = |what| ApiError::invalid(path(what), "is missing");
         let query = observation.query.as_ref().ok_or_else(|| missing("query"))?;
-        let position =
-            position_from_message(observation.position.as_ref().ok_or_else(|| missing("position"))?);
+        let (what, kind, position) = match (&observation.position, &observation.after) {
+            (Some(position), None) => ("position", ObservationKind::Latest, position_from_message(position)),
+            (None, Some(after)) => ("after", ObservationKind::After, position_from_message(after)),
+            (None, None) => return Err(missing("position")),
+            (Some(_), Some(_)) => {
+                return Err(ApiError::invalid(path("after"), "must be absent if there is a position"));
+            }
+        };
         let query = queries.check(&path("query"), query)?;
         if position != Position::NONE && !is_place(position) {
-            return Err(ApiError::invalid(path("position"), "must be (-1,-1), or both parts at least 0"));
+            return Err(ApiError::invalid(path(what), "must be (-1,-1), or both parts at least 0"));
         }
-        match known.get(&query) {
-            None => {
-                known.insert(query.clone(), (index, position));
-                valid.observations.push(Observation { query, position });
-                valid.indexes.push(u32::try_from(index).unwrap_or(u32::MAX));
-            }
-            Some((_, same)) if *same == position => {}
-            Some((earlier, other)) => {
-                let why = format!(
-                    "{field}[{earlier}] observes an equivalent query at ({},{}): only one can hold",
-                    other.commit_position, other.prepare_position
-                );
-                return Err(ApiError::invalid(path("position"), why));
-            }
+        let at = *known.entry((query.clone(), kind)).or_insert(valid.observations.len());
+        let Some(earlier) = valid.observations.get_mut(at) else {
+            valid.observations.push(Observation { query, position });
+            valid.indexes.push(index);
+            valid.kinds.push(kind);
+            continue;
+        };
+        if kind == ObservationKind::After && position < earlier.position {
+            (earlier.position, valid.indexes[at]) = (position, index);
+        } else if kind == ObservationKind::Latest && position != earlier.position {
+            let Position { commit_position, prepare_position } = earlier.position;
+            let why = format!(
+                "{field}[{}] observes an equivalent query at ({commit_position},{prepare_position}): only one can hold",
+                valid.indexes[at]
+            );
+            return Err(ApiError::invalid(path(what), why));
         }
     }
     Ok(valid)

@@ -74,6 +74,33 @@ pub fn read_events(request: &v1::ReadEventsRequest, limits: &Limits) -> Result<V
     })
 }
 
+/// A count of events.
+pub(crate) struct ValidCount {
+    /// Inclusive; nothing: the oldest event.
+    pub(crate) from: Option<Position>,
+    /// Inclusive; nothing: the newest visible event.
+    pub(crate) until: Option<Position>,
+    pub(crate) query: Option<Query>,
+    pub(crate) level: ReadLevel,
+}
+
+pub(crate) fn count_events(
+    request: &v1::CountEventsRequest,
+    limits: &Limits,
+) -> Result<ValidCount, ApiError> {
+    boundary_name(&request.boundary, limits)?;
+    Ok(ValidCount {
+        from: request.from_position.as_ref().map(from_position).transpose()?,
+        until: request
+            .until_position
+            .as_ref()
+            .map(|until| optional_place("until_position", until))
+            .transpose()?,
+        query: query(request.query.as_ref(), limits)?,
+        level: level(request.consistency.as_ref())?,
+    })
+}
+
 /// A read of the latest match of each of some criteria.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValidLatest {
@@ -162,9 +189,13 @@ pub(super) fn place(field: &'static str, position: Option<&v1::Position>) -> Res
 }
 
 pub(super) fn from_position(position: &v1::Position) -> Result<Position, ApiError> {
+    optional_place("from_position", position)
+}
+
+fn optional_place(field: &'static str, position: &v1::Position) -> Result<Position, ApiError> {
     let position = position_from_message(position);
     if !is_place(position) {
-        return Err(Field::Request("from_position").invalid("both parts must be at least 0"));
+        return Err(Field::Request(field).invalid("both parts must be at least 0"));
     }
     Ok(position)
 }

@@ -1,9 +1,8 @@
 //! Checks a save and encodes its events, once, into the bytes that the log, the peers and the event table hold.
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use prost::Message;
 use tidemark_proto::{ApiError, record, v1};
-use tidemark_state_machine::WriteContext;
 use tidemark_storage::BoundaryHash;
 
 use super::{
@@ -47,7 +46,8 @@ pub fn save(
 ) -> Result<ValidSave, ApiError> {
     check(&request, limits)?;
     let mut queries = Queries::new(limits);
-    let context = query::context("consistency", &request.consistency, &mut queries)?;
+    let (context, observation_indexes) =
+        query::context("consistency", &request.consistency, &mut queries)?.encode();
     let mut conditions = Vec::new();
     for (index, event) in request.events.iter().enumerate() {
         conditions.extend(event::fire_if(index, event, &mut queries)?.map(|fire_if| (index, fire_if)));
@@ -69,24 +69,14 @@ pub fn save(
         incarnation: 0,
         events,
         idempotency,
-        context: match context.observations.as_slice() {
-            [] => Bytes::new(),
-            _ => WriteContext::new(context.observations).encoded().clone(),
-        },
+        context,
         checked: None,
         tracking: tracking
             .map(|tracking| record::Tracking { source: tracking.source, position: tracking.position }),
     };
     let bytes = request.encoded_len();
     size("max_save_bytes", bytes as u64, limits.max_save_bytes)?;
-    Ok(ValidSave {
-        boundary,
-        request,
-        bytes,
-        events: count,
-        observation_indexes: context.indexes,
-        conditional,
-    })
+    Ok(ValidSave { boundary, request, bytes, events: count, observation_indexes, conditional })
 }
 
 fn check(request: &v1::SaveEventsRequest, limits: &Limits) -> Result<(), ApiError> {

@@ -13,12 +13,12 @@ use tidemark_state_machine::{
     command::AppendRequest,
     read::{HistoryCheck, HistoryView, RowBudget, check_history},
 };
-use tidemark_storage::Db;
 use tokio::{sync::Semaphore, time::Instant};
 
 use super::{
     Options,
     attempt::{Attempt, AttemptResult},
+    costly::CostlyConditions,
 };
 use crate::{
     scan_budget::ScanBudget,
@@ -73,6 +73,8 @@ impl Lanes {
             threads: options.threads,
             raft: raft.clone(),
             sequencer: sequencer.clone(),
+            costly: CostlyConditions::default(),
+            scan_keys: options.scan_keys,
         };
         Self {
             short: Arc::new(short),
@@ -82,6 +84,10 @@ impl Lanes {
             scan_keys: options.scan_keys,
             scan_ms: options.scan_ms,
         }
+    }
+
+    pub(super) fn costly(&self) -> &CostlyConditions {
+        &self.short.costly
     }
 
     /// Checks `request` on the short lane, and queues it if its context holds. `attempt` is told what came of it.
@@ -114,12 +120,19 @@ impl Lanes {
         // No caller waits for a search after the deadline.
         let patience = deadline.saturating_duration_since(Instant::now()).as_millis();
         let (keys, ms) = (self.scan_keys, self.scan_ms.min(u64::try_from(patience).unwrap_or(u64::MAX)));
+        let (short, scan_ms, now) = (Arc::clone(&self.short), self.scan_ms, Instant::now());
         let job = move || {
             let mut budget = ScanBudget::new(clock, keys, ms);
-            let found = db
-                .snapshot()
-                .map_err(Fault::from)
-                .and_then(|view| check_history(&*view, &request, &mut budget));
+            let found = db.snapshot().map_err(Fault::from).and_then(|view| {
+                let found = check_history(&*view, &request, &mut budget);
+                short.costly.note(
+                    &*view,
+                    &request,
+                    &[(budget.keys(), keys), (budget.elapsed_ms(), scan_ms)],
+                    now,
+                );
+                found
+            });
             let checked = match found {
                 Ok(HistoryCheck::OverBudget { observation_index }) if budget.is_out_of_time() => {
                     Checked::OutOfTime { observation_index }
@@ -138,6 +151,9 @@ struct Short {
     threads: usize,
     raft: Handle,
     sequencer: Sequencer,
+    /// Of both lanes.
+    costly: CostlyConditions,
+    scan_keys: u64,
 }
 
 #[derive(Default)]
@@ -167,7 +183,7 @@ impl Thread {
                 self.0 = None;
                 return;
             }
-            let checked = check_on_snapshot(&*short.raft.database(), &batch).unwrap_or_else(|fault| {
+            let checked = check_on_snapshot(short, &batch).unwrap_or_else(|fault| {
                 tracing::error!(%fault, "cannot take a snapshot for checks");
                 batch.iter().map(|_| Checked::Failed).collect()
             });
@@ -185,10 +201,24 @@ impl Drop for Thread {
     }
 }
 
-fn check_on_snapshot(db: &dyn Db, batch: &[Job]) -> Result<Vec<Checked>, Fault> {
+fn check_on_snapshot(short: &Short, batch: &[Job]) -> Result<Vec<Checked>, Fault> {
+    let db = short.raft.database();
     let snapshot = db.snapshot()?;
-    let mut view = HistoryView::new(&*snapshot)?;
-    let check = |job: &Job| view.check(&job.request, &mut RowBudget(SHORT_SEARCH_KEYS));
+    let (mut view, now) = (HistoryView::new(&*snapshot)?, Instant::now());
+    let check = |job: &Job| {
+        let mut budget = RowBudget(SHORT_SEARCH_KEYS);
+        let found = view.check(&job.request, &mut budget);
+        // One that the long lane repeats is noted there.
+        if !matches!(found, Ok(HistoryCheck::OverBudget { .. })) {
+            short.costly.note(
+                &*snapshot,
+                &job.request,
+                &[(SHORT_SEARCH_KEYS - budget.0, short.scan_keys)],
+                now,
+            );
+        }
+        found
+    };
     Ok(batch.iter().map(check).map(told).collect())
 }
 

@@ -34,7 +34,7 @@ fn created(state: &mut State<'_>, create: &CreateGroup, now_ms: u64) -> Result<C
     };
     match consumer_group::group(&state.overlay, create.boundary, &create.definition.name)? {
         Some(known) if known.is_deleted => return rejected(GroupRejection::BeingDeleted),
-        Some(known) if known.definition == create.definition => {
+        Some(known) if known.definition.is_same_as(&create.definition) => {
             return Ok(CreateGroupOutcome::AlreadyExists(known));
         }
         Some(_) => return rejected(GroupRejection::GroupExists),

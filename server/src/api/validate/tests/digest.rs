@@ -11,9 +11,14 @@ fn digest(events: &[v1::EventToSave]) -> Bytes {
 }
 
 fn observation(key: &str, value: &str, position: Option<v1::Position>) -> v1::Observation {
-    let tag = v1::Tag { key: key.to_owned(), operator: String::new(), value: value.to_owned() };
-    let query = v1::Query { criteria: vec![v1::Criterion { tags: vec![tag] }] };
-    v1::Observation { query: Some(query), position }
+    let tag = v1::Tag {
+        key: key.to_owned(),
+        operator: String::new(),
+        value: value.to_owned(),
+        ..Default::default()
+    };
+    let query = v1::Query { criteria: vec![v1::Criterion { tags: vec![tag] }], ..Default::default() };
+    v1::Observation { query: Some(query), position, ..Default::default() }
 }
 
 /// A request of one event without tracking, written out by hand.
@@ -132,7 +137,7 @@ fn every_part_of_an_observation_changes_the_digest() {
         vec![observation("a", "b", at(0, 1))],
         vec![observation("a", "b", at(1, 0))],
         vec![observation("a", "b", at(0, 0)), observation("a", "b", at(0, 0))],
-        vec![v1::Observation { query: Some(v1::Query::default()), position: None }],
+        vec![v1::Observation { query: Some(v1::Query::default()), position: None, ..Default::default() }],
     ];
     let digest_of = |consistency: &Vec<_>| {
         request_digest(&v1::SaveEventsRequest { consistency: consistency.clone(), ..request(vec![event()]) })

@@ -102,13 +102,22 @@ fn tag_value_bytes(maximum: usize, size: usize) -> Result<(), ApiError> {
 }
 
 fn tag(key: usize, value: usize) -> v1::Tag {
-    v1::Tag { key: format!("k{key}"), operator: String::new(), value: value.to_string() }
+    v1::Tag {
+        key: format!("k{key}"),
+        operator: String::new(),
+        value: value.to_string(),
+        ..Default::default()
+    }
 }
 
 fn observe(limits: Limits, queries: Vec<v1::Query>) -> Result<(), ApiError> {
     let consistency = queries
         .into_iter()
-        .map(|query| v1::Observation { query: Some(query), position: Some(v1::Position::default()) })
+        .map(|query| v1::Observation {
+            query: Some(query),
+            position: Some(v1::Position::default()),
+            ..Default::default()
+        })
         .collect();
     let conditional = v1::SaveEventsRequest { consistency, ..request(vec![event()]) };
     save(conditional, &limits, || "made".to_owned()).map(drop)
@@ -116,7 +125,10 @@ fn observe(limits: Limits, queries: Vec<v1::Query>) -> Result<(), ApiError> {
 
 fn observations(maximum: usize, size: usize) -> Result<(), ApiError> {
     let limits = Limits { max_observations: maximum, ..Limits::DEFAULT };
-    let query = |value| v1::Query { criteria: vec![v1::Criterion { tags: vec![tag(0, value)] }] };
+    let query = |value| v1::Query {
+        criteria: vec![v1::Criterion { tags: vec![tag(0, value)] }],
+        ..Default::default()
+    };
     observe(limits, (0..size).map(query).collect())
 }
 
@@ -125,7 +137,10 @@ fn criteria(maximum: usize, size: usize) -> Result<(), ApiError> {
     let limits = Limits { max_criteria: maximum, ..Limits::DEFAULT };
     let criterion = |value| v1::Criterion { tags: vec![tag(0, value)] };
     let half = size / 2;
-    let query = |values: std::ops::Range<usize>| v1::Query { criteria: values.map(criterion).collect() };
+    let query = |values: std::ops::Range<usize>| v1::Query {
+        criteria: values.map(criterion).collect(),
+        ..Default::default()
+    };
     observe(limits, vec![query(0..half), query(half..size)])
 }
 
@@ -134,7 +149,7 @@ fn tags(maximum: usize, size: usize) -> Result<(), ApiError> {
     let half = size / 2;
     let query = |keys: std::ops::Range<usize>| {
         let tags = keys.map(|key| tag(key, 0)).collect();
-        v1::Query { criteria: vec![v1::Criterion { tags }] }
+        v1::Query { criteria: vec![v1::Criterion { tags }], ..Default::default() }
     };
     observe(limits, vec![query(0..half), query(half..size)])
 }

@@ -11,11 +11,19 @@ use crate::{
 };
 
 fn tag(key: &str, operator: &str, value: &str) -> v1::Tag {
-    v1::Tag { key: key.to_owned(), operator: operator.to_owned(), value: value.to_owned() }
+    v1::Tag {
+        key: key.to_owned(),
+        operator: operator.to_owned(),
+        value: value.to_owned(),
+        ..Default::default()
+    }
 }
 
 fn query(criteria: impl IntoIterator<Item = Vec<v1::Tag>>) -> v1::Query {
-    v1::Query { criteria: criteria.into_iter().map(|tags| v1::Criterion { tags }).collect() }
+    v1::Query {
+        criteria: criteria.into_iter().map(|tags| v1::Criterion { tags }).collect(),
+        ..Default::default()
+    }
 }
 
 fn at(commit_position: i64, prepare_position: i64) -> Option<v1::Position> {
@@ -27,7 +35,7 @@ fn observing(consistency: Vec<v1::Observation>) -> v1::SaveEventsRequest {
 }
 
 fn observation(query: v1::Query, position: Option<v1::Position>) -> v1::Observation {
-    v1::Observation { query: Some(query), position }
+    v1::Observation { query: Some(query), position, ..Default::default() }
 }
 
 /// Refused in the second observation, in the second query of a read, and in criteria of their own alike.
@@ -86,7 +94,7 @@ fn malformed_queries_are_refused_by_the_field() {
 #[test]
 fn an_observation_has_a_query_and_a_position() {
     let one = || query([vec![tag("a", "", "1")]]);
-    let no_query = v1::Observation { query: None, position: at(0, 0) };
+    let no_query = v1::Observation { query: None, position: at(0, 0), ..Default::default() };
     assert_invalid(try_save(observing(vec![no_query])), "consistency[0].query", "missing");
     assert_invalid(try_save(observing(vec![observation(one(), None)])), "consistency[0].position", "missing");
     for position in [at(-1, 0), at(0, -1), at(-2, -2), at(i64::MIN, 5)] {

@@ -217,7 +217,7 @@ fn metadata_is_a_json_object_or_nothing() {
 }
 
 #[test]
-fn attributes_have_keys_that_are_unique_and_not_reserved() {
+fn attributes_have_keys_that_are_not_reserved_and_each_value_once() {
     let attempt = |key: &str| third(with_attributes(vec![integer("row", 4), text(key, "x")]));
     for key in ["a", "_a", "é", " ", "a.b", "Row", &"k".repeat(128)] {
         assert_eq!(attempt(key), Ok(()), "{key:?}");
@@ -228,7 +228,9 @@ fn attributes_have_keys_that_are_unique_and_not_reserved() {
     assert_invalid(attempt("a\0"), field, "NUL");
     assert_invalid(attempt("__"), field, "reserved");
     assert_invalid(attempt("__eventType"), field, "reserved");
-    assert_invalid(attempt("row"), field, r#""row" is there twice"#);
+    assert_eq!(attempt("row"), Ok(()));
+    let twice = with_attributes(vec![integer("row", 4), integer("row", 4)]);
+    assert_invalid(third(twice), field, r#""row" is there twice with the same value"#);
 }
 
 #[test]
@@ -400,11 +402,13 @@ fn arbitrary_event() -> impl Strategy<Value = v1::EventToSave> {
 }
 
 fn nothing(key: &str) -> v1::Observation {
-    let tag = v1::Tag { key: key.to_owned(), operator: String::new(), value: "1".to_owned() };
-    let query = v1::Query { criteria: vec![v1::Criterion { tags: vec![tag] }] };
+    let tag =
+        v1::Tag { key: key.to_owned(), operator: String::new(), value: "1".to_owned(), ..Default::default() };
+    let query = v1::Query { criteria: vec![v1::Criterion { tags: vec![tag] }], ..Default::default() };
     v1::Observation {
         query: Some(query),
         position: Some(v1::Position { commit_position: -1, prepare_position: -1 }),
+        ..Default::default()
     }
 }
 

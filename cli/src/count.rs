@@ -1,0 +1,63 @@
+//! `tidemark count`: prints the number of events that match.
+
+use clap::Args;
+use serde_json::json;
+use tidemark_client::Client;
+use tidemark_proto::v1::CountEventsRequest;
+
+use crate::{
+    arguments::{
+        consistency::Consistency,
+        position::shown,
+        query::{self, QueryText},
+        time_span::TimeSpan,
+    },
+    exit::CliError,
+    explain::note_unseen,
+    output::{Form, Output, waiting},
+};
+
+/// Prints the number of events that match
+///
+/// With --json it also prints the head: the position up to which it counted, for --expect 'after POSITION: QUERY'.
+#[derive(Args, Debug)]
+pub struct CountArgs {
+    /// The boundary.
+    #[arg(long, short)]
+    boundary: String,
+    #[arg(value_name = "QUERY", help = query::HELP)]
+    query: Option<QueryText>,
+    /// The query, as the other commands take it.
+    #[arg(long = "query", short = 'q', value_name = "QUERY", conflicts_with = "query")]
+    flagged_query: Option<QueryText>,
+    #[command(flatten)]
+    times: TimeSpan,
+    /// Read consistency: linearizable (includes every acknowledged save), local (the node's current state), or a
+    /// position that the node must have reached.
+    #[arg(long, default_value = "linearizable", value_name = "LEVEL")]
+    consistency: Consistency,
+}
+
+/// Runs the command.
+pub async fn run(client: &Client, args: CountArgs, output: Output) -> Result<(), CliError> {
+    let query = args.times.narrow(args.query.or(args.flagged_query))?;
+    let request = CountEventsRequest {
+        boundary: args.boundary.clone(),
+        query: query.clone(),
+        consistency: Some(args.consistency.into()),
+        ..Default::default()
+    };
+    let bar = waiting("counting");
+    let counted = client.count_events(request).await;
+    bar.finish_and_clear();
+    let counted = counted?;
+    if counted.count == 0 {
+        note_unseen(client, &args.boundary, &query, args.consistency).await;
+    }
+    match output.form() {
+        Form::Json => {
+            output.json(&json!({"count": counted.count, "head": shown(counted.head_position.as_ref())}))
+        }
+        Form::Human => output.line(counted.count.to_string()),
+    }
+}
