@@ -2,7 +2,7 @@
 
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help demo test fix chaos leases kill-loop chaos-power chaos-syscalls racers catalog boundaries subscriptions relay schedules groups recovery nemeses worst-nemeses bench release upgrade rocksdb-lib fresh-machine
+.PHONY: help demo test fix chaos leases kill-loop chaos-power chaos-syscalls racers catalog boundaries subscriptions relay schedules groups recovery nemeses worst-nemeses security fuzz bench release upgrade rocksdb-lib fresh-machine
 
 help: ## Shows this list
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | while IFS=$$'\t' read -r name text; do printf '  make %-14s %s\n' "$$name" "$$text"; done
@@ -46,7 +46,7 @@ racers: ## Checks that exactly one of several conflicting saves commits (N=200 E
 nemeses: TIME ?= 30
 nemeses: NEMESES ?= none kill kill-all pause storm halves one-way bridge flapping leader-alone clock membership disk-full all-disks-full power kill,pause,halves,clock,membership
 nemeses: REPORTS ?= target/nemeses
-nemeses: ## Runs all workloads against one kind of fault at a time; needs root (TIME=30 ENGINE=rocksdb or sqlite)
+nemeses: ## Runs all workloads against one kind of fault at a time; needs root (TIME=30 ENGINE=rocksdb or sqlite, ARGS=--secure)
 worst-nemeses: TIME ?= 180
 worst-nemeses: NEMESES ?= kill,clock kill,pause kill,halves kill,membership pause,clock pause,one-way storm,clock halves,membership flapping,clock leader-alone,pause disk-full,kill power,clock
 worst-nemeses: REPORTS ?= target/worst-nemeses
@@ -56,7 +56,7 @@ nemeses worst-nemeses:
 	@scripts/system-packages.sh network
 	$(with_engine) cargo build --locked --release -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
 	for nemesis in $(NEMESES); do \
-	  $${CARGO_TARGET_DIR:-target}/release/chaos run --nemesis $$nemesis --time $(TIME) --engine $(ENGINE) --report $(REPORTS)/$(ENGINE)/$$nemesis || exit 1; done
+	  $${CARGO_TARGET_DIR:-target}/release/chaos run --nemesis $$nemesis --time $(TIME) --engine $(ENGINE) $(ARGS) --report $(REPORTS)/$(ENGINE)/$$nemesis || exit 1; done
 	scripts/nemeses-summary.py $(REPORTS) > $(REPORTS)/summary.md
 
 kill-loop: N ?= 50
@@ -132,6 +132,16 @@ boundaries: ## Measures what thousands of boundaries cost (N=10000 ENGINE=rocksd
 	@scripts/system-packages.sh base
 	$(with_engine) cargo build --locked --release -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
 	$${CARGO_TARGET_DIR:-target}/release/chaos boundaries --count $(N) --engine $(ENGINE)
+
+security: ## Measures revocations, the time of refusals, and saves beside slow connections and wrong logins
+	scripts/with-rocksdb.sh cargo test --locked --release -p tidemark-node --features rocksdb --test security -- --ignored --nocapture --test-threads 1
+
+fuzz: SECONDS_EACH ?= 600
+fuzz: ## Feeds random input to what reads credentials; needs a nightly Rust and cargo-fuzz (SECONDS_EACH=600)
+	cargo fuzz --version >/dev/null 2>&1 || cargo install --locked cargo-fuzz
+	cp Cargo.lock fuzz
+	for target in header jwt jwks certificate grant; do mkdir -p fuzz/corpus/$$target && \
+	  cargo +nightly fuzz run --sanitizer none $$target fuzz/corpus/$$target fuzz/seeds/$$target -- -max_total_time=$(SECONDS_EACH) -rss_limit_mb=512 || exit 1; done
 
 bench: ENGINE ?= rocksdb
 bench: release ## Measures saves per second and their latency on this machine (ENGINE=rocksdb or sqlite, ARGS="--nodes 1 …")

@@ -11,7 +11,7 @@ use protox::prost_reflect::prost_types::FileDescriptorSet;
 
 const RECORD: &str = "tidemark/record/record.proto";
 const PEER: &str = "tidemark/peer/v1/peer.proto";
-const API: [&str; 10] = [
+const API: [&str; 11] = [
     "tidemark/v1/types.proto",
     "tidemark/v1/event_store.proto",
     "tidemark/v1/backups.proto",
@@ -22,6 +22,16 @@ const API: [&str; 10] = [
     "tidemark/v1/leases.proto",
     "tidemark/v1/schedules.proto",
     "tidemark/v1/subscriptions.proto",
+    "tidemark/v1/access.proto",
+];
+
+/// Messages with a password or a token: their `Debug` shows nothing.
+#[cfg(feature = "grpc")]
+const SECRETS: [&str; 4] = [
+    ".tidemark.v1.LogInRequest",
+    ".tidemark.v1.LogInResponse",
+    ".tidemark.v1.SetPasswordRequest",
+    ".tidemark.v1.IssueTokenResponse",
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -30,7 +40,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let files = compile()?;
 
     let record = directory(&out, "record")?;
-    messages(&record).compile_fds(select(&files, &[RECORD]))?;
+    with_json(messages(&record)).compile_fds(select(&files, &[RECORD]))?;
     let peer = directory(&out, "peer")?;
     messages(&peer)
         .extern_path(".tidemark.record", "crate::record")
@@ -65,6 +75,41 @@ fn messages(out: &Path) -> prost_build::Config {
     config
 }
 
+/// The rows of access are also the data of events in the catalog, without what apply derives.
+fn with_json(mut config: prost_build::Config) -> prost_build::Config {
+    let derive =
+        r#"#[cfg_attr(feature = "json", derive(serde::Serialize, serde::Deserialize), serde(default))]"#;
+    for message in ["Grant", "UserRow", "RoleRow", "TokenRow", "AccessRow", "QuotaRow"] {
+        config.message_attribute(format!(".tidemark.record.{message}"), derive);
+    }
+    let derived = [
+        "UserRow.has_password",
+        "UserRow.changed_at",
+        "RoleRow.changed_at",
+        "RoleRow.users",
+        "TokenRow.id",
+        "TokenRow.issued_at_ms",
+    ];
+    for field in derived {
+        config.field_attribute(
+            format!(".tidemark.record.{field}"),
+            r#"#[cfg_attr(feature = "json", serde(skip))]"#,
+        );
+    }
+    // A root key `boundary` would make the event a change of that boundary for those who search the catalog.
+    config.field_attribute(
+        ".tidemark.record.QuotaRow.boundary",
+        r#"#[cfg_attr(feature = "json", serde(rename = "name"))]"#,
+    );
+    for (field, module) in
+        [("Grant.rights", "rights"), ("AccessRow.mode", "mode"), ("AccessRow.audit", "audit")]
+    {
+        let with = format!(r#"#[cfg_attr(feature = "json", serde(with = "crate::record_json::{module}"))]"#);
+        config.field_attribute(format!(".tidemark.record.{field}"), with);
+    }
+    config
+}
+
 #[cfg(feature = "grpc")]
 fn services(out: &Path, files: &FileDescriptorSet) -> Result<(), Box<dyn Error>> {
     tonic_prost_build::configure()
@@ -76,6 +121,7 @@ fn services(out: &Path, files: &FileDescriptorSet) -> Result<(), Box<dyn Error>>
     api.push("google/protobuf/timestamp.proto");
     tonic_prost_build::configure()
         .bytes(".")
+        .skip_debug(SECRETS)
         .extern_path(".tidemark.v1.EventBatch", "crate::v1::EventBatch")
         .out_dir(directory(out, "api")?)
         .compile_fds(select(files, &api))?;

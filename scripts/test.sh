@@ -74,7 +74,7 @@ tests() {
 seeded=(--locked --workspace --features "$both,tidemark-chaos-tests/seeded-faults")
 seeded_faults() {
     cargo test "${seeded[@]}" --test seeded_faults --test relay_faults &&
-        cargo test "${seeded[@]}" --test suite --test faults seeded_fault
+        cargo test "${seeded[@]}" --test suite --test faults --test security seeded_fault
 }
 # A run that finds problems ends with 1, one that could not work with something else.
 finds_problems() {
@@ -98,7 +98,7 @@ dependencies() {
 kills() { "$built/chaos" kill-loop --rounds 3 --engine "$1" --time-limits report; }
 power_cuts() { "$built/chaos" power --rounds 3 --engine "$1"; }
 failed_calls() { "$built/chaos" syscalls --short --engine "$1"; }
-workloads() { "$built/chaos" run --nemesis "$2" --time 1 --engine "$1" --time-limits report; }
+workloads() { "$built/chaos" run --nemesis "$2" --time 1 --engine "$1" --time-limits report "${@:3}"; }
 races() { "$built/chaos" racers --rounds 10 --kills 2 --engine "$1"; }
 relays() { "$built/chaos" relay --part interruptions --rounds 1 --engine "$1" --nats "$2"; }
 subscribers() { "$built/chaos" subscriptions --part failover --kills 2 --engine "$1"; }
@@ -132,8 +132,8 @@ if [ -w /dev/fuse ]; then
     step "three power cuts on RocksDB" power_cuts rocksdb
     step "system calls that fail, on both engines" side_by_side failed_calls sqlite -- failed_calls rocksdb
 fi
-step "workloads on SQLite, nodes paused and killed, and on RocksDB, all nodes killed" \
-    side_by_side workloads sqlite pause,kill -- workloads rocksdb kill-all
+step "workloads on SQLite, secured, nodes paused and killed, and on RocksDB, all nodes killed" \
+    side_by_side workloads sqlite pause,kill --secure -- workloads rocksdb kill-all
 step "racers on SQLite" races sqlite
 step "racers on RocksDB" races rocksdb
 step "relays on SQLite, to the first NATS, and on RocksDB, to the last one" \

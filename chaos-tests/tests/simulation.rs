@@ -15,7 +15,14 @@ use tidemark_proto::{ApiError, UnknownCause, v1::GetClusterInfoResponse};
 
 #[test]
 fn the_same_seed_gives_the_same_trace() {
-    let (one, two) = (simulation::run(8).unwrap(), simulation::run(8).unwrap());
+    // One with consumer groups, and one with tokens.
+    [8, 9].into_iter().for_each(repeats);
+}
+
+#[track_caller]
+fn repeats(seed: u64) {
+    let run = || simulation::run(seed).expect("it holds");
+    let (one, two) = (run(), run());
     let differs = one.steps.iter().zip(&two.steps).find(|(one, two)| one != two);
     assert_eq!(differs, None);
     assert_eq!(one.steps.len(), two.steps.len());
@@ -36,7 +43,7 @@ fn hold_for(seeds: impl IntoIterator<Item = u64>) {
     let (mut transfers, mut registrations) = (0, 0);
     let (mut told, mut streams) = (0, 0);
     let (mut happened, mut cancelled) = (0, 0);
-    let (mut delivered, mut redelivered, mut parked) = (0, 0, 0);
+    let (mut delivered, mut redelivered, mut parked, mut revoked) = (0, 0, 0, 0);
     for seed in seeds {
         let run = simulation::run(seed).unwrap_or_else(|failure| {
             panic!("seed {seed}: {failure}\nREPRODUCE: chaos sim --seeds {seed}..{}", seed + 1)
@@ -58,6 +65,7 @@ fn hold_for(seeds: impl IntoIterator<Item = u64>) {
         delivered += summary.delivered;
         redelivered += summary.redelivered;
         parked += summary.parked;
+        revoked += run.history.token_uses.iter().filter(|used| used.is_refused).count();
     }
     assert!(acknowledged > 300, "{acknowledged} appends were acknowledged");
     assert!(unknown > 5, "{unknown} appends had an unknown outcome");
@@ -74,6 +82,7 @@ fn hold_for(seeds: impl IntoIterator<Item = u64>) {
     assert!(delivered > 20, "consumer groups got {delivered} events");
     assert!(redelivered > 0, "{redelivered} of them had failed before");
     assert!(parked > 0, "{parked} events were parked");
+    assert!(revoked > 3, "{revoked} saves were refused after a revocation");
     assert!(racers > 100, "{racers} saves took part in races");
 }
 

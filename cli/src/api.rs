@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use tidemark_client::{Client, Error};
 use tidemark_proto::v1::{
     Boundary, BoundaryDefinition, ChangeMembersResponse, CompareReplicasResponse, GetBoundaryResponse,
-    GetClusterInfoResponse, GetEventsRequest, GetEventsResponse, change_members_request::Change,
+    GetClusterInfoResponse, GetEventsRequest, GetEventsResponse, Quota, change_members_request::Change,
 };
 
 /// The requests that commands make.
@@ -22,6 +22,8 @@ pub trait Api: Send + Sync {
     async fn delete_boundary(&self, name: &str) -> Result<(), Error>;
     /// Provisions a boundary again.
     async fn retry_boundary(&self, name: &str) -> Result<Boundary, Error>;
+    /// Limits what a boundary takes.
+    async fn set_quota(&self, name: &str, quota: Quota) -> Result<Boundary, Error>;
     /// All boundaries by name.
     async fn list_boundaries(&self) -> Result<Vec<Boundary>, Error>;
     /// What one node knows about every member.
@@ -52,6 +54,10 @@ impl Api for Client {
 
     async fn retry_boundary(&self, name: &str) -> Result<Boundary, Error> {
         Client::retry_boundary(self, name).await
+    }
+
+    async fn set_quota(&self, name: &str, quota: Quota) -> Result<Boundary, Error> {
+        Client::set_quota(self, name, quota).await
     }
 
     async fn list_boundaries(&self) -> Result<Vec<Boundary>, Error> {

@@ -13,6 +13,7 @@ use tidemark_state_machine::boundary::NAME_BYTES_MAX;
 use tokio::time::{Instant, sleep};
 
 use crate::{
+    access::quota,
     api::Api,
     arguments::{position::shown, time::parse_duration},
     exit::CliError,
@@ -36,6 +37,8 @@ pub enum BoundaryCommand {
     /// Deletes a boundary with everything in it and waits until its data is removed. This cannot be undone.
     #[command(visible_alias = "drop")]
     Delete(DeleteArgs),
+    /// Shows or limits what a boundary takes. Saves beyond a rate wait, and those beyond the size are refused.
+    Quota(quota::QuotaArgs),
     /// Provisions a failed boundary again and waits until it accepts events.
     Retry {
         /// Name of the boundary.
@@ -85,6 +88,7 @@ pub async fn run(api: &dyn Api, command: BoundaryCommand, output: Output) -> Res
         BoundaryCommand::List => list(api, output).await,
         BoundaryCommand::Show { name } => show(&api.get_boundary(&name).await?, output),
         BoundaryCommand::Delete(args) => delete(api, &args, output).await,
+        BoundaryCommand::Quota(args) => quota::run(api, args, output).await,
         BoundaryCommand::Retry { name, wait } => {
             let boundary = api.retry_boundary(&name).await?;
             told(&until_active(api, boundary, Duration::from_secs(wait)).await?, output)
@@ -102,6 +106,9 @@ fn show(found: &GetBoundaryResponse, output: Output) -> Result<(), CliError> {
         json["first_position"] = json!(held.first_position.map(|position| shown(Some(&position))));
         json["last_position"] = json!(held.last_position.map(|position| shown(Some(&position))));
         json["groups"] = held.groups.into();
+        if let Some(limits) = &boundary.quota {
+            json["quota"] = quota::as_json(limits);
+        }
         return output.json(&json);
     }
     let definition = boundary.definition.clone().unwrap_or_default();
@@ -123,6 +130,9 @@ fn show(found: &GetBoundaryResponse, output: Output) -> Result<(), CliError> {
     row("last position", position(held.last_position));
     row("bucket", format!("{} ms", definition.time_bucket_ms));
     row("idempotency", duration_ms(retention_ms(definition.idempotency_retention_ms)));
+    if let Some(limits) = &boundary.quota {
+        row("quota", quota::shown(limits));
+    }
     row("incarnation", boundary.incarnation.to_string());
     table.print(&output)
 }

@@ -1,4 +1,4 @@
-//! `tidemark cert`: creates a certificate authority and certificates for the nodes of a cluster.
+//! `tidemark cert`: creates a certificate authority and certificates for the nodes of a cluster and for its clients.
 
 use std::{
     fs::OpenOptions,
@@ -14,21 +14,26 @@ use serde_json::json;
 use tidemark_server::certificate_authority::Authority;
 
 use crate::{
-    exit::CliError,
+    exit::{CliError, file_error},
     output::{Form, Output},
 };
 
-/// Creates TLS certificates for the connections between nodes
+/// Creates TLS certificates for nodes, or for clients
 ///
 /// The first run creates a certificate authority (ca.pem and ca.key); later runs reuse it. Each node needs ca.pem and
 /// its own certificate and key. ca.key can sign certificates for new members, so keep it off the servers. Existing
-/// files are never overwritten.
+/// files are never overwritten. A node's certificate serves both for other nodes (peer_tls) and for clients (tls).
+///
+/// With --client another authority signs (clients-ca.pem and clients-ca.key), so that no client can pose as a node.
 #[derive(Args, Debug)]
 pub struct CertArgs {
     /// One argument per node: the host names and IP addresses at which other nodes reach it, separated by commas. The
     /// node's files are named after the first.
-    #[arg(required = true, value_name = "HOST,…")]
+    #[arg(required_unless_present = "client", conflicts_with = "client", value_name = "HOST,…")]
     nodes: Vec<String>,
+    /// Creates a certificate for a client of this name instead.
+    #[arg(long, value_name = "NAME")]
+    client: Option<String>,
     /// The directory for the files.
     #[arg(long, default_value = "certificates", value_name = "DIR")]
     dir: PathBuf,
@@ -55,7 +60,7 @@ impl Files {
             ));
         }
         let name = &hosts[0];
-        if name == "ca" {
+        if ["ca", "clients-ca"].contains(&&**name) {
             return Err(CliError::Usage(
                 "ca is the name of the authority: put another name of the node first",
             ));
@@ -68,6 +73,9 @@ impl Files {
 /// Runs the command.
 pub fn run(args: &CertArgs, output: Output) -> Result<(), CliError> {
     let lifetime = Duration::from_secs(u64::from(args.days) * 86_400);
+    if let Some(name) = &args.client {
+        return for_client(&args.dir, name, lifetime, output);
+    }
     let nodes = args.nodes.iter().map(|node| Files::of(&args.dir, node));
     let nodes: Vec<Files> = nodes.collect::<Result<_, _>>()?;
     // All or nothing, as far as that can be known.
@@ -101,12 +109,44 @@ pub fn run(args: &CertArgs, output: Output) -> Result<(), CliError> {
                     node.key.display()
                 ))?;
             }
+            output
+                .line("for clients, give each node its two files also as --tls-certificate and --tls-key")?;
             output.line(format!(
                 "{} can sign certificates for new members: keep it away from the servers",
                 ca_key.display()
             ))
         }
     }
+}
+
+fn for_client(dir: &Path, name: &str, lifetime: Duration, output: Output) -> Result<(), CliError> {
+    let fits = |byte: u8| byte.is_ascii_alphanumeric() || b".-_@".contains(&byte);
+    if name.is_empty() || !name.bytes().all(fits) {
+        return Err(CliError::Usage("the name of a client has letters, digits and _ . @ - only"));
+    }
+    let [certificate, key, ca, ca_key] =
+        [&format!("client-{name}.pem"), &format!("client-{name}.key"), "clients-ca.pem", "clients-ca.key"]
+            .map(|file| dir.join(file));
+    if let Some(path) = [&certificate, &key].into_iter().find(|path| path.exists()) {
+        return Err(file_error("write", path)(ErrorKind::AlreadyExists.into()));
+    }
+    std::fs::create_dir_all(dir).map_err(file_error("create", dir))?;
+    let issued =
+        authority(&ca, &ca_key, lifetime)?.issue_for_client(name, lifetime).map_err(CliError::Certificate)?;
+    write_new(&key, &issued.key, KEY_MODE)?;
+    write_new(&certificate, &issued.certificate, CERTIFICATE_MODE)?;
+    let identity = format!("certificate:{name}");
+    let steps = format!(
+        "nodes:   tidemark server --tls-client-ca {} …\nuser:    tidemark user change {name} --identity {identity}\n\
+         client:  tidemark whoami --client-certificate {} --client-key {}",
+        ca.display(),
+        certificate.display(),
+        key.display()
+    );
+    output.result(
+        &json!({"ca": ca, "ca_key": ca_key, "certificate": certificate, "key": key, "identity": identity}),
+        steps,
+    )
 }
 
 /// Only the owner reads keys.
@@ -139,11 +179,6 @@ fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), CliError> {
     written.map_err(file_error("write", path))
 }
 
-fn file_error(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> CliError {
-    let path = path.to_owned();
-    move |source| CliError::File { what, path, source }
-}
-
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::PermissionsExt;
@@ -152,7 +187,7 @@ mod tests {
 
     fn make(dir: &Path, nodes: &[&str]) -> Result<(), CliError> {
         let nodes = nodes.iter().map(|node| (*node).to_owned()).collect();
-        run(&CertArgs { nodes, dir: dir.to_owned(), days: 2 }, Output::new(Form::Json))
+        run(&CertArgs { nodes, client: None, dir: dir.to_owned(), days: 2 }, Output::new(Form::Json))
     }
 
     #[test]

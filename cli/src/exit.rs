@@ -1,6 +1,9 @@
 //! The errors and exit codes of the command.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
 
 use tidemark_client::Error;
 use tidemark_local_cluster::ProcessError;
@@ -33,6 +36,9 @@ pub enum CliError {
     /// A flag or argument is invalid.
     #[error("{0}")]
     Usage(&'static str),
+    /// The request does not fit what there is; nothing was changed.
+    #[error("{0}")]
+    Refused(String),
     /// Reading or writing a file failed.
     #[error("cannot {what} {}: {source}", path.display())]
     File {
@@ -197,6 +203,12 @@ pub enum CliError {
     Interrupted,
 }
 
+/// Makes the error of a file operation.
+pub fn file_error(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> CliError + use<> {
+    let path = path.to_owned();
+    move |source| CliError::File { what, path, source }
+}
+
 impl CliError {
     /// The same error, with what to do next.
     #[must_use]
@@ -214,6 +226,15 @@ impl CliError {
         let advice = match (error, boundary) {
             (ApiError::BoundaryUnknown { boundary }, _) => {
                 format!("run: tidemark boundary create {}", valid_name(boundary))
+            }
+            (ApiError::Transport { message, .. }, _) if message.contains("takes TLS only") => {
+                return Self::Refused("the node takes TLS only: give the authority of its certificate with --ca, or put https:// before its address".to_owned());
+            }
+            (ApiError::Unauthenticated { why }, _) if !why.contains("token file") => {
+                "give --token-file (a node's admin.token is in its data directory), or run: tidemark login USER".to_owned()
+            }
+            (ApiError::PermissionDenied { what }, _) if what.contains("without the right") => {
+                "`tidemark whoami` shows the caller's grants, and an administrator adds one with `tidemark user change`".to_owned()
             }
             (ApiError::ContextConflict { .. }, Some(boundary)) => {
                 format!(
@@ -258,6 +279,7 @@ impl CliError {
             | Self::ExportLine { .. }
             | Self::Restore(_)
             | Self::NoGroup { .. }
+            | Self::Refused(_)
             | Self::CheckFailed(_)
             | Self::Start(_)
             | Self::ForceNew(_)

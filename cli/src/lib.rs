@@ -4,6 +4,7 @@
 //! `restore`, `verify` and `doctor` work on files. The commands share `arguments`, `output`, `exit`, `signals` and
 //! `api`.
 
+mod access;
 mod api;
 mod append;
 mod arguments;
@@ -37,12 +38,12 @@ mod tracking;
 mod transfer;
 mod verify;
 
-use std::{ffi::OsString, process::ExitCode, time::Duration};
+use std::{ffi::OsString, process::ExitCode};
 
-use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
-use tidemark_client::{Client, Discovery, Options};
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use self::{
+    access::Connection,
     arguments::command_line,
     exit::{CliError, EXIT_CODES},
     output::{Form, Output},
@@ -167,6 +168,8 @@ enum Command {
         #[command(flatten)]
         args: backup::BackupArgs,
     },
+    #[command(flatten)]
+    Access(access::Command),
     Cert(cert::CertArgs),
     Export {
         #[command(flatten)]
@@ -191,45 +194,6 @@ enum Command {
     },
     Demo(demo::DemoArgs),
     Completions(completions::CompletionsArgs),
-}
-
-/// How a running cluster is reached.
-#[derive(Args, Debug, Clone)]
-struct Connection {
-    /// Client addresses of nodes. One is enough; the others are discovered.
-    #[arg(
-        long,
-        global = true,
-        env = "TIDEMARK_URL",
-        default_value = "127.0.0.1:7400",
-        value_delimiter = ',',
-        value_name = "HOST:PORT,…"
-    )]
-    url: Vec<String>,
-    /// Timeout of one request, including retries.
-    #[arg(long, global = true, default_value_t = 15, value_name = "SECONDS")]
-    timeout: u64,
-}
-
-impl Connection {
-    async fn client(&self) -> Result<Client, CliError> {
-        Ok(Client::connect(self.options()).await?)
-    }
-
-    /// A client of the given nodes and no others.
-    async fn client_of_these(&self) -> Result<Client, CliError> {
-        let options = Options { discovery: Discovery::GivenOnly, ..self.options() };
-        Ok(Client::connect(options).await?)
-    }
-
-    fn options(&self) -> Options {
-        Options {
-            request_timeout: Duration::from_secs(self.timeout.max(1)),
-            // Accept any message size that a node is configured for.
-            max_message_bytes: usize::MAX,
-            ..Options::new(self.url.iter().cloned())
-        }
-    }
 }
 
 /// Parses the command line, runs the command, and gives the exit code.
@@ -336,7 +300,8 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
             transfer::import::run(&connection.client().await?, args, output).await
         }
         Command::Restore(args) => restore::one_boundary(*args, output).await,
-        Command::Bench { connection, args } => bench::run(&connection.url, args, output).await,
+        Command::Bench { connection, args } => bench::run(&connection, args, output).await,
+        Command::Access(command) => access::run(command, output).await,
         Command::Demo(args) => demo::run(args, output).await,
         Command::Server(_)
         | Command::Completions(_)
@@ -461,6 +426,18 @@ mod tests {
             "bench --engine sqlite --nodes 3 --clients 4 --batch 1 --seconds 2 --json",
             "demo --engine sqlite --flights f --rate 100 --keep",
             "completions bash",
+            "user create a --role r,s --grant READ:a --identity oidc:a --password --token-file t --ca c",
+            "user change a --remove-role r --remove-grant READ:a --remove-identity oidc:a --disable --profile p",
+            "role change r --grant OBSERVE --claim c --remove-claim d",
+            "token create a --expires never --grant READ:a",
+            "token revoke 2f1a --client-certificate c --client-key k",
+            "access enforce --yes",
+            "access audit use",
+            "audit --since 24h --follow",
+            "profile add p --url a:1,b:2 --ca c --use",
+            "login a",
+            "boundary quota a --events-per-second 0 --stored-bytes 5GiB",
+            "cert --client anna",
         ] {
             let words = std::iter::once("tidemark").chain(line.split(' '));
             assert!(Cli::try_parse_from(words).is_ok(), "{line}");

@@ -55,5 +55,10 @@ fn describe(contents: &Contents, output: &Output) -> Result<(), CliError> {
         header.node_id,
         header.release,
     ))?;
+    output.line(if header.credentials {
+        "it has the hashes of passwords and tokens"
+    } else {
+        "it has no passwords and no tokens"
+    })?;
     output.line(output.paint(Tone::Good, "the backup is intact"))
 }

@@ -11,9 +11,10 @@ use tidemark_proto::v1::event_store_client::EventStoreClient;
 use tokio::sync::Semaphore;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout_at};
-use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
+use crate::channel::Channel;
+use crate::credentials::Credentials;
 use crate::error::Error;
 use crate::node::attempt;
 use crate::options::{Discovery, Options};
@@ -77,7 +78,10 @@ impl Client {
     ///
     /// # Errors
     /// Bad options.
-    pub fn connect_lazy(options: Options) -> Result<Self, Error> {
+    pub fn connect_lazy(mut options: Options) -> Result<Self, Error> {
+        if options.credentials.as_ref().is_some_and(Credentials::is_of_one_node) {
+            options.discovery = Discovery::GivenOnly;
+        }
         let topology = Arc::new(Topology::new(options.clone())?);
         let refresher = match options.discovery {
             Discovery::Members => {
@@ -108,7 +112,7 @@ impl Client {
         }
         let save = Bytes::from(message.encode_to_vec());
 
-        let mut attempts = Attempts::until(deadline);
+        let mut attempts = self.attempts_until(deadline);
         let Some(_permit) = inner.admit(deadline).await else { return Err(attempts.out_of_time()) };
         while let Some(until) = attempts.next_deadline(inner.options.attempt_timeout) {
             let node = inner.topology.preferred();
@@ -122,7 +126,11 @@ impl Client {
                     if attempts.is_time_left() {
                         inner.topology.learn_from(&node, &failure);
                     }
-                    attempts.pause_after(failure).await?;
+                    match attempts.pause_after(failure).await {
+                        // A caller that is refused now cannot learn what became of an earlier attempt.
+                        Err(error) if error.is_about_caller() && attempts.may_have_been_done() => break,
+                        paused => paused?,
+                    }
                 }
             }
         }
@@ -225,6 +233,16 @@ impl Client {
         Timeouts { call: options.request_timeout, attempt: options.attempt_timeout }
     }
 
+    /// The attempts of a call that may take `timeout` from now.
+    pub(crate) fn attempts(&self, timeout: Duration) -> Attempts {
+        self.attempts_until(Instant::now() + timeout)
+    }
+
+    fn attempts_until(&self, deadline: Instant) -> Attempts {
+        Attempts::until(deadline)
+            .renewing(self.options().credentials.as_ref().is_some_and(Credentials::can_change))
+    }
+
     /// One call that may be repeated freely, on one node after the other.
     pub(crate) async fn call<M, T, F>(
         &self,
@@ -236,7 +254,7 @@ impl Client {
         M: Clone,
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let mut attempts = Attempts::until(Instant::now() + timeouts.call);
+        let mut attempts = self.attempts(timeouts.call);
         self.repeat(&mut attempts, timeouts.attempt, message, call).await
     }
 

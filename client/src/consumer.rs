@@ -180,8 +180,7 @@ impl StreamTask {
             tracing::debug!(address = node.address(), error = %failure.error(), "consumer stream ended");
             self.client.topology().learn_from(&node, &failure);
             // The timeout counts from the first failure: a healthy stream has no time limit.
-            let mut attempts =
-                self.attempts.take().unwrap_or_else(|| Attempts::until(Instant::now() + timeouts.call));
+            let mut attempts = self.attempts.take().unwrap_or_else(|| self.client.attempts(timeouts.call));
             if let Err(error) = attempts.pause_after(failure).await {
                 return error.into();
             }

@@ -21,7 +21,7 @@ pub enum Error {
         /// The error of the last attempt; absent if there was no time for an attempt.
         last: Option<ApiError>,
     },
-    /// An address is not of the form `host:port` or `http://host:port`.
+    /// An address is not of the form `host:port`, with or without `http://` or `https://` before it.
     #[error("{address:?} is not a valid address: give host:port")]
     InvalidAddress {
         /// As given.

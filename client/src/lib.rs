@@ -84,10 +84,12 @@
 //! ```
 
 mod calls;
+mod channel;
 mod client;
 mod consume_stream;
 mod consumer;
 mod context;
+mod credentials;
 mod decide;
 mod delivery;
 mod error;
@@ -108,10 +110,11 @@ mod worker;
 pub use client::Client;
 pub use consumer::Consumer;
 pub use context::{Context, Found};
+pub use credentials::Credentials;
 pub use decide::{Decide, DecideError, Decided, Decision, Facts};
 pub use delivery::{Delivery, SettleError, Settled};
 pub use error::Error;
-pub use options::{Discovery, Options};
+pub use options::{Discovery, Options, Tls};
 pub use query::{Criterion, Key, Ordered, Query, Value, any_of, criterion, event_type, tag, write_id};
 pub use reader::Reader;
 pub use subscription::{Received, Subscription};

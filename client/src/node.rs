@@ -10,22 +10,17 @@ use tidemark_proto::ApiError;
 use tidemark_proto::v1::event_store_client::EventStoreClient;
 use tidemark_proto::v1::{GetServerInfoRequest, Limits, SaveEventsRequest, WriteResult};
 use tokio::time::{Instant, timeout_at};
-use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status};
 
+use crate::channel::{Channel, Connector, bare};
 use crate::error::Error;
 use crate::limits;
-use crate::options::Options;
 use crate::retry::Failure;
 use crate::save_stream::{SaveStream, no_answer};
 
 /// After a failure a node is left alone for this long, twice as long after each further one.
 const AVOID_FIRST: Duration = Duration::from_millis(250);
 const AVOID_MAX: Duration = Duration::from_secs(10);
-
-/// The defaults of HTTP/2, 64 KiB, would stop a page or a burst of saves after each round trip.
-const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 
 pub(crate) struct Node {
     address: String,
@@ -43,12 +38,12 @@ pub(crate) struct Node {
 
 impl Node {
     /// Nothing is connected before the first call.
-    pub(crate) fn new(address: &str, options: &Options) -> Result<Self, Error> {
-        let channel = endpoint(address, options)?.connect_lazy();
+    pub(crate) fn new(address: &str, connector: &Connector) -> Result<Self, Error> {
+        let channel = connector.channel(address)?;
         Ok(Self {
             address: bare(address).to_owned(),
             channel,
-            max_message_bytes: options.max_message_bytes,
+            max_message_bytes: connector.options.max_message_bytes,
             stream: Mutex::new(None),
             limits: Mutex::new(None),
             unary_only: AtomicBool::new(false),
@@ -174,52 +169,14 @@ pub(crate) fn failure_of(status: &Status) -> Failure {
     if error.is_lost() { Failure::Lost(error) } else { Failure::Refused(error) }
 }
 
-fn endpoint(address: &str, options: &Options) -> Result<Endpoint, Error> {
-    let invalid = || Error::InvalidAddress { address: address.to_owned() };
-    let bare = bare(address);
-    // Without a port the scheme's would be taken, which no node listens on.
-    let (host, port) = bare.rsplit_once(':').ok_or_else(invalid)?;
-    if host.is_empty() || port.parse::<u16>().is_err() || bare.contains('/') {
-        return Err(invalid());
-    }
-    let endpoint = Endpoint::from_shared(format!("http://{bare}")).map_err(|_invalid_uri| invalid())?;
-    Ok(endpoint
-        .connect_timeout(options.connect_timeout)
-        .tcp_nodelay(true)
-        .http2_keep_alive_interval(options.keep_alive_interval)
-        .keep_alive_timeout(options.keep_alive_timeout)
-        .keep_alive_while_idle(true)
-        // Late answers to calls that were given up count as errors, and by default 1,024 of them end the connection.
-        .http2_max_local_error_reset_streams(None)
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES))
-}
-
-fn bare(address: &str) -> &str {
-    let address = address.strip_prefix("http://").unwrap_or(address);
-    address.strip_suffix('/').unwrap_or(address)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn addresses_need_a_port_and_no_other_scheme() {
-        let options = Options::default();
-        for good in ["127.0.0.1:7400", "http://node-1:7400", "http://node-1:7400/", "[::1]:7400"] {
-            assert!(Node::new(good, &options).is_ok(), "{good}");
-        }
-        for bad in ["", "node-1", "https://node-1:7400", ":7400", "node-1:port", "node-1:7400/path", "a b:1"]
-        {
-            let error = Node::new(bad, &options).err();
-            assert_eq!(error, Some(Error::InvalidAddress { address: bad.to_owned() }));
-        }
-    }
-
     #[tokio::test(start_paused = true)]
     async fn a_node_is_avoided_for_longer_after_each_failure_and_trusted_after_a_success() {
-        let node = Node::new("127.0.0.1:1", &Options::default()).expect("the address is good");
+        let connector = Connector::new(Default::default()).expect("it reads no files");
+        let node = Node::new("127.0.0.1:1", &connector).expect("the address is good");
         let mut pause = AVOID_FIRST;
         for _ in 0..8 {
             node.failed();

@@ -1,11 +1,19 @@
 //! The addresses, timeouts and limits of a client.
 
+use std::env::var_os;
+use std::path::PathBuf;
 use std::time::Duration;
+
+use tidemark_proto::ApiError;
+
+use crate::credentials::Credentials;
+use crate::error::Error;
 
 /// Options of a [`Client`](crate::Client). All durations are wall time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Options {
-    /// Client addresses of members, `host:port` or `http://host:port`. One is enough.
+    /// Client addresses of members, `host:port`. One is enough. `https://` before it encrypts, `http://` does not; without
+    /// a scheme an address is encrypted if there is `tls` or another address has `https://`.
     pub addresses: Vec<String>,
     /// Whether to look for the other members.
     pub discovery: Discovery,
@@ -27,6 +35,19 @@ pub struct Options {
     pub max_in_flight: usize,
     /// Largest message taken from a node, in bytes. Default 32 MiB.
     pub max_message_bytes: usize,
+    /// How connections are encrypted. Default: not at all.
+    pub tls: Option<Tls>,
+    /// What the client shows. They are sent in plain text to loopback only. Default: nothing.
+    pub credentials: Option<Credentials>,
+}
+
+/// Files in PEM, which are read when the client is made.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Tls {
+    /// The authority that signed the certificates of the nodes. None: those of the system.
+    pub ca: Option<PathBuf>,
+    /// The client's own certificate and its key.
+    pub identity: Option<(PathBuf, PathBuf)>,
 }
 
 /// Whether a client looks for members that it was not given.
@@ -51,6 +72,8 @@ impl Default for Options {
             refresh_interval: Duration::from_secs(5),
             max_in_flight: 4096,
             max_message_bytes: 32 << 20,
+            tls: None,
+            credentials: None,
         }
     }
 }
@@ -59,5 +82,35 @@ impl Options {
     /// The defaults with these addresses.
     pub fn new<A: Into<String>>(addresses: impl IntoIterator<Item = A>) -> Self {
         Self { addresses: addresses.into_iter().map(Into::into).collect(), ..Self::default() }
+    }
+
+    /// The defaults with what the variables of the `tidemark` command say: `TIDEMARK_URL` (addresses with commas; default
+    /// `127.0.0.1:7400`), `TIDEMARK_CA`, `TIDEMARK_CLIENT_CERTIFICATE`, `TIDEMARK_CLIENT_KEY`, and `TIDEMARK_TOKEN` or else
+    /// `TIDEMARK_TOKEN_FILE`. An empty variable counts as none.
+    ///
+    /// # Errors
+    /// A certificate without its key, or a key without its certificate.
+    pub fn from_environment() -> Result<Self, Error> {
+        let variable = |name: &str| var_os(format!("TIDEMARK_{name}")).filter(|value| !value.is_empty());
+        let text = |name| variable(name).map(|value| value.to_string_lossy().into_owned());
+        let identity = match (variable("CLIENT_CERTIFICATE"), variable("CLIENT_KEY")) {
+            (Some(certificate), Some(key)) => Some((certificate.into(), key.into())),
+            (None, None) => None,
+            _ => {
+                return Err(ApiError::invalid(
+                    "TIDEMARK_CLIENT_CERTIFICATE",
+                    "must be set together with TIDEMARK_CLIENT_KEY",
+                )
+                .into());
+            }
+        };
+        Ok(Self {
+            tls: Some(Tls { ca: variable("CA").map(PathBuf::from), identity })
+                .filter(|tls| *tls != Tls::default()),
+            credentials: text("TOKEN")
+                .map(Credentials::token)
+                .or_else(|| variable("TOKEN_FILE").map(Credentials::token_file)),
+            ..Self::new(text("URL").as_deref().unwrap_or("127.0.0.1:7400").split(',').map(str::trim))
+        })
     }
 }

@@ -69,3 +69,5 @@ paged!(ListSubscriptionsRequest.from_token, ListSubscriptionsResponse.next_token
 paged!(GetLatestByCriteriaRequest.from_index, GetLatestByCriteriaResponse.next_index, results);
 paged!(GetWriteContextRequest.from_index, GetWriteContextResponse.next_index, observations);
 paged!(ExplainQueryRequest.from_index, ExplainQueryResponse.next_index, plans);
+paged!(ListUsersRequest.from_name, ListUsersResponse.next_name, users);
+paged!(ListRolesRequest.from_name, ListRolesResponse.next_name, roles);

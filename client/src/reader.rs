@@ -17,7 +17,7 @@ use tonic::{Code, Streaming};
 use crate::client::Client;
 use crate::error::Error;
 use crate::node::{Node, attempt, failure_of};
-use crate::retry::{Attempts, Failure};
+use crate::retry::Failure;
 use crate::save_stream::no_answer;
 use crate::types::NOTHING;
 
@@ -145,7 +145,7 @@ impl Reader {
     /// Receives until there is progress, over as many streams as that takes.
     async fn receive_with_retries(&mut self) -> Result<(), Error> {
         let timeouts = self.client.timeouts();
-        let mut attempts = Attempts::until(Instant::now() + timeouts.call);
+        let mut attempts = self.client.attempts(timeouts.call);
         while let Some(until) = attempts.next_deadline(timeouts.attempt) {
             // The node before the call: it may be another one afterwards.
             let node = match &self.stream {

@@ -38,6 +38,8 @@ pub(crate) struct Attempts {
     failed: u32,
     may_be_written: MayBeWritten,
     last: Option<ApiError>,
+    /// Credentials that are refused are read anew and tried once more.
+    may_renew: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,7 +50,11 @@ enum MayBeWritten {
 
 impl Attempts {
     pub(crate) fn until(deadline: Instant) -> Self {
-        Self { deadline, failed: 0, may_be_written: MayBeWritten::No, last: None }
+        Self { deadline, failed: 0, may_be_written: MayBeWritten::No, last: None, may_renew: false }
+    }
+
+    pub(crate) fn renewing(self, may_renew: bool) -> Self {
+        Self { may_renew, ..self }
     }
 
     /// The deadline of the next attempt, capped by that of the call; none if the call has timed out.
@@ -84,6 +90,9 @@ impl Attempts {
                 }
                 self.may_be_written = MayBeWritten::Yes;
                 self.last = Some(error);
+            }
+            Failure::Refused(error @ ApiError::Unauthenticated { .. }) if self.may_renew => {
+                (self.may_renew, self.last) = (false, Some(error));
             }
             // Waiting frees no space, but only a retry can reveal the outcome of an earlier attempt.
             Failure::Refused(error) if error.is_out_of_space() && !self.may_have_been_done() => {

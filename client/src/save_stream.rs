@@ -20,10 +20,10 @@ use tidemark_proto::{ApiError, Retry};
 use tokio::sync::{SetOnce, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 use tonic::codegen::http::uri::PathAndQuery;
-use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
+use crate::channel::Channel;
 use crate::retry::Failure;
 
 const PATH: &str = "/tidemark.v1.EventStore/SaveEventsStream";
@@ -195,7 +195,11 @@ async fn run(
                     Err(status) => break ApiError::from(status),
                 }
             };
-            shared.end(Failure::NotSent(error.clone()), Failure::Lost(error));
+            // A node that no longer accepts the caller answers all saves that it has taken before it ends the stream.
+            let is_refused = matches!(error, ApiError::Unauthenticated { .. });
+            let sent =
+                if is_refused { Failure::NotSent(error.clone()) } else { Failure::Lost(error.clone()) };
+            shared.end(Failure::NotSent(error), sent);
         }
         Err(status) => {
             let error = ApiError::from(status);
@@ -222,7 +226,7 @@ async fn open(
     requests: Requests,
 ) -> Result<Streaming<SaveEventsStreamResponse>, Status> {
     let mut grpc = tonic::client::Grpc::new(channel).max_decoding_message_size(max_message_bytes);
-    grpc.ready().await.map_err(|error| Status::from_error(Box::new(error)))?;
+    grpc.ready().await.map_err(Status::from_error)?;
     let codec = ProstCodec::<EncodedSave, SaveEventsStreamResponse>::default();
     let answers = grpc.streaming(Request::new(requests), PathAndQuery::from_static(PATH), codec).await?;
     Ok(answers.into_inner())

@@ -282,8 +282,7 @@ impl Subscription {
             self.stream = None;
             self.client.topology().learn_from(&node, &failure);
             // The timeout counts from the first failure: a healthy subscription has no time limit.
-            let mut attempts =
-                self.attempts.take().unwrap_or_else(|| Attempts::until(Instant::now() + timeouts.call));
+            let mut attempts = self.attempts.take().unwrap_or_else(|| self.client.attempts(timeouts.call));
             if !attempts.is_time_left() {
                 return Err(attempts.out_of_time());
             }

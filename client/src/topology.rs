@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Request};
 
+use crate::channel::Connector;
 use crate::error::Error;
 use crate::node::{Node, attempt};
 use crate::options::{Discovery, Options};
@@ -31,7 +32,7 @@ const REFRESH_PAUSE: Duration = Duration::from_millis(200);
 const NODES_MAX: usize = 64;
 
 pub(crate) struct Topology {
-    options: Options,
+    connector: Connector,
     /// The given addresses. They stay, in case members are unreachable at the addresses that they advertise.
     seeds: Vec<Arc<Node>>,
     view: ArcSwap<View>,
@@ -60,15 +61,17 @@ pub(crate) enum Refreshed {
 
 impl Topology {
     pub(crate) fn new(options: Options) -> Result<Self, Error> {
-        let seeds: Vec<_> = options
+        let connector = Connector::new(options)?;
+        let seeds: Vec<_> = connector
+            .options
             .addresses
             .iter()
-            .map(|address| Node::new(address, &options).map(Arc::new))
+            .map(|address| Node::new(address, &connector).map(Arc::new))
             .collect::<Result<_, _>>()?;
         let preferred = seeds.first().ok_or(Error::NoAddress)?.clone();
         let view = ArcSwap::from_pointee(View { nodes: seeds.clone(), preferred });
         let refresh_wanted = Arc::new(Notify::new());
-        Ok(Self { options, seeds, view, changing: Mutex::new(()), refresh_wanted })
+        Ok(Self { connector, seeds, view, changing: Mutex::new(()), refresh_wanted })
     }
 
     pub(crate) fn preferred(&self) -> Arc<Node> {
@@ -77,7 +80,9 @@ impl Topology {
 
     /// Draws the conclusions from a failed attempt.
     pub(crate) fn learn_from(&self, node: &Arc<Node>, failure: &Failure) {
+        self.learn_of_credentials(failure.error());
         match failure {
+            Failure::NotSent(error) if error.is_about_caller() => {}
             // The node is busy, not gone.
             Failure::Lost(error) if error.code() == Code::ResourceExhausted => {}
             Failure::NotSent(_) | Failure::Lost(_) => self.node_failed(node),
@@ -116,6 +121,7 @@ impl Topology {
                 | ApiError::GroupExists { .. }
                 | ApiError::ScanBudgetExceeded { .. }
                 | ApiError::BoundaryInactive { .. }
+                | ApiError::Unauthenticated { .. }
                 | ApiError::PermissionDenied { .. }
                 | ApiError::LeaseLost
                 | ApiError::BoundaryDeleted { .. }
@@ -123,6 +129,12 @@ impl Topology {
                 | ApiError::MembersUnchanged { .. }
                 | ApiError::MemberOutdated { .. } => {}
             },
+        }
+    }
+
+    fn learn_of_credentials(&self, error: &ApiError) {
+        if let (ApiError::Unauthenticated { .. }, Some(authorizer)) = (error, &self.connector.authorizer) {
+            authorizer.refused();
         }
     }
 
@@ -181,25 +193,28 @@ impl Topology {
     }
 
     fn add(&self, view: &View, address: &str) -> Option<Arc<Node>> {
-        if self.options.discovery == Discovery::GivenOnly || view.nodes.len() >= NODES_MAX {
+        if self.connector.options.discovery == Discovery::GivenOnly || view.nodes.len() >= NODES_MAX {
             return None;
         }
         // A hint that is no address is like none.
-        Node::new(address, &self.options).ok().map(Arc::new)
+        Node::new(address, &self.connector).ok().map(Arc::new)
     }
 
     /// Asks all nodes about the cluster, at the same time.
     pub(crate) async fn refresh(&self) -> Refreshed {
         let nodes = self.view.load().nodes.clone();
         let answers = join_all(nodes.iter().map(|node| ask(node))).await;
-        let (mut infos, mut refused, mut lost) = (Vec::new(), false, Vec::new());
+        let (mut infos, mut refused, mut is_unknown, mut lost) = (Vec::new(), false, false, Vec::new());
         for (node, answer) in nodes.iter().zip(answers) {
             match answer {
                 Ok(info) => {
                     node.succeeded();
                     infos.push((node.clone(), info));
                 }
-                Err(Failure::Refused(_)) => refused = true,
+                Err(Failure::Refused(error)) => {
+                    self.learn_of_credentials(&error);
+                    (refused, is_unknown) = (true, is_unknown || error.is_about_caller());
+                }
                 Err(Failure::NotSent(error) | Failure::Lost(error)) => {
                     node.failed();
                     lost.push((node.address(), error));
@@ -209,8 +224,11 @@ impl Topology {
         if infos.is_empty() && !refused {
             return Refreshed::Unreachable(no_node_answered(&lost));
         }
-        // With the given ones only there is nothing to find out, hence nothing to ask again soon.
-        if self.options.discovery == Discovery::GivenOnly || self.adopt(&infos) {
+        // With the given ones only, and for a caller that is refused, there is nothing to find out or to ask again soon.
+        if self.connector.options.discovery == Discovery::GivenOnly
+            || (is_unknown && infos.is_empty())
+            || self.adopt(&infos)
+        {
             Refreshed::Leader
         } else {
             Refreshed::NoLeader
@@ -273,7 +291,7 @@ impl Topology {
     pub(crate) async fn keep_fresh(topology: Weak<Self>) {
         let Some((wanted, interval)) = topology
             .upgrade()
-            .map(|topology| (topology.refresh_wanted.clone(), topology.options.refresh_interval))
+            .map(|topology| (topology.refresh_wanted.clone(), topology.connector.options.refresh_interval))
         else {
             return;
         };

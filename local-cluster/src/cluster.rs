@@ -84,6 +84,7 @@ pub struct Cluster {
     /// The value of `--initial-members`. It stays the same at every start, even after a founder has left.
     initial_members: Option<String>,
     last_id: u64,
+    joins_at_peer_addresses: bool,
 }
 
 impl Cluster {
@@ -96,7 +97,13 @@ impl Cluster {
         let (client_ports, peer_ports) = ports.split_at(count);
         let node = |(client_port, peer_port): (&u16, &u16)| NodeProcess::new(*client_port, *peer_port, false);
         let nodes = (1..=options.nodes).zip(client_ports.iter().zip(peer_ports).map(node)).collect();
-        Ok(Self { nodes, initial_members: None, last_id: options.nodes, options })
+        Ok(Self {
+            nodes,
+            initial_members: None,
+            last_id: options.nodes,
+            joins_at_peer_addresses: false,
+            options,
+        })
     }
 
     /// Adds a node that joins the others when it starts, and returns its id: the cluster assigns ids in order.
@@ -106,6 +113,11 @@ impl Cluster {
         let node = NodeProcess { host, ..NodeProcess::new(ports[0], ports[1], true) };
         self.nodes.insert(self.last_id, node);
         Ok(self.last_id)
+    }
+
+    /// New nodes join at an address for members, as they must where those have certificates or enforce access.
+    pub fn join_at_peer_addresses(&mut self) {
+        self.joins_at_peer_addresses = true;
     }
 
     /// Records that the cluster has assigned all ids up to this one.
@@ -138,8 +150,13 @@ impl Cluster {
             let listen = node.peer_address();
             let others = || self.nodes.iter().filter(move |(other, _)| **other != id);
             let running = others().find(|(_, other)| other.child.is_some());
-            let (member, _) = running.or_else(|| others().next()).expect("a node joins others");
-            flags.push(format!("--join={}", self.client_address(*member)));
+            let (member, other) = running.or_else(|| others().next()).expect("a node joins others");
+            let address = if self.joins_at_peer_addresses {
+                other.peer_address()
+            } else {
+                self.client_address(*member)
+            };
+            flags.push(format!("--join={address}"));
             flags.push(format!("--peer-listen={listen}"));
         } else {
             let members = self.initial_members.get_or_insert_with(|| initial_members(&self.nodes));

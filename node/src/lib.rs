@@ -4,7 +4,7 @@
 //! (server processes on one machine). [`node::Node`] is one node.
 
 pub use tidemark_server::{
-    VERSION, catalog, certificate_authority as certificates, config, lease_holder, node, relay,
+    VERSION, access, catalog, certificate_authority as certificates, config, lease_holder, node, relay,
 };
 
 /// What clients can ask of a node, callable without a socket.

@@ -204,7 +204,13 @@ pub enum ApiError {
         /// Which event.
         what: String,
     },
-    /// No client may make this request; nothing was written.
+    /// Credentials are missing, have expired or are not valid; nothing was written.
+    #[error("{why}")]
+    Unauthenticated {
+        /// Which of these.
+        why: String,
+    },
+    /// The caller may not make this request; nothing was written.
     #[error("{what} is not permitted")]
     PermissionDenied {
         /// The refused action.
@@ -316,6 +322,7 @@ impl ApiError {
             | Self::GroupExists { .. }
             | Self::ScanBudgetExceeded { .. }
             | Self::BoundaryInactive { .. }
+            | Self::Unauthenticated { .. }
             | Self::PermissionDenied { .. }
             | Self::LeaseLost
             | Self::BoundaryDeleted { .. }
@@ -345,9 +352,14 @@ impl ApiError {
         matches!(self, Self::Transport { .. }) && self.retryable() == Retry::WithIdempotencyKey
     }
 
-    /// Whether the disks are nearly full. That lasts until an operator frees space.
+    /// Whether the disks are nearly full, or the boundary holds what its quota allows. That lasts until an operator acts.
     pub fn is_out_of_space(&self) -> bool {
-        matches!(self, Self::LimitExceeded { limit, .. } if limit == MIN_FREE_BYTES_LIMIT)
+        matches!(self, Self::LimitExceeded { limit, .. } if limit == MIN_FREE_BYTES_LIMIT || limit == QUOTA_STORED_BYTES_LIMIT)
+    }
+
+    /// Whether the request was refused because of who made it. That says nothing about earlier attempts.
+    pub fn is_about_caller(&self) -> bool {
+        matches!(self, Self::Unauthenticated { .. } | Self::PermissionDenied { .. })
     }
 
     /// Whether the node accepts no more connections. Another node may.
@@ -386,6 +398,7 @@ impl ApiError {
             Self::MemberOutdated { .. } => Reason::MemberOutdated,
             Self::ScanBudgetExceeded { .. } => Reason::ScanBudgetExceeded,
             Self::BoundaryInactive { .. } => Reason::BoundaryInactive,
+            Self::Unauthenticated { .. } => Reason::Unauthenticated,
             Self::PermissionDenied { .. } => Reason::PermissionDenied,
             Self::LeaseLost => Reason::LeaseLost,
             Self::BoundaryDeleted { .. } => Reason::BoundaryDeleted,
@@ -462,6 +475,9 @@ impl std::fmt::Display for Shown<'_> {
     }
 }
 
+/// The name of the limit when a boundary holds as much as its quota allows.
+pub const QUOTA_STORED_BYTES_LIMIT: &str = "quota.stored_bytes";
+
 /// A limit, its value, and the value found.
 struct Exceeded<'a>(&'a str, u64, u64);
 
@@ -478,6 +494,14 @@ impl std::fmt::Display for Exceeded<'_> {
                 f,
                 "the node has {maximum} connections, as many as limits.connections and its limit of open files allow; close \
                  some or raise both"
+            ),
+            (QUOTA_STORED_BYTES_LIMIT, _) => write!(
+                f,
+                "the boundary holds {actual} bytes, and its {limit} is {maximum}; `tidemark boundary quota` raises it"
+            ),
+            _ if limit.starts_with("quota.") => write!(
+                f,
+                "the boundary's {limit} is {maximum}; save more slowly, or raise it with `tidemark boundary quota`"
             ),
             (_, Some((limit, field))) => {
                 write!(f, "{field} is too large: it has {actual}, and {limit} is {maximum}")

@@ -14,13 +14,19 @@ mod event_batch;
 mod queries;
 #[cfg(feature = "grpc")]
 pub mod query_text;
+#[cfg(feature = "json")]
+mod record_json;
+#[cfg(feature = "grpc")]
+mod secrets;
 #[cfg(feature = "grpc")]
 mod status;
 
 #[cfg(feature = "grpc")]
 pub use causes::with_causes;
 #[cfg(feature = "grpc")]
-pub use error::{ApiError, LeaderHint, LimitKind, MIN_FREE_BYTES_LIMIT, Retry, UnknownCause};
+pub use error::{
+    ApiError, LeaderHint, LimitKind, MIN_FREE_BYTES_LIMIT, QUOTA_STORED_BYTES_LIMIT, Retry, UnknownCause,
+};
 #[cfg(feature = "grpc")]
 pub use status::ERROR_DOMAIN;
 

@@ -55,6 +55,7 @@ impl ApiError {
             | Self::MembersUnchanged { .. }
             | Self::MemberOutdated { .. }
             | Self::LeaseLost => Code::FailedPrecondition,
+            Self::Unauthenticated { .. } => Code::Unauthenticated,
             Self::PermissionDenied { .. } => Code::PermissionDenied,
             Self::NotLeader { .. } | Self::NoQuorum | Self::Stopping | Self::Recovering => Code::Unavailable,
             Self::OutcomeUnknown { cause } => match cause {
@@ -141,6 +142,7 @@ fn detail_of(error: ApiError) -> Option<Detail> {
         ApiError::NotSupported { what }
         | ApiError::Internal { what }
         | ApiError::NotFound { what }
+        | ApiError::Unauthenticated { why: what }
         | ApiError::PermissionDenied { what }
         | ApiError::EventHappened { what } => Some(Detail::Subject(v1::Subject { what: cut(what) })),
         ApiError::IndexExists { index } => Some(Detail::Subject(v1::Subject { what: cut(index) })),
@@ -223,6 +225,7 @@ fn typed(reason: Reason, detail: Option<Detail>) -> Option<ApiError> {
             ApiError::BoundaryNotInstalled { boundary: boundary(detail)?.boundary }
         }
         Reason::BoundaryInactive => ApiError::BoundaryInactive { boundary: boundary(detail)?.boundary },
+        Reason::Unauthenticated => ApiError::Unauthenticated { why: subject(detail)? },
         Reason::PermissionDenied => ApiError::PermissionDenied { what: subject(detail)? },
         Reason::EventHappened => ApiError::EventHappened { what: subject(detail)? },
         Reason::LeaseLost => ApiError::LeaseLost,
@@ -414,6 +417,7 @@ mod tests {
             ApiError::BoundaryFailed { boundary: boundary(), failure: "disk full".to_owned() },
             ApiError::BoundaryNotInstalled { boundary: boundary() },
             ApiError::BoundaryInactive { boundary: boundary() },
+            ApiError::Unauthenticated { why: "credentials are missing".to_owned() },
             ApiError::PermissionDenied { what: "writing to tidemark_admin".to_owned() },
             ApiError::EventHappened { what: "the event at 1/2".to_owned() },
             ApiError::LeaseLost,

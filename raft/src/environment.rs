@@ -36,7 +36,8 @@ pub trait Clock: Send + Sync + 'static {
     }
 }
 
-/// Random numbers for identities and jitter. Consensus draws its own from the async runtime.
+/// Random numbers for identities, jitter and tokens: outside a simulation nobody must be able to predict them. Consensus
+/// draws its own from the async runtime.
 pub trait Random: Send + Sync + 'static {
     /// A uniformly distributed number.
     fn next_u64(&self) -> u64;

@@ -106,6 +106,11 @@ pub trait Peer: Send + Sync + 'static {
     /// What the member says about itself.
     async fn describe(&self, request: peer::DescribeRequest) -> Result<peer::DescribeResponse, PeerError>;
 
+    /// How the node is secured, and whom it has refused.
+    async fn describe_access(&self) -> Result<peer::DescribeAccessResponse, PeerError> {
+        Err(PeerError::Unavailable("the node does not describe its access".to_owned()))
+    }
+
     /// Who is subscribed at the member.
     async fn list_subscriptions(
         &self,

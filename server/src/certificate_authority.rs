@@ -86,11 +86,27 @@ impl Authority {
         let mut params = CertificateParams::new(hosts)?;
         let name = hosts.first().map_or("member", String::as_str);
         params.distinguished_name.push(DnType::CommonName, name);
-        params.use_authority_key_identifier_extension = true;
-        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         // A member both calls and is called.
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        self.sign(params, lifetime)
+    }
+
+    /// A certificate for a client, with `name` as its common name. No node can serve with it.
+    ///
+    /// # Errors
+    ///
+    /// When signing fails.
+    pub fn issue_for_client(&self, name: &str, lifetime: Duration) -> Result<Issued, CertificateError> {
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        self.sign(params, lifetime)
+    }
+
+    fn sign(&self, mut params: CertificateParams, lifetime: Duration) -> Result<Issued, CertificateError> {
+        params.use_authority_key_identifier_extension = true;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         let key = KeyPair::generate()?;
         let issuer = Issuer::new(self.params(), &self.key);
         let certificate = expiring(params, lifetime).signed_by(&key, &issuer)?;

@@ -38,6 +38,9 @@ pub mod subscriptions;
 // The status of the relays of this node.
 mod relay_status;
 
+// Who calls, and what that caller may do.
+pub mod access;
+
 // What clients can ask: validation, the services, gRPC.
 pub mod api;
 

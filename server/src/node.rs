@@ -9,45 +9,53 @@ mod force_new;
 mod founders;
 mod join;
 mod listeners;
+mod metrics_listener;
 mod options;
 mod peer_handler;
 mod raft_group;
 mod removal;
 mod restore;
+mod security;
 #[cfg(feature = "seeded-faults")]
 mod shifted_clock;
+mod start_error;
 mod threads;
 
-use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    net::SocketAddr,
+    path::PathBuf,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
-use tidemark_proto::{ApiError, peer::admission_server::AdmissionServer};
+use tidemark_proto::{peer::admission_server::AdmissionServer, record::AccessMode};
 use tidemark_raft::{
     Handle, Leadership,
     environment::{Clock, Environment, Executor, Supervisor, SystemClock, TokioExecutor},
     error::StartError as GroupError,
-    network::tls::CertificateError,
 };
-use tidemark_storage::space::Shortage;
 use tokio::{sync::watch, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 
 use self::{
     addresses::{bind, expose},
     descriptors::Descriptors,
-    listeners::{serve_clients, serve_metrics, serve_peers},
+    listeners::{serve_clients, serve_peers},
+    metrics_listener::serve_metrics,
     options::{
         engine, grpc_options, half_of_the_cores, history_check_options, nats_source, relay_options,
         sequencer_options,
     },
     peer_handler::NodePeerHandler,
     raft_group::{RaftGroupParts, start_group},
+    security::{AdminTokenFile, Port},
     threads::ConsensusThreads,
 };
 use crate::{
     api::{Api, Parts, join::Admissions},
     catalog::{self, Catalog},
-    config::{Address, Config, Engine as EngineName, limits::Limits},
+    config::{Config, Engine as EngineName, limits::Limits},
     leader_tasks::{conditional_events, feature_level, janitor},
     lease_holder::{self, LeaseHolder},
     metrics::{self, Metrics},
@@ -57,81 +65,13 @@ use crate::{
     write_path::{Router, Sequencer, WritePath},
 };
 
+pub use certificate_files::TlsError;
 pub use descriptors::raise_descriptor_limit;
 pub use examine::examine;
 pub use force_new::force_new;
 pub use restore::{RestoreError, restore};
+pub use start_error::StartError;
 pub use threads::start_runtime;
-
-/// Why a node could not be started.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// An address could not be listened on.
-    #[error("listen on {address}: {source}")]
-    Listen {
-        /// The address.
-        address: Address,
-        /// What happened.
-        source: std::io::Error,
-    },
-    /// The engine could not be set up.
-    #[error("set up the storage engine: {0}")]
-    Engine(#[source] tidemark_storage::error::Error),
-    /// The threads of consensus could not be started.
-    #[error("start the threads of consensus: {0}")]
-    Threads(#[source] std::io::Error),
-    /// The disk of the data directory is full.
-    #[error("the disk of {} is full: {shortage}; free space there, then start the node again", path.display())]
-    DiskFull {
-        /// The data directory.
-        path: PathBuf,
-        /// What a node needs to go on, and what there is.
-        shortage: Shortage,
-    },
-    /// A file with a certificate or a key cannot be read.
-    #[error("read {}, which peer_tls names: {source}", path.display())]
-    CertificateFile {
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        source: std::io::Error,
-    },
-    /// Other members could not be shown or checked with what `peer_tls` names.
-    #[error("use what peer_tls names: {0}")]
-    Certificates(#[from] CertificateError),
-    /// The Raft group could not be started.
-    #[error(transparent)]
-    Group(#[from] GroupError),
-    /// The way to NATS could not be set up.
-    #[error(transparent)]
-    Nats(#[from] relay::ConnectError),
-    /// The cluster does not take the node in.
-    #[error("join the cluster at {address}: {source}")]
-    Join {
-        /// The member that was asked.
-        address: Address,
-        /// Why.
-        source: ApiError,
-    },
-    /// A private directory in memory could not be made.
-    #[error("make a directory in memory at {}: {source}", path.display())]
-    MemoryDirectory {
-        /// The directory.
-        path: PathBuf,
-        /// What happened.
-        source: std::io::Error,
-    },
-    /// The process ran out of something while it started.
-    #[error("the start was interrupted")]
-    Interrupted,
-}
-
-impl StartError {
-    /// Whether the cluster has removed this node.
-    pub fn is_removed(&self) -> bool {
-        matches!(self, Self::Join { source, .. } if removal::says_removed(source))
-    }
-}
 
 /// Why a running node ended by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -164,6 +104,7 @@ pub struct Node {
     consensus: Mutex<Option<ConsensusThreads>>,
     shutdown_timeout: Duration,
     memory_dir: Option<PathBuf>,
+    admin_token: Mutex<Option<AdminTokenFile>>,
 }
 
 impl Node {
@@ -214,17 +155,23 @@ impl Node {
                 "the limit of open files leaves less than limits.connections: raise it"
             );
         }
+        let certificate = certificate_files::load_for_clients(&config)?;
         let mut clients = bind(&config.listen, descriptors.clients).await?;
         let client_address = clients.address();
         let mut metrics_listener = match &config.metrics.listen {
             Some(address) => Some(bind(address, descriptors.metrics).await?),
             None => None,
         };
-        let advertised = addresses::advertised(&config, &clients).to_string();
+        let advertised = addresses::advertised(&config, &clients);
         let consensus = ConsensusThreads::start(half_of_the_cores(config.server.raft_threads))?;
         let grpc = grpc_options(&config)?;
-        let group =
-            RaftGroupParts { data_dir, engine, advertised: advertised.clone(), grpc: grpc.clone(), clock };
+        let group = RaftGroupParts {
+            data_dir: data_dir.clone(),
+            engine,
+            advertised: advertised.to_string(),
+            grpc: grpc.clone(),
+            clock,
+        };
         let supervisor = Supervisor::default();
         let executor = consensus.executor(consensus.runtime().handle().clone(), &supervisor);
         let starting = Box::pin(start_group(config.clone(), group, executor.clone()));
@@ -253,11 +200,13 @@ impl Node {
                 supervisor.fail(why);
             }
         }));
-        if let Some((files, certificates)) =
-            certificate_files::Files::of(&config).zip(grpc.certificates.clone())
-        {
-            certificate_files::follow(files, certificates, &environment);
+        if let Some(certificates) = grpc.certificates.clone() {
+            certificate_files::follow_for_members(&config, certificates, &environment);
         }
+        if let Some(certificate) = certificate.clone() {
+            certificate_files::follow_for_clients(&config, certificate, advertised.clone(), &environment);
+        }
+        let (admin_token_file, admin_token) = AdminTokenFile::write(&config, &data_dir).unzip();
 
         let (readiness, readiness_receiver) = watch::channel(Readiness::Recovering);
         let sequencer = Sequencer::start(raft.clone(), &environment, sequencer_options(&config));
@@ -279,7 +228,7 @@ impl Node {
         let client_tasks = consensus.executor(tokio::runtime::Handle::current(), &supervisor);
         let client_environment =
             Environment { executor: Arc::new(client_tasks.clone()), ..environment.clone() };
-        let api = Arc::new(Api::new(Parts {
+        let parts = Parts {
             raft: raft.clone(),
             router,
             catalog: Arc::clone(&catalog),
@@ -290,8 +239,12 @@ impl Node {
             limits: Limits::from(&config),
             readiness: readiness_receiver.clone(),
             request_timeout: Duration::from_millis(config.server.request_timeout_ms),
-            client_address: advertised,
-        }));
+            client_address: advertised.to_string(),
+        };
+        let api = Arc::new(Api::with_access(
+            parts,
+            security::access_options(&config, certificate.clone(), admin_token),
+        ));
         raft.set_peer_handler(Arc::new(NodePeerHandler { api: Arc::downgrade(&api) }));
         let sources = metrics::Sources {
             raft: raft.clone(),
@@ -320,15 +273,16 @@ impl Node {
             let address = listener.address();
             tracing::info!(%address, "serving metrics");
             tokio::spawn(supervisor.clone().watch(serve_metrics(
-                Arc::downgrade(&metrics),
+                (Arc::downgrade(&metrics), Arc::downgrade(&api)),
                 listener,
+                Port::of_metrics(&config, certificate.clone()),
                 listeners.clone(),
             )));
             address
         });
         // Callers on the client address show no certificate.
-        let admissions =
-            (!config.peer_tls.is_on()).then(|| AdmissionServer::new(Admissions::new(Arc::downgrade(&api))));
+        let admissions = (!config.peer_tls.is_on())
+            .then(|| AdmissionServer::new(Admissions::for_clients(Arc::downgrade(&api))));
         let (ended, served) = watch::channel(None);
         if let Some(address) = config.peer_address() {
             let address = address.clone();
@@ -348,13 +302,13 @@ impl Node {
         }
         let clients = tokio::spawn(supervisor.clone().watch(serve_clients(
             Arc::clone(&api),
-            clients,
+            (clients, Port::of_clients(&config, certificate), config.limits.connection_calls),
             listeners.clone(),
             ended,
             readiness_receiver,
             admissions,
         )));
-        client_tasks.spawn(Box::pin(recover(raft.clone(), catalog, readiness.clone())));
+        client_tasks.spawn(Box::pin(recover(raft.clone(), catalog, Arc::downgrade(&api), readiness.clone())));
         Ok(Self {
             raft,
             api,
@@ -373,6 +327,7 @@ impl Node {
             consensus: Mutex::new(Some(consensus)),
             shutdown_timeout: Duration::from_millis(config.server.shutdown_timeout_ms),
             memory_dir,
+            admin_token: Mutex::new(admin_token_file),
         })
     }
 
@@ -452,8 +407,11 @@ impl Node {
     }
 
     async fn stop(&self) {
-        // Without a quorum the leases cannot be released; they expire.
-        let _ = tokio::time::timeout(RELEASE_TIMEOUT, self.leases.release_all()).await;
+        // Before the directory is unlocked: the next node writes its own.
+        drop(self.admin_token.lock().take());
+        // Without a quorum the leases cannot be released, so they expire, and the last records of the audit are lost.
+        let last_writes = futures::future::join(self.leases.release_all(), self.api.access().flush_audit());
+        let _ = tokio::time::timeout(RELEASE_TIMEOUT, last_writes).await;
         self.hand_over().await;
         self.client_tasks.stop();
         self.listeners.cancel();
@@ -496,6 +454,7 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
+        drop(self.admin_token.lock().take());
         self.listeners.cancel();
         self.client_tasks.stop();
         self.executor.stop();
@@ -528,11 +487,19 @@ fn memory_dir(config: &Config) -> Result<Option<PathBuf>, StartError> {
         .map_err(|source| StartError::MemoryDirectory { path, source })
 }
 
-async fn recover(raft: Handle, catalog: Arc<Catalog>, readiness: watch::Sender<Readiness>) {
+async fn recover(raft: Handle, catalog: Arc<Catalog>, api: Weak<Api>, readiness: watch::Sender<Readiness>) {
     raft.wait_for_recovery().await;
     // Requests meet a catalog that is as old as the node's state.
     if let Err(fault) = catalog.refresh().await {
         tracing::error!(%fault, "cannot read the catalog");
+    }
+    if let Some(api) = api.upgrade()
+        && api.access().refresh().await.is_ok()
+        && api.access().mode() != AccessMode::Enforced
+    {
+        tracing::info!(
+            "access is not enforced: whoever reaches this node may read and write everything; see docs/security.md"
+        );
     }
     readiness.send_if_modified(|readiness| {
         let recovering = *readiness == Readiness::Recovering;

@@ -21,6 +21,7 @@ const ROOMS: &[(&str, &[&str])] = &[
     ("consumer_groups", &["convert", "scan_budget", "write_path", "leader_tasks"]),
     ("subscriptions", &["convert", "write_path", "lease_holder", "reads"]),
     ("relay_status", &["config"]),
+    ("access", &["convert", "telemetry", "write_path", "catalog", "reads"]),
     ("api", ALL_BELOW),
     ("relay", ALL_BELOW),
     ("metrics", ALL_BELOW),

@@ -12,6 +12,7 @@ use tidemark_proto::record;
 use tidemark_storage::Position;
 
 use crate::{
+    access::Verifier,
     fault::Malformed,
     query::{Comparison, Criterion, Predicate, Query, Tag},
 };
@@ -41,6 +42,8 @@ pub struct WriteContext {
     /// One for each observation; none if all are [`ObservationKind::Latest`], which spares most saves an allocation.
     kinds: Option<Arc<[ObservationKind]>>,
     encoded: Bytes,
+    /// No part of `encoded`, which readers get.
+    verifier: Verifier,
 }
 
 impl WriteContext {
@@ -64,6 +67,7 @@ impl WriteContext {
             observations: observations.into_iter().map(|(observation, _)| observation).collect(),
             kinds,
             encoded,
+            verifier: Verifier::default(),
         }
     }
 
@@ -92,6 +96,16 @@ impl WriteContext {
     /// Whether it needs [feature level 11](crate::command::FEATURE_LEVEL_NAMES).
     pub fn is_extended(&self) -> bool {
         self.kinds.is_some() || self.observations.iter().any(|observation| observation.query.is_extended())
+    }
+
+    /// The context of a change of access that brings the hash of a secret with it.
+    #[must_use]
+    pub fn with_verifier(self, verifier: Verifier) -> Self {
+        Self { verifier, ..self }
+    }
+
+    pub(crate) fn verifier(&self) -> &Verifier {
+        &self.verifier
     }
 
     /// The encoded form.

@@ -9,6 +9,7 @@
 //! iterates in hash order. The only inputs are the state and the entries, so that replicas stay equal byte for
 //! byte; `clippy.toml` bans the rest.
 
+pub mod access;
 mod apply;
 pub mod audit;
 pub mod boundary;

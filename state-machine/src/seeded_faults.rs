@@ -136,11 +136,19 @@ mod planted {
         NoDiskReserve,
         /// An acknowledgement of a parked event is confirmed, and the event stays parked.
         LateAckConfirmed,
+        /// One RPC needs nothing.
+        RpcUnchecked,
+        /// A grant holds in every boundary.
+        RightsOfAnyBoundary,
+        /// A stream goes on after its caller has lost the right to it.
+        StreamsOutliveRights,
+        /// Every backup has the hashes of passwords and tokens.
+        BackupHasCredentials,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 50] = [
+        pub const ALL: [(&'static str, Self); 54] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -191,6 +199,10 @@ mod planted {
             ("serves-removed-nodes", Self::ServesRemovedNodes),
             ("no-disk-reserve", Self::NoDiskReserve),
             ("late-ack-confirmed", Self::LateAckConfirmed),
+            ("rpc-unchecked", Self::RpcUnchecked),
+            ("rights-of-any-boundary", Self::RightsOfAnyBoundary),
+            ("streams-outlive-rights", Self::StreamsOutliveRights),
+            ("backup-has-credentials", Self::BackupHasCredentials),
         ];
 
         /// The fault of this name.

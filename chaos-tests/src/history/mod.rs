@@ -2,6 +2,7 @@
 //!
 //! Times are since the start of the run, on one clock that all clients share.
 
+mod access;
 mod catalog;
 mod consumer_groups;
 mod events;
@@ -12,6 +13,7 @@ mod schedules;
 mod subscriptions;
 
 pub use self::{
+    access::{Standing, TokenUse},
     catalog::{CatalogEntry, ChurnStep, Churned, catalog_entry},
     consumer_groups::{Answer, Consumed, Delivered, Handled, Said, Word},
     events::{Facts, Observation, PADDING, Query, SeenEvent, TYPE_KEY, Tag, position, seen},
@@ -55,7 +57,9 @@ pub struct History {
     pub jobs: Vec<String>,
     /// Its groups.
     pub consumed: Vec<Consumed>,
-    /// The catalog at the end.
+    /// Saves with tokens that come and go.
+    pub token_uses: Vec<TokenUse>,
+    /// The events about boundaries in the catalog at the end.
     pub catalog: Vec<CatalogEntry>,
     /// All subscribers.
     pub subscribers: Vec<Subscribed>,

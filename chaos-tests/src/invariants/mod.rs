@@ -1,6 +1,7 @@
 //! The guarantees that must hold under every fault: one folder per subject, one file per invariant, each a pure
 //! function of the history.
 
+mod access;
 mod catalog;
 mod consensus;
 mod consumer_groups;
@@ -18,6 +19,7 @@ mod fixture;
 use std::{collections::BTreeMap, fmt};
 
 pub use self::{
+    access::rights_hold,
     catalog::{catalog_in_order, lives_apart},
     consensus::{applied_never_changes, election_safety, log_matching, replicas_equal},
     consumer_groups::{all_settled, attempts_counted, keys_in_order, one_consumer_per_key, settled_for_good},
@@ -99,6 +101,7 @@ pub const ALL: &[(&str, Check)] = &[
     ("attempts_counted", attempts_counted::check),
     ("keys_in_order", keys_in_order::check),
     ("one_consumer_per_key", one_consumer_per_key::check),
+    ("rights_hold", rights_hold::check),
 ];
 
 /// Every violation, one per invariant.

@@ -13,11 +13,12 @@ use tokio::{
     sync::mpsc,
     time::{Instant, timeout_at},
 };
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 
+use super::run::security::{admin_token, endpoint};
 use crate::{
     simulation::What,
-    workloads::{Connection, Messages, NoAnswer, Nodes, Request},
+    workloads::{Connection, Messages, NoAnswer, Nodes, Request, with_token},
 };
 
 /// A node that does not accept a connection within this time is down, for a client.
@@ -66,8 +67,7 @@ impl Processes {
 
 /// Nothing is connected before the first request.
 fn channel(address: String) -> Channel {
-    let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("it is an address");
-    let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT).tcp_nodelay(true);
+    let endpoint = endpoint(&address).connect_timeout(CONNECT_TIMEOUT).tcp_nodelay(true);
     endpoint.http2_keep_alive_interval(KEEP_ALIVE).keep_alive_timeout(KEEP_ALIVE).connect_lazy()
 }
 
@@ -91,7 +91,7 @@ impl Nodes for Processes {
         listens_until: Instant,
     ) -> Result<Result<R::Response, ApiError>, NoAnswer> {
         let within = deadline.saturating_duration_since(Instant::now());
-        match timeout_at(listens_until, request.send(self.channel(node), within)).await {
+        match timeout_at(listens_until, request.send(self.channel(node), admin_token(), within)).await {
             Ok(Ok(response)) => Ok(Ok(response)),
             Ok(Err(status)) => {
                 let error = ApiError::from(&status);
@@ -106,14 +106,15 @@ impl Nodes for Processes {
         client = client.max_decoding_message_size(usize::MAX);
         let (sender, messages) = mpsc::channel(1);
         tokio::spawn(async move {
-            let mut stream = match client.catch_up_subscribe_to_events(request).await {
-                Ok(stream) => stream.into_inner(),
-                Err(status) => {
-                    // The subscriber may have gone away.
-                    let _ = sender.send(Err(ApiError::from(&status))).await;
-                    return;
-                }
-            };
+            let mut stream =
+                match client.catch_up_subscribe_to_events(with_token(admin_token(), request)).await {
+                    Ok(stream) => stream.into_inner(),
+                    Err(status) => {
+                        // The subscriber may have gone away.
+                        let _ = sender.send(Err(ApiError::from(&status))).await;
+                        return;
+                    }
+                };
             loop {
                 let message = tokio::select! {
                     () = sender.closed() => return,
@@ -135,7 +136,7 @@ impl Nodes for Processes {
         tokio::spawn(async move {
             let opened = tokio::select! {
                 () = answers.closed() => return,
-                opened = client.consume(requests) => opened,
+                opened = client.consume(with_token(admin_token(), requests)) => opened,
             };
             let mut stream = match opened {
                 Ok(stream) => stream.into_inner(),

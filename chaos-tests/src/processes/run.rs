@@ -8,13 +8,14 @@ mod nemesis;
 mod page;
 mod report;
 mod round;
+pub(super) mod security;
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use serde::Serialize;
 use tidemark_client::Client;
-use tidemark_local_cluster::{Cluster, Scratch};
+use tidemark_local_cluster::{Cluster, Keep, Scratch};
 use tokio::time::Instant;
 
 use self::{fault_injector::FaultInjector, hosts::Hosts, nemesis::Nemesis, report::Report, round::Round};
@@ -50,6 +51,8 @@ enum Workload {
     Schedules,
     /// Consumer groups whose consumers come and go, and fail now and then.
     Groups,
+    /// Users that get a token, save with it, and lose it. Only with --secure.
+    Revocations,
 }
 
 /// What to run, and what to break.
@@ -66,6 +69,9 @@ pub struct Args {
     /// Starts new rounds for this many seconds. A round takes about 30.
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..))]
     time: u64,
+    /// Nodes and clients encrypt, access is enforced, and all clients show a token.
+    #[arg(long, required_if_eq("workload", "revocations"))]
+    secure: bool,
     /// Nodes of the cluster.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(3..=9))]
     nodes: u64,
@@ -91,13 +97,17 @@ pub fn main(args: Args) -> ExitCode {
 async fn run(mut args: Args, seed: u64) -> Result<Vec<String>, Error> {
     if args.workload.is_empty() {
         args.workload = <Workload as clap::ValueEnum>::value_variants().to_vec();
+        args.workload.retain(|workload| args.secure || *workload != Workload::Revocations);
     }
     let mut random = SmallRng::seed_from_u64(seed);
     let needs_hosts = args.nemesis.iter().any(|nemesis| nemesis.needs_hosts());
     // The network between hosts of their own is as private as loopback.
-    let mut arguments = if needs_hosts { vec!["--insecure"] } else { Vec::new() };
+    let mut arguments = if needs_hosts || args.secure { vec!["--insecure"] } else { Vec::new() };
     let needs_disks = args.nemesis.iter().any(|nemesis| nemesis.needs_disks());
     arguments.extend(SMALL.iter().filter(|_| needs_disks));
+    let certificates = Scratch::new(None, "certificates", Keep::Remove)?;
+    let securing = security::arguments(certificates.path());
+    arguments.extend(securing.iter().map(String::as_str).filter(|_| args.secure));
     let (mut cluster, scratch) = args.servers.prepare(args.nodes, &arguments)?;
     let hosts = needs_hosts.then(|| Hosts::new(args.nodes)).transpose()?;
     for id in 1..=args.nodes {
@@ -107,7 +117,18 @@ async fn run(mut args: Args, seed: u64) -> Result<Vec<String>, Error> {
     }
     let disks = needs_disks.then(|| Disks::mount(&cluster, args.nodes, &mut random)).transpose()?;
     let clock = clock(&args, &scratch).await?;
+    if args.secure {
+        // Also for nodes that join later.
+        let of_hosts = hosts.iter().flat_map(|hosts| (1..100).map(|id| hosts.address(id).to_string()));
+        let addresses: Vec<_> = of_hosts.chain(["127.0.0.1".to_owned()]).collect();
+        let failed = |source| Error::Report { path: certificates.path().to_owned(), source };
+        security::write_certificates(certificates.path(), &addresses).map_err(failed)?;
+        cluster.join_at_peer_addresses();
+    }
     cluster.start_all(PATIENCE).await?;
+    if args.secure {
+        security::enforce(&cluster, certificates.path()).await?;
+    }
     let client = client_of_all(&cluster).await?;
     let (nemeses, seed_of_faults) = (args.nemesis.clone(), random.random());
     let mut injector = FaultInjector::new(nemeses, seed_of_faults, hosts, disks, clock, client.clone());

@@ -5,7 +5,7 @@ use std::{path::PathBuf, process::ExitCode, time::Duration};
 use tidemark_client::{Client, Discovery, Options, v1};
 use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
 
-use super::{Error, machine::command, program};
+use super::{Error, machine::command, program, run::security::secured};
 
 /// How long anything may take.
 pub(super) const PATIENCE: Duration = Duration::from_secs(120);
@@ -76,14 +76,14 @@ pub(super) async fn start(cluster: &mut Cluster, boundaries: &[&str]) -> Result<
 /// A client that follows the leader.
 pub(super) async fn client_of_all(cluster: &Cluster) -> Result<Client, Error> {
     let options = Options { request_timeout: PATIENCE, ..Options::new(cluster.client_addresses()) };
-    Ok(Client::connect(options).await?)
+    Ok(Client::connect(secured(options)).await?)
 }
 
 /// A client of these nodes, in this order, and of no others.
 pub(super) async fn client_of(addresses: impl IntoIterator<Item = String>) -> Result<Client, Error> {
     let options =
         Options { discovery: Discovery::GivenOnly, request_timeout: PATIENCE, ..Options::new(addresses) };
-    Ok(Client::connect(options).await?)
+    Ok(Client::connect(secured(options)).await?)
 }
 
 /// What measured times are for.

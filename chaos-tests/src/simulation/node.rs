@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     path::Path,
     sync::{
-        Arc, Weak,
+        Arc, LazyLock, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -14,10 +14,12 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_node::{
+    access::{self, AdminToken},
     api::{Api, Parts, Readiness, limits::Limits},
     catalog,
     leader::{
-        ClockOptions, HistoryCheckOptions, Router, Sequencer, SequencerOptions, WritePath, accept, janitor,
+        ClockOptions, HistoryCheckOptions, Router, Sequencer, SequencerOptions, WritePath, accept, features,
+        janitor,
     },
     lease_holder::LeaseHolder,
 };
@@ -42,6 +44,9 @@ use super::{
     trace::{Trace, What},
 };
 use crate::history::{AppliedEntry, Election};
+
+/// The same on all simulated nodes. It reaches no log, so no run depends on it.
+pub(super) static ADMIN_TOKEN: LazyLock<AdminToken> = LazyLock::new(AdminToken::generate);
 
 const DATA_DIR: &str = "/data";
 
@@ -241,6 +246,7 @@ impl Node {
         };
         let write_path = WritePath::start(raft.clone(), &environment, sequencer, options);
         janitor::start(raft.clone(), &environment, write_path.clone());
+        features::start(raft.clone(), &environment, write_path.clone());
         let router = Arc::new(Router::new(raft.clone(), environment.clone(), write_path));
         let leases =
             LeaseHolder::start(raft.clone(), Arc::clone(&router), environment.clone(), LEASES.clone());
@@ -253,7 +259,7 @@ impl Node {
             trace: self.inner.trace.clone(),
         };
         duty.start(&leases, self.inner.random.lock().random());
-        let api = Arc::new(Api::new(Parts {
+        let parts = Parts {
             raft: raft.clone(),
             router: Arc::clone(&router),
             catalog: Arc::clone(&catalog),
@@ -265,7 +271,10 @@ impl Node {
             readiness: readiness_receiver,
             request_timeout: Duration::from_secs(5),
             client_address: format!("client-{}", self.inner.id),
-        }));
+        };
+        let mut access = access::Options::default();
+        access.admin_token = Some(ADMIN_TOKEN.clone());
+        let api = Arc::new(Api::with_access(parts, access));
         let (node, trace) = (self.inner.id, self.inner.trace.clone());
         raft.set_peer_handler(Arc::new(SimulatedUpcalls { node, trace, api: Arc::downgrade(&api) }));
         let (recovering, served) = (raft.clone(), Arc::clone(&readiness));

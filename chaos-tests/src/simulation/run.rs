@@ -18,7 +18,7 @@ use super::{
     duty::DUTIES,
     nemesis::Nemesis,
     network::Quality,
-    node::Profile,
+    node::{ADMIN_TOKEN, Profile},
     panics,
     trace::{Step, Trace, TraceHash, What},
 };
@@ -34,6 +34,7 @@ use crate::{
         groups::Groups,
         ledger::{Entry, Kind, LedgerClient},
         registration::{Claim, RegistrationClient},
+        revocations::Revocations,
         schedules::Scheduler,
         subscriber::Subscriber,
     },
@@ -51,11 +52,14 @@ const SCHEDULES: &str = "schedules";
 /// The boundary whose groups are consumed.
 const JOBS: &str = "jobs";
 
+/// The boundary in which users save while they have a token.
+const GUARDED: &str = "guarded";
+
 /// Widths of a bucket of time. In wide ones the ids of events alone tell positions apart.
 const BUCKETS_MS: [u64; 4] = [1, 10, 1_000, 60_000];
 
 /// Seeds divisible by this have consumer groups. The seeds before them move money, register names, and contend for a
-/// lease without a duty.
+/// lease without a duty. The other two of every four enforce access, and grant and revoke rights.
 const GROUPS_EVERY: u64 = 4;
 
 /// How long things break, in simulated time.
@@ -271,6 +275,11 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
         create_boundary(&cluster, JOBS, 1).await?;
     }
 
+    let revokes = matches!(seed % GROUPS_EVERY, 1 | 2);
+    if revokes {
+        create_boundary(&cluster, GUARDED, 1).await?;
+    }
+
     let history = Arc::new(Mutex::new(History::default()));
     let until = Instant::now() + SAFETY_PHASE;
     let pause_max = Duration::from_millis([60, 200, 600][random.random_range(0..3)]);
@@ -315,6 +324,10 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
         let (cluster, history) = shared();
         let contender = Contender::new(300 + id, random.random(), cluster, history);
         books.push(tokio::spawn(contender.run(until)));
+    }
+    if revokes {
+        let revocations = Revocations::new(random.random(), cluster.clone(), GUARDED, ADMIN_TOKEN.text());
+        books.push(tokio::spawn(revocations.run(Arc::clone(&history), until)));
     }
     while Instant::now() < until {
         tokio::time::sleep(LOG_CHECK_INTERVAL).await;

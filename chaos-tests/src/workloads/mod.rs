@@ -13,6 +13,7 @@ mod newest_seen;
 mod reads;
 pub mod registration;
 mod requests;
+pub mod revocations;
 mod saves;
 pub mod schedules;
 pub mod subscriber;
@@ -26,7 +27,7 @@ use tokio::{sync::mpsc, time::Instant};
 pub(crate) use attempts::ATTEMPT;
 pub use consumer::Connection;
 pub(crate) use reads::{all_events, catalog, read_request};
-pub(crate) use requests::Request;
+pub(crate) use requests::{Request, with_token};
 
 use crate::simulation::trace::What;
 

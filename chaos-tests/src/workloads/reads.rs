@@ -1,7 +1,7 @@
 //! Reads that several workloads make.
 
 use tidemark_proto::v1::{self, read_consistency::Level};
-use tidemark_state_machine::catalog::ADMIN_BOUNDARY;
+use tidemark_state_machine::{access::SUBJECT_ATTRIBUTE, catalog::ADMIN_BOUNDARY};
 use tidemark_storage::Position;
 use tokio::time::{Duration, Instant};
 
@@ -84,7 +84,9 @@ pub(super) async fn latest_by_criteria(
 /// What the node answers.
 pub(crate) async fn catalog(nodes: &impl Nodes, node: u64) -> Result<Vec<CatalogEntry>, String> {
     let events = all_events(nodes, node, ADMIN_BOUNDARY).await?;
-    Ok(events.iter().map(history::catalog_entry).collect())
+    let is_about_boundary =
+        |event: &&v1::Event| event.attributes.iter().all(|attribute| attribute.key != SUBJECT_ATTRIBUTE);
+    Ok(events.iter().filter(is_about_boundary).map(history::catalog_entry).collect())
 }
 
 /// All events that a node holds, whatever it has heard of others.

@@ -99,7 +99,7 @@ impl Contents {
             "taken_at": moment(header.taken_at_ms), "state_at": moment(header.clock_ms),
             "applied_index": header.applied.map_or(0, |applied| applied.index),
             "last_event_id": header.last_event_id, "events": header.events, "rows": self.digest.rows,
-            "bytes": self.bytes, "digest": hex(&self.digest.hash),
+            "credentials": header.credentials, "bytes": self.bytes, "digest": hex(&self.digest.hash),
             "boundaries": boundaries.collect::<Vec<_>>(),
         })
     }

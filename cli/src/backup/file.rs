@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::exit::CliError;
+use crate::exit::{CliError, file_error};
 
 /// An unfinished backup; removed unless it is finished.
 pub struct PartFile {
@@ -25,7 +25,7 @@ impl PartFile {
     /// Begins a backup that will be `target`.
     pub fn create(target: &Path) -> Result<Self, CliError> {
         if target.is_dir() {
-            return Err(failed("write", target)(io::ErrorKind::IsADirectory.into()));
+            return Err(file_error("write", target)(io::ErrorKind::IsADirectory.into()));
         }
         let mut part = target.as_os_str().to_owned();
         part.push(".part");
@@ -33,15 +33,15 @@ impl PartFile {
         loop {
             // What a killed command left there is written over.
             let opened = OpenOptions::new().create(true).truncate(false).write(true).open(&part);
-            let file = opened.map_err(failed("write", &part))?;
+            let file = opened.map_err(file_error("write", &part))?;
             match file.try_lock() {
                 Ok(()) => {}
                 Err(TryLockError::WouldBlock) => return Err(CliError::BackupBusy(part)),
-                Err(TryLockError::Error(error)) => return Err(failed("lock", &part)(error)),
+                Err(TryLockError::Error(error)) => return Err(file_error("lock", &part)(error)),
             }
             // The previous holder of the lock may just have renamed the file; then it must not be emptied.
-            if is_at(&file, &part).map_err(failed("look at", &part))? {
-                file.set_len(0).map_err(failed("write", &part))?;
+            if is_at(&file, &part).map_err(file_error("look at", &part))? {
+                file.set_len(0).map_err(file_error("write", &part))?;
                 return Ok(Self { target: target.to_owned(), part, file, finished: false });
             }
         }
@@ -54,23 +54,23 @@ impl PartFile {
 
     /// Adds the next bytes.
     pub fn write(&mut self, data: &[u8]) -> Result<(), CliError> {
-        self.file.write_all(data).map_err(failed("write", &self.part))
+        self.file.write_all(data).map_err(file_error("write", &self.part))
     }
 
     /// Puts everything written on stable storage.
     pub fn sync(&self) -> Result<(), CliError> {
-        self.file.sync_all().map_err(failed("sync", &self.part))
+        self.file.sync_all().map_err(file_error("sync", &self.part))
     }
 
     /// Gives the file its name, for good.
     pub fn finish(mut self) -> Result<(), CliError> {
-        fs::rename(&self.part, &self.target).map_err(failed("write", &self.target))?;
+        fs::rename(&self.part, &self.target).map_err(file_error("write", &self.target))?;
         self.finished = true;
         let directory = match self.target.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => parent,
             _ => Path::new("."),
         };
-        File::open(directory).and_then(|dir| dir.sync_all()).map_err(failed("sync", directory))
+        File::open(directory).and_then(|dir| dir.sync_all()).map_err(file_error("sync", directory))
     }
 }
 
@@ -91,11 +91,6 @@ fn is_at(file: &File, path: &Path) -> io::Result<bool> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(error) => Err(error),
     }
-}
-
-fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> CliError {
-    let path = path.to_owned();
-    move |source| CliError::File { what, path, source }
 }
 
 #[cfg(test)]

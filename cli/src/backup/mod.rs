@@ -3,7 +3,10 @@
 mod contents;
 mod file;
 
-use std::path::{Path, PathBuf};
+use std::{
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+};
 
 use clap::Args;
 use futures::StreamExt;
@@ -11,7 +14,7 @@ use tidemark_client::Client;
 use tidemark_proto::v1::{Local, ReadConsistency, TakeBackupRequest, read_consistency::Level};
 
 use crate::{
-    exit::CliError,
+    exit::{CliError, file_error},
     output::{Form, Output, bytes, counted, progress},
     signals,
 };
@@ -33,6 +36,9 @@ pub struct BackupArgs {
     /// Uses the node's local state, even if the node lags or the cluster has no quorum.
     #[arg(long)]
     local: bool,
+    /// Includes the hashes of passwords and tokens, so that they are valid after a restore. Needs the right ADMIN.
+    #[arg(long)]
+    with_credentials: bool,
 }
 
 /// Runs the command.
@@ -55,7 +61,12 @@ pub async fn run(client: &Client, args: BackupArgs, output: Output) -> Result<()
 async fn write(client: &Client, args: &BackupArgs) -> Result<Contents, CliError> {
     let consistency = args.local.then_some(ReadConsistency { level: Some(Level::Local(Local {})) });
     let mut file = PartFile::create(&args.to)?;
-    let mut messages = client.take_backup(TakeBackupRequest { consistency, ..Default::default() }).await?;
+    if args.with_credentials {
+        std::fs::set_permissions(file.path(), PermissionsExt::from_mode(0o600))
+            .map_err(file_error("write", file.path()))?;
+    }
+    let request = TakeBackupRequest { consistency, credentials: args.with_credentials, ..Default::default() };
+    let mut messages = client.take_backup(request).await?;
     let bar = progress(Some(0), "events");
     while let Some(message) = messages.next().await {
         let message = message?;

@@ -21,6 +21,7 @@ use tidemark_proto::v1::{self, BoundaryDefinition};
 use tidemark_server::config::{Engine, UnknownEngine};
 
 use crate::{
+    access::{Connection, local::Certificates},
     boundary::create_and_wait,
     exit::CliError,
     output::{Form, Output, grouped},
@@ -66,6 +67,9 @@ pub struct BenchArgs {
     /// The boundary to write; created when it is missing.
     #[arg(long, default_value = "bench")]
     boundary: String,
+    /// The nodes that are started enforce access, and the clients have TLS and a token.
+    #[arg(long)]
+    secure: bool,
 }
 
 fn parse_engine(text: &str) -> Result<Engine, UnknownEngine> {
@@ -116,11 +120,11 @@ struct Report {
 }
 
 /// Runs the command. Always stops the nodes that it started.
-pub async fn run(url: &[String], args: BenchArgs, output: Output) -> Result<(), CliError> {
+pub async fn run(connection: &Connection, args: BenchArgs, output: Output) -> Result<(), CliError> {
     let scratch = Scratch::new(args.directory.as_deref(), "bench", Keep::Remove)?;
     let mut cluster = None;
     let result = tokio::select! {
-        result = measure(url, &args, scratch.path(), &mut cluster) => result,
+        result = measure(connection, &args, scratch.path(), &mut cluster) => result,
         () = signals::interrupted() => Err(CliError::Interrupted),
     };
     if let Some(cluster) = &mut cluster {
@@ -147,14 +151,19 @@ pub async fn run(url: &[String], args: BenchArgs, output: Output) -> Result<(), 
 }
 
 async fn measure(
-    url: &[String],
+    connection: &Connection,
     args: &BenchArgs,
     scratch: &Path,
     cluster: &mut Option<Cluster>,
 ) -> Result<Report, CliError> {
     let fsync_p50 = fsync::probe(scratch).await?;
-    let addresses = if args.nodes == 0 {
-        url.to_vec()
+    let mut secured = None;
+    let client = if args.nodes == 0 {
+        Client::connect(Options {
+            request_timeout: Options::default().request_timeout,
+            ..connection.options()?
+        })
+        .await?
     } else {
         let started = cluster.insert(Cluster::new(ClusterOptions {
             program: current_program()?,
@@ -162,10 +171,23 @@ async fn measure(
             nodes: args.nodes,
             arguments: vec!["--engine".to_owned(), args.engine.name().to_owned()],
         })?);
+        let certificates = args.secure.then(|| Certificates::new(scratch)).transpose()?;
+        if let Some(certificates) = &certificates {
+            started.ids().into_iter().for_each(|id| certificates.give_to(started, id));
+        }
         started.start_all(START_PATIENCE).await?;
-        started.client_addresses()
+        match certificates {
+            Some(certificates) => {
+                secured = Some(
+                    certificates.user(started, "bench", &format!("READ,APPEND:{}", args.boundary)).await?.0,
+                );
+                let admin = certificates.administrator(started).await?;
+                admin.set_access(v1::AccessMode::Enforced, v1::AuditLevel::Unspecified).await?;
+                admin
+            }
+            None => Client::connect(Options::new(started.client_addresses())).await?,
+        }
     };
-    let client = Client::connect(Options::new(addresses)).await?;
     let definition = BoundaryDefinition { name: args.boundary.clone(), ..BoundaryDefinition::default() };
     let exists = client
         .list_boundaries()
@@ -187,6 +209,7 @@ async fn measure(
         warm_up: Duration::from_secs(args.warm_up),
         measured: Duration::from_secs(args.seconds.max(1)),
     };
+    let client = secured.unwrap_or(client);
     let position = load::prepare(&client, &load).await?;
     let measured = load::run(&client, &load, position).await;
     let seconds = load.measured.as_secs_f64();

@@ -68,6 +68,13 @@ pub async fn run(api: &dyn Api, command: ClusterCommand, output: Output) -> Resu
 }
 
 fn status(info: &GetClusterInfoResponse, output: Output) -> Result<(), CliError> {
+    // Each member has an address for the others, or is the one that answers.
+    if !info.members.is_empty()
+        && info.members.iter().all(|member| !member.reachable && member.peer_address.is_empty())
+    {
+        let what = "seeing the state of the members without the right OBSERVE".to_owned();
+        return Err(CliError::Client(tidemark_proto::ApiError::PermissionDenied { what }.into()));
+    }
     let verdict = verdict(info);
     match output.form() {
         Form::Json => output.json(&status_json(info, &verdict))?,

@@ -4,6 +4,7 @@ use std::{collections::HashMap, time::Duration};
 
 use serde_json::json;
 
+use super::securing::Secured;
 use super::{departures::Contest, ledger::Record};
 use crate::{
     exit::CliError,
@@ -98,6 +99,8 @@ pub struct Report {
     pub relayed: Option<Result<Findings, String>>,
     /// The results of the contradicting commands.
     pub contest: Contest,
+    /// What happened when the cluster was secured.
+    pub secured: Secured,
     /// Replicas compared.
     pub replicas: u64,
     /// Whether all digests agree.
@@ -117,7 +120,7 @@ impl Report {
     }
 
     fn checks(&self) -> Vec<Check> {
-        let found = &self.findings;
+        let (found, secured) = (&self.findings, &self.secured);
         let check = |what, holds, detail| Check { what, holds, detail };
         let mut checks = vec![
             check(
@@ -175,6 +178,28 @@ impl Report {
                     grouped(self.killed_at),
                     self.new_leader,
                     self.election.as_secs_f64()
+                ),
+            ),
+            check(
+                "secured while programs wrote",
+                secured.wrong == 0
+                    && secured.failed_early == 0
+                    && secured.refused_stranger
+                    && secured.acknowledged > 0,
+                format!(
+                    "{} saves, {} lost or too many, {} failed with the right; the stranger was {}refused",
+                    grouped(secured.acknowledged),
+                    secured.wrong,
+                    secured.failed_early,
+                    if secured.refused_stranger { "" } else { "not " }
+                ),
+            ),
+            check(
+                "a revoked token stopped",
+                secured.revoked_after.is_some_and(|after| after < Duration::from_secs(1)),
+                secured.revoked_after.map_or_else(
+                    || "it went on".to_owned(),
+                    |after| format!("after {} ms", after.as_millis()),
                 ),
             ),
         ];
@@ -275,6 +300,12 @@ mod tests {
             contest: Contest { pairs: 2, one_winner: 2, conflicts: 1, impossible: 0 },
             replicas: 3,
             replicas_equal: true,
+            secured: Secured {
+                acknowledged: 1,
+                refused_stranger: true,
+                revoked_after: Some(Duration::ZERO),
+                ..Secured::default()
+            },
         }
     }
 

@@ -1,10 +1,11 @@
-//! `tidemark demo`: imports events into three servers, kills the leader halfway, and checks the guarantees.
+//! `tidemark demo`: imports events into three servers, kills the leader halfway, secures the cluster, and checks the guarantees.
 
 mod checks;
 mod departures;
 mod follower;
 mod ledger;
 mod relay;
+mod securing;
 
 use std::{
     num::{NonZeroU32, NonZeroUsize},
@@ -58,8 +59,9 @@ const PAGE: u32 = 1_000;
 /// Starts three server processes in a temporary directory, imports a log of real flights, kills the leader in the
 /// middle, restarts it, and then compares what is readable with what was acknowledged, and the replicas with each
 /// other. Meanwhile pairs of dispatchers give aircraft commands that contradict each other, a live subscription follows
-/// the import, and if nats-server is installed, a relay publishes it. Exits with 0 only if nothing was lost,
-/// duplicated, reordered or changed, and exactly one of each pair of commands won.
+/// the import, and if nats-server is installed, a relay publishes it. In a second act the cluster gets TLS and enforces
+/// access while programs write. Exits with 0 only if nothing was lost, duplicated, reordered or changed, exactly one of
+/// each pair of commands won, and a revoked token stopped within a second.
 #[derive(Args, Debug)]
 pub struct DemoArgs {
     /// Storage engine.
@@ -200,7 +202,11 @@ async fn story(
         None => None,
     };
     let compared = client.compare_replicas(PATIENCE).await?;
+    let secured =
+        securing::play(cluster, &client, &cluster.data_dir(1).with_file_name("certificates"), narrator)
+            .await?;
     Ok(Report {
+        secured,
         acknowledged: ledger.records().len() as u64,
         retries: tally.retries,
         killed: failover.killed,

@@ -76,6 +76,11 @@ impl Output {
         self.line(text)
     }
 
+    /// Prints a result that is one document, or one line for people.
+    pub fn result(&self, json: &impl Serialize, text: impl AsRef<str>) -> Result<(), CliError> {
+        if self.form == Form::Json { self.json(json) } else { self.line(text) }
+    }
+
     /// The text in a colour, where colours are on.
     pub fn paint(&self, tone: Tone, text: &str) -> String {
         if !self.colours {
@@ -109,7 +114,7 @@ pub fn warn(text: impl AsRef<str>) {
 }
 
 /// With control characters as escapes, so that stored text cannot command a terminal.
-fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
         if character.is_control() {

@@ -84,7 +84,7 @@ struct Exported {
 
 async fn export(client: &Client, args: &ExportArgs) -> Result<Exported, CliError> {
     let consistency = args.local.then_some(ReadConsistency { level: Some(Level::Local(Local {})) });
-    let request = TakeBackupRequest { consistency, boundary: args.boundary.clone() };
+    let request = TakeBackupRequest { consistency, boundary: args.boundary.clone(), ..Default::default() };
     let mut messages = client.take_backup(request).await?;
     let (sender, received) = mpsc::channel(READ_AHEAD);
     let (boundary, to) = (args.boundary.clone(), args.to.clone());

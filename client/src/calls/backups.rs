@@ -3,13 +3,11 @@
 use futures::{Stream, StreamExt};
 use tidemark_proto::v1::{self, backups_client::BackupsClient};
 use tidemark_proto::{ApiError, Retry};
-use tokio::time::Instant;
 use tonic::Status;
 
 use crate::client::Client;
 use crate::error::Error;
 use crate::node::attempt;
-use crate::retry::Attempts;
 
 impl Client {
     /// Takes a backup of the node that answers. The file is the data of all messages, concatenated. It is complete only
@@ -23,7 +21,7 @@ impl Client {
     ) -> Result<impl Stream<Item = Result<v1::TakeBackupResponse, Error>> + Send + Unpin + 'static, Error>
     {
         let timeouts = self.timeouts();
-        let mut attempts = Attempts::until(Instant::now() + timeouts.call);
+        let mut attempts = self.attempts(timeouts.call);
         while let Some(until) = attempts.next_deadline(timeouts.attempt) {
             let node = self.topology().preferred();
             let mut service = BackupsClient::new(node.channel());

@@ -2,12 +2,10 @@
 
 use tidemark_proto::v1::boundaries_client::BoundariesClient;
 use tidemark_proto::{ApiError, v1};
-use tokio::time::Instant;
 
 use crate::client::Client;
 use crate::error::Error;
 use crate::pages::all_pages;
-use crate::retry::Attempts;
 
 impl Client {
     /// Creates a boundary and waits until it is active or has failed; check the returned state. Any other state means
@@ -46,7 +44,7 @@ impl Client {
     pub async fn delete_boundary(&self, name: impl Into<String>) -> Result<(), Error> {
         let request = v1::DeleteBoundaryRequest { name: name.into() };
         let timeouts = self.timeouts();
-        let mut attempts = Attempts::until(Instant::now() + timeouts.call);
+        let mut attempts = self.attempts(timeouts.call);
         let deleted = self.repeat(&mut attempts, timeouts.attempt, &request, |channel, request| async move {
             BoundariesClient::new(channel).delete_boundary(request).await
         });
@@ -69,6 +67,22 @@ impl Client {
             })
             .await?;
         Ok(answer.boundary.unwrap_or_default())
+    }
+
+    /// Limits what a boundary takes; 0 is no limit.
+    ///
+    /// # Errors
+    /// The same as for [`get_events`](Self::get_events).
+    pub async fn set_quota(
+        &self,
+        boundary: impl Into<String>,
+        quota: v1::Quota,
+    ) -> Result<v1::Boundary, Error> {
+        let request = v1::SetQuotaRequest { boundary: boundary.into(), quota: Some(quota) };
+        let answer = self.call(self.timeouts(), &request, |channel, request| async move {
+            BoundariesClient::new(channel).set_quota(request).await
+        });
+        Ok(answer.await?.boundary.unwrap_or_default())
     }
 
     /// All boundaries, ascending by name.

@@ -2,12 +2,10 @@
 
 use tidemark_proto::v1::groups_client::GroupsClient;
 use tidemark_proto::{ApiError, v1};
-use tokio::time::Instant;
 
 use crate::client::Client;
 use crate::error::Error;
 use crate::pages::FULL_PAGE;
-use crate::retry::Attempts;
 
 impl Client {
     /// Creates a consumer group, which collects events even while it has no consumers. Succeeds if the group already
@@ -40,7 +38,7 @@ impl Client {
     ) -> Result<(), Error> {
         let request = v1::DeleteGroupRequest { boundary: boundary.into(), name: name.into() };
         let timeouts = self.timeouts();
-        let mut attempts = Attempts::until(Instant::now() + timeouts.call);
+        let mut attempts = self.attempts(timeouts.call);
         let deleted = self.repeat(&mut attempts, timeouts.attempt, &request, |channel, request| async move {
             GroupsClient::new(channel).delete_group(request).await
         });

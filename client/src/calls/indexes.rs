@@ -2,12 +2,10 @@
 
 use tidemark_proto::v1::indexes_client::IndexesClient;
 use tidemark_proto::{ApiError, v1};
-use tokio::time::Instant;
 
 use crate::client::Client;
 use crate::error::Error;
 use crate::pages::all_pages;
-use crate::retry::Attempts;
 
 impl Client {
     /// Creates an index and returns at once: every node indexes the history in the background, and queries are answered
@@ -44,7 +42,7 @@ impl Client {
     ) -> Result<(), Error> {
         let request = v1::DropIndexRequest { boundary: boundary.into(), name: name.into() };
         let timeouts = self.timeouts();
-        let mut attempts = Attempts::until(Instant::now() + timeouts.call);
+        let mut attempts = self.attempts(timeouts.call);
         let dropped = self.repeat(&mut attempts, timeouts.attempt, &request, |channel, request| async move {
             IndexesClient::new(channel).drop_index(request).await
         });

@@ -1,5 +1,6 @@
 //! The calls of a [`Client`](crate::Client), one file per subject. Saves and cluster calls are in `client.rs`.
 
+mod access;
 mod backups;
 mod boundaries;
 mod groups;

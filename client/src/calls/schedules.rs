@@ -2,11 +2,9 @@
 
 use tidemark_proto::v1::schedules_client::SchedulesClient;
 use tidemark_proto::{ApiError, v1};
-use tokio::time::Instant;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::retry::Attempts;
 
 impl Client {
     /// Returns a page of scheduled events, the earliest first.
@@ -69,7 +67,7 @@ impl Client {
 
     async fn cancel(&self, request: v1::CancelScheduledRequest) -> Result<(), Error> {
         let timeouts = self.timeouts();
-        let mut attempts = Attempts::until(Instant::now() + timeouts.call);
+        let mut attempts = self.attempts(timeouts.call);
         let cancelled =
             self.repeat(&mut attempts, timeouts.attempt, &request, |channel, request| async move {
                 SchedulesClient::new(channel).cancel_scheduled(request).await

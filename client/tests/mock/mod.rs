@@ -460,6 +460,13 @@ impl Boundaries for Services {
         Err(Status::unimplemented("no test deletes a boundary"))
     }
 
+    async fn set_quota(
+        &self,
+        _: Request<tidemark_client::v1::SetQuotaRequest>,
+    ) -> Result<Response<tidemark_client::v1::SetQuotaResponse>, Status> {
+        Err(Status::unimplemented("the mock has no quotas"))
+    }
+
     async fn retry_boundary(
         &self,
         _: Request<tidemark_client::v1::RetryBoundaryRequest>,

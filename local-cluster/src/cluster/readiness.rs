@@ -1,13 +1,16 @@
 //! Asks nodes over gRPC whether they are ready and which of them leads.
 
-use std::{fs, time::Duration};
+use std::{fs, path::PathBuf, time::Duration};
 
 use tidemark_proto::v1::{
     GetClusterInfoRequest, GetClusterInfoResponse, PingRequest, cluster_client::ClusterClient,
     event_store_client::EventStoreClient,
 };
 use tokio::time::{Instant, sleep, timeout};
-use tonic::transport::{Channel, Endpoint};
+use tonic::{
+    Request,
+    transport::{Channel, Endpoint},
+};
 
 use super::Cluster;
 use crate::error::ProcessError;
@@ -27,9 +30,12 @@ impl Cluster {
         let channel = self.channel(id);
         loop {
             if let Some(channel) = &channel
-                && let Ok(Ok(_)) =
-                    timeout(ASK_TIMEOUT, EventStoreClient::new(channel.clone()).ping(PingRequest::default()))
-                        .await
+                && let Ok(Ok(_)) = timeout(
+                    ASK_TIMEOUT,
+                    EventStoreClient::new(channel.clone())
+                        .ping(self.as_administrator(id, PingRequest::default())),
+                )
+                .await
             {
                 return Ok(());
             }
@@ -63,8 +69,26 @@ impl Cluster {
     /// What one node knows about the members; nothing when it does not answer.
     pub async fn cluster_info(&self, id: u64) -> Option<GetClusterInfoResponse> {
         let mut client = ClusterClient::new(self.channel(id)?);
-        let answer = timeout(ASK_TIMEOUT, client.get_cluster_info(GetClusterInfoRequest {})).await;
+        let answer = timeout(
+            ASK_TIMEOUT,
+            client.get_cluster_info(self.as_administrator(id, GetClusterInfoRequest {})),
+        )
+        .await;
         Some(answer.ok()?.ok()?.into_inner())
+    }
+
+    /// The file that makes its reader an administrator on this node, while it runs.
+    pub fn admin_token_file(&self, id: u64) -> PathBuf {
+        self.data_dir(id).join("admin.token")
+    }
+
+    /// The cluster may enforce access.
+    fn as_administrator<T>(&self, id: u64, message: T) -> Request<T> {
+        let (mut request, token) = (Request::new(message), fs::read_to_string(self.admin_token_file(id)));
+        if let Some(header) = token.ok().and_then(|token| format!("Bearer {}", token.trim()).parse().ok()) {
+            request.metadata_mut().insert("authorization", header);
+        }
+        request
     }
 
     fn log_tail(&self, id: u64) -> String {

@@ -87,6 +87,11 @@ impl Cluster {
         &mut self.configs[index]
     }
 
+    /// Where a node keeps its data.
+    pub fn data_dir(&self, index: usize) -> &std::path::Path {
+        &self.configs[index].data_dir
+    }
+
     /// Starts a node that is down.
     pub async fn start_node(&mut self, index: usize) {
         let node = Node::start(self.configs[index].clone()).await.expect("the node starts");

@@ -56,12 +56,26 @@ impl Encoder {
             clock_ms,
             events: events_total,
             boundary: boundary.unwrap_or_default().to_owned(),
+            credentials: false,
         };
         let rows = match hash {
             Some(hash) => Rows::of_boundary(view, hash),
-            None => Rows::new(view),
+            None if tidemark_state_machine::seeded!(BackupHasCredentials) => Rows::new(view),
+            None => Rows::new(view).without_credentials(),
         };
         Ok(Self { rows, block_bytes, events_total, next: Next::Header(Box::new(header)) })
+    }
+
+    /// Makes a backup of everything include the hashes of passwords and tokens. Call it before any bytes are taken.
+    #[must_use]
+    pub fn with_credentials(mut self) -> Self {
+        if let Next::Header(header) = &mut self.next
+            && header.boundary.is_empty()
+        {
+            header.credentials = true;
+            self.rows = Rows::new(self.rows.into_view());
+        }
+        self
     }
 
     /// The next bytes of the file; `None` when it is complete. Blocks on disk.

@@ -239,6 +239,14 @@ impl Peer for Stub {
         self.client()?.describe(request).await.map(Response::into_inner).map_err(from_status)
     }
 
+    async fn describe_access(&self) -> Result<peer::DescribeAccessResponse, PeerError> {
+        self.client()?
+            .describe_access(peer::DescribeAccessRequest {})
+            .await
+            .map(Response::into_inner)
+            .map_err(from_status)
+    }
+
     async fn list_subscriptions(
         &self,
         request: peer::ListSubscriptionsRequest,
@@ -403,6 +411,14 @@ impl peer::peer_server::Peer for GrpcService {
         request: Request<peer::DescribeRequest>,
     ) -> Result<Response<peer::DescribeResponse>, Status> {
         reply(self.peer.describe(self.admit(request)?).await)
+    }
+
+    async fn describe_access(
+        &self,
+        request: Request<peer::DescribeAccessRequest>,
+    ) -> Result<Response<peer::DescribeAccessResponse>, Status> {
+        self.admit(request)?;
+        reply(self.peer.describe_access().await)
     }
 
     async fn list_subscriptions(

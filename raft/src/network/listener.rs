@@ -14,6 +14,7 @@ use tokio::{
 use tonic::Status;
 
 pub use self::connection::Connection;
+pub(super) use self::connection::{Greeting, greeted_stream};
 use super::socket;
 
 /// A caller that is refused has this long to make a call and hear why.

@@ -48,6 +48,11 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// What to tell about this node.
     async fn describe(&self) -> Result<peer::DescribeResponse, PeerError>;
 
+    /// How the node is secured, and whom it has refused.
+    async fn describe_access(&self) -> Result<peer::DescribeAccessResponse, PeerError> {
+        Err(PeerError::Unavailable("the node does not describe its access".to_owned()))
+    }
+
     /// Who is subscribed at this node.
     async fn list_subscriptions(
         &self,
@@ -332,6 +337,10 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
 
     async fn describe(&self, _: peer::DescribeRequest) -> Result<peer::DescribeResponse, PeerError> {
         self.peer_handler()?.describe().await
+    }
+
+    async fn describe_access(&self) -> Result<peer::DescribeAccessResponse, PeerError> {
+        self.peer_handler()?.describe_access().await
     }
 
     async fn list_subscriptions(

@@ -4,6 +4,9 @@
 //! the name or address that the caller used. Every holder of such a certificate is trusted as a member, so the
 //! authority should sign only for members.
 
+mod accepted;
+mod clients;
+
 use std::{borrow::Borrow, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
@@ -25,12 +28,18 @@ use tokio_rustls::{
     },
     server::TlsStream,
 };
+use tokio_util::either::Either;
 use tonic::transport::Uri;
 use tower::{Service, service_fn};
 
-use super::socket;
+pub use self::{
+    accepted::{Accepted, CallerInfo, ClientCertificate, Entrance},
+    clients::{ClientsPem, ServerCertificate, system_roots},
+};
+use super::{listener::Connection, socket};
 
-type ClientStream = BufReader<tokio_rustls::client::TlsStream<TcpStream>>;
+type Encrypted = BufReader<tokio_rustls::client::TlsStream<TcpStream>>;
+type ClientStream = Either<Encrypted, TcpStream>;
 
 /// A caller that does not show its certificate in this time is let go.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -97,6 +106,7 @@ struct Loaded {
 #[derive(Clone)]
 pub struct Certificates {
     loaded: Arc<ArcSwap<Loaded>>,
+    are_optional: bool,
 }
 
 impl std::fmt::Debug for Certificates {
@@ -112,7 +122,27 @@ impl Certificates {
     ///
     /// [`CertificateError`] if they are invalid. Whether they are still valid shows when others see them.
     pub fn new(pem: &Pem) -> Result<Self, CertificateError> {
-        Ok(Self { loaded: Arc::new(ArcSwap::from_pointee(load(pem)?)) })
+        Ok(Self { loaded: Arc::new(ArcSwap::from_pointee(load(pem)?)), are_optional: false })
+    }
+
+    /// The same, for a cluster in which some members have none yet: connections to those are not encrypted.
+    #[must_use]
+    pub fn optional(self) -> Self {
+        Self { are_optional: true, ..self }
+    }
+
+    /// Whether they are [`optional`](Self::optional).
+    pub fn are_optional(&self) -> bool {
+        self.are_optional
+    }
+
+    /// As [`secure`](Self::secure), and also callers that do not encrypt.
+    pub fn secure_or_plain(
+        self,
+        connections: impl futures::Stream<Item = io::Result<Connection>>,
+    ) -> impl futures::Stream<Item = io::Result<Accepted>> {
+        let entrance = Entrance { takes_plain: true, handshake: HANDSHAKE_TIMEOUT, is_http1: false };
+        accepted::accept_all(connections, entrance, move || Some(Arc::clone(&self.loaded.load().server)))
     }
 
     /// Uses others from now on.
@@ -141,6 +171,16 @@ impl Certificates {
 
     /// A connection to the member at `target`, if each trusts the other.
     pub(super) async fn connect(&self, target: &Uri) -> io::Result<ClientStream> {
+        match self.connect_encrypted(target).await {
+            Ok(stream) => Ok(Either::Left(stream)),
+            Err(error) if self.are_optional && does_not_encrypt(&error) => {
+                socket::connect(target).await.map(Either::Right)
+            }
+            Err(error) => Err(io::Error::new(error.kind(), untrusted(error))),
+        }
+    }
+
+    async fn connect_encrypted(&self, target: &Uri) -> io::Result<Encrypted> {
         let (host, _) = socket::place(target)?;
         let name = ServerName::try_from(host.to_owned())
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
@@ -158,7 +198,7 @@ impl Certificates {
             }
             Ok::<_, io::Error>(stream)
         };
-        connected.await.map_err(|error| io::Error::new(error.kind(), untrusted(error)))
+        connected.await
     }
 
     /// Callers of `listener` that have shown a certificate of the authority. Others are let go, and the log says why.
@@ -190,7 +230,10 @@ impl Certificates {
                 let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, certificates.admit(stream)).await;
                 let admitted =
                     admitted.unwrap_or_else(|_| Err("it showed no certificate in time".to_owned()));
-                admitted.map_err(|why| refusals.report(caller, &why)).ok().map(Ok)
+                admitted
+                    .map_err(|why| refusals.report(caller, "to the listener for members", &why))
+                    .ok()
+                    .map(Ok)
             }
         });
         checked.buffer_unordered(HANDSHAKES_MAX).filter_map(std::future::ready)
@@ -204,7 +247,7 @@ impl Certificates {
         let mut first = [0];
         let socket: &TcpStream = stream.borrow();
         if socket.peek(&mut first).await.is_ok_and(|read| read > 0) && first != [TLS_HANDSHAKE] {
-            refuse_in_clear(&mut stream).await;
+            refuse_in_clear(&mut stream, "members show each other certificates here: set peer_tls").await;
             return Err("it does not encrypt; see peer_tls in its configuration".to_owned());
         }
         let acceptor = TlsAcceptor::from(Arc::clone(&self.loaded.load().server));
@@ -217,13 +260,11 @@ const TLS_HANDSHAKE: u8 = 0x16;
 
 /// Tells a caller that speaks HTTP/2 without encryption what is missing, in the way that its protocol has for it (RFC 9113,
 /// sections 6.5 and 6.8): an empty SETTINGS frame, and GOAWAY with the reason INADEQUATE_SECURITY and a text.
-async fn refuse_in_clear(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) {
-    const TEXT: &[u8] = b"members show each other certificates here: set peer_tls";
-    const GOAWAY_BYTES: u8 = 8 + TEXT.len() as u8;
+async fn refuse_in_clear(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), text: &str) {
     let mut frames = vec![0, 0, 0, 4, 0, 0, 0, 0, 0];
-    frames.extend([0, 0, GOAWAY_BYTES, 7, 0, 0, 0, 0, 0]);
+    frames.extend([0, 0, 8 + text.len() as u8, 7, 0, 0, 0, 0, 0]);
     frames.extend([0, 0, 0, 0, 0, 0, 0, 0x0c]);
-    frames.extend(TEXT);
+    frames.extend(text.as_bytes());
     // A caller that has disconnected needs no answer.
     if stream.write_all(&frames).await.is_ok() && stream.shutdown().await.is_ok() {
         // Closing with something unread would reset the connection, and take the answer with it.
@@ -243,13 +284,20 @@ struct Refusals {
 }
 
 impl Refusals {
-    fn report(&self, caller: Option<SocketAddr>, why: &str) {
+    fn report(&self, caller: Option<SocketAddr>, to: &str, why: &str) {
         let mut reported = self.reported.lock();
         if reported.is_none_or(|at| at.elapsed() >= REPORT_EVERY) {
             *reported = Some(Instant::now());
-            tracing::warn!(?caller, "refused a connection to the listener for members: {why}");
+            tracing::warn!(?caller, "refused a connection {to}: {why}");
         }
     }
+}
+
+/// A member without certificates answers a handshake with HTTP/2, or hangs up.
+fn does_not_encrypt(error: &io::Error) -> bool {
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
+    matches!(cause, Some(rustls::Error::InvalidMessage(_)))
+        || matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset)
 }
 
 /// The error of a handshake, with what may be the matter.
@@ -275,25 +323,40 @@ fn advice(error: &io::Error) -> &'static str {
     }
 }
 
-fn load(pem: &Pem) -> Result<Loaded, CertificateError> {
+fn provider() -> Arc<CryptoProvider> {
     #[expect(
         deprecated,
         reason = "it lacks post-quantum key exchange; the alternative needs another library in C"
     )]
-    let provider: Arc<CryptoProvider> = Arc::new(ring::default_provider());
+    Arc::new(ring::default_provider())
+}
+
+fn roots(authorities: &[u8]) -> Result<Arc<RootCertStore>, CertificateError> {
     let mut roots = RootCertStore::empty();
-    for authority in CertificateDer::pem_slice_iter(&pem.authority) {
+    for authority in CertificateDer::pem_slice_iter(authorities) {
         let authority = authority.map_err(CertificateError::Authority)?;
         roots.add(authority).map_err(CertificateError::InvalidAuthority)?;
     }
     if roots.is_empty() {
         return Err(CertificateError::NoAuthority);
     }
-    let roots = Arc::new(roots);
-    let chain = CertificateDer::pem_slice_iter(&pem.certificate).collect::<Result<Vec<_>, _>>();
-    let chain = chain.map_err(CertificateError::Certificate)?;
-    let key = PrivateKeyDer::from_pem_slice(&pem.key).map_err(CertificateError::Key)?;
+    Ok(Arc::new(roots))
+}
 
+fn identity(
+    certificate: &[u8],
+    key: &[u8],
+) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), CertificateError> {
+    let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<Vec<_>, _>>();
+    Ok((
+        chain.map_err(CertificateError::Certificate)?,
+        PrivateKeyDer::from_pem_slice(key).map_err(CertificateError::Key)?,
+    ))
+}
+
+fn load(pem: &Pem) -> Result<Loaded, CertificateError> {
+    let (provider, roots) = (provider(), roots(&pem.authority)?);
+    let (chain, key) = identity(&pem.certificate, &pem.key)?;
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
     let verifier = verifier.build().map_err(CertificateError::Verifier)?;
     let server =

@@ -31,6 +31,15 @@ impl Rows {
         Self { view, rest: [before, after].into(), digest: DigestBuilder::new(), events: 0 }
     }
 
+    /// The same rows, except the hashes of passwords and tokens.
+    pub(crate) fn without_credentials(mut self) -> Self {
+        let credentials = tables::table_range(tables::CREDENTIALS);
+        let after = self.rest.pop_back().expect("the rows after the index entries");
+        self.rest.push_back(KeyRange { lower: after.lower, upper: credentials.lower });
+        self.rest.push_back(KeyRange { lower: credentials.upper, upper: after.upper });
+        self
+    }
+
     /// The rows of one boundary, and those that say which state they are of.
     pub(crate) fn of_boundary(view: Arc<dyn Snapshot>, boundary: BoundaryHash) -> Self {
         let own = tables::boundary_key(boundary);
@@ -67,6 +76,10 @@ impl Rows {
             }
         }
         Ok((block.bytes() > 0).then(|| block.finish()))
+    }
+
+    pub(crate) fn into_view(self) -> Arc<dyn Snapshot> {
+        self.view
     }
 
     /// Events among the rows so far.

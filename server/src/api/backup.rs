@@ -82,13 +82,16 @@ impl Api {
         deadline: Instant,
     ) -> Result<BackupStream, ApiError> {
         let level = validate::level(request.consistency.as_ref())?;
+        if request.credentials && !request.boundary.is_empty() {
+            return Err(ApiError::invalid("credentials", "are only in a backup of everything"));
+        }
         let permit = self.backups.begin()?;
         self.reads.fresh_enough(level, deadline).await?;
-        let boundary = request.boundary.clone();
+        let request = request.clone();
         let view = if self.raft.database().is_held_back_by_views() {
             None
         } else {
-            Some(self.backup_view(&boundary).await?)
+            Some(self.backup_view(&request).await?)
         };
         let (parts, received) = mpsc::channel(1);
         let executor = Arc::clone(&self.environment.executor);
@@ -98,7 +101,7 @@ impl Api {
                     Some(view) => view,
                     None => {
                         self.wait_for_other_backups(&parts).await?;
-                        self.backup_view(&boundary).await?
+                        self.backup_view(&request).await?
                     }
                 };
                 self.write(encoder, &parts).await
@@ -116,12 +119,15 @@ impl Api {
         Ok(messages(received))
     }
 
-    async fn backup_view(&self, boundary: &str) -> Result<(Encoder, OwnedRwLockReadGuard<()>), ApiError> {
+    async fn backup_view(
+        &self,
+        request: &v1::TakeBackupRequest,
+    ) -> Result<(Encoder, OwnedRwLockReadGuard<()>), ApiError> {
         let reading = Arc::clone(&self.backups.reading).read_owned().await;
-        let (raft, boundary) = (self.raft.clone(), boundary.to_owned());
+        let (raft, boundary) = (self.raft.clone(), request.boundary.clone());
         let only = move || raft.backup((!boundary.is_empty()).then_some(&*boundary));
         let encoder = self.environment.blocking(only).await.map_err(|fault| errors::fault(&fault))?;
-        Ok((encoder, reading))
+        Ok((if request.credentials { encoder.with_credentials() } else { encoder }, reading))
     }
 
     async fn wait_for_other_backups(&self, parts: &Parts) -> Result<(), ApiError> {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use tidemark_proto::{ApiError, v1};
+use tidemark_proto::{ApiError, record::AuditLevel, v1};
 use tidemark_state_machine::{
     Boundary, BoundaryState, Fault,
+    access::AUDIT_BOUNDARY,
     boundary::{BoundaryDefinition, Retention},
     catalog::{ADMIN_BOUNDARY, BoundaryLife, CatalogEvent},
     consumer_group::{self, GROUPS_MAX},
@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use super::{Api, validate};
 use crate::{
+    access::author,
     catalog::{catalog_request, change},
     convert::{errors, event, position_to_message},
 };
@@ -71,6 +72,14 @@ impl Api {
         if request.name == ADMIN_BOUNDARY {
             return Err(ApiError::PermissionDenied { what: format!("deleting {ADMIN_BOUNDARY}") });
         }
+        if request.name == AUDIT_BOUNDARY
+            && self.access.is_audit(deadline).await?
+            && self.access.state().audit() > AuditLevel::Catalog
+        {
+            return Err(ApiError::PermissionDenied {
+                what: format!("deleting {AUDIT_BOUNDARY} while the level of audit is above catalog"),
+            });
+        }
         let decide = |known: Option<&Boundary>| match existing(known, &request.name)? {
             known if known.state == BoundaryState::Inactive => Ok(Decision::Done(Box::new(known.clone()))),
             known => Ok(Decision::Write(CatalogEvent::Deactivated(life(known)))),
@@ -114,14 +123,16 @@ impl Api {
         deadline: Instant,
     ) -> Result<v1::GetBoundaryResponse, ApiError> {
         validate::boundary_of(&request.name, &self.limits)?;
-        self.reads.serving(deadline).await?;
-        self.raft.read_barrier(deadline).await.map_err(errors::barrier)?;
+        self.access.catch_up(deadline).await?;
         let (db, name) = (self.raft.database(), request.name.clone());
         let beginnings = self.reads.first_visible();
         let found = self.environment.blocking(move || describe(&*db, &beginnings, &name)).await;
         let found = found.map_err(|fault| errors::fault(&fault))?;
         let (boundary, statistics) = found.ok_or(ApiError::BoundaryUnknown { boundary: request.name })?;
-        Ok(v1::GetBoundaryResponse { boundary: Some(to_message(boundary)), statistics: Some(statistics) })
+        Ok(v1::GetBoundaryResponse {
+            boundary: Some(self.with_quota(to_message(boundary))),
+            statistics: Some(statistics),
+        })
     }
 
     /// All boundaries, ascending by name.
@@ -143,8 +154,7 @@ impl Api {
         request: &v1::ListBoundariesRequest,
         deadline: Instant,
     ) -> Result<v1::ListBoundariesResponse, ApiError> {
-        self.reads.serving(deadline).await?;
-        self.raft.read_barrier(deadline).await.map_err(errors::barrier)?;
+        self.access.catch_up(deadline).await?;
         let db = self.raft.database();
         let listed = self.environment.blocking(move || {
             let snapshot = db.snapshot()?;
@@ -163,7 +173,8 @@ impl Api {
             boundary.state != BoundaryState::Deleted && boundary.definition.name >= request.from_name
         });
         boundaries.sort_by(|a, b| a.definition.name.cmp(&b.definition.name));
-        let (boundaries, next) = self.page_size(request.count).take(boundaries.into_iter().map(to_message));
+        let boundaries = boundaries.into_iter().map(|boundary| self.with_quota(to_message(boundary)));
+        let (boundaries, next) = self.page_size(request.count).take(boundaries);
         let next_name = next.and_then(|next| next.definition).unwrap_or_default().name;
         Ok(v1::ListBoundariesResponse { boundaries, next_name })
     }
@@ -226,7 +237,7 @@ impl Api {
                 Decision::Write(event) => event,
             };
             let changed_at = known.as_ref().map_or(Position::NONE, |known| known.changed_at);
-            let saved = event.to_event(self.new_event_id(), Bytes::new());
+            let saved = event.to_event(self.new_event_id(), author());
             let request = catalog_request(admin.incarnation, saved, name, changed_at);
             match change::write(&self.router, request, name, deadline).await {
                 Ok(position) => return Ok(changed(event, known, position)),
@@ -346,5 +357,6 @@ pub(super) fn to_message(boundary: Boundary) -> v1::Boundary {
         incarnation: boundary.incarnation.get(),
         created_at: Some(event::timestamp(boundary.created_at_ms)),
         failure: boundary.failure,
+        quota: None,
     }
 }

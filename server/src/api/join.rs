@@ -17,12 +17,18 @@ use super::{Api, grpc};
 #[derive(Clone)]
 pub struct Admissions {
     api: Weak<Api>,
+    is_for_clients: bool,
 }
 
 impl Admissions {
     /// The service of one node.
     pub fn new(api: Weak<Api>) -> Self {
-        Self { api }
+        Self { api, is_for_clients: false }
+    }
+
+    /// The same at the address for clients, where nobody joins a node that enforces access.
+    pub(crate) fn for_clients(api: Weak<Api>) -> Self {
+        Self { api, is_for_clients: true }
     }
 }
 
@@ -34,6 +40,9 @@ impl Admission for Admissions {
     ) -> Result<Response<peer::JoinResponse>, Status> {
         let api = self.api.upgrade().ok_or(ApiError::Stopping)?;
         let deadline = grpc::deadline(&api, request.metadata());
+        if self.is_for_clients {
+            api.access.admit_joining(deadline).await?;
+        }
         Ok(Response::new(api.join(request.into_inner(), deadline).await?))
     }
 }

@@ -59,7 +59,7 @@ impl Api {
 }
 
 /// The place of a lease in the list. No name has a NUL in it.
-fn token(lease: &v1::Lease) -> Bytes {
+pub(super) fn token(lease: &v1::Lease) -> Bytes {
     let v1::Lease { kind, boundary, name, incarnation, .. } = lease;
     format!("{kind:02x}{boundary}\0{name}\0{incarnation:016x}").into()
 }

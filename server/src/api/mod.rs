@@ -1,5 +1,6 @@
 //! The API of a node, callable without a socket. The gRPC services are a thin layer over it.
 
+mod access;
 mod backup;
 mod boundaries;
 mod cluster;
@@ -18,6 +19,7 @@ mod schedules;
 mod stats;
 mod subscriptions;
 pub mod validate;
+mod visible;
 
 use std::{sync::Arc, time::Duration};
 
@@ -30,6 +32,7 @@ use tokio::{sync::watch, time::Instant};
 
 use self::backup::Backups;
 use crate::{
+    access::{AccessControl, Gate, Options as AccessOptions},
     catalog::Catalog,
     config::limits::Limits,
     consumer_groups::{GroupStats, Groups},
@@ -52,6 +55,7 @@ pub struct Api {
     environment: Environment,
     limits: Limits,
     catalog: Arc<Catalog>,
+    access: Arc<AccessControl>,
     subscriptions: Subscriptions,
     groups: Groups,
     relays: Arc<RelayStates>,
@@ -94,6 +98,11 @@ pub struct Parts {
 impl Api {
     /// The API of one node.
     pub fn new(parts: Parts) -> Self {
+        Self::with_access(parts, AccessOptions::default())
+    }
+
+    /// The API of a node that is secured like this. Only the gRPC services check callers; the functions here know none.
+    pub fn with_access(parts: Parts, access: AccessOptions) -> Self {
         let started = parts.environment.clock.monotonic();
         let Parts {
             raft,
@@ -119,7 +128,15 @@ impl Api {
             Subscriptions::new(Arc::clone(&reads), Arc::clone(&router), Arc::clone(&background), leases);
         let write_path = router.write_path().clone();
         let groups = Groups::start(raft.clone(), environment.clone(), &*background, write_path);
+        let access = AccessControl::start(
+            access,
+            Arc::clone(&reads),
+            Arc::clone(&router),
+            Arc::clone(&catalog),
+            environment.clone(),
+        );
         Self {
+            access,
             raft,
             router,
             environment,
@@ -185,6 +202,16 @@ impl Api {
                 max_answer_bytes: self.limits.answer_bytes(),
             }),
         }
+    }
+
+    pub(crate) fn access(&self) -> &AccessControl {
+        &self.access
+    }
+
+    /// The way to this API for callers from outside.
+    pub(crate) fn gate(self: Arc<Self>) -> Gate<Self> {
+        let (access, timeout) = (Arc::clone(&self.access), self.request_timeout);
+        Gate::new(self, access, timeout)
     }
 
     pub(crate) fn reads(&self) -> &StateReader {

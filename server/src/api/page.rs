@@ -25,6 +25,11 @@ impl Api {
             bytes: usize::try_from(self.limits.max_page_bytes).unwrap_or(usize::MAX),
         }
     }
+
+    /// The same for lists that have had pages from the beginning: 0 asks for a full one.
+    pub(super) fn full_page(&self, count: u32) -> PageSize {
+        self.page_size(if count == 0 { u32::MAX } else { count })
+    }
 }
 
 impl PageSize {

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
-    AppendOutcome, ObservationKind, catalog::ADMIN_BOUNDARY, command::AppendRequest, first_format, read,
+    AppendOutcome, ObservationKind, access::AUDIT_BOUNDARY, catalog::ADMIN_BOUNDARY, command::AppendRequest,
+    first_format, read,
 };
 use tidemark_storage::BoundaryHash;
 use tokio::time::Instant;
@@ -71,10 +72,14 @@ impl Api {
         first: Option<FirstIdempotency>,
         deadline: Instant,
     ) -> Result<v1::WriteResult, ApiError> {
+        let refusal = || ApiError::PermissionDenied { what: format!("writing to {}", valid.boundary) };
         if valid.boundary == ADMIN_BOUNDARY {
-            return Err(ApiError::PermissionDenied { what: format!("writing to {ADMIN_BOUNDARY}") });
+            return Err(refusal());
         }
         self.reads.serving(deadline).await?;
+        if valid.boundary == AUDIT_BOUNDARY && Box::pin(self.access.is_audit(deadline)).await? {
+            return Err(refusal());
+        }
         let (name, indexes, conditional) = (valid.boundary, valid.observation_indexes, valid.conditional);
         // Observations that were merged have other indexes in the log than in the request.
         let named = |error| errors::with_boundary(errors::with_observation(error, &indexes), &name);

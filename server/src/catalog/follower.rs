@@ -17,6 +17,7 @@ use tidemark_proto::record::{StoredEvent, attribute};
 use tidemark_raft::{Handle, environment::Environment};
 use tidemark_state_machine::{
     Boundary, BoundaryState, Fault,
+    access::Subject,
     catalog::{ADMIN_BOUNDARY, NAME_ATTRIBUTE, admin_hash},
     first_format, read,
 };
@@ -190,7 +191,7 @@ fn read_page(snapshot: &dyn Snapshot, news: &mut CatalogChanges) -> Result<(), F
     snapshot.scan(&range, Direction::Ascending, &mut |physical, value| {
         match name_in(physical, value) {
             Ok((key, name)) => {
-                news.boundaries.entry(name).or_default();
+                news.boundaries.extend(name.map(|name| (name, None)));
                 news.upto = Some(key.position());
             }
             Err(error) => {
@@ -204,13 +205,17 @@ fn read_page(snapshot: &dyn Snapshot, news: &mut CatalogChanges) -> Result<(), F
     fault.map_or(Ok(()), Err)
 }
 
-fn name_in(physical: &[u8], value: &[u8]) -> Result<(EventKey, String), Fault> {
+/// No name for an event about access.
+fn name_in(physical: &[u8], value: &[u8]) -> Result<(EventKey, Option<String>), Fault> {
     let key = tables::parse_event_key(physical)?;
     let corrupt = |source| Fault::CorruptRow { table: "events", key: physical.to_vec(), source };
     let stored = StoredEvent::decode(value).map_err(|source| corrupt(Some(source)))?;
+    if Subject::of(&stored).is_some() {
+        return Ok((key, None));
+    }
     let attribute = stored.attributes.into_iter().find(|attribute| attribute.key == NAME_ATTRIBUTE);
     match attribute.and_then(|attribute| attribute.value) {
-        Some(attribute::Value::Text(name)) => Ok((key, name)),
+        Some(attribute::Value::Text(name)) => Ok((key, Some(name))),
         Some(attribute::Value::Integer(_)) | None => Err(corrupt(None)),
     }
 }

@@ -49,7 +49,8 @@ pub enum ConfigError {
     /// An address can be reached from outside, and nothing protects it.
     #[error(
         "{key} is {address}, which is reachable from outside this machine, and connections are not encrypted: \
-         listen on a loopback address, or set insecure = true (--insecure) if the network is trusted"
+         set tls.certificate and tls.key (docs/security.md), listen on a loopback address, or set \
+         insecure = true (--insecure) if the network is trusted"
     )]
     NotLoopback {
         /// The key.
@@ -67,6 +68,17 @@ pub enum ConfigError {
     /// Only some of the three `peer_tls` keys are set.
     #[error("peer_tls.ca, peer_tls.certificate and peer_tls.key must be set together or not at all")]
     PeerIdentity,
+    /// A key is set without another one that it needs.
+    #[error("{key} is set, so {needed} must be set, too")]
+    Incomplete {
+        /// The one that is set.
+        key: &'static str,
+        /// The one that is not.
+        needed: &'static str,
+    },
+    /// Somebody on the way could exchange the keys.
+    #[error("oidc.keys is {0:?}, but must be a file, an https URL, or an http URL of a loopback address")]
+    KeysUrl(String),
     /// The prefix cannot begin a subject.
     #[error("nats.prefix is {0:?}, but must be tokens of a subject: printable ASCII without blanks, * and >")]
     NatsPrefix(String),

@@ -21,13 +21,22 @@ pub use relay::{MissingStream, RelayMode};
 pub use error::ConfigError;
 pub use reference::reference;
 pub use settings::{
-    ClusterConfig, Config, KEYS, Key, LimitsConfig, LogConfig, PeerTlsConfig, RaftConfig, SECTIONS, Section,
-    SequencerConfig, ServerConfig, StorageConfig,
+    AccessConfig, ClusterConfig, Config, KEYS, Key, LimitsConfig, LogConfig, OidcConfig, PeerTlsConfig,
+    RaftConfig, SECTIONS, Section, SequencerConfig, ServerConfig, StorageConfig, TlsConfig,
 };
-pub use value::{Address, AddressError, Engine, LogFormat, UnknownEngine};
+pub use value::{Address, AddressError, Engine, LogFormat, UnknownEngine, parse_size};
 
 /// Variables with the prefix that are no keys: they belong to the command and not to the node.
-const OTHER_VARIABLES: [&str; 2] = ["TIDEMARK_CONFIG", "TIDEMARK_URL"];
+const OTHER_VARIABLES: [&str; 8] = [
+    "TIDEMARK_CONFIG",
+    "TIDEMARK_URL",
+    "TIDEMARK_PROFILE",
+    "TIDEMARK_CA",
+    "TIDEMARK_CLIENT_CERTIFICATE",
+    "TIDEMARK_CLIENT_KEY",
+    "TIDEMARK_TOKEN",
+    "TIDEMARK_TOKEN_FILE",
+];
 
 /// Where a value comes from, weakest first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -144,9 +144,9 @@ settings! {
         /// The address for the other nodes of the cluster.
         peer_listen: Option<Address> as Optional<HostPort> = None,
             shown "this node's address in `cluster.initial_members`; none for a single node";
-        /// Allows addresses that are reachable from outside this machine although connections are neither encrypted nor
-        /// authenticated. Without it the node refuses to start on such an address. With `peer_tls`, the peer address
-        /// does not need this key.
+        /// Allows connections in plain text, and callers without credentials unless the cluster enforces access. Without it
+        /// an address that is reachable from outside this machine needs `tls` or `peer_tls`, and a node with such a `listen`
+        /// enforces access by itself.
         insecure: bool as Flag = false;
     }
 
@@ -181,6 +181,39 @@ settings! {
         certificate: Option<PathBuf> as Optional<Path> = None, shown "none";
         /// The key of the certificate.
         key: Option<PathBuf> as Optional<Path> = None, shown "none";
+        /// Also talks to nodes without certificates, in plain text, while a running cluster gets its certificates. Needs
+        /// `insecure`.
+        optional: bool as Flag = false;
+    }
+
+    /// Encrypts the connections of clients; `docs/security.md` has the steps. The files are in PEM, and a running node
+    /// reloads those that change.
+    tls: TlsConfig {
+        /// This node's certificate, for the host in `advertise`. It may be that of `peer_tls`.
+        certificate: Option<PathBuf> as Optional<Path> = None, shown "none: connections are not encrypted";
+        /// The key of the certificate.
+        key: Option<PathBuf> as Optional<Path> = None, shown "none";
+        /// The authority that signs the certificates of clients, which stay optional. It must not be that of `peer_tls`.
+        client_ca: Option<PathBuf> as Optional<Path> = None, shown "none: no client is asked for a certificate";
+    }
+
+    /// The way in that always works. Users, roles and the mode are no settings: the cluster stores them.
+    access: AccessConfig {
+        /// Writes a new `admin.token` into the data directory at each start. Whoever can read it administers the cluster
+        /// through this node.
+        admin_token: bool as Flag = true;
+    }
+
+    /// Takes the JWTs of an OpenID Connect provider as credentials. Set the first three keys or none.
+    oidc: OidcConfig {
+        /// What the claim `iss` must be.
+        issuer: Option<String> as Optional<Text> = None, shown "none: no JWT is valid";
+        /// What the claim `aud` must have.
+        audience: Option<String> as Optional<Text> = None, shown "none";
+        /// The provider's keys (JWKS): a file, or its `jwks_uri`. A URL needs `https`, except on loopback.
+        keys: Option<String> as Optional<Text> = None, shown "none";
+        /// The claim that is compared with the `claims` of roles: a text or a list. Dots lead into objects.
+        roles_claim: String as Text = "roles".to_owned();
     }
 
     /// Replication: timing, the log, snapshots.
@@ -268,6 +301,12 @@ settings! {
         /// Client connections to this node. The limit of open files can lower this number.
         connections: Option<usize> as Optional<Count> = None,
             shown "what the limit of open files leaves: 704 of 1,024";
+        /// Calls that one client connection has open. Further ones wait in the client.
+        connection_calls: Option<u32> as Optional<Count> = None, shown "any number";
+        /// Time that a client has for the handshake of TLS and the preface of HTTP/2.
+        handshake_ms: u64 as Millis = 5_000;
+        /// Subscriptions and consumers that are connected to this node.
+        subscriptions: usize as Count = 10_000;
     }
 
     /// Group commit: how saves become entries of the log.
@@ -328,7 +367,8 @@ settings! {
 
     /// Figures for Prometheus; `docs/operations.md` lists them.
     metrics: MetricsConfig {
-        /// The address that `GET /metrics` is answered on, in plain HTTP. Port 0 takes any free one.
+        /// The address that `GET /metrics` is answered on. Port 0 takes any free one. Beyond loopback and without
+        /// `insecure` it takes HTTPS only, and a token with the right `OBSERVE`.
         listen: Option<Address> as Optional<HostPort> = None, shown "nowhere";
     }
 

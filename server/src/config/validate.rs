@@ -2,12 +2,13 @@
 
 use std::net::IpAddr;
 
+use reqwest::Url;
 use tidemark_state_machine::{
     command::{FEATURE_LEVEL, FEATURE_LEVEL_COMMON},
     lease::{DURATION_MS_MAX, DURATION_MS_MIN},
 };
 
-use super::{Config, ConfigError, Engine, KEYS, Origin, PeerTlsConfig};
+use super::{Address, Config, ConfigError, Engine, KEYS, OidcConfig, Origin, PeerTlsConfig, TlsConfig};
 
 impl Config {
     /// Checks everything that can be checked without touching the machine. A configuration made in code is held to
@@ -20,6 +21,7 @@ impl Config {
         if !self.engine.compiled_in() {
             return Err(ConfigError::EngineMissing(self.engine));
         }
+        self.check_security()?;
         self.check_addresses()?;
         self.check_joining()?;
         self.check_feature_level()?;
@@ -51,6 +53,26 @@ impl Config {
         Ok(())
     }
 
+    fn check_security(&self) -> Result<(), ConfigError> {
+        let (tls, oidc) = (&self.tls, &self.oidc);
+        let (issuer, audience, keys) = (oidc.issuer.is_some(), oidc.audience.is_some(), oidc.keys.is_some());
+        for (key, is_set, needed, is_there) in [
+            ("tls.certificate", tls.is_on(), "tls.key", tls.key.is_some()),
+            ("tls.key", tls.key.is_some(), "tls.certificate", tls.is_on()),
+            ("tls.client_ca", tls.client_ca.is_some(), "tls.certificate", tls.is_on()),
+            ("peer_tls.optional", self.peer_tls.optional, "peer_tls.ca", self.peer_tls.is_on()),
+            ("peer_tls.optional", self.peer_tls.optional, "insecure", self.insecure),
+            ("oidc.issuer", issuer, "oidc.audience", audience),
+            ("oidc.audience", audience, "oidc.keys", keys),
+            ("oidc.keys", keys, "oidc.issuer", issuer),
+        ] {
+            if is_set && !is_there {
+                return Err(ConfigError::Incomplete { key, needed });
+            }
+        }
+        oidc.keys_url().map(drop)
+    }
+
     fn check_addresses(&self) -> Result<(), ConfigError> {
         let tls = &self.peer_tls;
         let given = [&tls.ca, &tls.certificate, &tls.key].map(Option::is_some);
@@ -66,7 +88,7 @@ impl Config {
         }
         let listeners = [("listen", Some(&self.listen)), ("metrics.listen", self.metrics.listen.as_ref())];
         for (key, address) in listeners {
-            if let Some(address) = address.filter(|address| !address.is_loopback()) {
+            if let Some(address) = address.filter(|address| !self.tls.is_on() && !address.is_loopback()) {
                 return Err(ConfigError::NotLoopback { key, address: address.clone() });
             }
         }
@@ -231,6 +253,25 @@ impl PeerTlsConfig {
     /// Whether nodes show each other certificates.
     pub fn is_on(&self) -> bool {
         self.ca.is_some()
+    }
+}
+
+impl TlsConfig {
+    /// Whether clients can encrypt.
+    pub fn is_on(&self) -> bool {
+        self.certificate.is_some()
+    }
+}
+
+impl OidcConfig {
+    /// Nothing if `keys` names a file.
+    pub(crate) fn keys_url(&self) -> Result<Option<Url>, ConfigError> {
+        let Some(keys) = self.keys.as_ref().filter(|keys| keys.contains("://")) else { return Ok(None) };
+        let is_safe = |url: &Url| {
+            let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+            url.scheme() == "https" || (url.scheme() == "http" && Address::new(host, 0).is_loopback())
+        };
+        Url::parse(keys).ok().filter(is_safe).map(Some).ok_or_else(|| ConfigError::KeysUrl(keys.clone()))
     }
 }
 

@@ -478,6 +478,11 @@ impl<T, C: Codec<T>> Codec<Option<T>> for Optional<C> {
     }
 }
 
+/// A size as the configuration writes it, like `64MiB`; nothing for other texts and for 0.
+pub fn parse_size(text: &str) -> Option<u64> {
+    Size::read(&Value::String(text.to_owned()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -87,6 +87,7 @@ impl Collector for Readings {
         let mut page = Page(encoder);
         self.node(&mut page)?;
         self.requests(&mut page)?;
+        self.access(&mut page)?;
         self.entries(&mut page)?;
         self.disk(&mut page, &stored)?;
         self.consensus(&mut page)?;
@@ -152,6 +153,22 @@ impl Readings {
             "tidemark_read_duration_seconds",
             "Reads of a boundary, with the wait until this node was fresh enough; subscriptions read as local",
             &self.sources.api.reads().stats().read_seconds,
+        )
+    }
+
+    fn access(&self, page: &mut Page<'_>) -> fmt::Result {
+        let access = self.sources.api.access();
+        page.metric(
+            "tidemark_refusals",
+            "Calls without the credentials or rights that they need, by reason",
+            &access.refusals_total,
+        )?;
+        page.metric("tidemark_logins", "Checks of passwords, by result", &access.logins_total)?;
+        let expiry = access.certificate_expiry().map(|at| at.as_secs_f64());
+        page.optional(
+            "tidemark_certificate_expiry_time_seconds",
+            "When the certificate for clients ends, seconds since 1970",
+            expiry,
         )
     }
 

@@ -12,7 +12,7 @@ use std::{
 
 use tidemark_raft::{
     Handle,
-    network::listener::{Bounds, Connection, Listener},
+    network::listener::{Bounds, Listener},
 };
 
 use super::StartError;
@@ -104,20 +104,4 @@ fn source_for(other: &Address) -> io::Result<IpAddr> {
     let socket = UdpSocket::bind((any, 0))?;
     socket.connect(other)?;
     Ok(socket.local_addr()?.ip())
-}
-
-/// A listener as axum takes it.
-pub(super) struct Http(pub(super) Listener);
-
-impl axum::serve::Listener for Http {
-    type Io = Connection;
-    type Addr = SocketAddr;
-
-    async fn accept(&mut self) -> (Connection, SocketAddr) {
-        self.0.accept().await
-    }
-
-    fn local_addr(&self) -> io::Result<SocketAddr> {
-        Ok(self.0.address())
-    }
 }

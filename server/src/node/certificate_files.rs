@@ -1,68 +1,154 @@
-//! Reads the certificates that members show each other, and notices when their files change.
+//! Reads the certificates that a node shows members and clients, and notices when their files change.
 
-use std::{path::PathBuf, time::Duration};
+use std::{
+    error::Error,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use tidemark_raft::{
     environment::Environment,
-    network::tls::{Certificates, Pem},
+    network::tls::{CertificateError, Certificates, ClientsPem, Pem, ServerCertificate},
 };
 
 use super::StartError;
-use crate::config::Config;
+use crate::config::{Address, Config};
 
 /// How often the files are read.
 const READ_EVERY: Duration = Duration::from_secs(2);
 
-/// The files as the configuration names them.
-#[derive(Clone, Debug)]
-pub(super) struct Files {
-    authority: PathBuf,
-    certificate: PathBuf,
-    key: PathBuf,
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// The log warns once a day of a certificate that has fewer days left.
+const DAYS_LEFT_MIN: u64 = 30;
+
+/// Why what `tls` names cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum TlsError {
+    /// A file cannot be read.
+    #[error("read {}: {source}", path.display())]
+    File {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        source: std::io::Error,
+    },
+    /// A file does not hold what it should.
+    #[error(transparent)]
+    Content(#[from] CertificateError),
+    /// Every client would be a member.
+    #[error(
+        "tls.client_ca has an authority of peer_tls.ca, so clients could pose as members: `tidemark cert --client` makes another one"
+    )]
+    SharedAuthority,
 }
 
-impl Files {
-    /// Nothing if members show each other no certificates.
-    pub(super) fn of(config: &Config) -> Option<Self> {
-        let tls = &config.peer_tls;
-        Some(Self {
-            authority: tls.ca.clone()?,
-            certificate: tls.certificate.clone()?,
-            key: tls.key.clone()?,
-        })
+/// Nothing if members show each other no certificates.
+fn read_for_members(config: &Config) -> Result<Option<Pem>, StartError> {
+    let tls = &config.peer_tls;
+    let (Some(authority), Some(certificate), Some(key)) = (&tls.ca, &tls.certificate, &tls.key) else {
+        return Ok(None);
+    };
+    let read = |path: &PathBuf| {
+        std::fs::read(path).map_err(|source| StartError::CertificateFile { path: path.clone(), source })
+    };
+    let pem = Pem { authority: read(authority)?, certificate: read(certificate)?, key: read(key)? };
+    let clients = read_unchecked(config).ok().flatten();
+    if clients.is_some_and(|clients| clients.shares_authority_with(&pem.authority)) {
+        return Err(TlsError::SharedAuthority.into());
     }
-
-    fn read(&self) -> Result<Pem, StartError> {
-        let read = |path: &PathBuf| {
-            std::fs::read(path).map_err(|source| StartError::CertificateFile { path: path.clone(), source })
-        };
-        Ok(Pem {
-            authority: read(&self.authority)?,
-            certificate: read(&self.certificate)?,
-            key: read(&self.key)?,
-        })
-    }
+    Ok(Some(pem))
 }
 
-/// The certificates to begin with.
+/// Nothing if clients do not encrypt.
+fn read_for_clients(config: &Config) -> Result<Option<ClientsPem>, StartError> {
+    read_for_members(config)?;
+    Ok(read_unchecked(config)?)
+}
+
+fn read_unchecked(config: &Config) -> Result<Option<ClientsPem>, TlsError> {
+    let (Some(certificate), Some(key)) = (&config.tls.certificate, &config.tls.key) else { return Ok(None) };
+    let read =
+        |path: &Path| std::fs::read(path).map_err(|source| TlsError::File { path: path.to_owned(), source });
+    let client_authority = config.tls.client_ca.as_deref().map(read).transpose()?;
+    Ok(Some(ClientsPem { certificate: read(certificate)?, key: read(key)?, client_authority }))
+}
+
+/// The certificates for members to begin with.
 pub(super) fn load(config: &Config) -> Result<Option<Certificates>, StartError> {
-    let Some(files) = Files::of(config) else { return Ok(None) };
-    Ok(Some(Certificates::new(&files.read()?)?))
+    let certificates = read_for_members(config)?.as_ref().map(Certificates::new).transpose()?;
+    Ok(certificates
+        .map(|certificates| if config.peer_tls.optional { certificates.optional() } else { certificates }))
 }
 
-/// Takes over what the files say whenever they change, until the node stops.
-pub(super) fn follow(files: Files, certificates: Certificates, environment: &Environment) {
-    let blocking = environment.clone();
+/// The certificate for clients to begin with.
+pub(super) fn load_for_clients(config: &Config) -> Result<Option<ServerCertificate>, StartError> {
+    Ok(read_for_clients(config)?
+        .as_ref()
+        .map(ServerCertificate::new)
+        .transpose()
+        .map_err(TlsError::Content)?)
+}
+
+/// Takes over what the files of `peer_tls` say whenever they change, until the node stops.
+pub(super) fn follow_for_members(config: &Config, certificates: Certificates, environment: &Environment) {
+    follow(config, environment, read_for_members, move |pem| certificates.replace(pem));
+}
+
+/// The same for `tls`. The log says what clients will not accept.
+pub(super) fn follow_for_clients(
+    config: &Config,
+    certificate: ServerCertificate,
+    advertised: Address,
+    environment: &Environment,
+) {
+    let (watched, clock) = (certificate.clone(), Arc::clone(&environment.clock));
+    follow(config, environment, read_for_clients, move |pem| {
+        certificate.replace(pem)?;
+        if !certificate.is_for(&advertised.host) {
+            tracing::warn!(
+                "tls.certificate is not for {}, which clients are told to call: set advertise to a name that it has",
+                advertised.host
+            );
+        }
+        Ok::<_, CertificateError>(())
+    });
+    environment.executor.spawn(Box::pin(async move {
+        loop {
+            let left = Duration::from_millis(
+                watched.expires_at_ms().unwrap_or(u64::MAX).saturating_sub(clock.wall_ms()),
+            );
+            let days_left = left.as_secs() / DAY.as_secs();
+            if days_left < DAYS_LEFT_MIN {
+                tracing::warn!(
+                    days_left,
+                    "tls.certificate ends soon or has ended: replace its files, the node reads them by itself"
+                );
+            }
+            tokio::time::sleep(DAY).await;
+        }
+    }));
+}
+
+fn follow<P: PartialEq + Send + 'static, E: Error>(
+    config: &Config,
+    environment: &Environment,
+    read: fn(&Config) -> Result<Option<P>, StartError>,
+    replace: impl Fn(&P) -> Result<(), E> + Send + 'static,
+) {
+    let (config, blocking) = (Arc::new(config.clone()), environment.clone());
     environment.executor.spawn(Box::pin(async move {
         let (mut known, mut is_readable) = (None, true);
         loop {
-            let reading = files.clone();
-            let read = blocking.blocking(move || reading.read()).await;
+            let config = Arc::clone(&config);
+            let read = blocking.blocking(move || read(&config)).await;
             let was_readable = std::mem::replace(&mut is_readable, read.is_ok());
             match read {
-                Ok(pem) if known.as_ref() != Some(&pem) => {
+                Ok(Some(pem)) if known.as_ref() != Some(&pem) => {
                     // Files are exchanged one after another, so that for a moment they may not belong together.
-                    match certificates.replace(&pem) {
+                    match replace(&pem) {
                         Ok(()) if known.is_some() => {
                             tracing::info!("new connections use the new certificates")
                         }

@@ -35,7 +35,9 @@ pub(super) async fn join(
     let (stays_learner, feature_level) = (config.cluster.learner, config.feature_level());
     if let Some(identity) = Identity::load(vfs, data_dir)? {
         return match confirm(address, certificates, identity, feature_level).await {
-            Err(source) if is_final(&source) => Err(StartError::Join { address: address.clone(), source }),
+            Err(source) if is_final(&source) && !source.is_about_caller() => {
+                Err(StartError::Join { address: address.clone(), source })
+            }
             // The cluster may be down as a whole, and needs this member to get up again.
             Ok(_) | Err(_) => Ok(identity),
         };

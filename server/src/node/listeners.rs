@@ -1,20 +1,19 @@
-//! The listeners of a node: one for clients, one for the other members, one for metrics.
+//! The listeners of a node: one for clients and one for the other members.
 
 use std::{
     sync::{Arc, Weak},
     time::Duration,
 };
 
-use axum::http::{StatusCode, header::CONTENT_TYPE};
 use prost::Message;
 use prost_types::FileDescriptorSet;
 use tidemark_proto::{
     FILE_DESCRIPTOR_SET,
     peer::admission_server::AdmissionServer,
     v1::{
-        backups_server::BackupsServer, boundaries_server::BoundariesServer, cluster_server::ClusterServer,
-        event_store_server::EventStoreServer, groups_server::GroupsServer, indexes_server::IndexesServer,
-        leases_server::LeasesServer, schedules_server::SchedulesServer,
+        access_server::AccessServer, backups_server::BackupsServer, boundaries_server::BoundariesServer,
+        cluster_server::ClusterServer, event_store_server::EventStoreServer, groups_server::GroupsServer,
+        indexes_server::IndexesServer, leases_server::LeasesServer, schedules_server::SchedulesServer,
         subscriptions_server::SubscriptionsServer,
     },
 };
@@ -28,14 +27,13 @@ use tidemark_raft::{
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::addresses::Http;
+use super::security::Port;
 use crate::{
     api::{
         Api,
         grpc::{RequestBounds, Services},
         join::Admissions,
     },
-    metrics::{self, Metrics},
     reads::Readiness,
 };
 
@@ -75,6 +73,14 @@ pub(super) async fn serve_peers(
         .add_service(peer_server(identity, raft.stores().clone(), raft.peer_service(), &grpc))
         .add_service(AdmissionServer::new(Admissions::new(api)));
     let served = match grpc.certificates {
+        Some(certificates) if certificates.are_optional() => {
+            server
+                .serve_with_incoming_shutdown(
+                    certificates.secure_or_plain(listener.members()),
+                    stop.cancelled(),
+                )
+                .await
+        }
         Some(certificates) => {
             server
                 .serve_with_incoming_shutdown(certificates.secure(listener.members()), stop.cancelled())
@@ -87,7 +93,7 @@ pub(super) async fn serve_peers(
 
 pub(super) async fn serve_clients(
     api: Arc<Api>,
-    listener: Listener,
+    (listener, port, calls_max): (Listener, Port, Option<u32>),
     stop: CancellationToken,
     ended: watch::Sender<Option<String>>,
     readiness: watch::Receiver<Readiness>,
@@ -104,6 +110,7 @@ pub(super) async fn serve_clients(
         .expect("the descriptors were compiled with this binary");
     let served = tonic::transport::Server::builder()
         .tcp_nodelay(true)
+        .max_concurrent_streams(calls_max)
         .initial_stream_window_size(CLIENT_STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CLIENT_CONNECTION_WINDOW_BYTES)
         .http2_keepalive_interval(Some(Duration::from_secs(10)))
@@ -117,30 +124,21 @@ pub(super) async fn serve_clients(
         .add_service(LeasesServer::new(services.clone()))
         .add_service(SchedulesServer::new(services.clone()))
         .add_service(SubscriptionsServer::new(services.clone()))
+        .add_service(AccessServer::new(services.clone()))
         .add_service(ClusterServer::new(services))
         .add_optional_service(admissions)
         .add_service(health)
         .add_service(reflection)
-        .serve_with_incoming_shutdown(listener.incoming(), stop.cancelled());
+        .serve_with_incoming_shutdown(
+            port.entrance.accept(listener.incoming(), port.certificate),
+            stop.cancelled(),
+        );
     let served = tokio::select! {
         biased;
         never = report_health(reporter, readiness) => match never {},
         served = served => served,
     };
     report(served, "clients", &stop, &ended);
-}
-
-/// Answers `GET /metrics` until the node stops. A connection that outlives the node must not keep its database open, so
-/// this holds the metrics weakly.
-pub(super) async fn serve_metrics(metrics: Weak<Metrics>, listener: Listener, stop: CancellationToken) {
-    let page = async move || {
-        let metrics = metrics.upgrade().ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
-        let text = metrics.text().await.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)?;
-        Ok::<_, StatusCode>(([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text))
-    };
-    let router = axum::Router::new().route("/metrics", axum::routing::get(page));
-    // It ends only when it is told to, and tries again by itself when a connection cannot be accepted.
-    let _ = axum::serve(Http(listener), router).with_graceful_shutdown(stop.cancelled_owned()).await;
 }
 
 fn report(

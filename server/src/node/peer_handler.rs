@@ -36,6 +36,10 @@ impl PeerHandler for NodePeerHandler {
         Ok(self.api()?.describe().await)
     }
 
+    async fn describe_access(&self) -> Result<peer::DescribeAccessResponse, PeerError> {
+        Ok(self.api()?.access().describe())
+    }
+
     async fn list_subscriptions(
         &self,
         request: peer::ListSubscriptionsRequest,

@@ -2,7 +2,7 @@
 
 use tidemark_proto::MIN_FREE_BYTES_LIMIT;
 use tidemark_raft::space::Refusal;
-use tidemark_state_machine::{catalog::admin_hash, command::AppendRequest, read::HistoryCheck, seeded};
+use tidemark_state_machine::{catalog::admin_hash, seeded};
 use tokio::time::Instant;
 
 use super::{SubmitError, UnstampedCommand, WriteAnswer, WritePath, WriteRequest};
@@ -19,30 +19,18 @@ pub(super) fn needs_room(work: &WriteRequest) -> bool {
 }
 
 impl WritePath {
-    /// The answer to a request that was not admitted. The repeat of a written save gets the answer of that save.
-    pub(super) async fn refuse(
+    pub(super) async fn refuse_for_space(
         &self,
         work: WriteRequest,
         refusal: Refusal,
         deadline: Instant,
     ) -> Result<WriteAnswer, SubmitError> {
         let Refusal::Full(disk) = refusal else { return Err(SubmitError::Expired) };
-        // Only a leader hears of the other disks, and knows every save.
-        if self.leading().borrow().is_none() {
-            return Err(SubmitError::NotLeader);
-        }
-        if let WriteRequest::Append(request) = work
-            && request.idempotency.is_some()
-        {
-            let key_alone = AppendRequest { context: None, ..AppendRequest::clone(&request) };
-            if let Some(HistoryCheck::Recorded(outcome)) = self.check_history(key_alone, deadline).await? {
-                return Ok(WriteAnswer::Append(outcome));
-            }
-        }
-        Err(SubmitError::QueueFull {
+        let full = SubmitError::QueueFull {
             limit: MIN_FREE_BYTES_LIMIT,
             maximum: disk.min_free_bytes,
             actual: disk.free_bytes,
-        })
+        };
+        self.refuse(work, full, deadline).await
     }
 }

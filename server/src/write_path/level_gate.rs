@@ -1,4 +1,4 @@
-//! Keeps a request of feature level 11 on this node until the members have agreed on that level.
+//! Keeps a request of feature level 11 or above on this node until the members have agreed on its level.
 //!
 //! A leader of an earlier release would skip the fields that it does not know, take the request for one of its own level, and
 //! log it. Newer members would then apply it differently. So the node that took the request refuses it, leader or not.
@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tidemark_proto::{ApiError, peer};
 use tidemark_raft::{Handle, MemberStatus};
-use tidemark_state_machine::command::{FEATURE_LEVEL_COMMON, FEATURE_LEVEL_NAMES};
+use tidemark_state_machine::command::{FEATURE_LEVEL, FEATURE_LEVEL_COMMON, FEATURE_LEVEL_NAMES};
 use tokio::time::{Instant, timeout_at};
 
 use super::{GroupRequest, UnstampedCommand, WriteRequest};
@@ -16,8 +16,8 @@ use super::{GroupRequest, UnstampedCommand, WriteRequest};
 /// How long a member may take to say its level, and how long an agreement that is on its way is waited for.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Whether `request` must wait for [`await_agreement`].
-pub(super) fn is_ahead(raft: &Handle, request: &WriteRequest) -> bool {
+/// The level of `request`, if that must wait for [`await_agreement`].
+pub(super) fn ahead(raft: &Handle, request: &WriteRequest) -> Option<u32> {
     let needed = || match request {
         WriteRequest::Append(request) => request.feature_level(),
         WriteRequest::Single(UnstampedCommand::CreateIndex(create)) => create.feature_level(),
@@ -26,7 +26,7 @@ pub(super) fn is_ahead(raft: &Handle, request: &WriteRequest) -> bool {
         WriteRequest::Single(_) => FEATURE_LEVEL_COMMON,
     };
     let agreed = raft.progress().borrow().feature_level;
-    agreed < FEATURE_LEVEL_NAMES && needed() >= FEATURE_LEVEL_NAMES
+    (agreed < FEATURE_LEVEL).then(needed).filter(|needed| *needed > agreed && *needed >= FEATURE_LEVEL_NAMES)
 }
 
 /// Ends when this node has applied the agreement.
@@ -34,8 +34,11 @@ pub(super) fn is_ahead(raft: &Handle, request: &WriteRequest) -> bool {
 /// # Errors
 ///
 /// [`ApiError::MemberOutdated`] names a member that is older, or else one that does not answer.
-pub(super) async fn await_agreement(raft: &Handle, deadline: Instant) -> Result<(), ApiError> {
-    let needed_level = FEATURE_LEVEL_NAMES;
+pub(super) async fn await_agreement(
+    raft: &Handle,
+    needed_level: u32,
+    deadline: Instant,
+) -> Result<(), ApiError> {
     let outdated =
         |(node_id, feature_level)| ApiError::MemberOutdated { node_id, feature_level, needed_level };
     let until = deadline.min(Instant::now() + PATIENCE);

@@ -9,6 +9,7 @@ mod forwarding;
 mod group_request;
 mod history_check;
 mod level_gate;
+mod quotas;
 mod request;
 mod router;
 mod sequencer;
@@ -19,6 +20,7 @@ pub use forwarding::accept;
 pub use group_request::{GroupAnswer, GroupRequest};
 pub use history_check::Options as HistoryCheckOptions;
 pub(crate) use history_check::fields_that_help;
+pub(crate) use quotas::{RateLimiter, rate_limiter};
 pub use request::{SubmitError, WriteAnswer, WriteRequest};
 pub use router::Router;
 pub(crate) use router::api_error;
@@ -33,6 +35,7 @@ use tokio::{sync::watch, time::Instant};
 
 use self::{
     history_check::{CostlyConditions, HistoryChecker},
+    quotas::Quotas,
     sequencer::size,
 };
 
@@ -46,6 +49,7 @@ struct Inner {
     raft: Handle,
     sequencer: Sequencer,
     history: HistoryChecker,
+    quotas: Quotas,
 }
 
 impl WritePath {
@@ -57,7 +61,7 @@ impl WritePath {
         options: HistoryCheckOptions,
     ) -> Self {
         let history = HistoryChecker::start(raft.clone(), environment, sequencer.clone(), options);
-        Self { inner: Arc::new(Inner { raft, sequencer, history }) }
+        Self { inner: Arc::new(Inner { raft, sequencer, history, quotas: Quotas::new(environment.clone()) }) }
     }
 
     /// Counters of the sequencer since the start.
@@ -68,6 +72,10 @@ impl WritePath {
     /// The conditions whose checks were costly on this node.
     pub(crate) fn costly_conditions(&self) -> &CostlyConditions {
         self.inner.history.costly()
+    }
+
+    pub(crate) fn quotas(&self) -> &Quotas {
+        &self.inner.quotas
     }
 
     /// Requests that wait for an entry, and the bytes of those that wait or are in flight.
@@ -91,10 +99,16 @@ impl WritePath {
     ///
     /// [`SubmitError`]; anything but `Unknown` means that nothing was written.
     pub async fn submit(&self, work: WriteRequest, deadline: Instant) -> Result<WriteAnswer, SubmitError> {
+        if let WriteRequest::Append(request) = &work
+            && self.inner.quotas.limit(request)
+            && let Err(over) = Box::pin(self.inner.quotas.admit(&self.inner.raft, request)).await
+        {
+            return Box::pin(self.refuse(work, over, deadline)).await;
+        }
         let _admission = if disk_space::needs_room(&work) {
             match self.inner.raft.space().admit(size(&work) as u64, deadline).await {
                 Ok(admission) => Some(admission),
-                Err(refusal) => return Box::pin(self.refuse(work, refusal, deadline)).await,
+                Err(refusal) => return Box::pin(self.refuse_for_space(work, refusal, deadline)).await,
             }
         } else {
             None
@@ -107,6 +121,28 @@ impl WritePath {
                 self.inner.sequencer.submit(work, deadline).await
             }
         }
+    }
+
+    /// The answer to a request that was not admitted. The repeat of a written save gets the answer of that save.
+    async fn refuse(
+        &self,
+        work: WriteRequest,
+        why: SubmitError,
+        deadline: Instant,
+    ) -> Result<WriteAnswer, SubmitError> {
+        // Only a leader hears of the other disks, and knows every save.
+        if self.leading().borrow().is_none() {
+            return Err(SubmitError::NotLeader);
+        }
+        if let WriteRequest::Append(request) = work
+            && request.idempotency.is_some()
+        {
+            let key_alone = AppendRequest { context: None, ..AppendRequest::clone(&request) };
+            if let Some(HistoryCheck::Recorded(outcome)) = self.check_history(key_alone, deadline).await? {
+                return Ok(WriteAnswer::Append(outcome));
+            }
+        }
+        Err(why)
     }
 
     /// Checks the context of `request` against the history by itself, for it takes long. `None`: the database cannot be read.

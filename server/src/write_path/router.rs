@@ -47,8 +47,8 @@ impl Router {
     ///
     /// [`ApiError`]; only `OutcomeUnknown` means that something may have been written.
     pub async fn submit(&self, request: WriteRequest, deadline: Instant) -> Result<WriteAnswer, ApiError> {
-        if level_gate::is_ahead(&self.raft, &request) {
-            Box::pin(level_gate::await_agreement(&self.raft, deadline)).await?;
+        if let Some(level) = level_gate::ahead(&self.raft, &request) {
+            Box::pin(self.await_level(level, deadline)).await?;
         }
         let mut leadership = self.leadership.clone();
         loop {
@@ -74,6 +74,14 @@ impl Router {
                 () = tokio::time::sleep_until(retry_at) => {}
             }
         }
+    }
+
+    /// Ends when this node knows that all members support the feature `level`.
+    pub(crate) async fn await_level(&self, level: u32, deadline: Instant) -> Result<(), ApiError> {
+        if self.raft.progress().borrow().feature_level >= level {
+            return Ok(());
+        }
+        level_gate::await_agreement(&self.raft, level, deadline).await
     }
 
     fn no_leader(&self, leadership: Leadership) -> ApiError {

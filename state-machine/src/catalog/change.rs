@@ -6,6 +6,7 @@ use tidemark_storage::{BoundaryHash, EventId, Position, tables};
 
 use super::{ADMIN_BOUNDARY, BoundaryLife, CatalogEvent};
 use crate::{
+    access::{self, AccessEvent, Verifier},
     boundary::{
         self, Boundary, BoundaryDefinition, BoundaryState, DESCRIPTION_BYTES_MAX, Erasure,
         IDEMPOTENCY_RETENTION_MS_MAX, TIME_BUCKET_MS_MAX,
@@ -20,10 +21,10 @@ use crate::{
 
 /// A change that fits to the row, to take effect once its event is written.
 #[derive(Debug)]
-pub(crate) struct Change {
-    event: CatalogEvent,
-    /// The row that it changes; none: the boundary is new.
-    before: Option<Boundary>,
+pub(crate) enum Change {
+    /// With the row that it changes; none: the boundary is new.
+    Boundary(CatalogEvent, Option<Box<Boundary>>),
+    Access(AccessEvent, Verifier),
 }
 
 /// Checks a request that writes to the catalog: one event that happens at once, and fits to the row of its boundary.
@@ -36,12 +37,22 @@ pub(crate) fn admit(
         return Ok(Err(CatalogRejection::Malformed));
     }
     let stored = StoredEvent::decode(event.stored.clone()).ok();
+    if let Some(event) = stored.as_ref().and_then(AccessEvent::parse) {
+        let verifier = request.context.as_ref().map(|context| context.verifier().clone()).unwrap_or_default();
+        // The node that proposed it has checked it, so the rows have changed since.
+        let is_refused = access::check(&state.overlay, &event, state.cache.clock.0)?.is_some();
+        return Ok(if is_refused {
+            Err(CatalogRejection::Outdated)
+        } else {
+            Ok(Change::Access(event, verifier))
+        });
+    }
     let parsed = stored.and_then(|stored| CatalogEvent::parse(&stored.event_type, &stored.data).ok());
     let Some(event) = parsed else { return Ok(Err(CatalogRejection::Malformed)) };
     let before = state.boundary(BoundaryHash::of(event.name()))?.map(|known| (**known).clone());
     Ok(match fits(&event, before.as_ref(), state.cache.clock.0) {
         Some(rejection) => Err(rejection),
-        None => Ok(Change { event, before }),
+        None => Ok(Change::Boundary(event, before.map(Box::new))),
     })
 }
 
@@ -122,15 +133,22 @@ fn not_in(
     (!fits).then_some(CatalogRejection::Outdated)
 }
 
-/// Changes the row of the boundary, once the event is written at `position`.
+/// Changes the rows, once the event is written at `position`.
 pub(crate) fn take_effect(
     state: &mut State<'_>,
     change: Change,
     position: Position,
     now_ms: u64,
 ) -> Result<(), Fault> {
-    let hash = BoundaryHash::of(change.event.name());
-    let changed = match (change.event, change.before) {
+    state.cache.catalog_changed = true;
+    let (event, before) = match change {
+        Change::Boundary(event, before) => (event, before.map(|before| *before)),
+        Change::Access(event, verifier) => {
+            return access::take_effect(state, (event, verifier), position, now_ms);
+        }
+    };
+    let hash = BoundaryHash::of(event.name());
+    let changed = match (event, before) {
         (CatalogEvent::Created(definition), before) => {
             begin(state, definition, BoundaryState::Provisioning, before, (position, now_ms))?
         }
@@ -148,6 +166,7 @@ pub(crate) fn take_effect(
             Boundary { state: BoundaryState::Failed, failure: error, changed_at: position, ..known }
         }
         (CatalogEvent::Deactivated(_), Some(known)) => {
+            access::forget_quota(state, &known.definition.name)?;
             state.change_leases(|leases, rows| leases.remove_of(hash, known.incarnation, rows))?;
             Boundary {
                 state: BoundaryState::Inactive,
@@ -164,7 +183,6 @@ pub(crate) fn take_effect(
         }
     };
     state.put_boundary(hash, changed);
-    state.cache.catalog_changed = true;
     Ok(())
 }
 

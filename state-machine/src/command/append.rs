@@ -11,6 +11,7 @@ use super::{
     FEATURE_LEVEL_GROUPS, FEATURE_LEVEL_LEASES, FEATURE_LEVEL_SCHEDULES, checked_id, checked_time,
 };
 use crate::{
+    access::{self, Verifier},
     catalog,
     context::{CheckedHistory, WriteContext},
     fault::Malformed,
@@ -137,7 +138,9 @@ impl AppendBatch {
 impl AppendRequest {
     /// The feature level that a replica must support to apply this request.
     pub fn feature_level(&self) -> u32 {
-        if self.is_extended() {
+        if self.is_about_access() {
+            super::FEATURE_LEVEL_ACCESS
+        } else if self.is_extended() {
             super::FEATURE_LEVEL_NAMES
         } else if self.is_about_import() {
             FEATURE_LEVEL_AGREED
@@ -154,6 +157,11 @@ impl AppendRequest {
         } else {
             FEATURE_LEVEL_FIRST
         }
+    }
+
+    fn is_about_access(&self) -> bool {
+        self.boundary == catalog::admin_hash()
+            && self.events.iter().any(|event| access::is_about_access(&event.stored))
     }
 
     fn is_extended(&self) -> bool {
@@ -215,12 +223,16 @@ impl AppendRequest {
                 position: tracking.position,
             }),
             fence: self.fence.as_ref().map(Fence::to_record),
+            verifier: self.context.as_ref().map(|context| context.verifier().0.clone()).unwrap_or_default(),
         }
     }
 
     /// Reads a forwarded or logged request. A leader refuses what is malformed before it proposes it: in the log
     /// it would stop every replica.
     pub fn from_record(request: record::AppendRequest) -> Result<Self, Malformed> {
+        if !request.verifier.is_empty() && BoundaryHash(request.boundary_hash) != catalog::admin_hash() {
+            return Err(Malformed::Context);
+        }
         Ok(Self {
             boundary: BoundaryHash(request.boundary_hash),
             incarnation: checked_id(request.incarnation)?,
@@ -232,7 +244,8 @@ impl AppendRequest {
             idempotency: request.idempotency.map(Idempotency::from_record).transpose()?,
             context: (!request.context.is_empty())
                 .then(|| WriteContext::decode(request.context))
-                .transpose()?,
+                .transpose()?
+                .map(|context| context.with_verifier(Verifier(request.verifier))),
             checked: request.checked.map(CheckedHistory::from_record).transpose()?,
             tracking: request
                 .tracking

@@ -70,8 +70,11 @@ pub const FEATURE_LEVEL_INCARNATIONS: u32 = 10;
 /// The feature level of tags by name, of `prefix`, `exists`, `not` and `after`, and of attributes with several values.
 pub const FEATURE_LEVEL_NAMES: u32 = 11;
 
+/// The feature level of users, roles, tokens, the mode of access, and quotas.
+pub const FEATURE_LEVEL_ACCESS: u32 = 12;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_NAMES;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_ACCESS;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.

@@ -335,13 +335,13 @@ fn a_command_of_a_newer_feature_level_is_a_fault_that_names_the_level() {
     // Whatever such a command holds: a replica that skipped it would differ from one that can apply it.
     let known = record::command::Kind::Tick(record::Tick { time_ms: 1 });
     for kind in [None, Some(known)] {
-        let command = record::Command { feature_level: FEATURE_LEVEL + 4, group_id: 0, kind };
+        let command = record::Command { feature_level: 999, group_id: 0, kind };
         let fault = Command::decode(command.encode_to_vec().into(), 0).expect_err("unknown");
         assert!(
-            matches!(fault, Fault::UnknownCommand { level_needed: 15, level_supported: FEATURE_LEVEL }),
+            matches!(fault, Fault::UnknownCommand { level_needed: 999, level_supported: FEATURE_LEVEL }),
             "{fault:?}"
         );
-        assert!(fault.to_string().contains("start a release that supports level 15"), "{fault}");
+        assert!(fault.to_string().contains("start a release that supports level 999"), "{fault}");
     }
 }
 

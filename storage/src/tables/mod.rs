@@ -6,6 +6,7 @@
 //! ```text
 //! tag  table           0       1               9               17              25
 //!                      +-------+---------------+---------------+---------------+
+//! 'a'  access          | 'a'   | kind | by kind, below                            -> by kind
 //! 'b'  boundaries      | 'b'   | boundary hash |                                  -> BoundaryRow
 //! 'c'  counters        | 'c'   | boundary hash |                                  -> CountersRow
 //! 'd'  idempotency     | 'd'   | boundary hash | key hash, 16 bytes            |  -> outcome, request digest, expires-at
@@ -14,6 +15,7 @@
 //! 'g'  consumer groups | 'g'   | boundary hash | kind | by kind, below            -> by kind
 //! 'i'  index entries   | 'i'   | index, 9 or 11 bytes | field values, bucket, event id -> empty
 //! 'j'  indexes         | 'j'   | boundary hash |                                  -> definitions of its indexes
+//! 'k'  credentials     | 'k'   | kind | by kind, below                            -> a hash
 //! 'l'  leases          | 'l'   | kind | boundary hash | incarnation | name         -> LeaseRow
 //! 'm'  metadata        | 'm'   | text                                             -> by key
 //! 'p'  positions       | 'p'   | boundary hash | kind | name                     -> CommittedPositionRow
@@ -65,8 +67,19 @@
 //! The epoch of a consumer group is the event id that its creation consumed, so nothing of one life of a name falls into
 //! the range of another.
 //!
+//! ```text
+//! 'a' kind      then                     value          'k' kind      then                     value
+//! 1 a user      name                     UserRow        1 a password  user                     Argon2id as PHC text
+//! 2 a role      name                     RoleRow        2 a token     user | 00 | token id     BLAKE3 of the secret
+//! 3 a token     user | 00 | token id     TokenRow
+//! 4 identity    identity                 name of the user
+//! 5 the mode                             AccessRow
+//! 6 a quota     boundary name            QuotaRow
+//! ```
+//!
 //! **Invariant**: tags are never reused for another table, and a changed layout is a new format version.
 
+mod access;
 mod boundaries;
 mod conditional;
 mod consumer_groups;
@@ -84,6 +97,7 @@ use crate::{
     key::{BoundaryHash, EVENT_KEY_LENGTH},
 };
 
+pub use access::*;
 pub use boundaries::*;
 pub use conditional::*;
 pub use consumer_groups::*;
@@ -101,6 +115,8 @@ pub use just_after as behind;
 #[doc(hidden)]
 pub use schedule_after as schedule_behind;
 
+/// Tag of users, roles, tokens and quotas.
+pub const ACCESS: u8 = b'a';
 /// Tag of the boundaries.
 pub const BOUNDARIES: u8 = b'b';
 /// Tag of the counters of boundaries.
@@ -117,6 +133,8 @@ pub const CONSUMER_GROUPS: u8 = b'g';
 pub const INDEX_ENTRIES: u8 = b'i';
 /// Tag of the definitions of indexes.
 pub const INDEXES: u8 = b'j';
+/// Tag of the hashes of passwords and tokens.
+pub const CREDENTIALS: u8 = b'k';
 /// Tag of the leases.
 pub const LEASES: u8 = b'l';
 /// Tag of the metadata.
@@ -133,7 +151,8 @@ pub const WRITE_CONTEXTS: u8 = b'w';
 pub const EXPIRY: u8 = b'x';
 
 /// Every tag with its table's name, in key order.
-pub const TABLES: [(u8, &str); 15] = [
+pub const TABLES: [(u8, &str); 17] = [
+    (ACCESS, "access"),
     (BOUNDARIES, "boundaries"),
     (COUNTERS, "counters"),
     (IDEMPOTENCY, "idempotency"),
@@ -142,6 +161,7 @@ pub const TABLES: [(u8, &str); 15] = [
     (CONSUMER_GROUPS, "consumer groups"),
     (INDEX_ENTRIES, "index entries"),
     (INDEXES, "indexes"),
+    (CREDENTIALS, "credentials"),
     (LEASES, "leases"),
     (METADATA, "metadata"),
     (POSITIONS, "positions"),

@@ -164,6 +164,7 @@ fn answer_of_node(error: ApiError) -> Answer {
         | ApiError::IndexExists { .. }
         | ApiError::GroupExists { .. }
         | ApiError::ScanBudgetExceeded { .. }
+        | ApiError::Unauthenticated { .. }
         | ApiError::PermissionDenied { .. }
         | ApiError::LeaseLost
         | ApiError::BoundaryDeleted { .. }

@@ -6,7 +6,7 @@ use tidemark_client::{Client, Discovery, Error, EventToSave, Options, SaveReques
 use tidemark_storage::Position;
 use tokio::time::Instant;
 
-use crate::history;
+use crate::{history, processes::run::security::secured};
 
 /// What does not work after this long does not come back.
 pub(crate) const GIVE_UP: Duration = Duration::from_secs(30);
@@ -16,7 +16,7 @@ const LOOK: Duration = Duration::from_millis(250);
 
 /// A client of this node alone.
 pub(crate) fn client_of(address: &str) -> Result<Client, Error> {
-    Client::connect_lazy(Options { discovery: Discovery::GivenOnly, ..Options::new([address]) })
+    Client::connect_lazy(secured(Options { discovery: Discovery::GivenOnly, ..Options::new([address]) }))
 }
 
 /// Waits until the node answers a linearizable read by itself; `None`: it does not.

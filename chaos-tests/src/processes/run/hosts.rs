@@ -63,7 +63,7 @@ impl Hosts {
     }
 
     /// Of a host; 0: of this one.
-    fn address(&self, id: u64) -> Ipv4Addr {
+    pub(super) fn address(&self, id: u64) -> Ipv4Addr {
         let last = u8::try_from(if id == 0 { 254 } else { id }).expect("there are few hosts");
         Ipv4Addr::new(10, self.subnet[0], self.subnet[1], last)
     }

@@ -15,6 +15,7 @@ use super::{
     Workload,
     fault_injector::FaultInjector,
     nemesis::{Fault, Nemesis},
+    security::admin_token,
 };
 use crate::{
     history::{Append, History},
@@ -27,7 +28,8 @@ use crate::{
     },
     workloads::{
         Nodes, catalog, churn::Churn, decisions, groups::Groups, ledger::LedgerClient,
-        registration::RegistrationClient, schedules::Scheduler, subscriber::Subscriber,
+        registration::RegistrationClient, revocations::Revocations, schedules::Scheduler,
+        subscriber::Subscriber,
     },
 };
 
@@ -73,9 +75,9 @@ impl Round {
         let mut random = SmallRng::seed_from_u64(seed);
         let name = |kind: &str| format!("round_{number}_{kind}");
         let (decided, steady) = (name("decided"), name("steady"));
-        let (planned, jobs) = (name("planned"), name("jobs"));
+        let (planned, jobs, guarded) = (name("planned"), name("jobs"), name("guarded"));
         let bucket_ms = [1, 10, 1_000, 60_000][random.random_range(0..4)];
-        let boundaries = [(&decided, bucket_ms), (&steady, 0), (&planned, 1), (&jobs, 1)];
+        let boundaries = [(&decided, bucket_ms), (&steady, 0), (&planned, 1), (&jobs, 1), (&guarded, 1)];
         for (name, time_bucket_ms) in boundaries {
             let name = name.clone();
             client
@@ -87,8 +89,15 @@ impl Round {
         let processes = Processes::new(cluster);
         let until = Instant::now() + BREAKS;
         let history = Arc::new(Mutex::new(History::default()));
-        let clients =
-            start(workloads, &mut random, &processes, [&decided, &planned, &jobs], number, &history, until);
+        let clients = start(
+            workloads,
+            &mut random,
+            &processes,
+            [&decided, &planned, &jobs, &guarded],
+            number,
+            &history,
+            until,
+        );
         let load = Load::start(client, &steady, WRITERS, processes.start());
         let faults = injector.run(cluster, &processes, &load, until).await?;
         let mut problems = clients.end().await;
@@ -175,7 +184,7 @@ fn start(
     workloads: &[Workload],
     random: &mut SmallRng,
     processes: &Processes,
-    [decided, planned, jobs]: [&String; 3],
+    [decided, planned, jobs, guarded]: [&String; 4],
     round: usize,
     history: &Arc<Mutex<History>>,
     until: Instant,
@@ -229,6 +238,11 @@ fn start(
                 let (processes, history) = shared();
                 let scheduler = Scheduler::new(random.random(), processes, planned, history);
                 clients.add("the client with schedules".to_owned(), scheduler.run(until));
+            }
+            Workload::Revocations => {
+                let ((processes, history), token) = (shared(), admin_token().unwrap_or_default().to_owned());
+                let revocations = Revocations::new(random.random(), processes, guarded, token);
+                clients.add("the client that revokes".to_owned(), revocations.run(history, until));
             }
             Workload::Groups => {
                 let (processes, history) = shared();

@@ -9,10 +9,10 @@ use std::{
 };
 
 use tokio::{
-    io::{AsyncRead, AsyncWrite, ReadBuf},
+    io::{AsyncRead, ReadBuf},
     net::TcpStream,
     sync::OwnedSemaphorePermit,
-    time::Sleep,
+    time::{Instant, Sleep},
 };
 use tonic::transport::server::{Connected, TcpConnectInfo};
 
@@ -26,65 +26,102 @@ const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct Connection {
     pub(super) stream: TcpStream,
-    greeting_bytes_left: usize,
-    greeting_ends: Pin<Box<Sleep>>,
+    greeting: Greeting,
     _place: OwnedSemaphorePermit,
+}
+
+/// Ends a connection whose first bytes do not come in time.
+#[derive(Debug)]
+pub(in crate::network) struct Greeting {
+    bytes_left: usize,
+    ends: Pin<Box<Sleep>>,
+}
+
+impl Greeting {
+    pub(in crate::network) fn until(deadline: Instant) -> Self {
+        Self { bytes_left: GREETING_BYTES, ends: Box::pin(tokio::time::sleep_until(deadline)) }
+    }
+
+    /// Reads from `stream`, or fails if the time is up.
+    pub(in crate::network) fn poll_read(
+        &mut self,
+        stream: &mut (impl AsyncRead + Unpin),
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let before = buffer.filled().len();
+        let read = Pin::new(stream).poll_read(context, buffer);
+        self.bytes_left = self.bytes_left.saturating_sub(buffer.filled().len() - before);
+        if read.is_pending() && self.bytes_left > 0 {
+            return self.ends.as_mut().poll(context).map(|()| Err(io::ErrorKind::TimedOut.into()));
+        }
+        read
+    }
 }
 
 impl Connection {
     pub(super) fn new(stream: TcpStream, place: OwnedSemaphorePermit) -> Self {
         // Small answers must not wait for the caller's delayed acknowledgement. A failure shows in what follows.
         let _ = stream.set_nodelay(true);
-        let greeting_ends = Box::pin(tokio::time::sleep(GREETING_TIMEOUT));
-        Self { stream, greeting_bytes_left: GREETING_BYTES, greeting_ends, _place: place }
+        Self { stream, greeting: Greeting::until(Instant::now() + GREETING_TIMEOUT), _place: place }
+    }
+
+    /// The caller decides from now on how long a greeting may take.
+    pub(in crate::network) fn without_greeting(mut self) -> Self {
+        self.greeting.bytes_left = 0;
+        self
     }
 }
 
-impl AsyncRead for Connection {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let before = buffer.filled().len();
-        let read = Pin::new(&mut self.stream).poll_read(context, buffer);
-        self.greeting_bytes_left = self.greeting_bytes_left.saturating_sub(buffer.filled().len() - before);
-        if read.is_pending() && self.greeting_bytes_left > 0 {
-            return self.greeting_ends.as_mut().poll(context).map(|()| Err(io::ErrorKind::TimedOut.into()));
+/// Implements reading and writing for a type with a `stream` and a `greeting`.
+macro_rules! greeted_stream {
+    ($type:ty) => {
+        impl tokio::io::AsyncRead for $type {
+            fn poll_read(
+                self: Pin<&mut Self>,
+                context: &mut Context<'_>,
+                buffer: &mut ReadBuf<'_>,
+            ) -> Poll<io::Result<()>> {
+                let Self { stream, greeting, .. } = self.get_mut();
+                greeting.poll_read(stream, context, buffer)
+            }
         }
-        read
-    }
+
+        impl tokio::io::AsyncWrite for $type {
+            fn poll_write(
+                mut self: Pin<&mut Self>,
+                context: &mut Context<'_>,
+                bytes: &[u8],
+            ) -> Poll<io::Result<usize>> {
+                Pin::new(&mut self.stream).poll_write(context, bytes)
+            }
+
+            fn poll_write_vectored(
+                mut self: Pin<&mut Self>,
+                context: &mut Context<'_>,
+                parts: &[io::IoSlice<'_>],
+            ) -> Poll<io::Result<usize>> {
+                Pin::new(&mut self.stream).poll_write_vectored(context, parts)
+            }
+
+            fn is_write_vectored(&self) -> bool {
+                self.stream.is_write_vectored()
+            }
+
+            fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+                Pin::new(&mut self.stream).poll_flush(context)
+            }
+
+            fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+                Pin::new(&mut self.stream).poll_shutdown(context)
+            }
+        }
+    };
 }
 
-impl AsyncWrite for Connection {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
-    }
+pub(in crate::network) use greeted_stream;
 
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        parts: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, parts)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
-    }
-}
+greeted_stream!(Connection);
 
 impl Borrow<TcpStream> for Connection {
     fn borrow(&self) -> &TcpStream {

@@ -130,7 +130,10 @@ fn is_gone(db: &dyn Db, boundary: BoundaryHash, incarnation: EventId) -> bool {
 }
 
 /// The first message of a consumer, which opens it.
-pub(super) async fn first(requests: &mut Requests, deadline: Instant) -> Result<v1::ConsumeOpen, ApiError> {
+pub(in crate::api) async fn first(
+    requests: &mut Requests,
+    deadline: Instant,
+) -> Result<v1::ConsumeOpen, ApiError> {
     let missing = || ApiError::invalid("open", "must be the first message");
     let first = tokio::time::timeout_at(deadline, requests.next()).await;
     match first.map_err(|_| ApiError::DeadlineExceeded)?.ok_or_else(missing)??.item {

@@ -6,6 +6,8 @@ mod describe;
 mod fan_out;
 mod forward;
 
+pub(super) use consume::first;
+
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     CreateGroupOutcome, DeleteGroupOutcome, Group, GroupLife, ParkedOutcome,

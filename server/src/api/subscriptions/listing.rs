@@ -160,7 +160,7 @@ fn page(
 }
 
 /// The place of a subscription in the list.
-fn token(subscription: &v1::Subscription) -> Bytes {
+pub(in crate::api) fn token(subscription: &v1::Subscription) -> Bytes {
     let v1::Subscription { boundary, subscriber_name, node_id, id, .. } = subscription;
     format!("{}{node_id:016x}{id:016x}", name_token(boundary, subscriber_name)).into()
 }

@@ -3,6 +3,7 @@
 mod listing;
 
 pub(crate) use listing::Deliveries;
+pub(super) use listing::token;
 
 use std::sync::Arc;
 

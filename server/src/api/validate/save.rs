@@ -65,6 +65,7 @@ pub fn save(
     }
     let request = record::AppendRequest {
         fence: None,
+        verifier: Default::default(),
         boundary_hash: BoundaryHash::of(&boundary).0,
         incarnation: 0,
         events,

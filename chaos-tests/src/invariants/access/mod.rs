@@ -1,0 +1,3 @@
+//! Invariants of callers and their rights.
+
+pub mod rights_hold;

@@ -1,0 +1,117 @@
+//! How a running cluster is reached: by flags, else by variables, else by a profile.
+
+use std::{path::PathBuf, time::Duration};
+
+use clap::Args;
+use tidemark_client::{Client, Credentials, Discovery, Error, Options, Tls};
+
+use super::profile::{Profile, Profiles};
+use crate::exit::CliError;
+
+const HEADING: &str = "Connection";
+
+/// The flags of every command that talks to a cluster.
+#[derive(Args, Debug, Clone)]
+pub struct Connection {
+    /// Client addresses of nodes; with https:// before them they are encrypted. One is enough; the others are discovered
+    /// [default: those of the profile, else 127.0.0.1:7400].
+    #[arg(long, global = true, help_heading = HEADING, env = "TIDEMARK_URL", value_delimiter = ',', value_name = "HOST:PORT,…")]
+    pub url: Vec<String>,
+    /// Timeout of one request, including retries.
+    #[arg(long, global = true, help_heading = HEADING, default_value_t = 15, value_name = "SECONDS")]
+    pub timeout: u64,
+    /// A saved connection, see `tidemark profile` [env: TIDEMARK_PROFILE].
+    #[arg(long, global = true, help_heading = HEADING, value_name = "NAME")]
+    profile: Option<String>,
+    /// The authority that signed the certificates of the nodes; encrypts [env: TIDEMARK_CA].
+    #[arg(long, global = true, help_heading = HEADING, value_name = "FILE")]
+    ca: Option<PathBuf>,
+    /// A certificate that stands for a user [env: TIDEMARK_CLIENT_CERTIFICATE].
+    #[arg(long, global = true, help_heading = HEADING, value_name = "FILE", requires = "client_key")]
+    client_certificate: Option<PathBuf>,
+    /// The key of that certificate [env: TIDEMARK_CLIENT_KEY].
+    #[arg(long, global = true, help_heading = HEADING, value_name = "FILE", requires = "client_certificate")]
+    client_key: Option<PathBuf>,
+    /// A file with a token, a JWT, or a node's admin.token [env: TIDEMARK_TOKEN_FILE, or the token itself in TIDEMARK_TOKEN].
+    #[arg(long, global = true, help_heading = HEADING, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+}
+
+impl Connection {
+    pub async fn client(&self) -> Result<Client, CliError> {
+        connect(self.options()?).await
+    }
+
+    /// A client of the given nodes and no others.
+    pub async fn client_of_these(&self) -> Result<Client, CliError> {
+        connect(Options { discovery: Discovery::GivenOnly, ..self.options()? }).await
+    }
+
+    pub fn options(&self) -> Result<Options, CliError> {
+        let (_, profile) = self.profile(&Profiles::load()?)?.unwrap_or_default();
+        let of_variables = Options::from_environment()?;
+        let Tls { ca, identity } = of_variables.tls.unwrap_or_default();
+        let own_identity = self.client_certificate.clone().zip(self.client_key.clone()).or(identity);
+        // A token would take the place of a certificate that was asked for.
+        let saved_token = profile.token_file.clone().filter(|_| own_identity.is_none());
+        let tls = Tls {
+            ca: self.ca.clone().or(ca).or(profile.ca.clone()),
+            identity: own_identity.or(profile.client_certificate.clone().zip(profile.client_key.clone())),
+        };
+        let addresses = match (&*self.url, &*profile.url) {
+            ([], []) => of_variables.addresses,
+            ([], saved) => saved.to_vec(),
+            (given, _) => {
+                given.iter().map(|address| profile.address_like(address).unwrap_or(address).clone()).collect()
+            }
+        };
+        let token_file = |path: &Option<PathBuf>| path.clone().map(Credentials::token_file);
+        Ok(Options {
+            request_timeout: Duration::from_secs(self.timeout.max(1)),
+            // Accept any message size that a node is configured for.
+            max_message_bytes: usize::MAX,
+            tls: (tls != Tls::default()).then_some(tls),
+            credentials: token_file(&self.token_file)
+                .or(of_variables.credentials)
+                .or(token_file(&saved_token)),
+            ..Options::new(addresses)
+        })
+    }
+
+    /// The profile that counts, with its name. One that lacks an address that was given is left aside unless the flag names it, so
+    /// that no credentials go to another cluster.
+    pub(super) fn profile(&self, profiles: &Profiles) -> Result<Option<(String, Profile)>, CliError> {
+        let of_variable = std::env::var("TIDEMARK_PROFILE").ok().filter(|name| !name.is_empty());
+        let Some(name) = self.profile.clone().or(of_variable).or(profiles.current.clone()) else {
+            return Ok(None);
+        };
+        let profile = profiles.get(&name)?.clone();
+        let counts =
+            self.profile.is_some() || self.url.iter().all(|address| profile.address_like(address).is_some());
+        Ok(counts.then_some((name, profile)))
+    }
+}
+
+/// Says what to do if the encryption of the two sides does not fit.
+pub(super) async fn connect(options: Options) -> Result<Client, CliError> {
+    let has_certificate = options.tls.as_ref().is_some_and(|tls| tls.identity.is_some());
+    Client::connect(options).await.map_err(|error| {
+        let text = error.to_string();
+        let advice = [
+            ("UnknownIssuer", "give the authority of the nodes' certificates with --ca"),
+            ("not valid for name", "call the node by a name that its certificate has"),
+            ("corrupt message", "the node does not encrypt: use http://, or start it with tls.certificate"),
+        ];
+        match advice.into_iter().find(|(sign, _)| text.contains(sign)) {
+            Some((_, advice)) => CliError::from(error).advise(advice),
+            None if has_certificate
+                && !text.contains("refused")
+                && matches!(error, Error::Unavailable { .. }) =>
+            {
+                CliError::from(error)
+                    .advise("if the node runs, its log says why it does not accept the client certificate")
+            }
+            None => error.into(),
+        }
+    })
+}

@@ -1,0 +1,162 @@
+//! JWTs of an issuer that the tests play, with keys from a file and from a server on loopback.
+
+use std::time::SystemTime;
+
+use jsonwebtoken::{Algorithm, EncodingKey, Header, jwk::Jwk};
+use serde_json::{Value, json};
+use tidemark_proto::v1::AccessRole;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpListener,
+};
+
+use super::*;
+
+struct Key(Algorithm, &'static str, EncodingKey);
+
+impl Key {
+    fn new(algorithm: Algorithm, id: &'static str) -> Self {
+        let kind = if algorithm == Algorithm::ES256 {
+            &rcgen::PKCS_ECDSA_P256_SHA256
+        } else {
+            &rcgen::PKCS_ECDSA_P384_SHA384
+        };
+        let der = rcgen::KeyPair::generate_for(kind).expect("a key").serialize_der();
+        Self(algorithm, id, EncodingKey::from_ec_der(&der))
+    }
+
+    /// A valid JWT of `subject`, with `changes` to its claims; null removes one.
+    fn sign(&self, subject: &str, changes: Value) -> String {
+        let mut claims =
+            json!({"iss": "https://issuer.invalid", "aud": ["tidemark"], "sub": subject, "exp": now() + 600});
+        let all = claims.as_object_mut().expect("an object");
+        all.extend(changes.as_object().cloned().unwrap_or_default());
+        all.retain(|_, value| !value.is_null());
+        jsonwebtoken::encode(&Header { kid: Some(self.1.into()), ..Header::new(self.0) }, &claims, &self.2)
+            .expect("it is signed")
+    }
+
+    fn public(&self) -> Jwk {
+        let mut key = Jwk::from_encoding_key(&self.2, self.0).expect("a public key");
+        key.common.key_id = Some(self.1.into());
+        key
+    }
+}
+
+fn now() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().expect("after 1970").as_secs()
+}
+
+async fn start(keys: String) -> Secured {
+    Secured::start(1, |config| {
+        config.oidc.issuer = Some("https://issuer.invalid".into());
+        (config.oidc.audience, config.oidc.keys) = (Some("tidemark".into()), Some(keys.clone()));
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_jwt_has_the_roles_of_its_claims_and_the_user_of_its_subject() {
+    let (key, other, file) = (
+        Key::new(Algorithm::ES256, "one"),
+        Key::new(Algorithm::ES384, "two"),
+        tempfile::NamedTempFile::new().unwrap(),
+    );
+    let secret = Key(Algorithm::HS256, "shared", EncodingKey::from_secret(&[7; 32]).unwrap());
+    std::fs::write(&file, json!({"keys": [key.public(), other.public(), secret.public()]}).to_string())
+        .unwrap();
+    let secured = start(file.path().display().to_string()).await;
+    let writers = AccessRole {
+        name: "writers".into(),
+        grants: vec![grant("APPEND:orders")],
+        claims: vec!["shops".into()],
+        ..Default::default()
+    };
+    secured.admin.put_role(writers).await.unwrap();
+    let anna = secured
+        .admin
+        .put_user(User { identities: vec!["oidc:17".into()], ..user("anna", &["READ:orders"]) })
+        .await
+        .unwrap();
+
+    secured.client(0, &other.sign("9", json!({"roles": ["shops"]}))).save(order()).await.unwrap();
+    // Names mean nothing until an administrator binds them.
+    let unbound =
+        secured.client(0, &key.sign("anna", json!({"roles": ["admin", "writers"]}))).caller().await.unwrap();
+    assert_eq!((&*unbound.name, unbound.grants), ("oidc:anna", vec![]));
+    let bound = secured.client(0, &key.sign("17", json!({"roles": "shops"})));
+    assert_eq!(bound.caller().await.unwrap().grants, [grant("READ:orders"), grant("APPEND:orders")]);
+
+    assert_eq!(
+        refusal(secured.client(0, &key.sign("17", json!({"exp": now() - 1}))).ping("").await),
+        "the token has expired"
+    );
+    let claims = [
+        json!({"iss": "other"}),
+        json!({"aud": "other"}),
+        json!({"aud": null}),
+        json!({"iss": null}),
+        json!({"exp": null}),
+        json!({"sub": null}),
+        json!({"nbf": now() + 500}),
+    ];
+    let mut invalid: Vec<_> = claims.into_iter().map(|changes| key.sign("17", changes)).collect();
+    invalid.extend(
+        [Key::new(Algorithm::ES256, "one"), Key::new(Algorithm::ES256, "unknown"), secret]
+            .map(|key| key.sign("17", json!({}))),
+    );
+    // The header {"alg":"none"}.
+    invalid.push(format!("eyJhbGciOiJub25lIn0.{}.", key.sign("17", json!({})).split('.').nth(1).unwrap()));
+    for jwt in invalid {
+        assert_eq!(refusal(secured.client(0, &jwt).ping("").await), "the credentials are not valid", "{jwt}");
+    }
+    secured.admin.put_user(User { disabled: true, ..anna }).await.unwrap();
+    refusal(bound.save(order()).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_come_from_a_url_once_however_many_unknown_keys_are_named() {
+    let (key, listener) =
+        (Key::new(Algorithm::ES256, "one"), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let (url, body) = (
+        format!("http://{}/keys", listener.local_addr().unwrap()),
+        json!({"keys": [key.public()]}).to_string(),
+    );
+    let (asked, mut times) = tokio::sync::mpsc::unbounded_channel();
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            assert!(stream.read(&mut [0; 4_096]).await.unwrap() > 0);
+            asked.send(std::time::Instant::now()).unwrap();
+            stream
+                .write_all(
+                    format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len()).as_bytes(),
+                )
+                .await
+                .unwrap();
+        }
+    });
+    let secured = start(url).await;
+    secured.client(0, &key.sign("17", json!({}))).ping("").await.unwrap();
+    for _ in 0..5 {
+        refusal(
+            secured.client(0, &Key::new(Algorithm::ES256, "unknown").sign("17", json!({}))).ping("").await,
+        );
+    }
+    let first = times.recv().await.unwrap();
+    assert!(times.try_recv().ok().is_none_or(|second| (second - first).as_secs() > 20));
+}
+
+#[test]
+fn keys_in_plain_text_come_from_loopback_only() {
+    for (keys, is_valid) in [
+        ("keys.json", true),
+        ("https://a.invalid/k", true),
+        ("http://[::1]:1/k", true),
+        ("http://a.invalid/k", false),
+    ] {
+        let mut config = Config::default();
+        (config.oidc.issuer, config.oidc.audience, config.oidc.keys) =
+            (Some("i".into()), Some("a".into()), Some(keys.into()));
+        assert_eq!(config.validate().is_ok(), is_valid, "{keys}");
+    }
+}

@@ -1,0 +1,247 @@
+//! Saves the records of the audit into `tidemark_audit`, once a second. No request waits for that.
+
+use std::{collections::BTreeMap, mem::take, num::NonZeroU64, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use prost::Message;
+use serde::Serialize;
+use tidemark_proto::{
+    Retry,
+    record::{AuditLevel, StoredEvent},
+};
+use tidemark_state_machine::{
+    AppendOutcome,
+    access::{AUDIT_BOUNDARY, grant::right_name},
+    command::{AppendRequest, Due, EventToAppend, Idempotency},
+};
+use tidemark_storage::{BoundaryHash, EventId};
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep},
+};
+
+use super::{AccessControl, Need, Pass, caller::Caller};
+use crate::write_path::{WriteAnswer, WriteRequest};
+
+const WAITING_MAX: usize = 10_000;
+const RECORDS_PER_SAVE: usize = 500;
+const SAVE_EVERY: Duration = Duration::from_secs(1);
+const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
+const USES_EVERY: Duration = Duration::from_secs(60);
+const KEPT_MS: u64 = 90 * 24 * 3_600_000;
+
+/// What happened; all but `event_type` is the data of its event.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(super) struct Record {
+    #[serde(skip)]
+    pub(super) event_type: &'static str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    pub(super) by: String,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    pub(super) shown: String,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    pub(super) host: String,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    pub(super) rpc: &'static str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    pub(super) boundary: String,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    pub(super) name: String,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    pub(super) right: &'static str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    pub(super) why: String,
+}
+
+impl Record {
+    pub(super) fn of_call(
+        event_type: &'static str,
+        caller: Option<&Caller>,
+        pass: &Pass,
+        need: &Need<'_>,
+    ) -> Self {
+        Self {
+            event_type,
+            by: caller.map(Caller::name).unwrap_or_default(),
+            shown: caller.map(Caller::shown).unwrap_or_default(),
+            host: pass.host(),
+            rpc: need.rpc,
+            boundary: need.short_boundary().to_owned(),
+            name: need.short_name().to_owned(),
+            ..Self::default()
+        }
+    }
+}
+
+/// How often the same thing happened since the last save.
+#[derive(Clone, Copy, Serialize)]
+struct Tally {
+    #[serde(skip)]
+    order: usize,
+    count: u64,
+}
+
+#[derive(Default)]
+struct Records {
+    waiting: BTreeMap<Record, Tally>,
+    lost: u64,
+}
+
+impl Records {
+    fn add(&mut self, record: Record) {
+        let order = self.waiting.len();
+        // A flood of refusals must not crowd changes out.
+        let room = if record.event_type == "Changed" { WAITING_MAX } else { WAITING_MAX * 9 / 10 };
+        if order < room || self.waiting.contains_key(&record) {
+            self.waiting.entry(record).or_insert(Tally { order, count: 0 }).count += 1;
+        } else {
+            self.lost += 1;
+        }
+    }
+
+    /// All records in the order in which they first happened, and then what was lost.
+    fn take(&mut self) -> Vec<(Record, Tally)> {
+        let Self { waiting, lost } = take(self);
+        let mut all = Vec::from_iter(waiting);
+        all.sort_by_key(|(_, tally)| tally.order);
+        let lost = (lost > 0).then_some(Tally { order: all.len(), count: lost });
+        all.extend(lost.map(|tally| (Record { event_type: "RecordsLost", ..Record::default() }, tally)));
+        all
+    }
+}
+
+/// The records that are not saved yet.
+#[derive(Default)]
+pub(super) struct Audit {
+    records: Mutex<Records>,
+    uses: Mutex<Records>,
+    has_records: Notify,
+    has_uses: Notify,
+}
+
+impl Audit {
+    pub(super) fn used(&self, caller: &Caller, need: &Need<'_>) {
+        let has = |right: &&_| caller.may(**right, &need.boundary, need.name.as_deref());
+        for right in need.rights().iter().filter(has) {
+            let (by, boundary) = (caller.name(), need.short_boundary().to_owned());
+            self.uses.lock().add(Record {
+                event_type: "Used",
+                by,
+                boundary,
+                right: right_name(*right),
+                ..Record::default()
+            });
+            self.has_uses.notify_one();
+        }
+    }
+}
+
+impl AccessControl {
+    /// Adds a record, if the level of audit asks for it.
+    pub(super) fn record(&self, record: Record) {
+        if self.state().audit() >= AuditLevel::Changes {
+            self.audit.records.lock().add(record);
+            self.audit.has_records.notify_one();
+        }
+    }
+
+    pub(super) async fn write_audit(self: Arc<Self>) {
+        let write = async |records: &Mutex<Records>, has_some: &Notify, every: Duration| {
+            loop {
+                has_some.notified().await;
+                sleep(every).await;
+                self.save_all(records).await;
+            }
+        };
+        let Audit { records, uses, has_records, has_uses } = &self.audit;
+        futures::join!(write(records, has_records, SAVE_EVERY), write(uses, has_uses, USES_EVERY));
+    }
+
+    /// Saves what waits, for a node that stops.
+    pub(crate) async fn flush_audit(&self) {
+        self.save_all(&self.audit.records).await;
+        self.save_all(&self.audit.uses).await;
+    }
+
+    async fn save_all(&self, records: &Mutex<Records>) {
+        let all = records.lock().take();
+        for part in all.chunks(RECORDS_PER_SAVE) {
+            let request = WriteRequest::Append(Arc::new(self.request(part)));
+            while !self.is_settled(request.clone()).await {
+                sleep(SAVE_EVERY).await;
+            }
+        }
+    }
+
+    /// A rejection is final: the boundary was deleted.
+    async fn is_settled(&self, request: WriteRequest) -> bool {
+        match self.router.submit(request, Instant::now() + SAVE_TIMEOUT).await {
+            Ok(WriteAnswer::Append(AppendOutcome::Written(_) | AppendOutcome::AlreadyApplied(_))) => true,
+            Ok(WriteAnswer::Refused(error)) | Err(error) if error.retryable() != Retry::Never => false,
+            answer => {
+                tracing::warn!(?answer, "records of the audit are lost");
+                true
+            }
+        }
+    }
+
+    fn request(&self, records: &[(Record, Tally)]) -> AppendRequest {
+        #[derive(Serialize)]
+        struct Data<'r> {
+            #[serde(flatten)]
+            record: &'r Record,
+            #[serde(flatten)]
+            tally: &'r Tally,
+            node: u64,
+        }
+        let events = records.iter().map(|(record, tally)| {
+            let data = Data { record, tally, node: self.raft.identity().node_id };
+            let stored = StoredEvent {
+                boundary: AUDIT_BOUNDARY.to_owned(),
+                event_id: uuid::Builder::from_random_bytes(self.environment.random_id())
+                    .into_uuid()
+                    .to_string(),
+                event_type: record.event_type.to_owned(),
+                data: serde_json::to_vec(&data).expect("texts and numbers are JSON").into(),
+                ..StoredEvent::default()
+            };
+            EventToAppend {
+                stored: stored.encode_to_vec().into(),
+                due: Due::Now,
+                ttl_ms: NonZeroU64::new(KEPT_MS),
+                fire_if: None,
+            }
+        });
+        AppendRequest {
+            boundary: BoundaryHash::of(AUDIT_BOUNDARY),
+            incarnation: EventId::new(self.state().settings.audit_incarnation).unwrap_or(EventId::MAX),
+            events: events.collect(),
+            idempotency: Some(Idempotency {
+                key_hash: self.environment.random_id(),
+                request_digest: [0; 32],
+            }),
+            context: None,
+            checked: None,
+            tracking: None,
+            fence: None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_of_refusals_is_counted_and_leaves_room_for_changes() {
+        let mut records = Records::default();
+        let of = |event_type, name: usize| Record { event_type, name: name.to_string(), ..Record::default() };
+        (0..20_000).for_each(|name| records.add(of("Refused", name)));
+        records.add(of("Refused", 0));
+        records.add(of("Changed", 0));
+        let all: Vec<_> =
+            records.take().into_iter().map(|(record, tally)| (record.event_type, tally.count)).collect();
+        assert_eq!((all[0], &all[9_000..]), (("Refused", 2), &[("Changed", 1), ("RecordsLost", 11_000)][..]));
+        assert!(records.take().is_empty());
+    }
+}

@@ -1,0 +1,50 @@
+//! The one way from a request to what serves it.
+
+use std::{sync::Arc, time::Duration};
+
+use tidemark_proto::ApiError;
+use tidemark_raft::network::tls::CallerInfo;
+use tokio::time::Instant;
+use tonic::Request;
+
+use super::{AccessControl, Guarded, Pass, follower::Freshness};
+
+/// Holds an `A`, and gives it only to requests that are admitted.
+pub(crate) struct Gate<A> {
+    guarded: Arc<A>,
+    access: Arc<AccessControl>,
+    /// How long a request may take that says nothing.
+    timeout: Duration,
+}
+
+/// A request whose caller has what it needs.
+pub(crate) struct Admitted<'g, A, T> {
+    pub(crate) api: &'g Arc<A>,
+    pub(crate) request: T,
+    pub(crate) pass: Pass,
+    pub(crate) deadline: Instant,
+}
+
+impl<A> Gate<A> {
+    pub(crate) fn new(guarded: Arc<A>, access: Arc<AccessControl>, timeout: Duration) -> Self {
+        Self { guarded, access, timeout }
+    }
+
+    /// Finds the caller by the header `authorization` and the [`CallerInfo`] among the extensions, and checks it.
+    pub(crate) async fn admit<T: Guarded>(
+        &self,
+        request: Request<T>,
+        timeout: Option<Duration>,
+    ) -> Result<Admitted<'_, A, T>, ApiError> {
+        let deadline = Instant::now() + timeout.unwrap_or(self.timeout);
+        let (metadata, mut extensions, request) = request.into_parts();
+        let CallerInfo { host, certificate } = extensions.remove().unwrap_or_default();
+        let header = metadata.get("authorization").map(|header| header.as_bytes());
+        let credential = self.access.credential(header, certificate).await;
+        self.access.once(Freshness::Stored, deadline).await?;
+        let pass = Pass::new(Arc::clone(&self.access), credential, host);
+        let need = request.need();
+        pass.check(&need, deadline).await?;
+        Ok(Admitted { api: &self.guarded, request, pass, deadline })
+    }
+}

@@ -1,0 +1,158 @@
+//! Hashes and checks passwords, few at a time, and slows down guessing.
+
+use std::{net::IpAddr, num::NonZeroU32, sync::Arc, time::Duration};
+
+use argon2::{
+    Argon2,
+    password_hash::{PasswordHasher, PasswordVerifier, phc::PasswordHash},
+};
+use governor::Quota;
+use quick_cache::sync::Cache;
+use secrecy::{ExposeSecret, SecretString};
+use tidemark_proto::{ApiError, LimitKind};
+use tidemark_raft::environment::Environment;
+use tidemark_state_machine::access::{Verifier, rows};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::{AccessControl, Pass, audit::Record, credentials, state::Unknown};
+use crate::{
+    convert::errors,
+    write_path::{RateLimiter, rate_limiter},
+};
+
+const BYTES_MIN: usize = 12;
+const BYTES_MAX: usize = 1_024;
+
+/// Each hash takes 19 MiB and a core.
+const RUNNING_MAX: usize = 2;
+const WAITING_MAX: usize = 64;
+
+/// Failures for one user from one address, after which there is one attempt per `ATTEMPT_EVERY`.
+const FAILURES_MAX: NonZeroU32 = NonZeroU32::new(5).expect("it is not 0");
+const ATTEMPT_EVERY: Duration = Duration::from_secs(10);
+
+/// Pairs of a user and an address whose failures are remembered.
+const GUESSERS_MAX: usize = 10_000;
+
+pub(super) struct Passwords {
+    environment: Environment,
+    admitted: Arc<Semaphore>,
+    running: Arc<Semaphore>,
+    /// By the hash of the name, which may be a password.
+    failures: Cache<([u8; 32], Option<IpAddr>), Arc<RateLimiter>>,
+}
+
+impl Passwords {
+    pub(super) fn new(environment: Environment) -> Self {
+        let (admitted, running) = (Semaphore::new(RUNNING_MAX + WAITING_MAX), Semaphore::new(RUNNING_MAX));
+        Self {
+            environment,
+            admitted: admitted.into(),
+            running: running.into(),
+            failures: Cache::new(GUESSERS_MAX),
+        }
+    }
+
+    /// The job that hashes holds the turn: a caller that hangs up does not end the work.
+    async fn turn(&self) -> Result<[OwnedSemaphorePermit; 2], ApiError> {
+        let full = |_| over("passwords that wait for their check", WAITING_MAX as u64);
+        let admitted = Arc::clone(&self.admitted).try_acquire_owned().map_err(full)?;
+        Ok([admitted, Arc::clone(&self.running).acquire_owned().await.map_err(|_| ApiError::Stopping)?])
+    }
+}
+
+impl AccessControl {
+    /// What the cluster keeps of a new password.
+    pub(crate) async fn hash_password(&self, password: SecretString) -> Result<Verifier, ApiError> {
+        if !(BYTES_MIN..=BYTES_MAX).contains(&password.expose_secret().len()) {
+            return Err(ApiError::invalid("password", format!("must have {BYTES_MIN} to {BYTES_MAX} bytes")));
+        }
+        let turn = self.passwords.turn().await?;
+        let hashed = self.environment.background(move || (hash(&password), turn)).await.0;
+        hashed.ok_or_else(|| ApiError::Internal { what: "hash a password".to_owned() })
+    }
+
+    /// The stored hash of the password of `user`, if `password` is that one. Unknown and disabled users cost as much.
+    pub(crate) async fn check_password(
+        &self,
+        user: &str,
+        password: SecretString,
+        pass: &Pass,
+    ) -> Result<Verifier, ApiError> {
+        let count = |result| _ = self.logins_total.get_or_create(&[("result", result)]).inc();
+        let Passwords { environment, failures, .. } = &self.passwords;
+        let turn = self.passwords.turn().await.inspect_err(|_| count("throttled"))?;
+        let guesser = (*blake3::hash(user.as_bytes()).as_bytes(), pass.host);
+        let quota = Quota::with_period(ATTEMPT_EVERY).expect("it is not 0").allow_burst(FAILURES_MAX);
+        let attempts = failures
+            .get_or_insert_with(&guesser, || Ok::<_, ApiError>(Arc::new(rate_limiter(quota, environment))))?;
+        if attempts.check().is_err() {
+            count("throttled");
+            return Err(over(
+                "wrong passwords in a row; then one attempt in 10 s",
+                FAILURES_MAX.get().into(),
+            ));
+        }
+        let (db, name) = (self.raft.database(), user.to_owned());
+        let checked = environment.background(move || {
+            let _turn = turn;
+            let (user, stored) = (rows::user(&*db, &name)?, credentials::password_hash(&*db, &name)?);
+            let is_right =
+                matches(stored.as_ref(), &password) && user.as_ref().is_some_and(|user| !user.disabled);
+            Ok((user.map(|user| user.name), stored.filter(|_| is_right)))
+        });
+        match checked.await.map_err(|fault| errors::fault(&fault))? {
+            (_, Some(stored)) => {
+                count("succeeded");
+                failures.remove(&guesser);
+                Ok(stored)
+            }
+            // A name that is no user's is not recorded: people type passwords there.
+            (known, None) => {
+                count("failed");
+                self.record(Record {
+                    event_type: "LogInFailed",
+                    by: known.unwrap_or_default(),
+                    host: pass.host(),
+                    ..Record::default()
+                });
+                Err(Unknown::Invalid.into())
+            }
+        }
+    }
+}
+
+fn over(limit: &str, maximum: u64) -> ApiError {
+    ApiError::LimitExceeded { limit: limit.to_owned(), maximum, actual: maximum + 1, kind: LimitKind::Queue }
+}
+
+fn hash(password: &SecretString) -> Option<Verifier> {
+    let hashed = Argon2::default().hash_password(password.expose_secret().as_bytes()).ok()?;
+    Some(Verifier(hashed.to_string().into()))
+}
+
+fn matches(stored: Option<&Verifier>, password: &SecretString) -> bool {
+    match stored.and_then(|stored| PasswordHash::new(str::from_utf8(&stored.0).ok()?).ok()) {
+        Some(stored) => {
+            Argon2::default().verify_password(password.expose_secret().as_bytes(), &stored).is_ok()
+        }
+        None => {
+            std::hint::black_box(hash(password));
+            false
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hash_has_the_written_parameters_and_fits_only_its_password() {
+        let password = SecretString::from("a long password");
+        let stored = hash(&password).unwrap();
+        assert!(stored.0.starts_with(b"$argon2id$v=19$m=19456,t=2,p=1$"));
+        assert!(matches(Some(&stored), &password));
+        assert!(!matches(Some(&stored), &"a long passworD".into()) && !matches(None, &password));
+    }
+}

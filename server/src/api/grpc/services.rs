@@ -1,0 +1,235 @@
+//! Which function of the API serves which RPC.
+
+use futures::stream::BoxStream;
+use tidemark_proto::{
+    ApiError,
+    v1::{
+        self, access_server::Access, backups_server::Backups, boundaries_server::Boundaries,
+        cluster_server::Cluster, event_store_server::EventStore, groups_server::Groups,
+        indexes_server::Indexes, leases_server::Leases, schedules_server::Schedules,
+        subscriptions_server::Subscriptions,
+    },
+};
+use tonic::{Request, Response, Status, Streaming};
+
+use super::{Services, meant_incarnation};
+use crate::access::{Admitted, Guarded};
+
+/// Largest `payload` of a ping, in bytes.
+const PING_BYTES_MAX: usize = 64 * 1024;
+
+pub(super) type Answers<T> = BoxStream<'static, Result<T, Status>>;
+
+/// Implements a service. Its unary calls are admitted here, and see the names in the first brackets; the items after them stand
+/// as they are.
+macro_rules! service {
+    (
+        $service:ident [$api:ident, $request:ident, $pass:ident, $deadline:ident]
+        { $($method:ident($in:ident) -> $out:ident = $call:expr;)* }
+        $($item:tt)*
+    ) => {
+        #[tonic::async_trait]
+        impl $service for Services {
+            $(async fn $method(&self, request: Request<v1::$in>) -> Result<Response<v1::$out>, Status> {
+                let Admitted { api: $api, request: $request, pass: $pass, deadline: $deadline } = self.admit(request).await?;
+                let need = $request.need().into_owned();
+                Ok(Response::new($pass.attend(need, $call).await?))
+            })*
+
+            $($item)*
+        }
+    };
+}
+
+service! {
+    EventStore [api, request, pass, deadline] {
+        save_events(SaveEventsRequest) -> WriteResult = api.save_events(request, deadline);
+        get_events(GetEventsRequest) -> GetEventsResponse = api.get_events(request, deadline);
+        count_events(CountEventsRequest) -> CountEventsResponse = api.count_events(request, deadline);
+        get_latest_by_criteria(GetLatestByCriteriaRequest) -> GetLatestByCriteriaResponse =
+            api.get_latest_by_criteria(request, deadline);
+        get_write_context(GetWriteContextRequest) -> GetWriteContextResponse =
+            api.get_write_context(request, deadline);
+        get_tracking(GetTrackingRequest) -> GetTrackingResponse = api.get_tracking(request, deadline);
+        explain_query(ExplainQueryRequest) -> ExplainQueryResponse = api.explain_query(request, deadline);
+    }
+
+    type ReadEventsStream = Answers<v1::ReadEventsResponse>;
+    type SaveEventsStreamStream = Answers<v1::SaveEventsStreamResponse>;
+
+    async fn save_events_stream(
+        &self,
+        request: Request<Streaming<v1::SaveEventsStreamRequest>>,
+    ) -> Result<Response<Self::SaveEventsStreamStream>, Status> {
+        let refusals = request.extensions().get().cloned().unwrap_or_default();
+        Ok(Response::new(self.admit(request).await?.answers(refusals)))
+    }
+
+    async fn read_events(
+        &self,
+        request: Request<v1::ReadEventsRequest>,
+    ) -> Result<Response<Self::ReadEventsStream>, Status> {
+        Ok(Response::new(self.admit(request).await?.events()?))
+    }
+
+    async fn ping(&self, request: Request<v1::PingRequest>) -> Result<Response<v1::PingResponse>, Status> {
+        let payload = self.admit(request).await?.request.payload;
+        if payload.len() > PING_BYTES_MAX {
+            let (maximum, actual) = (PING_BYTES_MAX as u64, payload.len() as u64);
+            return Err(ApiError::field_too_large("payload", "the limit in bytes", maximum, actual).into());
+        }
+        Ok(Response::new(v1::PingResponse { payload }))
+    }
+
+    async fn get_server_info(
+        &self,
+        request: Request<v1::GetServerInfoRequest>,
+    ) -> Result<Response<v1::GetServerInfoResponse>, Status> {
+        Ok(Response::new(self.admit(request).await?.api.server_info()))
+    }
+}
+
+service! {
+    Boundaries [api, request, pass, deadline] {
+        create_boundary(CreateBoundaryRequest) -> CreateBoundaryResponse = api.create_boundary(request, deadline);
+        get_boundary(GetBoundaryRequest) -> GetBoundaryResponse = api.get_boundary(request, deadline);
+        delete_boundary(DeleteBoundaryRequest) -> DeleteBoundaryResponse = api.delete_boundary(request, deadline);
+        retry_boundary(RetryBoundaryRequest) -> RetryBoundaryResponse = api.retry_boundary(request, deadline);
+        list_boundaries(ListBoundariesRequest) -> ListBoundariesResponse =
+            api.visible_boundaries(request, &pass, deadline);
+        set_quota(SetQuotaRequest) -> SetQuotaResponse = api.set_quota(request, deadline);
+    }
+}
+
+service! {
+    Indexes [api, request, pass, deadline] {
+        create_index(CreateIndexRequest) -> CreateIndexResponse = api.create_index(request, deadline);
+        drop_index(DropIndexRequest) -> DropIndexResponse = api.drop_index(request, deadline);
+        get_index(GetIndexRequest) -> GetIndexResponse = api.get_index(request, deadline);
+        list_indexes(ListIndexesRequest) -> ListIndexesResponse = api.list_indexes(request, deadline);
+    }
+}
+
+service! {
+    Leases [api, request, pass, deadline] {
+        list_leases(ListLeasesRequest) -> ListLeasesResponse = api.visible_leases(request, &pass, deadline);
+    }
+}
+
+service! {
+    Subscriptions [api, request, pass, deadline] {
+        list_subscriptions(ListSubscriptionsRequest) -> ListSubscriptionsResponse =
+            api.visible_subscriptions(request, &pass, deadline);
+    }
+
+    type CatchUpSubscribeToEventsStream = Answers<v1::CatchUpSubscribeToEventsResponse>;
+
+    async fn catch_up_subscribe_to_events(
+        &self,
+        request: Request<v1::CatchUpSubscribeToEventsRequest>,
+    ) -> Result<Response<Self::CatchUpSubscribeToEventsStream>, Status> {
+        let meant = meant_incarnation(request.metadata())?;
+        Ok(self.admit(request).await?.subscription(meant).await?)
+    }
+
+    async fn commit_position(
+        &self,
+        request: Request<v1::CommitPositionRequest>,
+    ) -> Result<Response<v1::CommitPositionResponse>, Status> {
+        let meant = meant_incarnation(request.metadata())?;
+        let Admitted { api, request, deadline, .. } = self.admit(request).await?;
+        Ok(Response::new(api.commit_position_within(meant, &request, deadline).await?))
+    }
+}
+
+service! {
+    Schedules [api, request, pass, deadline] {
+        list_scheduled(ListScheduledRequest) -> ListScheduledResponse = api.list_scheduled(&request, deadline);
+        cancel_scheduled(CancelScheduledRequest) -> CancelScheduledResponse =
+            api.cancel_scheduled(&request, deadline);
+        reschedule_scheduled(RescheduleScheduledRequest) -> RescheduleScheduledResponse =
+            api.reschedule_scheduled(&request, deadline);
+        get_scheduled_outcome(GetScheduledOutcomeRequest) -> GetScheduledOutcomeResponse =
+            api.scheduled_outcome(&request, deadline);
+    }
+}
+
+service! {
+    Groups [api, request, pass, deadline] {
+        create_group(CreateGroupRequest) -> CreateGroupResponse = api.create_group(&request, deadline);
+        delete_group(DeleteGroupRequest) -> DeleteGroupResponse = api.delete_group(&request, deadline);
+        get_group(GetGroupRequest) -> GetGroupResponse = api.get_group(&request, deadline);
+        list_groups(ListGroupsRequest) -> ListGroupsResponse = api.visible_groups(request, &pass, deadline);
+        list_parked(ListParkedRequest) -> ListParkedResponse = api.list_parked(&request, deadline);
+        replay_parked(ReplayParkedRequest) -> ReplayParkedResponse = api.replay_parked(&request, deadline);
+        purge_parked(PurgeParkedRequest) -> PurgeParkedResponse = api.purge_parked(&request, deadline);
+    }
+
+    type ConsumeStream = Answers<v1::ConsumeResponse>;
+
+    async fn consume(
+        &self,
+        request: Request<Streaming<v1::ConsumeRequest>>,
+    ) -> Result<Response<Self::ConsumeStream>, Status> {
+        Ok(Response::new(self.admit(request).await?.deliveries()))
+    }
+}
+
+service! {
+    Backups [api, request, pass, deadline] {
+        begin_import(BeginImportRequest) -> BeginImportResponse = api.begin_import(request, deadline);
+        import_rows(ImportRowsRequest) -> ImportRowsResponse = api.import_rows(request, deadline);
+        finish_import(FinishImportRequest) -> FinishImportResponse = api.finish_import(request, deadline);
+    }
+
+    type TakeBackupStream = Answers<v1::TakeBackupResponse>;
+
+    async fn take_backup(
+        &self,
+        request: Request<v1::TakeBackupRequest>,
+    ) -> Result<Response<Self::TakeBackupStream>, Status> {
+        Ok(Response::new(self.admit(request).await?.backup().await?))
+    }
+}
+
+service! {
+    Cluster [api, request, pass, deadline] {
+        change_members(ChangeMembersRequest) -> ChangeMembersResponse = api.change_members(request, deadline);
+    }
+
+    async fn get_cluster_info(
+        &self,
+        request: Request<v1::GetClusterInfoRequest>,
+    ) -> Result<Response<v1::GetClusterInfoResponse>, Status> {
+        let Admitted { api, pass, .. } = self.admit(request).await?;
+        Ok(Response::new(api.visible_cluster(&pass).await))
+    }
+
+    async fn compare_replicas(
+        &self,
+        request: Request<v1::CompareReplicasRequest>,
+    ) -> Result<Response<v1::CompareReplicasResponse>, Status> {
+        let Admitted { api, request, .. } = self.admit(request).await?;
+        Ok(Response::new(api.compare_replicas(request).await?))
+    }
+}
+
+service! {
+    Access [api, request, pass, deadline] {
+        log_in(LogInRequest) -> LogInResponse = api.log_in(request, &pass, deadline);
+        get_caller(GetCallerRequest) -> GetCallerResponse = api.get_caller(request, &pass, deadline);
+        put_user(PutUserRequest) -> PutUserResponse = api.put_user(request, deadline);
+        delete_user(DeleteUserRequest) -> DeleteUserResponse = api.delete_user(request, deadline);
+        list_users(ListUsersRequest) -> ListUsersResponse = api.list_users(request, deadline);
+        set_password(SetPasswordRequest) -> SetPasswordResponse = api.set_password(request, &pass, deadline);
+        put_role(PutRoleRequest) -> PutRoleResponse = api.put_role(request, deadline);
+        delete_role(DeleteRoleRequest) -> DeleteRoleResponse = api.delete_role(request, deadline);
+        list_roles(ListRolesRequest) -> ListRolesResponse = api.list_roles(request, deadline);
+        issue_token(IssueTokenRequest) -> IssueTokenResponse = api.issue_token(request, &pass, deadline);
+        revoke_token(RevokeTokenRequest) -> RevokeTokenResponse = api.revoke_token(request, &pass, deadline);
+        list_tokens(ListTokensRequest) -> ListTokensResponse = api.list_tokens(request, &pass, deadline);
+        get_access(GetAccessRequest) -> GetAccessResponse = api.get_access(request, deadline);
+        set_access(SetAccessRequest) -> SetAccessResponse = api.set_access(request, deadline);
+        list_refusals(ListRefusalsRequest) -> ListRefusalsResponse = api.list_refusals(request, deadline);
+    }
+}

@@ -1,0 +1,120 @@
+//! Lists that show a caller only what it may see. They are cut into pages afterwards, because the place of the next page is a name.
+
+use tidemark_proto::{
+    ApiError,
+    record::Right::{Consume, Manage, Observe, Read, Subscribe},
+    v1,
+};
+use tidemark_state_machine::access::grant::BOUNDARY_RIGHTS;
+use tokio::time::Instant;
+
+use super::{Api, leases, subscriptions};
+use crate::access::Pass;
+
+impl Api {
+    pub(super) async fn visible_boundaries(
+        &self,
+        request: v1::ListBoundariesRequest,
+        pass: &Pass,
+        deadline: Instant,
+    ) -> Result<v1::ListBoundariesResponse, ApiError> {
+        let Some(caller) = pass.restricted() else { return self.boundaries_page(&request, deadline).await };
+        let name = |boundary: &v1::Boundary| boundary.definition.clone().unwrap_or_default().name;
+        let mut all = self
+            .boundaries_page(&v1::ListBoundariesRequest { count: 0, ..request }, deadline)
+            .await?
+            .boundaries;
+        all.retain(|boundary| BOUNDARY_RIGHTS.iter().any(|right| caller.may(*right, &name(boundary), None)));
+        let (boundaries, next) = self.page_size(request.count).take(all);
+        Ok(v1::ListBoundariesResponse { boundaries, next_name: next.as_ref().map(name).unwrap_or_default() })
+    }
+
+    pub(super) async fn visible_groups(
+        &self,
+        request: v1::ListGroupsRequest,
+        pass: &Pass,
+        deadline: Instant,
+    ) -> Result<v1::ListGroupsResponse, ApiError> {
+        let caller = pass.restricted().filter(|caller| !caller.may(Manage, &request.boundary, None));
+        let Some(caller) = caller else { return self.list_groups(&request, deadline).await };
+        let name = |group: &v1::Group| {
+            group.definition.as_ref().map(|definition| definition.name.clone()).unwrap_or_default()
+        };
+        let mut all =
+            self.list_groups(&v1::ListGroupsRequest { count: 0, ..request.clone() }, deadline).await?.groups;
+        all.retain(|group| caller.may(Consume, &request.boundary, Some(&name(group))));
+        let (groups, next) = self.page_size(request.count).take(all);
+        Ok(v1::ListGroupsResponse { groups, next_name: next.as_ref().map(name).unwrap_or_default() })
+    }
+
+    pub(super) async fn visible_leases(
+        &self,
+        request: v1::ListLeasesRequest,
+        pass: &Pass,
+        deadline: Instant,
+    ) -> Result<v1::ListLeasesResponse, ApiError> {
+        let caller = pass.restricted().filter(|caller| !caller.may(Observe, "", None));
+        let Some(caller) = caller else { return self.leases_page(&request, deadline).await };
+        let mut all =
+            self.leases_page(&v1::ListLeasesRequest { count: 0, ..request }, deadline).await?.leases;
+        all.retain(|lease| {
+            !lease.boundary.is_empty()
+                && [Read, Manage].iter().any(|right| caller.may(*right, &lease.boundary, None))
+        });
+        let (leases, next) = self.page_size(request.count).take(all);
+        Ok(v1::ListLeasesResponse {
+            leases,
+            next_token: next.as_ref().map(leases::token).unwrap_or_default(),
+        })
+    }
+
+    pub(super) async fn visible_subscriptions(
+        &self,
+        request: v1::ListSubscriptionsRequest,
+        pass: &Pass,
+        deadline: Instant,
+    ) -> Result<v1::ListSubscriptionsResponse, ApiError> {
+        let Some(caller) = pass.restricted() else {
+            return self.list_subscriptions(&request, deadline).await;
+        };
+        let is_visible = |one: &v1::Subscription| {
+            let name = &one.subscriber_name;
+            [Read, Manage].iter().any(|right| caller.may(*right, &one.boundary, None))
+                || (!name.is_empty() && caller.may(Subscribe, &one.boundary, Some(name)))
+        };
+        let (size, mut found) = (self.page_size(request.count), Vec::new());
+        let mut asked = v1::ListSubscriptionsRequest { count: u32::MAX, ..request };
+        loop {
+            let page = self.list_subscriptions(&asked, deadline).await?;
+            let (subscriptions, next) =
+                size.take(found.into_iter().chain(page.subscriptions.into_iter().filter(is_visible)));
+            if next.is_some() || page.next_token.is_empty() {
+                let next_token = next.as_ref().map(subscriptions::token).unwrap_or_default();
+                return Ok(v1::ListSubscriptionsResponse {
+                    subscriptions,
+                    unanswered: page.unanswered,
+                    next_token,
+                });
+            }
+            (found, asked.from_token) = (subscriptions, page.next_token);
+        }
+    }
+
+    /// Without `OBSERVE`: what a client needs to find the leader.
+    pub(super) async fn visible_cluster(&self, pass: &Pass) -> v1::GetClusterInfoResponse {
+        let info = self.cluster_info().await;
+        if pass.restricted().is_none_or(|caller| caller.may(Observe, "", None)) {
+            return info;
+        }
+        let members = info.members.into_iter().map(
+            |v1::MemberInfo { node_id, client_address, voter, role, .. }| v1::MemberInfo {
+                node_id,
+                client_address,
+                voter,
+                role,
+                ..v1::MemberInfo::default()
+            },
+        );
+        v1::GetClusterInfoResponse { members: members.collect(), max_clock_offset_ms: 0, ..info }
+    }
+}
