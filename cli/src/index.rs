@@ -78,7 +78,7 @@ pub struct CreateArgs {
     name: String,
     /// A name as in queries, for example orderId, customer.name or items.sku; an array needs no mark. Repeat the flag for more fields, the most significant first. Types: any
     /// (the default), text, number, boolean, time.
-    #[arg(long = "field", required = true, value_name = "NAME[:TYPE]")]
+    #[arg(long = "field", value_name = "NAME[:TYPE]")]
     fields: Vec<FieldText>,
     /// Indexes only matching events. The index then serves queries that have all comparisons of one alternative of this one.
     #[arg(long = "where", value_name = "QUERY")]
@@ -141,6 +141,12 @@ pub async fn run(client: &Client, command: IndexCommand, output: Output) -> Resu
 }
 
 async fn create(client: &Client, args: CreateArgs, output: Output) -> Result<(), CliError> {
+    if args.fields.is_empty() {
+        // People give the field where the name of the index belongs.
+        let command = create_command(&args.boundary, &[args.name]);
+        return Err(CliError::Usage("an index needs a name and at least one --field")
+            .advise(format!("try: {command}")));
+    }
     let fields = args
         .fields
         .into_iter()

@@ -47,7 +47,7 @@ pub(super) fn in_name(word: &str) -> Option<Mistake> {
         return None;
     }
     // Other characters may have been meant to change the condition.
-    let instead = word.strip_suffix(':').unwrap_or(word).replace("[]", "");
+    let instead = word.strip_suffix(':').unwrap_or(word).replace("[]", "").replace("[*]", "");
     Mistake::new("such a name needs quotes", Some(&instead))
 }
 

@@ -114,6 +114,7 @@ fn an_error_is_shown_under_its_place() {
         ("a^=''", "everything begins with", Some("a exists")),
         ("a != null", "null is equal to nothing", Some("a exists")),
         ("students[]=s1", "such a name needs quotes", Some("students=s1")),
+        ("items[*].sku=a", "such a name needs quotes", Some("items.sku=a")),
         ("n:>5", "such a name needs quotes", Some("n>5")),
         ("a==1", "one = is enough", Some("a=1")),
         ("a<>1", "not equal is written !=", Some("a!=1")),

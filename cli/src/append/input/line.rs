@@ -37,7 +37,8 @@ pub enum LineError {
     Broken(String),
     /// The line does not even begin like an event.
     #[error(
-        "an event is a JSON object and begins with {{, but the line begins with {0}; for CSV, give --csv"
+        "an event is a JSON object and begins with {{, but the line begins with {0}; for CSV, give --csv, and --type TYPE \
+         unless a column is called event_type"
     )]
     NoObject(String),
     /// The text has another encoding.
