@@ -1,7 +1,7 @@
 //! Who calls, and what that caller may do; `docs/security.md` is the manual.
 //!
 //! A call shows a credential (`credentials`), which the replicated state turns into a caller (`state`). The request says what it
-//! needs (`permissions`), and the [`Gate`] compares the two.
+//! needs (`permissions`), and the gate compares the two.
 //!
 //! **Invariant**: a refusal depends on the caller's grants and the request, not on the catalog. So it is the same for a boundary
 //! that exists and for one that does not.
