@@ -95,7 +95,8 @@ fn filters_text(plan: &CriterionPlan) -> String {
     criterion_text(&Criterion { tags: plan.filters.clone() })
 }
 
-/// Says which names of `queries` the newest events lack. The command goes on whether or not the node can tell.
+/// Says which names of `queries` the newest events lack, and which values look like lists.
+/// The command goes on whether or not the node can tell.
 pub async fn note_unseen<'q>(
     client: &Client,
     boundary: &str,
@@ -108,6 +109,7 @@ pub async fn note_unseen<'q>(
     if tags.is_empty() {
         return;
     }
+    tags.iter().filter_map(list_hint).for_each(note);
     // Only the names matter. No event is this old, so the node searches nothing.
     tags.push(Tag::new("__dateCreated", "lt", "1970-01-01T00:00:00.000Z"));
     let request = ExplainQueryRequest {
@@ -121,6 +123,14 @@ pub async fn note_unseen<'q>(
     }
 }
 
+fn list_hint(tag: &Tag) -> Option<String> {
+    let is_list = tag.value.contains(',') && !tag.value.contains(char::is_whitespace);
+    (tag.operator == "eq" && is_list).then(|| {
+        let (name, values) = (name_text(&tag.field), tag.value.replace(',', ", "));
+        format!("{:?} is one value; for one of several write: {name} in ({values})", tag.value)
+    })
+}
+
 fn hints(plan: &ExplainQueryResponse) -> impl Iterator<Item = String> {
     plan.unseen_fields.iter().zip(&plan.nearest_fields).map(|(unseen, nearest)| {
         let meant = if nearest.is_empty() {
@@ -130,4 +140,18 @@ fn hints(plan: &ExplainQueryResponse) -> impl Iterator<Item = String> {
         };
         format!("none of the newest events has a value of {}{meant}", name_text(unseen))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemark_proto::query_text::parse_query;
+
+    use super::*;
+
+    #[test]
+    fn a_value_with_commas_is_answered_with_a_list() {
+        let hint = |text: &str| list_hint(&parse_query(text).unwrap().criteria[0].tags[0]);
+        assert_eq!(hint("id=A,B").unwrap(), "\"A,B\" is one value; for one of several write: id in (A, B)");
+        assert_eq!(["id=A", "id>A,B", "name=\"Doe, Jo\""].map(hint), [None, None, None]);
+    }
 }

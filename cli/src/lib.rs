@@ -347,6 +347,8 @@ mod tests {
             ("ls", "'boundary list'"),
             ("get orders", "'read'"),
             ("pub orders", "'put', 'append'"),
+            ("pub orders {}", "Usage: tidemark put "),
+            ("boundary rm orders", "--confirm"),
             ("tail", "'subscribe'"),
             ("group ls", "'list'"),
             ("schedule rm", "'cancel'"),

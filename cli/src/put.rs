@@ -79,18 +79,23 @@ struct Field {
 }
 
 impl FromStr for Field {
-    type Err = &'static str;
+    type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if let Ok(object) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text) {
+            let fields: Vec<String> = object.iter().map(|(name, value)| format!("{name}:={value}")).collect();
+            let fields = shlex::try_join(fields.iter().map(String::as_str)).unwrap_or_default();
+            return Err(format!("each field is an argument of its own; write: {fields}"));
+        }
         let (name, value) =
             text.split_once('=').ok_or("write NAME=VALUE, in quotes if the value has blanks")?;
         let (name, is_json) = name.strip_suffix(':').map_or((name, false), |name| (name, true));
         if name.is_empty() {
-            return Err("the name before = is missing; no blank may stand around =");
+            return Err("the name before = is missing; no blank may stand around =".to_owned());
         }
         if is_json && serde_json::from_str::<&RawValue>(value).is_err() {
             return Err(
-                "what follows := is not JSON; put the whole argument in single quotes, so that its own quotes stay",
+                "what follows := is not JSON; put the whole argument in single quotes, so that its own quotes stay".to_owned(),
             );
         }
         Ok(Self { name: name.to_owned(), value: value.to_owned(), is_json })
@@ -233,6 +238,7 @@ mod tests {
             (&["a=1"][..], "the type come before the fields"),
             (&["T", "name=Ada", "Lovelace"], "in quotes if the value has blanks"),
             (&["T", "l:=[a]"], "single quotes"),
+            (&["T", r#"{"id":"a=b","n":1.50}"#], r#"write: 'id:="a=b"' 'n:=1.50'"#),
             (&["T", "a=1", "a=2"], "'a:=[…]'"),
         ] {
             let error = parsed(words).unwrap_err();

@@ -94,18 +94,18 @@ pub fn suggest(root: &Command, words: &[OsString], mut error: clap::Error) -> cl
     };
     let parent =
         words.iter().skip(1).fold(root, |command, word| command.find_subcommand(word).unwrap_or(command));
-    let exists = |path: &&&str| {
-        let named =
-            |command: &'_ Command, name: &str| command.get_subcommands().position(|it| it.get_name() == name);
+    let find = |path: &str| {
         path.split(' ')
-            .try_fold(parent, |command, name| command.get_subcommands().nth(named(command, name)?))
-            .is_some()
+            .try_fold(parent, |command, name| command.get_subcommands().find(|it| it.get_name() == name))
     };
     let meant =
         HABITS.iter().filter(|(habits, _)| habits.contains(&typed.as_str())).flat_map(|(_, meant)| *meant);
-    let meant: Vec<String> = meant.filter(exists).map(|path| (*path).to_owned()).collect();
-    if !meant.is_empty() {
-        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(meant));
+    let (paths, commands): (Vec<String>, Vec<&Command>) =
+        meant.filter_map(|path| Some(((*path).to_owned(), find(path)?))).unzip();
+    if let Some(likeliest) = commands.first() {
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(paths));
+        // Its arguments differ from those of the other tool, too.
+        error.insert(ContextKind::Usage, ContextValue::StyledStr(Command::clone(likeliest).render_usage()));
     }
     error
 }

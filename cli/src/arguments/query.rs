@@ -64,7 +64,12 @@ impl<T: FromStr<Err = TextError> + Clone + Send + Sync + 'static> TypedValuePars
                 .and_then(Arg::get_long)
                 .map_or_else(|| "the query".to_owned(), |flag| format!("--{flag}"));
             let shown = match error {
-                TextError::Position(_) => error.to_string(),
+                TextError::Position(_) => match parse_query(&text) {
+                    Err(second) if !text.contains(':') => {
+                        format!("{error}\nbesides, {}", second.shown_in(&text, 0))
+                    }
+                    _ => error.to_string(),
+                },
                 TextError::Query { before, error } => error.shown_in(&text, before),
             };
             let message = format!("invalid value for {flag}: {shown}\n{GRAMMAR}\n");
@@ -133,6 +138,18 @@ mod tests {
             ),
             "{message}"
         );
+    }
+
+    #[test]
+    fn a_condition_without_a_position_is_also_told_the_mistake_of_its_query() {
+        let refusal = |text: &str| {
+            let refused =
+                Expectation::value_parser().parse_ref(&Command::new("tidemark"), None, text.as_ref());
+            refused.expect_err("it has no position").to_string()
+        };
+        let both = refusal("event_type=X");
+        assert!(both.contains("'none: QUERY'") && both.contains("@type"), "{both}");
+        assert!(!refusal("a=1").contains("besides") && !refusal("nothing: a=1").contains("besides"));
     }
 
     proptest! {
