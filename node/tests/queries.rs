@@ -1,55 +1,19 @@
 //! Query texts, `after`, counts and hints against real nodes.
-//!
-//! `TIDEMARK_QUERY_TEXTS` names another file of vectors.
 
 #[path = "queries/conditions.rs"]
 mod conditions;
 #[allow(dead_code)] // Each test binary uses a part of it.
 mod support;
+#[path = "../../proto/tests/vectors/query_texts.rs"]
+mod vectors;
 
 use std::collections::BTreeSet;
 
-use serde::Deserialize;
 use support::{Cluster, boundary, create, everything, wait_until};
 use tidemark_client::{Client, Error, EventToSave, NOTHING, QueryTextError, SaveRequest};
 use tidemark_node::config::Engine;
 use tidemark_proto::v1;
-
-#[derive(Deserialize)]
-struct Vectors {
-    sets: Vec<Set>,
-}
-
-#[derive(Deserialize)]
-struct Set {
-    events: Vec<SetEvent>,
-    cases: Vec<Case>,
-}
-
-#[derive(Deserialize)]
-struct SetEvent {
-    r#type: String,
-    id: String,
-    attributes: Vec<(String, serde_json::Value)>,
-    data: String,
-}
-
-/// Either `criteria` and `matches`, or `error`.
-#[derive(Deserialize)]
-struct Case {
-    text: String,
-    #[serde(default)]
-    criteria: BTreeSet<BTreeSet<(String, String, String)>>,
-    #[serde(default)]
-    matches: Vec<usize>,
-    error: Option<Place>,
-}
-
-#[derive(Deserialize)]
-struct Place {
-    at: usize,
-    kind: String,
-}
+use vectors::{Case, Place, SetEvent};
 
 fn text(text: &str) -> v1::Query {
     v1::Query { text: text.to_owned(), ..Default::default() }
@@ -135,12 +99,9 @@ async fn the_vectors_hold(engine: Engine) {
     if !Engine::available().contains(&engine) {
         return;
     }
-    let own = concat!(env!("CARGO_MANIFEST_DIR"), "/../proto/tests/vectors/query-texts.json");
-    let file = std::fs::read_to_string(std::env::var("TIDEMARK_QUERY_TEXTS").unwrap_or(own.to_owned()));
-    let vectors: Vectors = serde_json::from_str(&file.expect("readable")).expect("well formed");
     let cluster = Cluster::start(1, |config| config.engine = engine).await;
     let (client, mut by_indexes) = (cluster.client(0).await, [0; 3]);
-    for (number, set) in vectors.sets.iter().enumerate() {
+    for (number, set) in vectors::sets().iter().enumerate() {
         let names: BTreeSet<_> =
             set.cases.iter().flat_map(|case| &case.criteria).flatten().map(|(name, ..)| name).collect();
         // No index; indexes before the events; indexes after them.

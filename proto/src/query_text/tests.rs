@@ -2,47 +2,24 @@
 
 use std::collections::BTreeSet;
 
-use serde::Deserialize;
-
+use self::vectors::{Case, Place};
 use super::{QueryTextErrorKind as Kind, parse_query, query_text};
 
-#[derive(Deserialize)]
-struct Vectors {
-    sets: Vec<Set>,
-}
-
-#[derive(Deserialize)]
-struct Set {
-    cases: Vec<Case>,
-}
-
-/// Either `criteria` or `error`.
-#[derive(Deserialize)]
-struct Case {
-    text: String,
-    criteria: Option<Vec<Vec<(String, String, String)>>>,
-    error: Option<Place>,
-}
-
-#[derive(Deserialize)]
-struct Place {
-    at: usize,
-    kind: String,
-}
+#[allow(dead_code, reason = "the parser needs no events")]
+#[path = "../../tests/vectors/query_texts.rs"]
+mod vectors;
 
 fn cases() -> Vec<Case> {
-    let text = include_str!("../../tests/vectors/query-texts.json");
-    let vectors: Vectors = serde_json::from_str(text).expect("well formed");
-    vectors.sets.into_iter().flat_map(|set| set.cases).collect()
+    vectors::sets().into_iter().flat_map(|set| set.cases).collect()
 }
 
 #[test]
 fn texts_have_the_criteria_and_the_mistakes_of_the_model() {
     let (mut read, mut wrong) = (0, 0);
-    for Case { text, criteria, error } in cases() {
+    for Case { text, criteria, error, .. } in cases() {
         let found = parse_query(&text);
         match (found, criteria, error) {
-            (Ok(query), Some(expected), None) => {
+            (Ok(query), expected, None) => {
                 let tag = |tag: crate::v1::Tag| {
                     assert_eq!(tag.field.is_empty(), tag.name().starts_with("__"), "{text}");
                     (tag.name().to_owned(), tag.operator, tag.value)
@@ -52,11 +29,10 @@ fn texts_have_the_criteria_and_the_mistakes_of_the_model() {
                     .into_iter()
                     .map(|criterion| criterion.tags.into_iter().map(tag).collect())
                     .collect();
-                let expected = expected.into_iter().map(|tags| tags.into_iter().collect()).collect();
                 assert_eq!(found, expected, "{text}");
                 read += 1;
             }
-            (Err(error), None, Some(Place { at, kind })) => {
+            (Err(error), _, Some(Place { at, kind })) => {
                 assert_eq!((error.at, error.kind.as_str()), (at, kind.as_str()), "{text}: {error}");
                 wrong += 1;
             }

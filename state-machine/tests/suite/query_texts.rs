@@ -1,9 +1,10 @@
 //! The criteria of the vectors of query texts as conditions: the window of the tail check must find exactly their matches.
-//!
-//! `TIDEMARK_QUERY_TEXTS` names another file of vectors.
+
+#[allow(dead_code, reason = "texts with a mistake have no part here")]
+#[path = "../../../proto/tests/vectors/query_texts.rs"]
+mod vectors;
 
 use prost::Message;
-use serde::Deserialize;
 use tidemark_proto::record::{Attribute, StoredEvent, attribute};
 use tidemark_state_machine::{
     AppendOutcome, AppendRejection, CheckedHistory, Command, Observation, Outcome, WriteContext,
@@ -13,36 +14,8 @@ use tidemark_state_machine::{
 };
 use tidemark_storage::Position;
 
+use self::vectors::{Case, Set, SetEvent};
 use crate::{fixture::stored, indexes::Run};
-
-#[derive(Deserialize)]
-struct Vectors {
-    sets: Vec<Set>,
-}
-
-#[derive(Deserialize)]
-struct Set {
-    events: Vec<SetEvent>,
-    cases: Vec<Case>,
-}
-
-#[derive(Deserialize)]
-struct SetEvent {
-    r#type: String,
-    id: String,
-    attributes: Vec<(String, serde_json::Value)>,
-    data: String,
-}
-
-/// Texts with a mistake have neither criteria nor matches.
-#[derive(Deserialize)]
-struct Case {
-    text: String,
-    #[serde(default)]
-    criteria: Vec<Vec<(String, String, String)>>,
-    #[serde(default)]
-    matches: Vec<usize>,
-}
 
 fn to_append(event: SetEvent) -> EventToAppend {
     let attribute = |(key, value): (String, serde_json::Value)| {
@@ -71,12 +44,8 @@ fn query(case: &Case) -> Query {
 
 #[test]
 fn the_tail_check_finds_exactly_the_matches_of_the_model() {
-    let own = concat!(env!("CARGO_MANIFEST_DIR"), "/../proto/tests/vectors/query-texts.json");
-    #[allow(clippy::disallowed_methods, reason = "a test is no replica")]
-    let text = std::fs::read_to_string(std::env::var("TIDEMARK_QUERY_TEXTS").unwrap_or(own.to_owned()));
-    let vectors: Vectors = serde_json::from_str(&text.expect("readable")).expect("well formed");
     let mut conflicts = 0;
-    for Set { events, mut cases } in vectors.sets {
+    for Set { events, mut cases } in vectors::sets() {
         cases.retain(|case| !case.criteria.is_empty());
         let mut run = Run::new();
         // The time that the model gives every event, 2026-06-01.
