@@ -85,6 +85,18 @@ async fn guessing_is_slowed_down_for_its_address_only() {
         codes.push(guesser.log_in(attempt("a guess")).await.unwrap_err().code());
     }
     assert!(codes.contains(&tonic::Code::ResourceExhausted), "{codes:?}");
+    let (mut guesser, mut hashed) = (from([127, 0, 0, 4]), 0);
+    let guess = |number: u32| LogInRequest { user: format!("user{number}"), password: PASSWORD.into() };
+    let paused = loop {
+        match guesser.log_in(guess(hashed)).await.unwrap_err() {
+            wrong if wrong.code() == tonic::Code::Unauthenticated && hashed < 100 => hashed += 1,
+            other => break other,
+        }
+    };
+    assert!(
+        hashed >= 20 && paused.message().contains("failed logins from this address"),
+        "{hashed}: {paused}"
+    );
     from([127, 0, 0, 3]).log_in(attempt(PASSWORD)).await.unwrap();
 }
 

@@ -101,7 +101,7 @@ pub(crate) struct AccessControl {
     /// When the latest barrier began that succeeded.
     barrier: Mutex<Option<Instant>>,
     issuer: Option<Arc<Issuer>>,
-    passwords: Passwords,
+    passwords: Arc<Passwords>,
     refusals: Refusals,
     audit: Audit,
     subscriptions: Arc<Semaphore>,
@@ -125,7 +125,7 @@ impl AccessControl {
             catalog,
             reads,
             issuer: options.oidc.clone().map(|oidc| Issuer::start(oidc, environment.clone())),
-            passwords: Passwords::new(environment.clone()),
+            passwords: Arc::new(Passwords::new(environment.clone())),
             environment,
             options,
             state: RwLock::default(),

@@ -1,12 +1,13 @@
 //! Hashes and checks passwords, few at a time, and slows down guessing.
 
-use std::{net::IpAddr, num::NonZeroU32, sync::Arc, time::Duration};
+use std::{convert::Infallible, net::IpAddr, num::NonZeroU32, sync::Arc, time::Duration};
 
 use argon2::{
     Argon2,
     password_hash::{PasswordHasher, PasswordVerifier, phc::PasswordHash},
 };
 use governor::Quota;
+use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use secrecy::{ExposeSecret, SecretString};
 use tidemark_proto::{ApiError, LimitKind};
@@ -31,7 +32,11 @@ const WAITING_MAX: usize = 64;
 const FAILURES_MAX: NonZeroU32 = NonZeroU32::new(5).expect("it is not 0");
 const ATTEMPT_EVERY: Duration = Duration::from_secs(10);
 
-/// Pairs of a user and an address whose failures are remembered.
+/// Failures from one address, whatever the users, after which it waits between two.
+const HOST_FAILURES_MAX: NonZeroU32 = NonZeroU32::new(20).expect("it is not 0");
+const HOST_FAILURE_EVERY: Duration = Duration::from_secs(2);
+
+/// Addresses, and pairs of a user and an address, whose failures are remembered.
 const GUESSERS_MAX: usize = 10_000;
 
 pub(super) struct Passwords {
@@ -40,6 +45,13 @@ pub(super) struct Passwords {
     running: Arc<Semaphore>,
     /// By the hash of the name, which may be a password.
     failures: Cache<([u8; 32], Option<IpAddr>), Arc<RateLimiter>>,
+    /// Without this, a stranger who tries a new name each time keeps the cores and all places in the queue busy.
+    hosts: Cache<Option<IpAddr>, Arc<HostFailures>>,
+}
+
+struct HostFailures {
+    allowed: RateLimiter,
+    paused_until: Mutex<Duration>,
 }
 
 impl Passwords {
@@ -50,6 +62,7 @@ impl Passwords {
             admitted: admitted.into(),
             running: running.into(),
             failures: Cache::new(GUESSERS_MAX),
+            hosts: Cache::new(GUESSERS_MAX),
         }
     }
 
@@ -58,6 +71,33 @@ impl Passwords {
         let full = |_| over("passwords that wait for their check", WAITING_MAX as u64);
         let admitted = Arc::clone(&self.admitted).try_acquire_owned().map_err(full)?;
         Ok([admitted, Arc::clone(&self.running).acquire_owned().await.map_err(|_| ApiError::Stopping)?])
+    }
+
+    /// As [`turn`](Self::turn), unless `host` has failed too often.
+    async fn turn_of(&self, host: Option<IpAddr>) -> Result<[OwnedSemaphorePermit; 2], ApiError> {
+        let unless_paused = || match self.hosts.get(&host) {
+            Some(failures) if self.environment.clock.monotonic() < *failures.paused_until.lock() => {
+                Err(over("failed logins from this address; wait 2 s", HOST_FAILURES_MAX.get().into()))
+            }
+            _ => Ok(()),
+        };
+        unless_paused()?;
+        let turn = self.turn().await?;
+        // Those before it in the queue may have failed meanwhile.
+        unless_paused().map(|()| turn)
+    }
+
+    fn note_failure(&self, host: Option<IpAddr>) {
+        let new = || {
+            let quota =
+                Quota::with_period(HOST_FAILURE_EVERY).expect("it is not 0").allow_burst(HOST_FAILURES_MAX);
+            let allowed = rate_limiter(quota, &self.environment);
+            Ok::<_, Infallible>(Arc::new(HostFailures { allowed, paused_until: Mutex::default() }))
+        };
+        let Ok(failures) = self.hosts.get_or_insert_with(&host, new);
+        if let Err(not_until) = failures.allowed.check() {
+            *failures.paused_until.lock() = not_until.earliest_possible();
+        }
     }
 }
 
@@ -80,8 +120,8 @@ impl AccessControl {
         pass: &Pass,
     ) -> Result<Verifier, ApiError> {
         let count = |result| _ = self.logins_total.get_or_create(&[("result", result)]).inc();
-        let Passwords { environment, failures, .. } = &self.passwords;
-        let turn = self.passwords.turn().await.inspect_err(|_| count("throttled"))?;
+        let Passwords { environment, failures, .. } = &*self.passwords;
+        let turn = self.passwords.turn_of(pass.host).await.inspect_err(|_| count("throttled"))?;
         let guesser = (*blake3::hash(user.as_bytes()).as_bytes(), pass.host);
         let quota = Quota::with_period(ATTEMPT_EVERY).expect("it is not 0").allow_burst(FAILURES_MAX);
         let attempts = failures
@@ -93,12 +133,17 @@ impl AccessControl {
                 FAILURES_MAX.get().into(),
             ));
         }
-        let (db, name) = (self.raft.database(), user.to_owned());
+        let (db, name, passwords, host) =
+            (self.raft.database(), user.to_owned(), Arc::clone(&self.passwords), pass.host);
         let checked = environment.background(move || {
             let _turn = turn;
             let (user, stored) = (rows::user(&*db, &name)?, credentials::password_hash(&*db, &name)?);
             let is_right =
                 matches(stored.as_ref(), &password) && user.as_ref().is_some_and(|user| !user.disabled);
+            // Here, so that it also counts if the caller hangs up.
+            if !is_right {
+                passwords.note_failure(host);
+            }
             Ok((user.map(|user| user.name), stored.filter(|_| is_right)))
         });
         match checked.await.map_err(|fault| errors::fault(&fault))? {
