@@ -115,6 +115,25 @@ async fn a_jwt_has_the_roles_of_its_claims_and_the_user_of_its_subject() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn each_algorithm_verifies_what_another_library_has_signed() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/security/jwts.json");
+    let issued: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+    let secured = start(file.to_owned()).await;
+    let parts = |algorithm: &str| issued["jwts"][algorithm].as_str().unwrap().split('.').collect::<Vec<_>>();
+    let algorithms = ["RS256", "PS256", "ES256", "ES384", "EdDSA"];
+    for (algorithm, other) in algorithms.into_iter().zip(algorithms.into_iter().cycle().skip(1)) {
+        let mut jwt = parts(algorithm);
+        let caller = secured.client(0, &jwt.join(".")).caller().await.unwrap();
+        assert_eq!(caller.name, format!("oidc:{algorithm}"));
+        jwt[1] = parts(other)[1];
+        assert_eq!(
+            refusal(secured.client(0, &jwt.join(".")).ping("").await),
+            "the credentials are not valid"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn keys_come_from_a_url_once_however_many_unknown_keys_are_named() {
     let (key, listener) =
         (Key::new(Algorithm::ES256, "one"), TcpListener::bind("127.0.0.1:0").await.unwrap());

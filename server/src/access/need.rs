@@ -42,11 +42,21 @@ pub(crate) struct Need<'r> {
     pub(super) in_every_mode: bool,
     /// Its success is a record of the audit.
     pub(super) is_audited: bool,
+    /// It answers with a stream that only reads, and that ends when its caller loses the right.
+    pub(super) is_read_stream: bool,
 }
 
 impl<'r> Need<'r> {
     pub(super) fn new(rule: Rule, boundary: &'r str) -> Self {
-        Self { rpc: "", rule, boundary: boundary.into(), name: None, in_every_mode: false, is_audited: false }
+        Self {
+            rpc: "",
+            rule,
+            boundary: boundary.into(),
+            name: None,
+            in_every_mode: false,
+            is_audited: false,
+            is_read_stream: false,
+        }
     }
 
     pub(super) fn named(self, name: impl Into<Cow<'r, str>>) -> Self {
@@ -59,6 +69,10 @@ impl<'r> Need<'r> {
 
     pub(super) fn audited(self) -> Self {
         Self { is_audited: true, ..self }
+    }
+
+    pub(super) fn read_stream(self) -> Self {
+        Self { is_read_stream: true, ..self }
     }
 
     pub(crate) fn into_owned(self) -> Need<'static> {
@@ -86,10 +100,7 @@ impl<'r> Need<'r> {
     /// Whether it changes something, which a check after the call could not undo.
     pub(super) fn changes(&self) -> bool {
         let only_looks = |right: &Right| matches!(right, Right::Read | Right::Observe | Right::Backup);
-        // A subscription and a backup may be local, and are streams, which end when their caller loses the right.
-        let may_be_local =
-            matches!(self.rpc, "Subscriptions.CatchUpSubscribeToEvents" | "Backups.TakeBackup");
-        matches!(self.rule, Rule::All(rights) if !rights.iter().all(only_looks)) && !may_be_local
+        matches!(self.rule, Rule::All(rights) if !rights.iter().all(only_looks)) && !self.is_read_stream
     }
 
     /// What `caller` lacks, if anything.

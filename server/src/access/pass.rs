@@ -94,7 +94,7 @@ impl Pass {
         self.host.map(|host| host.to_string()).unwrap_or_default()
     }
 
-    /// Whether the call may go on without waiting. If not, [`check`](Self::check) decides.
+    /// Whether the call may go on without waiting. If not, [`check_anew`](Self::check_anew) decides.
     pub(crate) fn allows_at_once(&self, need: &Need<'_>) -> bool {
         let verdict = self.verdict(need);
         let allows = verdict.refuses().is_none() && !self.must_catch_up(need, &verdict);
@@ -106,12 +106,15 @@ impl Pass {
         if self.allows_at_once(need) { Ok(()) } else { Box::pin(self.check_anew(need, deadline)).await }
     }
 
-    async fn check_anew(&self, need: &Need<'_>, deadline: Instant) -> Result<(), ApiError> {
-        if self.must_catch_up(need, &self.verdict(need)) {
+    /// Decides about a call that was not allowed at once. Each wait may change the verdict.
+    pub(crate) async fn check_anew(&self, need: &Need<'_>, deadline: Instant) -> Result<(), ApiError> {
+        let mut verdict = self.verdict(need);
+        if self.must_catch_up(need, &verdict) {
             self.access.once(Freshness::CaughtUp, deadline).await?;
+            verdict = self.verdict(need);
         }
-        match (self.verdict(need).refuses(), &self.credential) {
-            (None | Some(Lack::Credentials(Unknown::Expired)), _) => {}
+        match (verdict.refuses(), &self.credential) {
+            (None | Some(Lack::Credentials(Unknown::Expired)), _) => return self.conclude(need, &verdict),
             (Some(_), Credential::Nothing | Credential::Invalid) => {
                 // Without a quorum it is still true that there are no valid credentials.
                 let _ = self.access.catch_up_in_turn(deadline.min(Instant::now() + ANONYMOUS_PATIENCE)).await;
@@ -133,9 +136,15 @@ impl Pass {
     fn verdict(&self, need: &Need<'_>) -> Verdict {
         let state = self.access.state();
         let mode = if need.in_every_mode { AccessMode::Enforced } else { self.access.mode_in(&state) };
-        let caller = state.caller(&self.credential, self.access.now_ms());
-        let lack = if mode == AccessMode::Open { None } else { need.lacked_by(&caller) };
-        Verdict { caller, lack, mode, audit: state.audit() }
+        let (is_open, audit) = (mode == AccessMode::Open, state.audit());
+        let caller = if is_open && audit != AuditLevel::Use {
+            // Nothing asks who it is, and each save comes here.
+            Ok(Caller::default())
+        } else {
+            state.caller(&self.credential, self.access.now_ms())
+        };
+        let lack = if is_open { None } else { need.lacked_by(&caller) };
+        Verdict { caller, lack, mode, audit }
     }
 
     /// Records a verdict that stands.

@@ -39,7 +39,7 @@ needs! {
     "EventStore.Ping", v1::PingRequest, |_| any();
     "EventStore.GetServerInfo", v1::GetServerInfoRequest, |_| any();
 
-    "Subscriptions.CatchUpSubscribeToEvents", v1::CatchUpSubscribeToEventsRequest, |r| follow(&r.boundary, &[Subscribe], &r.subscriber_name);
+    "Subscriptions.CatchUpSubscribeToEvents", v1::CatchUpSubscribeToEventsRequest, |r| follow(&r.boundary, &[Subscribe], &r.subscriber_name).read_stream();
     "Subscriptions.CommitPosition", v1::CommitPositionRequest, |r| all(&[Subscribe], &r.boundary).named(&r.subscriber_name);
     "Subscriptions.ListSubscriptions", v1::ListSubscriptionsRequest, |_| any();
 
@@ -70,7 +70,7 @@ needs! {
     "Boundaries.ListBoundaries", v1::ListBoundariesRequest, |_| any();
     "Boundaries.SetQuota", v1::SetQuotaRequest, |r| all(&[Operate], &r.boundary);
 
-    "Backups.TakeBackup", v1::TakeBackupRequest, |r| backup(r).audited();
+    "Backups.TakeBackup", v1::TakeBackupRequest, |r| backup(r).audited().read_stream();
     "Backups.BeginImport", v1::BeginImportRequest, |r| all(&[Append, Manage], name_in(r.definition.as_ref()));
     "Backups.ImportRows", v1::ImportRowsRequest, |r| all(&[Append, Manage], &r.boundary);
     "Backups.FinishImport", v1::FinishImportRequest, |r| all(&[Append, Manage], &r.boundary);

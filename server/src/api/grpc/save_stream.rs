@@ -55,7 +55,7 @@ impl Admitted<'_, Api, Streaming<v1::SaveEventsStreamRequest>> {
             let api = Arc::clone(&api);
             async move {
                 let checked = match doubted {
-                    Some(doubted) => Box::pin(doubted.0.check(&doubted.1, deadline)).await,
+                    Some(doubted) => Box::pin(doubted.0.check_anew(&doubted.1, deadline)).await,
                     None => Ok(()),
                 };
                 let result = match api
