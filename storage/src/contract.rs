@@ -7,7 +7,7 @@ use std::{fmt, ops::ControlFlow, path::Path, sync::Arc};
 
 use bytes::Bytes;
 
-use crate::error::Error;
+use crate::{error::Error, tables};
 
 /// What a commit promises when it returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +59,22 @@ impl KeyRange {
     pub fn contains(&self, key: &[u8]) -> bool {
         self.lower.as_ref().is_none_or(|lower| key >= lower.as_ref())
             && self.upper.as_ref().is_none_or(|upper| key < upper.as_ref())
+    }
+}
+
+/// Rows of one list of an index, from `first` to `last`, both included. Their keys differ only in the position at their end, and
+/// no other row may lie between them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListRange {
+    /// Smallest key in the range.
+    pub first: Bytes,
+    /// Largest key in the range.
+    pub last: Bytes,
+}
+
+impl From<&ListRange> for KeyRange {
+    fn from(list: &ListRange) -> Self {
+        Self::new(list.first.clone(), tables::just_after(&list.last))
     }
 }
 
@@ -156,6 +172,11 @@ pub trait Snapshot: Send + Sync {
 
     /// Visits the rows of `range` in `direction` until the visitor breaks.
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<(), Error>;
+
+    /// Like [`scan`](Self::scan), but an engine may skip the files that do not have the list.
+    fn scan_list(&self, list: &ListRange, direction: Direction, visit: Visit<'_>) -> Result<(), Error> {
+        self.scan(&list.into(), direction, visit)
+    }
 
     /// Like an ascending [`scan`](Self::scan), but leaves the caches as they are. For large copies whose rows are
     /// not read again soon.

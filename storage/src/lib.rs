@@ -38,7 +38,9 @@ pub mod suite;
 #[cfg(any(feature = "sqlite", feature = "rocksdb"))]
 mod worker;
 
-pub use contract::{Batch, Db, Direction, Durability, Engine, KeyRange, Rows, Snapshot, Visit, Write};
+pub use contract::{
+    Batch, Db, Direction, Durability, Engine, KeyRange, ListRange, Rows, Snapshot, Visit, Write,
+};
 pub use engines::{EngineOptions, Mode, available, by_name, default_engine};
 pub use error::{Error, ErrorKind, Result};
 pub use key::{BoundaryHash, Bucket, EventId, EventKey, Position};

@@ -14,7 +14,7 @@ use bytes::{Bytes, BytesMut};
 use itertools::Itertools;
 
 use crate::{
-    contract::{Batch, Db, Direction, KeyRange, Snapshot, Visit},
+    contract::{Batch, Db, Direction, KeyRange, ListRange, Snapshot, Visit},
     error::Result,
 };
 
@@ -25,6 +25,11 @@ pub trait Read: Send + Sync {
 
     /// Visits the rows of `range` in `direction` until the visitor breaks.
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<()>;
+
+    /// As [`Snapshot::scan_list`].
+    fn scan_list(&self, list: &ListRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
+        self.scan(&list.into(), direction, visit)
+    }
 }
 
 /// Reads the newest committed state; each scan opens one snapshot for itself.
@@ -46,6 +51,10 @@ impl Read for dyn Snapshot + '_ {
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
         Snapshot::scan(self, range, direction, visit)
     }
+
+    fn scan_list(&self, list: &ListRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
+        Snapshot::scan_list(self, list, direction, visit)
+    }
 }
 
 impl<R: Read + ?Sized> Read for Arc<R> {
@@ -56,6 +65,10 @@ impl<R: Read + ?Sized> Read for Arc<R> {
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
         R::scan(self, range, direction, visit)
     }
+
+    fn scan_list(&self, list: &ListRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
+        R::scan_list(self, list, direction, visit)
+    }
 }
 
 impl<R: Read + ?Sized> Read for &R {
@@ -65,6 +78,10 @@ impl<R: Read + ?Sized> Read for &R {
 
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
         R::scan(self, range, direction, visit)
+    }
+
+    fn scan_list(&self, list: &ListRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
+        R::scan_list(self, list, direction, visit)
     }
 }
 

@@ -4,6 +4,7 @@
 //! killed process) is tested beside the engine.
 
 mod lifecycle;
+pub(crate) mod lists;
 mod reads;
 mod writes;
 
@@ -25,7 +26,7 @@ type Promise = fn(&dyn Engine, &Path);
 ///
 /// If the engine breaks a promise.
 pub fn run_all(engine: Arc<dyn Engine>, dir: &Path) {
-    let promises: [(&str, Promise); 20] = [
+    let promises: [(&str, Promise); 22] = [
         ("new", lifecycle::a_new_database_holds_only_its_format),
         ("exclusive", lifecycle::a_database_is_created_once_and_opened_once),
         ("destroyed", lifecycle::a_destroyed_database_is_gone),
@@ -41,6 +42,8 @@ pub fn run_all(engine: Arc<dyn Engine>, dir: &Path) {
         ("load", writes::a_bulk_load_fills_an_empty_database),
         ("load-refused", writes::a_bulk_load_refuses_rows_disorder_and_bad_formats),
         ("ranges", reads::every_range_is_read_in_both_directions),
+        ("lists", lists::a_list_has_the_rows_of_its_range),
+        ("lists-nested", lists::a_visitor_may_scan_another_list),
         ("breaks", reads::a_scan_ends_when_the_visitor_breaks),
         ("nested", reads::a_visitor_may_read_the_same_snapshot),
         ("iterators", reads::iterators_advance_in_turn_over_many_rows),

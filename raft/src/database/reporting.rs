@@ -11,7 +11,8 @@ use std::sync::{
 use bytes::Bytes;
 use tidemark_storage::{
     contract::{
-        Batch, BulkLoad, Db, Direction, Durability, FailureListener, KeyRange, Rows, Snapshot, Visit,
+        Batch, BulkLoad, Db, Direction, Durability, FailureListener, KeyRange, ListRange, Rows, Snapshot,
+        Visit,
     },
     error::{Error, Result},
 };
@@ -161,6 +162,10 @@ impl Snapshot for View {
         self.reporter.seen(self.view.scan(range, direction, visit))
     }
 
+    fn scan_list(&self, list: &ListRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
+        self.reporter.seen(self.view.scan_list(list, direction, visit))
+    }
+
     fn check_structure(&self) -> Result<()> {
         self.reporter.seen(self.view.check_structure())
     }
@@ -224,7 +229,12 @@ mod tests {
     /// A node whose database failed during a read once went on serving.
     #[test]
     fn damage_is_reported_by_every_way_to_read() {
-        let ways: [fn(&View); 4] = [
+        let ways: [fn(&View); 5] = [
+            |view| {
+                let visit = &mut |_: &[u8], _: &[u8]| std::ops::ControlFlow::Continue(());
+                let list = ListRange { first: Bytes::new(), last: Bytes::new() };
+                assert!(view.scan_list(&list, Direction::Ascending, visit).is_err());
+            },
             |view| assert!(view.get(b"k").is_err()),
             |view| {
                 let visit = &mut |_: &[u8], _: &[u8]| std::ops::ControlFlow::Continue(());

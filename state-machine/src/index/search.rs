@@ -2,7 +2,7 @@
 
 use std::ops::{ControlFlow, RangeInclusive};
 
-use tidemark_storage::{Direction, KeyRange, Position, Read, tables};
+use tidemark_storage::{Direction, ListRange, Position, Read};
 
 use super::{
     entry::{self, Named},
@@ -297,7 +297,7 @@ impl List {
             Direction::Ascending => self.range(from, LAST),
             Direction::Descending => self.range(Position::START, from),
         };
-        source.scan(&range, direction, &mut |physical_key, value| {
+        source.scan_list(&range, direction, &mut |physical_key, value| {
             if self.ahead.len() >= count {
                 ends = false;
                 return ControlFlow::Break(());
@@ -322,11 +322,8 @@ impl List {
     }
 
     /// The rows whose last events are from `first` to `last`.
-    fn range(&self, first: Position, last: Position) -> KeyRange {
-        KeyRange::new(
-            entry::key(&self.beginning, first),
-            tables::just_after(&entry::key(&self.beginning, last)),
-        )
+    fn range(&self, first: Position, last: Position) -> ListRange {
+        ListRange { first: entry::key(&self.beginning, first), last: entry::key(&self.beginning, last) }
     }
 
     /// Adds what a row names at `from` or after it.
@@ -358,10 +355,14 @@ impl List {
             return Ok(());
         };
         let mut taken = Ok(());
-        source.scan(&self.range(following, last), Direction::Ascending, &mut |physical_key, value| {
-            taken = self.take(physical_key, value, from, Direction::Descending);
-            ControlFlow::Break(())
-        })?;
+        source.scan_list(
+            &self.range(following, last),
+            Direction::Ascending,
+            &mut |physical_key, value| {
+                taken = self.take(physical_key, value, from, Direction::Descending);
+                ControlFlow::Break(())
+            },
+        )?;
         taken
     }
 }

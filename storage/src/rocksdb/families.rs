@@ -113,6 +113,10 @@ const NEVER_WRITTEN_AGAIN: &str = "bottommost_file_compaction_delay=4294967295";
 /// One wrong answer in a hundred.
 const FILTER_BITS_PER_KEY: f64 = 10.0;
 
+/// Each file names the prefixes that its filter has, and RocksDB does not ask the filter of a file with another name for prefixes.
+/// So this name must change whenever they do, or searches would miss rows.
+const FILTERED_PREFIXES: &str = "absent-keys-and-index-lists";
+
 /// Part of the memtable that its filter takes: at least 20 bits for each row of 300 bytes.
 const MEMTABLE_FILTER_RATIO: f64 = 0.01;
 
@@ -273,11 +277,11 @@ fn others_options(chosen: &EngineOptions, cache: &Cache) -> Options {
     let mut options = Options::default();
     tune_family(&mut options, chosen, &table);
     // Adding a row to the memtable's filter costs about as much as inserting it, so the filter holds only those
-    // keys.
+    // keys, and the lists of indexes: a list is in few files, and that of a new value in none.
     options.set_prefix_extractor(SliceTransform::create(
-        "keys-looked-for-in-vain",
-        |key| key,
-        Some(tables::is_usually_absent),
+        FILTERED_PREFIXES,
+        |key| tables::list_of(key).unwrap_or(key),
+        Some(|key| tables::is_usually_absent(key) || tables::list_of(key).is_some()),
     ));
     options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_RATIO);
     // What was just flushed is soon rewritten by a compaction: compressing it first costs more than it saves.

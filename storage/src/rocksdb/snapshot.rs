@@ -3,12 +3,14 @@
 use std::{ops::ControlFlow, sync::Arc};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions, SnapshotWithThreadMode};
 use self_cell::self_cell;
 
 use crate::{
-    contract::{Direction, KeyRange, Rows, Snapshot, Visit},
+    contract::{Direction, KeyRange, ListRange, Rows, Snapshot, Visit},
     error::Result,
+    tables,
 };
 
 use super::{
@@ -17,12 +19,29 @@ use super::{
     fault,
 };
 
-type View<'a> = SnapshotWithThreadMode<'a, DB>;
+struct View<'a> {
+    /// The cursor of the last scan of a list, for the next one: making it costs more than a search. It ends before the snapshot.
+    of_lists: Mutex<Option<DBRawIteratorWithThreadMode<'a, DB>>>,
+    snapshot: SnapshotWithThreadMode<'a, DB>,
+    db: &'a DB,
+}
+
+impl<'a> View<'a> {
+    /// It sees only the list that it was last moved to.
+    fn list_cursor(&self) -> DBRawIteratorWithThreadMode<'a, DB> {
+        self.of_lists.lock().take().unwrap_or_else(|| {
+            let mut options = ReadOptions::default();
+            options.set_prefix_same_as_start(true);
+            options.set_snapshot(&self.snapshot);
+            self.db.raw_iterator_cf_opt(Family::Others.handle(self.db), options)
+        })
+    }
+}
 
 self_cell!(
     struct Pinned {
         owner: Arc<Shared>,
-        #[covariant]
+        #[not_covariant]
         dependent: View,
     }
 );
@@ -32,7 +51,11 @@ pub(super) struct RocksDbSnapshot(Pinned);
 
 impl RocksDbSnapshot {
     pub(super) fn new(shared: Arc<Shared>) -> Self {
-        Self(Pinned::new(shared, |shared| shared.db().snapshot()))
+        Self(Pinned::new(shared, |shared| View {
+            of_lists: Mutex::default(),
+            snapshot: shared.db().snapshot(),
+            db: shared.db(),
+        }))
     }
 
     fn shared(&self) -> &Shared {
@@ -54,8 +77,9 @@ impl RocksDbSnapshot {
         if let Some(upper) = &range.upper {
             options.set_iterate_upper_bound(upper.as_ref());
         }
-        let mut raw =
-            self.0.borrow_dependent().raw_iterator_cf_opt(family.handle(self.shared().db()), options);
+        let mut raw = self.0.with_dependent(|shared, view| {
+            view.snapshot.raw_iterator_cf_opt(family.handle(shared.db()), options)
+        });
         match direction {
             Direction::Ascending => raw.seek_to_first(),
             Direction::Descending => raw.seek_to_last(),
@@ -112,13 +136,35 @@ impl Cursor<'_> {
 impl Snapshot for RocksDbSnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
         let family = Family::of(key).handle(self.shared().db());
-        let value = self.0.borrow_dependent().get_pinned_cf(family, key);
+        let value = self.0.with_dependent(|_, view| view.snapshot.get_pinned_cf(family, key));
         let value = value.map_err(|error| fault("read", self.shared().dir(), error))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
         self.visit(range, direction, ReadOptions::default, visit)
+    }
+
+    fn scan_list(&self, list: &ListRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
+        if tables::list_of(&list.first).is_none_or(|first| tables::list_of(&list.last) != Some(first)) {
+            return self.scan(&list.into(), direction, visit);
+        }
+        self.0.with_dependent(|shared, view| {
+            let mut cursor = Cursor { raw: view.list_cursor(), direction, shared };
+            match direction {
+                Direction::Ascending => cursor.raw.seek(&list.first),
+                Direction::Descending => cursor.raw.seek_for_prev(&list.last),
+            }
+            while let Some((key, value)) = cursor.row()
+                && (&*list.first..=&*list.last).contains(&key)
+                && visit(key, value).is_continue()
+            {
+                cursor.advance();
+            }
+            cursor.check()?;
+            *view.of_lists.lock() = Some(cursor.raw);
+            Ok(())
+        })
     }
 
     fn copy(&self, range: &KeyRange, visit: Visit<'_>) -> Result<()> {

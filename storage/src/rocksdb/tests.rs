@@ -31,6 +31,36 @@ fn rocksdb_in_memory_passes_the_contract_suite_and_writes_no_file() {
     }
 }
 
+/// Older builds write files whose filters have other prefixes, also after a downgrade.
+#[test]
+fn lists_are_found_in_files_whose_filters_lack_them() {
+    use crate::{contract::Write, suite::lists};
+    let (dir, engine) = (tempfile::tempdir().expect("a directory"), engine(Mode::Disk));
+    drop(engine.create(dir.path()).expect("created"));
+    let mut older = Tuning::new(&EngineOptions::default()).of(families::Family::Others).clone();
+    let prefixes = ::rocksdb::SliceTransform::create(
+        "keys-looked-for-in-vain",
+        |key| key,
+        Some(tables::is_usually_absent),
+    );
+    older.set_prefix_extractor(prefixes);
+    for round in 0..3 {
+        let families = families::Family::ALL.map(|family| (family.name(), older.clone()));
+        let db = ::rocksdb::DB::open_cf_with_opts(&older, dir.path(), families).expect("opened");
+        for write in lists::changes(2 * round).writes() {
+            match write {
+                Write::Put { key, value } => db.put(key, value).expect("written"),
+                Write::Delete { key } => db.delete(key).expect("deleted"),
+            }
+        }
+        db.flush().expect("flushed");
+        drop(db);
+        let db = engine.open(dir.path()).expect("opened");
+        assert!(lists::compare(db.snapshot().expect("a snapshot").as_ref()) > 50);
+        db.commit(lists::changes(2 * round + 1), Durability::Flushed).expect("committed");
+    }
+}
+
 #[test]
 fn the_space_of_removed_rows_comes_back() {
     crate::removal::space_comes_back(&engine(Mode::Disk));

@@ -205,6 +205,12 @@ pub fn just_after(physical: &[u8]) -> Bytes {
     next.freeze()
 }
 
+/// The list of an index entry: its key without the position at its end. Nothing for another row.
+pub fn list_of(physical: &[u8]) -> Option<&[u8]> {
+    let (list, _) = physical.split_last_chunk::<POSITION_LENGTH>()?;
+    (list.first() == Some(&INDEX_ENTRIES)).then_some(list)
+}
+
 /// The physical key after the table `tag`: an exclusive upper bound.
 pub fn table_end(tag: u8) -> Bytes {
     Bytes::copy_from_slice(&[tag + 1])
