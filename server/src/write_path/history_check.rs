@@ -87,7 +87,7 @@ impl HistoryChecker {
 
     pub(super) async fn save(
         &self,
-        mut request: AppendRequest,
+        mut request: Arc<AppendRequest>,
         deadline: Instant,
     ) -> Result<WriteAnswer, SubmitError> {
         // A repeat must not overtake this attempt, also if the caller goes away meanwhile.
@@ -102,7 +102,7 @@ impl HistoryChecker {
             }
             let reserved = self.sequencer.reserve_for(&request, deadline).await?;
             let (attempt, waiting) = Attempt::new(deadline, turn.take());
-            self.lanes.check(request.clone(), reserved, attempt);
+            self.lanes.check(AppendRequest::clone(&request), reserved, attempt);
             let (told, returned) = waiting.answer().await;
             turn = returned;
             let checked = match told {
@@ -111,8 +111,9 @@ impl HistoryChecker {
                     None => continue,
                 },
                 AttemptResult::Checked(Checked::Found(HistoryCheck::OverBudget { .. })) => {
-                    let (returned, checked) = self.lanes.check_long(request, deadline).await?;
-                    request = returned;
+                    let (returned, checked) =
+                        self.lanes.check_long(Arc::unwrap_or_clone(request), deadline).await?;
+                    request = Arc::new(returned);
                     checked
                 }
                 AttemptResult::Checked(checked) => checked,
@@ -120,11 +121,9 @@ impl HistoryChecker {
             let rejected = |rejection| WriteAnswer::Append(AppendOutcome::Rejected(rejection));
             let refusal = match checked {
                 Checked::Found(HistoryCheck::Holds(checked)) => {
-                    request.checked = Some(checked);
-                    let answer = self
-                        .sequencer
-                        .submit(WriteRequest::Append(Arc::new(request.clone())), deadline)
-                        .await;
+                    Arc::make_mut(&mut request).checked = Some(checked);
+                    let answer =
+                        self.sequencer.submit(WriteRequest::Append(Arc::clone(&request)), deadline).await;
                     match retry(&mut request, answer) {
                         Some(answer) => return answer,
                         None => continue,
@@ -156,20 +155,20 @@ impl HistoryChecker {
                 return Err(SubmitError::NotLeader);
             }
             confirmed = true;
-            request.checked = None;
+            Arc::make_mut(&mut request).checked = None;
         }
     }
 }
 
 /// The answer, unless the context has to be checked again.
 fn retry(
-    request: &mut AppendRequest,
+    request: &mut Arc<AppendRequest>,
     answer: Result<WriteAnswer, SubmitError>,
 ) -> Option<Result<WriteAnswer, SubmitError>> {
     match answer {
         // What was observed has expired meanwhile: only the history tells what is the latest now.
         Ok(WriteAnswer::Append(AppendOutcome::Rejected(AppendRejection::ContextOutdated))) => {
-            request.checked = None;
+            Arc::make_mut(request).checked = None;
             None
         }
         // Looking at the new part of the history makes the tail short again.

@@ -14,7 +14,12 @@
 use crate::query::{Criterion, Query, Tag};
 
 /// `query` with tags and criteria sorted, and without those that change nothing.
-pub(super) fn canonical(query: Query) -> Query {
+pub(super) fn canonical(mut query: Query) -> Query {
+    if let [only] = &mut query.criteria[..] {
+        only.tags.sort_unstable();
+        only.tags.dedup();
+        return query;
+    }
     let (tags, mut criteria) = ranked(query);
     criteria.sort_unstable();
     criteria.dedup();
@@ -100,6 +105,7 @@ mod tests {
     #[test]
     fn tags_and_criteria_are_sorted_and_there_once() {
         assert_canonical(&[&["b", "a", "b"], &["c"], &["a", "b"]], &[&["a", "b"], &["c"]]);
+        assert_canonical(&[&["b", "a", "b"]], &[&["a", "b"]]);
     }
 
     #[test]

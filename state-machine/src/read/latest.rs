@@ -1,6 +1,6 @@
 //! The latest visible event that matches a query: what an observation is about.
 
-use std::{collections::BTreeSet, ops::ControlFlow};
+use std::{collections::BTreeSet, ops::ControlFlow, sync::OnceLock};
 
 use bytes::Bytes;
 use tidemark_storage::{Direction, KeyRange, Position, Read, key, tables};
@@ -19,14 +19,15 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct PreparedQuery {
     pub(crate) query: Query,
-    pub(crate) matcher: Matcher,
+    /// Compiled for the first event: the search of a new context finds none.
+    matcher: OnceLock<Matcher>,
     times: Times,
 }
 
 impl PreparedQuery {
     /// Makes `query` ready; it has passed [`Query::check`].
     pub fn new(query: Query) -> Self {
-        Self { matcher: Matcher::new(&query), times: Times::of(&query), query }
+        Self { matcher: OnceLock::new(), times: Times::of(&query), query }
     }
 
     /// The query.
@@ -36,7 +37,7 @@ impl PreparedQuery {
 
     /// Whether `event` matches.
     pub fn matches(&self, event: &Event) -> bool {
-        self.matcher.matches(event)
+        self.matcher.get_or_init(|| Matcher::new(&self.query)).matches(event)
     }
 
     /// The first and the last position that a match can have in `boundary`.

@@ -33,9 +33,18 @@ pub(super) type Hash = (usize, u64);
 pub(super) struct Postings {
     keys: Vec<Box<str>>,
     names: Names,
-    by_hash: BTreeMap<Hash, VecDeque<u64>>,
+    by_hash: BTreeMap<Hash, Posted>,
     /// Where each event is posted, so that the oldest event can be forgotten.
     hashes: VecDeque<Vec<Hash>>,
+    /// For the encodings of operands.
+    buffer: Vec<u8>,
+}
+
+/// The numbers under one hash, ascending. Most hashes have one, which needs no allocation.
+#[derive(Debug)]
+struct Posted {
+    older: VecDeque<u64>,
+    newest: u64,
 }
 
 impl Postings {
@@ -51,17 +60,17 @@ impl Postings {
 
     /// Adds the newest event, whose hashes are given.
     pub(super) fn add(&mut self, number: u64, hashes: Vec<Hash>) {
-        hashes.iter().for_each(|hash| self.by_hash.entry(*hash).or_default().push_back(number));
+        hashes.iter().for_each(|hash| post(&mut self.by_hash, *hash, number));
         self.hashes.push_back(hashes);
     }
 
     /// Forgets the oldest event, whose number is `number`.
     pub(super) fn forget(&mut self, number: u64) {
         for hash in self.hashes.pop_front().unwrap_or_default() {
-            if let Entry::Occupied(mut numbers) = self.by_hash.entry(hash) {
-                numbers.get_mut().pop_front_if(|oldest| *oldest == number);
-                if numbers.get().is_empty() {
-                    numbers.remove();
+            if let Entry::Occupied(mut posted) = self.by_hash.entry(hash) {
+                posted.get_mut().older.pop_front_if(|oldest| *oldest == number);
+                if posted.get().newest == number {
+                    posted.remove();
                 }
             }
         }
@@ -79,10 +88,12 @@ impl Postings {
         for tag in criterion.tags.iter().filter(|tag| tag.operator.narrowing() == Some(Comparison::Eq)) {
             let Some(field) = self.field(&tag.key, events.clone()) else { continue };
             let mut numbers = Vec::new();
-            for hash in hashes_of_operand(&tag.value).chain([MANY]) {
-                if let Some(posted) = self.by_hash.get(&(field, hash)) {
-                    let start = posted.partition_point(|number| *number < from);
-                    numbers.extend(posted.range(start..));
+            for hash in hashes_of_operand(&tag.value, &mut self.buffer).chain([MANY]) {
+                if let Some(Posted { older, newest }) =
+                    self.by_hash.get(&(field, hash)).filter(|posted| posted.newest >= from)
+                {
+                    let start = older.partition_point(|number| *number < from);
+                    numbers.extend(older.range(start..).chain([newest]));
                 }
             }
             numbers.sort_unstable();
@@ -106,13 +117,18 @@ impl Postings {
             for ((number, event), hashes) in events.zip(&mut self.hashes) {
                 let before = hashes.len();
                 add_hashes(field, alone.select(&mut LazyFields::of(event)).of(0), hashes);
-                hashes[before..]
-                    .iter()
-                    .for_each(|hash| self.by_hash.entry(*hash).or_default().push_back(number));
+                hashes[before..].iter().for_each(|hash| post(&mut self.by_hash, *hash, number));
             }
         }
         (field < KEYS_MAX).then_some(field)
     }
+}
+
+fn post(by_hash: &mut BTreeMap<Hash, Posted>, hash: Hash, number: u64) {
+    by_hash
+        .entry(hash)
+        .and_modify(|posted| posted.older.push_back(std::mem::replace(&mut posted.newest, number)))
+        .or_insert(Posted { older: VecDeque::new(), newest: number });
 }
 
 /// Adds the different hashes of the values of one field.
@@ -120,22 +136,22 @@ fn add_hashes(field: usize, leaves: &[Leaf<'_>], hashes: &mut Vec<Hash>) {
     if leaves.len() > VALUES_MAX {
         return hashes.push((field, MANY));
     }
-    let before = hashes.len();
-    for hash in leaves.iter().map(|leaf| (field, hash_of_value(&leaf.value))) {
+    let (before, mut buffer) = (hashes.len(), Vec::with_capacity(64));
+    for hash in leaves.iter().map(|leaf| (field, hash_of_value(&leaf.value, &mut buffer))) {
         if !hashes[before..].contains(&hash) {
             hashes.push(hash);
         }
     }
 }
 
-fn hash_of_value(value: &Value<'_>) -> u64 {
-    let mut encoded = Vec::with_capacity(64);
-    encoding::encode(value, &mut encoded);
-    xxh64(&encoded, 0)
+fn hash_of_value(value: &Value<'_>, buffer: &mut Vec<u8>) -> u64 {
+    buffer.clear();
+    encoding::encode(value, buffer);
+    xxh64(buffer, 0)
 }
 
 /// The hashes of all values that are equal to `operand`: a text, and a number or a boolean if it reads like one.
-fn hashes_of_operand(operand: &str) -> impl Iterator<Item = u64> {
+fn hashes_of_operand<'a>(operand: &'a str, buffer: &'a mut Vec<u8>) -> impl Iterator<Item = u64> {
     let text = Value::Text(operand.into());
     let number = Decimal::parse(operand).map(|_| Value::Number(operand.into()));
     let boolean = match operand {
@@ -143,5 +159,5 @@ fn hashes_of_operand(operand: &str) -> impl Iterator<Item = u64> {
         "false" => Some(Value::Boolean(false)),
         _ => None,
     };
-    [Some(text), number, boolean].into_iter().flatten().map(|value| hash_of_value(&value))
+    [Some(text), number, boolean].into_iter().flatten().map(|value| hash_of_value(&value, buffer))
 }

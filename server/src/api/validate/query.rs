@@ -196,7 +196,12 @@ pub(super) fn context(
         if position != Position::NONE && !is_place(position) {
             return Err(ApiError::invalid(path(what), "must be (-1,-1), or both parts at least 0"));
         }
-        let at = *known.entry((query.clone(), kind)).or_insert(valid.observations.len());
+        // A single one is equivalent to no other, and needs no copy.
+        let at = if observations.len() == 1 {
+            0
+        } else {
+            *known.entry((query.clone(), kind)).or_insert(valid.observations.len())
+        };
         let Some(earlier) = valid.observations.get_mut(at) else {
             valid.observations.push(Observation { query, position });
             valid.indexes.push(index);
