@@ -10,6 +10,8 @@ use hdrhistogram::Histogram;
 use tidemark_client::{Client, Error, EventToSave, NOTHING, SaveRequest, tag, v1};
 use tokio::{task::JoinSet, time::Instant};
 
+use super::history::History;
+
 /// Bytes of the data of one event.
 const EVENT_BYTES: usize = 256;
 
@@ -23,6 +25,10 @@ pub enum Work {
     Save,
     /// Saves that observe that nothing has their account yet: a fresh context each.
     SaveConditionally,
+    /// The same, but every tenth one observes that of an account that has an event.
+    Contend,
+    /// Saves that observe the latest event of an account of the history.
+    Update,
     /// Reads the events of one account.
     Read(Freshness),
 }
@@ -37,10 +43,16 @@ pub enum Freshness {
 }
 
 /// Events of each account that is read.
-const ACCOUNT_EVENTS: usize = 10;
+pub const ACCOUNT_EVENTS: usize = 10;
 
 /// Accounts that are read, for each client.
 const ACCOUNTS_PER_CLIENT: usize = 16;
+
+/// Updates have this many accounts for each second of a run, if the history has them. After those, the accounts come again.
+const UPDATES_PER_SECOND: u64 = 30_000;
+
+/// One in this number of contending saves is in conflict.
+const CONFLICT_EVERY: u64 = 10;
 
 /// What to do.
 #[derive(Clone, Debug)]
@@ -49,6 +61,8 @@ pub struct Load {
     pub work: Work,
     /// The boundary to write.
     pub boundary: String,
+    /// What it has already.
+    pub history: History,
     /// Saves in flight.
     pub clients: usize,
     /// Events per save.
@@ -62,8 +76,10 @@ pub struct Load {
 /// The results of a run.
 #[derive(Debug)]
 pub struct Measured {
-    /// Saves that were acknowledged, or reads that were answered, while it was measured.
+    /// Saves and reads that were answered while it was measured.
     pub operations: u64,
+    /// Those of them that were refused, as they were meant to be.
+    pub conflicts: u64,
     /// Saves that failed, or whose outcome stayed unknown; reads that failed or lacked events.
     pub errors: u64,
     latencies_us: Histogram<u64>,
@@ -72,7 +88,7 @@ pub struct Measured {
 impl Measured {
     fn new() -> Self {
         let latencies_us = Histogram::new_with_bounds(1, LONGEST_US, 3).expect("the bounds above are valid");
-        Self { operations: 0, errors: 0, latencies_us }
+        Self { operations: 0, conflicts: 0, errors: 0, latencies_us }
     }
 
     fn record(&mut self, latency: Duration) {
@@ -86,12 +102,28 @@ impl Measured {
     }
 }
 
-/// Writes what is to be read, and gives a position that all of it is at or before.
-pub async fn prepare(client: &Client, load: &Load) -> Result<v1::Position, Error> {
-    let mut last = NOTHING;
-    if !matches!(load.work, Work::Read(_)) {
-        return Ok(last);
+/// Makes the clients ready: writes what they will read, or reads what they will observe.
+pub async fn prepare(client: &Client, load: &Load) -> Result<Vec<Caller>, Error> {
+    let (mut at_least, mut latest) = (NOTHING, Vec::new());
+    match load.work {
+        Work::Read(_) if load.history.accounts == 0 => at_least = write_accounts(client, load).await?,
+        Work::Update => {
+            let wanted = UPDATES_PER_SECOND * (load.warm_up + load.measured).as_secs();
+            let turns = load.history.accounts.min(wanted.max(load.clients as u64));
+            latest = load.history.latest(client, &load.boundary, turns).await?;
+        }
+        Work::Read(_) | Work::Save | Work::SaveConditionally | Work::Contend => {}
     }
+    let caller = |number| {
+        let latest = latest.iter().skip(number).step_by(load.clients).copied().collect();
+        Caller { load: load.clone(), number, sequence: 0, at_least, latest }
+    };
+    Ok((0..load.clients).map(caller).collect())
+}
+
+/// Gives a position that all of their events are at or before.
+async fn write_accounts(client: &Client, load: &Load) -> Result<v1::Position, Error> {
+    let mut last = NOTHING;
     for number in 0..load.clients {
         // The events of an account do not stand side by side.
         for _ in 0..ACCOUNT_EVENTS {
@@ -105,15 +137,15 @@ pub async fn prepare(client: &Client, load: &Load) -> Result<v1::Position, Error
     Ok(last)
 }
 
-/// Runs all clients to the end. Reads see at least `position`.
-pub async fn run(client: &Client, load: &Load, position: v1::Position) -> Measured {
+/// Runs all clients to the end.
+pub async fn run(client: &Client, load: &Load, callers: Vec<Caller>) -> Measured {
     let from = Instant::now() + load.warm_up;
     let window = Window { from, until: from + load.measured };
     let mut clients = JoinSet::new();
     // All clients share one histogram, because it is larger than a processor's cache.
     let total = Arc::new(Mutex::new(Measured::new()));
-    for number in 0..load.clients {
-        clients.spawn(one_client(client.clone(), load.clone(), number, window, position, Arc::clone(&total)));
+    for caller in callers {
+        clients.spawn(caller.run(client.clone(), window, Arc::clone(&total)));
     }
     while let Some(ended) = clients.join_next().await {
         if let Err(panicked) = ended {
@@ -131,76 +163,124 @@ struct Window {
     until: Instant,
 }
 
-async fn one_client(
-    client: Client,
+/// One client.
+pub struct Caller {
     load: Load,
     number: usize,
-    window: Window,
-    position: v1::Position,
-    total: Arc<Mutex<Measured>>,
-) {
-    let mut sequence = 0;
-    loop {
-        let operation = operation(&load, number, &mut sequence, position);
-        let sent = Instant::now();
-        if sent >= window.until {
-            return;
-        }
-        let answer = match operation {
-            Operation::Save(request) => client.save(request).await.map(|_| true),
-            Operation::Read(request) => {
-                client.get_events(request).await.map(|page| page.events.len() == ACCOUNT_EVENTS)
+    /// Its reads so far, or the events of its saves.
+    sequence: u64,
+    /// What its reads must see.
+    at_least: v1::Position,
+    /// Of the accounts that it updates.
+    latest: Vec<v1::Position>,
+}
+
+enum Answer {
+    Right,
+    /// A conflict that was meant to be one.
+    Conflict,
+    Wrong,
+}
+
+impl Caller {
+    async fn run(mut self, client: Client, window: Window, total: Arc<Mutex<Measured>>) {
+        for round in 1.. {
+            let sent = Instant::now();
+            if sent >= window.until {
+                return;
             }
-        };
-        let now = Instant::now();
-        // An answer counts where it arrives: the throughput is of the window, whenever its saves were sent.
-        if now < window.from || now >= window.until {
-            continue;
-        }
-        let mut measured = total.lock().unwrap_or_else(PoisonError::into_inner);
-        match answer {
-            Ok(true) => measured.record(now - sent),
-            Ok(false) => measured.errors += 1,
-            Err(error) => {
-                tracing::debug!(%error, "a request failed");
-                measured.errors += 1;
+            let answer = match self.load.work {
+                Work::Read(freshness) => self.read(&client, freshness).await,
+                Work::Update => self.update(&client).await,
+                Work::Contend if round % CONFLICT_EVERY == 0 => self.conflict(&client).await,
+                Work::Save | Work::SaveConditionally | Work::Contend => {
+                    client.save(self.with_new_accounts()).await.map(|_| Answer::Right)
+                }
+            };
+            let now = Instant::now();
+            // An answer counts where it arrives: the throughput is of the window, whenever its saves were sent.
+            if now < window.from || now >= window.until {
+                continue;
+            }
+            let mut measured = total.lock().unwrap_or_else(PoisonError::into_inner);
+            match answer {
+                Ok(Answer::Right) => measured.record(now - sent),
+                Ok(Answer::Conflict) => {
+                    measured.record(now - sent);
+                    measured.conflicts += 1;
+                }
+                Ok(Answer::Wrong) => measured.errors += 1,
+                Err(error) => {
+                    tracing::debug!(%error, "a request failed");
+                    measured.errors += 1;
+                }
             }
         }
     }
-}
 
-enum Operation {
-    Save(SaveRequest),
-    Read(v1::GetEventsRequest),
-}
+    /// The account of the history that is this client's `nth`.
+    fn old_account(&self, nth: u64) -> String {
+        self.load.history.account(nth * self.load.clients as u64 + self.number as u64)
+    }
 
-fn operation(load: &Load, number: usize, sequence: &mut u64, position: v1::Position) -> Operation {
-    if let Work::Read(freshness) = load.work {
-        *sequence += 1;
-        let account = account_name(number, *sequence % ACCOUNTS_PER_CLIENT as u64);
+    async fn read(&mut self, client: &Client, freshness: Freshness) -> Result<Answer, Error> {
+        self.sequence += 1;
+        let account = match self.load.history.accounts {
+            0 => account_name(self.number, self.sequence % ACCOUNTS_PER_CLIENT as u64),
+            _ => self.old_account(self.sequence),
+        };
         let level = match freshness {
             Freshness::Linearizable => v1::read_consistency::Level::Linearizable(v1::Linearizable {}),
-            Freshness::AtLeast => v1::read_consistency::Level::AtLeast(position),
+            Freshness::AtLeast => v1::read_consistency::Level::AtLeast(self.at_least),
         };
-        return Operation::Read(v1::GetEventsRequest {
-            boundary: load.boundary.clone(),
+        let request = v1::GetEventsRequest {
+            boundary: self.load.boundary.clone(),
             query: Some(tag("account").eq(account).into()),
             count: 100,
             consistency: Some(v1::ReadConsistency { level: Some(level) }),
             ..v1::GetEventsRequest::default()
-        });
+        };
+        // Earlier runs may have updated it.
+        let is_whole = client.get_events(request).await?.events.len() >= ACCOUNT_EVENTS;
+        Ok(if is_whole { Answer::Right } else { Answer::Wrong })
     }
-    let mut request = SaveRequest::new(load.boundary.clone());
-    for _ in 0..load.batch {
-        let account = account_name(number, *sequence);
-        let data = event_data(&account);
-        *sequence += 1;
-        if load.work == Work::SaveConditionally {
-            request = request.observe(tag("account").eq(account), NOTHING);
+
+    fn with_new_accounts(&mut self) -> SaveRequest {
+        let mut request = SaveRequest::new(self.load.boundary.clone());
+        for _ in 0..self.load.batch {
+            let account = account_name(self.number, self.sequence);
+            let data = event_data(&account);
+            self.sequence += 1;
+            if self.load.work != Work::Save {
+                request = request.observe(tag("account").eq(account), NOTHING);
+            }
+            request = request.event(EventToSave::new("BenchEvent", data));
         }
-        request = request.event(EventToSave::new("BenchEvent", data));
+        request
     }
-    Operation::Save(request)
+
+    /// A save to `account`, whose latest event is said to be at `observed`.
+    fn to_account(&self, account: String, observed: v1::Position) -> SaveRequest {
+        let events = (0..self.load.batch).map(|_| EventToSave::new("BenchEvent", event_data(&account)));
+        let request = SaveRequest::new(self.load.boundary.clone()).events(events);
+        request.observe(tag("account").eq(account), observed)
+    }
+
+    async fn update(&mut self, client: &Client) -> Result<Answer, Error> {
+        let nth = self.sequence as usize % self.latest.len();
+        self.sequence += 1;
+        let written = client.save(self.to_account(self.old_account(nth as u64), self.latest[nth])).await?;
+        self.latest[nth] = written.log_position.unwrap_or(NOTHING);
+        Ok(Answer::Right)
+    }
+
+    async fn conflict(&self, client: &Client) -> Result<Answer, Error> {
+        match client.save(self.to_account(account_name(self.number, self.sequence - 1), NOTHING)).await {
+            Ok(_) => Ok(Answer::Wrong),
+            Err(error) if error.is_conflict() => Ok(Answer::Conflict),
+            Err(error) => Err(error),
+        }
+    }
 }
 
 fn account_name(client: usize, number: u64) -> String {
@@ -210,7 +290,7 @@ fn account_name(client: usize, number: u64) -> String {
 }
 
 /// A JSON object of exactly [`EVENT_BYTES`] bytes.
-fn event_data(account: &str) -> Bytes {
+pub fn event_data(account: &str) -> Bytes {
     const END: &[u8] = b"\"}";
     let mut text = Vec::with_capacity(EVENT_BYTES);
     text.extend_from_slice(b"{\"account\":\"");

@@ -4,6 +4,7 @@
 //! latencies include all queueing, and no client gets ahead of the cluster.
 
 pub mod fsync;
+mod history;
 mod load;
 
 use std::{
@@ -13,6 +14,7 @@ use std::{
 };
 
 use clap::Args;
+use history::{BLOCK_EVENTS, History};
 use load::{Freshness, Work};
 use serde::Serialize;
 use tidemark_client::{Client, Options};
@@ -45,7 +47,9 @@ pub struct BenchArgs {
     #[arg(long, default_value_t = 3)]
     nodes: u64,
     /// The workload. save: plain saves. indexed: saves with an indexed field. conditional: indexed saves that observe
-    /// that field. unindexed: conditional saves without the index. read: linearizable reads of an account's ten events
+    /// that no event has their value of that field. contended: the same, and every tenth is in conflict. update:
+    /// indexed saves that observe the latest of an account's ten old events. unindexed: conditional saves without the
+    /// index. read: linearizable reads of an account's ten events
     /// through an index. read-at-least: the same reads from the node's local state.
     #[arg(long, value_enum, default_value_t)]
     work: WorkName,
@@ -55,6 +59,10 @@ pub struct BenchArgs {
     /// Events per save, 256 bytes of data each.
     #[arg(long, default_value = "1", value_name = "EVENTS")]
     batch: NonZeroUsize,
+    /// Events that the boundary has before the run, in steps of 100,000: ten for each account. Updates and reads choose
+    /// among those accounts. What an earlier run has filled counts [default: 100000 for update, otherwise 0].
+    #[arg(long, value_name = "EVENTS")]
+    fill: Option<u64>,
     /// How long to measure, after the warm-up.
     #[arg(long, default_value_t = 10)]
     seconds: u64,
@@ -83,6 +91,8 @@ enum WorkName {
     Save,
     Indexed,
     Conditional,
+    Contended,
+    Update,
     Unindexed,
     Read,
     ReadAtLeast,
@@ -93,13 +103,15 @@ impl WorkName {
         match self {
             Self::Save | Self::Indexed => Work::Save,
             Self::Conditional | Self::Unindexed => Work::SaveConditionally,
+            Self::Contended => Work::Contend,
+            Self::Update => Work::Update,
             Self::Read => Work::Read(Freshness::Linearizable),
             Self::ReadAtLeast => Work::Read(Freshness::AtLeast),
         }
     }
 
     fn needs_index(self) -> bool {
-        matches!(self, Self::Indexed | Self::Conditional | Self::Read | Self::ReadAtLeast)
+        !matches!(self, Self::Save | Self::Unindexed)
     }
 }
 
@@ -117,6 +129,8 @@ struct Report {
     batch: usize,
     seconds: f64,
     operations: u64,
+    /// The operations that were meant to be refused, and saved nothing.
+    conflicts: u64,
 }
 
 /// Runs the command. Always stops the nodes that it started.
@@ -200,22 +214,32 @@ async fn measure(
     if args.work.needs_index() {
         create_index(&client, &args.boundary).await?;
     }
+    let history = match args.fill.unwrap_or(if args.work == WorkName::Update { BLOCK_EVENTS } else { 0 }) {
+        0 => History::default(),
+        events => History::fill(&client, &args.boundary, events).await?,
+    };
+    if args.work == WorkName::Update && history.accounts < args.clients.get() as u64 {
+        return Err(CliError::Usage(
+            "each client needs an account to update: --fill at least ten events for each",
+        ));
+    }
     let info = client.cluster_info().await?;
     let load = load::Load {
         work: args.work.work(),
         boundary: args.boundary.clone(),
+        history,
         clients: args.clients.get(),
         batch: args.batch.get(),
         warm_up: Duration::from_secs(args.warm_up),
         measured: Duration::from_secs(args.seconds.max(1)),
     };
     let client = secured.unwrap_or(client);
-    let position = load::prepare(&client, &load).await?;
-    let measured = load::run(&client, &load, position).await;
+    let callers = load::prepare(&client, &load).await?;
+    let measured = load::run(&client, &load, callers).await;
     let seconds = load.measured.as_secs_f64();
     let per_operation = if matches!(load.work, Work::Read(_)) { 1.0 } else { args.batch.get() as f64 };
     Ok(Report {
-        events_per_second: measured.operations as f64 * per_operation / seconds,
+        events_per_second: (measured.operations - measured.conflicts) as f64 * per_operation / seconds,
         p50_ms: measured.quantile_ms(0.50),
         p99_ms: measured.quantile_ms(0.99),
         errors: measured.errors,
@@ -226,6 +250,7 @@ async fn measure(
         batch: load.batch,
         seconds,
         operations: measured.operations,
+        conflicts: measured.conflicts,
     })
 }
 
@@ -269,6 +294,7 @@ mod tests {
             batch: 1,
             seconds: 7.0,
             operations: 8,
+            conflicts: 0,
         };
         let line = serde_json::to_string(&report).unwrap();
         let names =
