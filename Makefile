@@ -137,11 +137,13 @@ security: ## Measures revocations, the time of refusals, and saves beside slow c
 	scripts/with-rocksdb.sh cargo test --locked --release -p tidemark-node --features rocksdb --test security -- --ignored --nocapture --test-threads 1
 
 fuzz: SECONDS_EACH ?= 600
-fuzz: ## Feeds random input to what reads credentials; needs a nightly Rust and cargo-fuzz (SECONDS_EACH=600)
+fuzz: ## Feeds random input to what reads credentials, five targets at once; installs a nightly Rust (SECONDS_EACH=600)
+	rustup run nightly cargo --version >/dev/null 2>&1 || rustup toolchain install nightly --profile minimal
 	cargo fuzz --version >/dev/null 2>&1 || cargo install --locked cargo-fuzz
 	cp Cargo.lock fuzz
-	for target in header jwt jwks certificate grant; do mkdir -p fuzz/corpus/$$target && \
-	  cargo +nightly fuzz run --sanitizer none $$target fuzz/corpus/$$target fuzz/seeds/$$target -- -max_total_time=$(SECONDS_EACH) -rss_limit_mb=512 || exit 1; done
+	cargo +nightly fuzz build --sanitizer none --codegen-units 16
+	printf '%s\n' header jwt jwks certificate grant | xargs -P 5 -I @ sh -c 'mkdir -p fuzz/corpus/@ && cargo +nightly fuzz run \
+	  --sanitizer none --codegen-units 16 @ fuzz/corpus/@ fuzz/seeds/@ -- -max_total_time=$(SECONDS_EACH) -rss_limit_mb=512'
 
 bench: ENGINE ?= rocksdb
 bench: release ## Measures saves per second and their latency on this machine (ENGINE=rocksdb or sqlite, ARGS="--nodes 1 …")

@@ -1,0 +1,140 @@
+#!/usr/bin/env python3
+"""Secures three running nodes of an older build by the six steps of docs/security.md, while 20 clients save.
+
+    scripts/check-securing.py "$(scripts/program-of.sh 9cced28)" target/release/tidemark
+
+Ten clients get a token in step 4. No save may fail before step 5, and after it only those of the other ten.
+"""
+
+import argparse
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from local_nodes import Program, free_addresses, stop, wait_until
+
+CLIENTS = 20
+CA = "certificates/ca.pem"
+OWN = "certificates/127.0.0.1"
+PEER_TLS = [f"--peer-tls-ca={CA}", f"--peer-tls-certificate={OWN}.pem", f"--peer-tls-key={OWN}.key"]
+TLS = [f"--tls-certificate={OWN}.pem", f"--tls-key={OWN}.key"]
+PASSWORD = "a long password\n"
+
+
+@dataclass(frozen=True)
+class Save:
+    first_step: int
+    last_step: int
+    has_token: bool
+    is_acknowledged: bool
+
+
+class Securing:
+    def __init__(self, old: Program, new: Program) -> None:
+        addresses = free_addresses(6)
+        self.addresses = addresses[:3]
+        self.members = ",".join(f"{number}={address}" for number, address in enumerate(addresses[3:], 1))
+        self.plain = {"TIDEMARK_URL": ",".join(self.addresses)}
+        self.old, self.new = old, new
+        self.operator = replace(new, variables=self.plain)
+        self.nodes: dict[int, subprocess.Popen[bytes]] = {}
+        self.step = 0
+        self.tokens_given, self.ended = threading.Event(), threading.Event()
+
+    def start(self, program: Program, number: int, *flags: str) -> None:
+        place = [f"--node-id={number}", f"--listen={self.addresses[number - 1]}", f"--data-dir=n{number}"]
+        self.nodes[number] = program.start("server", f"--initial-members={self.members}", *place, *flags)
+
+    def restart_in_turn(self, *flags: str) -> None:
+        for number in self.nodes:
+            stop([self.nodes[number]])
+            self.start(self.new, number, *flags)
+            wait_until("all nodes are up to date", lambda: "up to date" in self.operator.run("cluster", "status").stdout)
+            time.sleep(1)
+
+    def client(self, number: int) -> list[Save]:
+        variables = {**self.plain, "HOME": str(self.new.directory / "no-profiles")}
+        saves = []
+        while not self.ended.wait(0.1):
+            has_token, began = self.tokens_given.is_set() and number < CLIENTS // 2, self.step
+            program = replace(self.new if has_token else self.old, variables=variables)
+            credentials = ["--ca", CA, "--token-file", "shop.token"] if has_token else []
+            ended = program.run("put", *credentials, "orders", "Placed", f"n={number}")
+            saves.append(Save(began, self.step, has_token, ended.returncode == 0))
+        return saves
+
+    def create_users(self) -> None:
+        self.operator = self.new
+        run = self.operator.output
+        urls = ",".join(f"https://{address}" for address in self.addresses)
+        run("profile", "add", "production", "--url", urls, "--ca", CA, "--use")
+        first = ["--url", self.addresses[0], "--token-file", "n1/admin.token"]
+        run("user", "create", "anna", "--role", "admin", "--password", *first, typed=PASSWORD)
+        run("login", "anna", typed=PASSWORD)
+        run("user", "create", "shop", "--grant", "READ,APPEND:orders*")
+        (self.new.directory / "shop.token").write_text(run("token", "create", "shop"))
+        run("access", "report")
+        self.tokens_given.set()
+
+    def six_steps(self) -> None:
+        time.sleep(2)
+        self.step = 1
+        self.restart_in_turn("--insecure")
+        self.step = 2
+        self.operator.output("cert", "127.0.0.1")
+        self.restart_in_turn("--insecure", "--peer-tls-optional", *PEER_TLS)
+        self.restart_in_turn("--insecure", *PEER_TLS)
+        self.step = 3
+        self.restart_in_turn("--insecure", *PEER_TLS, *TLS)
+        self.step = 4
+        self.create_users()
+        time.sleep(3)
+        self.step = 5
+        self.operator.output("access", "enforce", "--yes")
+        time.sleep(3)
+        self.step = 6
+        self.restart_in_turn(*PEER_TLS, *TLS)
+
+    def run(self) -> tuple[list[Save], int]:
+        """All saves, and the number of stored events."""
+        for number in (1, 2, 3):
+            self.start(self.old, number, "--insecure")
+        self.operator.output("boundary", "create", "orders")
+        with ThreadPoolExecutor(CLIENTS) as threads:
+            clients = [threads.submit(self.client, number) for number in range(CLIENTS)]
+            try:
+                self.six_steps()
+            finally:
+                self.ended.set()
+        self.operator.output("cluster", "verify")
+        return [save for client in clients for save in client.result()], int(self.operator.output("count", "orders"))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("old", type=Path, help="a build without access control that has `tidemark put`")
+    parser.add_argument("new", type=Path)
+    options = parser.parse_args()
+    with tempfile.TemporaryDirectory() as directory:
+        securing = Securing(Program(options.old, Path(directory)), Program(options.new, Path(directory)))
+        try:
+            saves, stored = securing.run()
+        finally:
+            stop(securing.nodes.values())
+    failed = [save for save in saves if not save.is_acknowledged]
+    wrongly_failed = sum(save.has_token or save.last_step < 5 for save in failed)
+    wrongly_passed = sum(save.is_acknowledged and not save.has_token and save.first_step == 6 for save in saves)
+    acknowledged = len(saves) - len(failed)
+    print(f"{acknowledged} saves acknowledged, {stored} stored, {len(failed)} failed")
+    print(f"failed before step 5 or with a token: {wrongly_failed}; passed without one after step 5: {wrongly_passed}")
+    if wrongly_failed or wrongly_passed or stored != acknowledged or not failed:
+        sys.exit("securing the cluster did not go as docs/security.md says")
+
+
+if __name__ == "__main__":
+    main()
