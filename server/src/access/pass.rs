@@ -245,9 +245,13 @@ impl Pass {
     }
 
     /// As [`refused`](Self::refused), for the other half of a stream: it records nothing.
-    pub(crate) async fn lost(self, need: Need<'static>) {
+    pub(crate) async fn lost(self, need: Need<'static>) -> ApiError {
         let mut changes = self.access.freshness.subscribe();
-        while let Some(verdict) = Some(self.verdict(&need)).filter(|verdict| verdict.refuses().is_none()) {
+        loop {
+            let verdict = self.verdict(&need);
+            if let Some(lack) = verdict.refuses() {
+                return need.refusal(lack);
+            }
             self.next_change(&verdict, &mut changes).await;
         }
     }

@@ -3,7 +3,7 @@
 use std::{future::ready, sync::Arc};
 
 use futures::{
-    StreamExt, TryStreamExt,
+    FutureExt, StreamExt, TryStreamExt,
     stream::{self, BoxStream},
 };
 use tidemark_proto::{
@@ -11,6 +11,7 @@ use tidemark_proto::{
     record::Right,
     v1::{self, consume_request::Item},
 };
+use tokio::sync::oneshot;
 use tonic::{Response, Status, Streaming};
 
 use super::services::Answers;
@@ -62,10 +63,14 @@ impl Admitted<'_, Api, Streaming<v1::ConsumeRequest>> {
             }
             let place = pass.subscriber_place()?;
             // A consumer that reads no answers could still settle.
-            let requests = requests.take_until(pass.clone().lost(need.clone()));
+            let (refuse, refusal) = oneshot::channel();
+            let requests = requests.take_until(pass.clone().lost(need.clone()).map(|lost| refuse.send(lost)));
             let requests =
                 stream::once(ready(Ok(v1::ConsumeRequest { item: Some(Item::Open(open)) }))).chain(requests);
-            Ok::<_, ApiError>(pass.guard(need, api.consume(requests.boxed(), deadline), place))
+            // The end of its requests may end the answers before the guard wakes up, and must not look like success.
+            let end =
+                stream::iter([refusal]).filter_map(|mut refusal| ready(refusal.try_recv().ok().map(Err)));
+            Ok::<_, ApiError>(pass.guard(need, api.consume(requests.boxed(), deadline).chain(end), place))
         };
         answers(stream::once(opened).try_flatten().boxed())
     }
