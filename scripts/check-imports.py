@@ -47,8 +47,8 @@ def kinds() -> Iterator[tuple[str, int, list[tuple[str, bytes]]]]:
     yield "spreadsheet", EVENTS, [("sheet.csv", f"\ufeffevent_type;n;s\r\n{rows}".encode())]
 
 
-def count(tidemark: Program, boundary: str, *query: str) -> int:
-    return int(tidemark.output("count", boundary, *query))
+def count(tidemark: Program, boundary: str) -> int:
+    return int(tidemark.output("count", boundary))
 
 
 def interrupt(tidemark: Program, boundary: str, append: list[str]) -> int:

@@ -19,7 +19,7 @@ fn texts_have_the_criteria_and_the_mistakes_of_the_model() {
     for Case { text, criteria, error, .. } in cases() {
         let found = parse_query(&text);
         match (found, criteria, error) {
-            (Ok(query), expected, None) => {
+            (Ok(query), expected, None) if !expected.is_empty() => {
                 let tag = |tag: crate::v1::Tag| {
                     assert_eq!(tag.field.is_empty(), tag.name().starts_with("__"), "{text}");
                     (tag.name().to_owned(), tag.operator, tag.value)
@@ -32,7 +32,7 @@ fn texts_have_the_criteria_and_the_mistakes_of_the_model() {
                 assert_eq!(found, expected, "{text}");
                 read += 1;
             }
-            (Err(error), _, Some(Place { at, kind })) => {
+            (Err(error), expected, Some(Place { at, kind })) if expected.is_empty() => {
                 assert_eq!((error.at, error.kind.as_str()), (at, kind.as_str()), "{text}: {error}");
                 wrong += 1;
             }
