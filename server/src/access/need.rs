@@ -75,9 +75,10 @@ impl<'r> Need<'r> {
         Self { is_read_stream: true, ..self }
     }
 
+    /// Shortens names, because thousands of requests of one stream may wait with them.
     pub(crate) fn into_owned(self) -> Need<'static> {
-        let (boundary, name) =
-            (self.boundary.into_owned().into(), self.name.map(|name| name.into_owned().into()));
+        let owned = |name: &str| Cow::Owned(shortened(name).to_owned());
+        let (boundary, name) = (owned(&self.boundary), self.name.as_deref().map(owned));
         Need { boundary, name, ..self }
     }
 

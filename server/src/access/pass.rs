@@ -256,6 +256,12 @@ impl Pass {
         }
     }
 
+    /// Records the refusal of a call that ends before [`refused`](Self::refused) has woken up.
+    pub(crate) fn record_refusal(&self, need: &Need<'_>) {
+        let verdict = self.verdict(need);
+        verdict.refuses().into_iter().for_each(|lack| self.list(need, &verdict, lack));
+    }
+
     /// The items of `stream` while the caller has what it needs, then the refusal. `held` goes with the stream.
     pub(crate) fn guard<T: Send + 'static>(
         &self,

@@ -68,8 +68,10 @@ impl Admitted<'_, Api, Streaming<v1::ConsumeRequest>> {
             let requests =
                 stream::once(ready(Ok(v1::ConsumeRequest { item: Some(Item::Open(open)) }))).chain(requests);
             // The end of its requests may end the answers before the guard wakes up, and must not look like success.
-            let end =
-                stream::iter([refusal]).filter_map(|mut refusal| ready(refusal.try_recv().ok().map(Err)));
+            let end = stream::iter([(refusal, pass.clone(), need.clone())]);
+            let end = end.filter_map(|(mut refusal, pass, need)| {
+                ready(refusal.try_recv().ok().inspect(|_| pass.record_refusal(&need)).map(Err))
+            });
             Ok::<_, ApiError>(pass.guard(need, api.consume(requests.boxed(), deadline).chain(end), place))
         };
         answers(stream::once(opened).try_flatten().boxed())
