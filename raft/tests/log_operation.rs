@@ -15,7 +15,7 @@ use openraft::{
 use tidemark_raft::{
     log::{Driver, Error, Kind, Options, SegmentLog, inspect},
     types::{Entry, Types},
-    vfs::{Operation, RealVfs, SimulatedDisk, Vfs},
+    vfs::{Access, Operation, RealVfs, SimulatedDisk, Vfs, read_whole},
 };
 
 use self::log_fixture::{
@@ -86,6 +86,23 @@ fn waiting_for_durability_ends_with_the_sync_and_counts_only_what_was_not_trunca
         assert_eq!(handle.durable_index(), Some(6));
         truncate_after(&mut log, None).await.unwrap();
         assert_eq!(handle.durable_index(), None);
+    });
+}
+
+#[test]
+fn a_small_write_takes_zeros_along_but_not_beyond_its_segment() {
+    simulate(async {
+        let disk = SimulatedDisk::new(1);
+        let mut log = SegmentLog::open(simulated_options(&disk, 400_000)).unwrap();
+        let path = Path::new(DIRECTORY).join("0000000000000001.log");
+        let content = || read_whole(&*disk.vfs().open(&path, Access::Read).unwrap()).unwrap();
+        [200_000, 399_999].into_iter().for_each(|byte| disk.flip_bit(&path, byte, 0));
+        append(&mut log, entries(1, 0..1, 10)).await.unwrap();
+        assert_eq!((content()[200_000], content()[399_999]), (0, 1));
+        append(&mut log, entries(1, 1..2, 300_000)).await.unwrap();
+        assert_eq!(content()[399_999], 1, "a large write takes none");
+        append(&mut log, entries(1, 2..3, 10)).await.unwrap();
+        assert_eq!((content()[399_999], content().len()), (0, 400_000));
     });
 }
 

@@ -21,6 +21,8 @@ pub(super) struct Active {
     pub content_synced: u64,
     /// The largest synced offset that a record carries: damage before it can be told from a torn write.
     pub noted: u64,
+    /// Up to here this process has written zeros ahead of the records.
+    pub zeroed: u64,
     /// Whether the last record is a closing one.
     pub ends_with_closing: bool,
 }
@@ -54,6 +56,7 @@ impl Files {
             content_end: end,
             content_synced: end,
             noted: 0,
+            zeroed: 0,
             ends_with_closing: false,
         })
     }

@@ -28,6 +28,13 @@ const MARKERS_BYTES: u64 = 2 * 48;
 /// A buffer that grew beyond this is given back after use.
 const BUFFER_KEPT_BYTES: usize = 16 << 20;
 
+/// A sync of space that was only reserved must also make durable that the space is in use now, which doubles its time on ext4.
+/// So a small write takes these zeros along, and the next ones find blocks that have been written.
+const ZEROS_AHEAD_BYTES: u64 = 256 << 10;
+
+/// A larger write would lose more by the zeros than it gains.
+const SMALL_WRITE_BYTES: u64 = 64 << 10;
+
 /// The largest payload that fits into an empty segment.
 pub(super) fn payload_bytes_max(segment_bytes: u64) -> u64 {
     segment_bytes
@@ -407,6 +414,11 @@ impl LogWriter {
             return Ok(());
         }
         let bytes = self.buffer.len() as u64;
+        if bytes <= SMALL_WRITE_BYTES && self.active.end > self.active.zeroed {
+            self.active.zeroed =
+                self.files.segment_bytes.clamp(self.active.end, self.active.end + ZEROS_AHEAD_BYTES);
+            self.buffer.resize((bytes + self.active.zeroed - self.active.end) as usize, 0);
+        }
         let written = self.active.file.write_at(self.active.end - bytes, &self.buffer);
         written.map_err(self.failed(Action::Write, bytes))?;
         self.buffer.clear();
