@@ -15,6 +15,7 @@ use crate::{
     access::Verifier,
     fault::Malformed,
     query::{Comparison, Criterion, Predicate, Query, Tag},
+    read::PreparedQuery,
 };
 
 /// One fact: the latest visible event that matches `query` is the one at `position`, or as its [`ObservationKind`] says.
@@ -91,6 +92,12 @@ impl WriteContext {
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&Observation, ObservationKind)> {
         let kind = |index: usize| self.kinds.as_ref().map_or(ObservationKind::Latest, |kinds| kinds[index]);
         self.observations.iter().enumerate().map(move |(index, observation)| (observation, kind(index)))
+    }
+
+    /// The query of each observation, without a copy.
+    pub(crate) fn prepared_queries(&self) -> impl Iterator<Item = PreparedQuery> {
+        (0..self.observations.len())
+            .map(|index| PreparedQuery::observed(Arc::clone(&self.observations), index))
     }
 
     /// Whether it needs [feature level 11](crate::command::FEATURE_LEVEL_NAMES).

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
-    AppendOutcome, ObservationKind, access::AUDIT_BOUNDARY, catalog::ADMIN_BOUNDARY, command::AppendRequest,
-    first_format, read,
+    AppendOutcome, ObservationKind, WriteContext, access::AUDIT_BOUNDARY, catalog::ADMIN_BOUNDARY,
+    command::AppendRequest, first_format, read,
 };
 use tidemark_storage::BoundaryHash;
 use tokio::time::Instant;
@@ -22,14 +22,24 @@ use crate::{
 
 /// A save after the checks that need no state.
 pub(super) struct CheckedSave {
-    valid: Result<ValidSave, ApiError>,
-    first: Option<FirstIdempotency>,
+    valid: Result<Save, Box<ApiError>>,
     began: Instant,
+}
+
+/// A valid save. It is small, and what saves rarely wait for is boxed: each future on a save's way copies the next one.
+struct Save {
+    boundary: String,
+    request: Arc<AppendRequest>,
+    /// Where each observation stands in the client's request: some may have been merged.
+    observation_indexes: Vec<u32>,
+    /// Indexes of the events that happen only if facts hold then.
+    conditional: Vec<usize>,
+    first: Option<Box<FirstIdempotency>>,
 }
 
 impl CheckedSave {
     pub(super) fn refused(error: ApiError) -> Self {
-        Self { valid: Err(error), first: None, began: Instant::now() }
+        Self { valid: Err(Box::new(error)), began: Instant::now() }
     }
 }
 
@@ -49,52 +59,53 @@ impl Api {
 
     pub(super) fn check_save(&self, request: v1::SaveEventsRequest) -> CheckedSave {
         let began = Instant::now();
+        CheckedSave { valid: self.valid_save(request).map_err(Box::new), began }
+    }
+
+    fn valid_save(&self, request: v1::SaveEventsRequest) -> Result<Save, ApiError> {
         let first = if self.catalog.may_have_first_keys() { FirstIdempotency::of(&request) } else { None };
-        CheckedSave { valid: validate::save(request, &self.limits, || self.new_event_id()), first, began }
+        let (valid, context) = validate::save_with_context(request, &self.limits, || self.new_event_id())?;
+        let ValidSave { boundary, mut request, observation_indexes, conditional, .. } = valid;
+        let encoded = std::mem::take(&mut request.context);
+        debug_assert_eq!(WriteContext::decode(encoded).ok(), context, "replicas read the same context");
+        let request = AppendRequest::from_record(request)
+            .map_err(|error| ApiError::invalid("events", error.to_string()))?;
+        let request = Arc::new(AppendRequest { context, ..request });
+        Ok(Save { boundary, request, observation_indexes, conditional, first: first.map(Box::new) })
     }
 
     pub(super) async fn save_checked(
         &self,
-        save: CheckedSave,
+        mut save: CheckedSave,
         deadline: Instant,
     ) -> Result<v1::WriteResult, ApiError> {
         let (events, answer) = match save.valid {
-            Ok(valid) => (valid.events, self.save(valid, save.first, deadline).await),
-            Err(error) => (0, Err(error)),
+            Ok(ref mut valid) => (valid.request.events.len(), self.save(valid, deadline).await),
+            Err(error) => (0, Err(*error)),
         };
         self.stats.saved(events, &answer, save.began.elapsed());
         answer
     }
 
-    async fn save(
-        &self,
-        valid: ValidSave,
-        first: Option<FirstIdempotency>,
-        deadline: Instant,
-    ) -> Result<v1::WriteResult, ApiError> {
-        let refusal = || ApiError::PermissionDenied { what: format!("writing to {}", valid.boundary) };
-        if valid.boundary == ADMIN_BOUNDARY {
+    async fn save(&self, save: &mut Save, deadline: Instant) -> Result<v1::WriteResult, ApiError> {
+        let (name, conditional, first) = (&save.boundary, &save.conditional, save.first.as_deref());
+        let refusal = || ApiError::PermissionDenied { what: format!("writing to {name}") };
+        if name == ADMIN_BOUNDARY {
             return Err(refusal());
         }
         self.reads.serving(deadline).await?;
-        if valid.boundary == AUDIT_BOUNDARY && Box::pin(self.access.is_audit(deadline)).await? {
+        if name == AUDIT_BOUNDARY && Box::pin(self.access.is_audit(deadline)).await? {
             return Err(refusal());
         }
-        let (name, indexes, conditional) = (valid.boundary, valid.observation_indexes, valid.conditional);
-        // Observations that were merged have other indexes in the log than in the request.
-        let named = |error| errors::with_boundary(errors::with_observation(error, &indexes), &name);
-        let request = AppendRequest::from_record(valid.request).map_err(|error| {
-            ApiError::InvalidRequest { field: "events".to_owned(), why: error.to_string() }
-        })?;
-        self.check_later_conditions(&name, &request, deadline).await?;
-        let mut request = Arc::new(request);
-        let (name, conditional) = (&name, &conditional);
+        if !conditional.is_empty() {
+            Box::pin(self.check_later_conditions(name, &save.request, deadline)).await?;
+        }
         let submit = |incarnation| {
-            Arc::make_mut(&mut request).incarnation = incarnation;
-            let request = Arc::clone(&request);
+            Arc::make_mut(&mut save.request).incarnation = incarnation;
+            let request = Arc::clone(&save.request);
             async move {
                 if let Some(first) = first
-                    && let Some(outcome) = self.saved_at_first(name, first).await?
+                    && let Some(outcome) = Box::pin(self.saved_at_first(name, *first)).await?
                 {
                     return write_result(outcome, name, conditional);
                 }
@@ -105,7 +116,10 @@ impl Api {
                 }
             }
         };
-        self.reads.with_boundary(name, deadline, submit).await.map_err(named)
+        let answer = self.reads.with_boundary(name, deadline, submit).await;
+        answer.map_err(|error| {
+            errors::with_boundary(errors::with_observation(error, &save.observation_indexes), name)
+        })
     }
 
     /// Refuses a `fire_if` with an `after` beyond the head. The history check sees it only when the event is due.

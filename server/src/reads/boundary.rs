@@ -36,8 +36,8 @@ impl StateReader {
                 answer => return answer,
             }
         }
-        self.refresh_catalog(deadline).await?;
-        self.provisioned(name, deadline).await;
+        Box::pin(self.refresh_catalog(deadline)).await?;
+        Box::pin(self.provisioned(name, deadline)).await;
         match self.catalog.get(name) {
             Some(boundary) if states.contains(&boundary.state) => call(boundary.incarnation).await,
             Some(boundary) => Err(errors::unavailable(&boundary)),

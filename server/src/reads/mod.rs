@@ -104,8 +104,8 @@ impl StateReader {
         let mut view = self.view(name, Arc::clone(&job)).await?;
         if view.found.is_err() && level != ReadLevel::Local {
             // Unknown or not active here may be so only here, or only for a moment.
-            self.refresh_catalog(deadline).await?;
-            self.provisioned(name, deadline).await;
+            Box::pin(self.refresh_catalog(deadline)).await?;
+            Box::pin(self.provisioned(name, deadline)).await;
             view = self.view(name, job).await?;
         }
         self.stats.read(level, began.elapsed());

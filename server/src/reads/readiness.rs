@@ -30,6 +30,9 @@ impl StateReader {
 
     /// Waits until the node serves, at most until the caller's deadline.
     pub(crate) async fn serving(&self, deadline: Instant) -> Result<(), ApiError> {
+        if *self.readiness.borrow() == Readiness::Serving {
+            return Ok(());
+        }
         let mut readiness = self.readiness.clone();
         let serving = readiness.wait_for(|readiness| *readiness != Readiness::Recovering);
         match tokio::time::timeout_at(deadline, serving).await {

@@ -112,7 +112,7 @@ impl HistoryChecker {
                 },
                 AttemptResult::Checked(Checked::Found(HistoryCheck::OverBudget { .. })) => {
                     let (returned, checked) =
-                        self.lanes.check_long(Arc::unwrap_or_clone(request), deadline).await?;
+                        Box::pin(self.lanes.check_long(Arc::unwrap_or_clone(request), deadline)).await?;
                     request = Arc::new(returned);
                     checked
                 }
@@ -122,8 +122,8 @@ impl HistoryChecker {
             let refusal = match checked {
                 Checked::Found(HistoryCheck::Holds(checked)) => {
                     Arc::make_mut(&mut request).checked = Some(checked);
-                    let answer =
-                        self.sequencer.submit(WriteRequest::Append(Arc::clone(&request)), deadline).await;
+                    let work = WriteRequest::Append(Arc::clone(&request));
+                    let answer = Box::pin(self.sequencer.submit(work, deadline)).await;
                     match retry(&mut request, answer) {
                         Some(answer) => return answer,
                         None => continue,
@@ -150,7 +150,7 @@ impl HistoryChecker {
             if confirmed || seeded!(ConflictWithoutBarrier) {
                 return Ok(refusal);
             }
-            if let Err(error) = self.raft.read_barrier(deadline).await {
+            if let Err(error) = Box::pin(self.raft.read_barrier(deadline)).await {
                 tracing::debug!(%error, "a conflict cannot be confirmed");
                 return Err(SubmitError::NotLeader);
             }

@@ -115,7 +115,7 @@ impl WritePath {
         };
         match work {
             WriteRequest::Append(request) if request.context.is_some() => {
-                Box::pin(self.inner.history.save(request, deadline)).await
+                self.inner.history.save(request, deadline).await
             }
             WriteRequest::Append(_) | WriteRequest::Single(_) => {
                 self.inner.sequencer.submit(work, deadline).await

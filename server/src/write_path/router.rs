@@ -56,7 +56,7 @@ impl Router {
             let submitted = match current {
                 Leadership::Ready { .. } => self.write_path.submit(request.clone(), deadline).await,
                 Leadership::Following { leader } => {
-                    self.forwarder.submit(leader, request.clone(), deadline).await
+                    Box::pin(self.forwarder.submit(leader, request.clone(), deadline)).await
                 }
                 Leadership::Preparing | Leadership::Unknown => Err(SubmitError::NotLeader),
             };

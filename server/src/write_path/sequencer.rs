@@ -241,13 +241,14 @@ impl Sequencer {
         let QueueShare { bytes, permit } = self.reserve(size(&work), deadline).await?;
         let (reply, answer) = oneshot::channel();
         let (reply, queued_at) = (Reply::Caller(reply), Instant::now());
-        match tokio::time::timeout_at(deadline, self.queue.reserve()).await {
-            Ok(place) => {
-                let submission = Submission { work, bytes, deadline, queued_at, reply, _permit: permit };
-                place.map_err(|_| SubmitError::Stopping)?.send(submission);
-            }
-            Err(_) => return Err(self.full("queue_requests", self.options.queue_requests, 1)),
-        }
+        let place = match self.queue.try_reserve() {
+            Ok(place) => place,
+            Err(_) => Box::pin(tokio::time::timeout_at(deadline, self.queue.reserve()))
+                .await
+                .map_err(|_| self.full("queue_requests", self.options.queue_requests, 1))?
+                .map_err(|_| SubmitError::Stopping)?,
+        };
+        place.send(Submission { work, bytes, deadline, queued_at, reply, _permit: permit });
         // The queue answers at the deadline; an entry in flight answers late or never.
         match tokio::time::timeout_at(deadline + QUEUE_ANSWERS_WITHIN, answer).await {
             Ok(answer) => answer.unwrap_or(Err(SubmitError::Unknown(UnknownCause::Stopping))),
@@ -268,8 +269,12 @@ impl Sequencer {
     async fn reserve(&self, bytes: usize, deadline: Instant) -> Result<QueueShare, SubmitError> {
         // A request larger than the whole budget may still pass, alone.
         let budget = u32::try_from(bytes.min(self.options.queue_bytes)).unwrap_or(u32::MAX);
+        // This overtakes nobody: who waits holds all permits that become free.
+        if let Ok(permit) = Arc::clone(&self.bytes).try_acquire_many_owned(budget) {
+            return Ok(QueueShare { bytes, permit });
+        }
         let permit = Arc::clone(&self.bytes).acquire_many_owned(budget);
-        match tokio::time::timeout_at(deadline, permit).await {
+        match Box::pin(tokio::time::timeout_at(deadline, permit)).await {
             Ok(permit) => Ok(QueueShare { bytes, permit: permit.map_err(|_| SubmitError::Stopping)? }),
             Err(_) => Err(self.full("queue_bytes", self.options.queue_bytes, bytes)),
         }

@@ -121,8 +121,7 @@ impl AppendBatch {
     }
 
     pub(super) fn from_record(batch: record::AppendBatch) -> Result<Self, Malformed> {
-        let requests =
-            batch.requests.into_iter().map(AppendRequest::from_record).collect::<Result<Vec<_>, _>>()?;
+        let requests = convert_all(batch.requests, AppendRequest::from_record)?;
         let batch = Self {
             time_ms: checked_time(batch.time_ms)?,
             first_event_id: checked_id(batch.first_event_id)?,
@@ -236,11 +235,7 @@ impl AppendRequest {
         Ok(Self {
             boundary: BoundaryHash(request.boundary_hash),
             incarnation: checked_id(request.incarnation)?,
-            events: request
-                .events
-                .into_iter()
-                .map(EventToAppend::from_record)
-                .collect::<Result<Vec<_>, _>>()?,
+            events: convert_all(request.events, EventToAppend::from_record)?,
             idempotency: request.idempotency.map(Idempotency::from_record).transpose()?,
             context: (!request.context.is_empty())
                 .then(|| WriteContext::decode(request.context))
@@ -297,6 +292,18 @@ impl Idempotency {
             idempotency.request_digest.as_ref().try_into().map_err(|_| Malformed::RequestDigestLength)?;
         Ok(Self { key_hash, request_digest })
     }
+}
+
+/// Allocates once. Collecting results would grow the vector step by step, and copy these large items each time.
+fn convert_all<R, T>(
+    records: Vec<R>,
+    convert: impl Fn(R) -> Result<T, Malformed>,
+) -> Result<Vec<T>, Malformed> {
+    let mut converted = Vec::with_capacity(records.len());
+    for record in records {
+        converted.push(convert(record)?);
+    }
+    Ok(converted)
 }
 
 /// The feature level that a replica must support to apply all of `requests`.

@@ -47,6 +47,16 @@ pub(crate) enum CriterionPlan {
     Ranges(Ranges),
 }
 
+impl CriterionPlan {
+    /// How many tags lead there; one that leads into two indexes counts twice.
+    pub(crate) fn tag_count(&self) -> usize {
+        match self {
+            Self::Intersect(lists) => lists.iter().map(|lists| lists.tags.len()).sum(),
+            Self::Ranges(ranges) => ranges.tags.len(),
+        }
+    }
+}
+
 /// Places in which all entries have the same values, so that they are in the order of positions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Lists {

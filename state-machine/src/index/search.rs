@@ -16,6 +16,11 @@ const RANGE_ENTRIES_MAX: usize = 10_000;
 /// Entries that are read at a time: a few at first, because the first one is often enough.
 const READ_AHEAD: [usize; 2] = [4, 128];
 
+/// What is read at first where no other index skips entries. An ascending search mostly wants a whole context, and a descending one
+/// its latest event.
+const READ_ALONE_ASCENDING: usize = 32;
+const READ_ALONE_DESCENDING: usize = 1;
+
 /// After all events.
 pub(crate) const LAST: Position = Position { commit_position: i64::MAX, prepare_position: i64::MAX };
 
@@ -55,7 +60,14 @@ impl<'s, R: Read + ?Sized> Search<'s, R> {
         let mut criteria = Vec::with_capacity(plans.len());
         for plan in plans {
             let cursors = match plan {
-                CriterionPlan::Intersect(lists) => lists.into_iter().map(Cursor::of_lists).collect(),
+                CriterionPlan::Intersect(lists) => {
+                    let first_count = match (&lists[..], direction) {
+                        ([_], Direction::Descending) => READ_ALONE_DESCENDING,
+                        ([only], Direction::Ascending) if only.beginnings.len() <= 2 => READ_ALONE_ASCENDING,
+                        _ => READ_AHEAD[0],
+                    };
+                    lists.into_iter().map(|lists| Cursor::of_lists(lists, first_count)).collect()
+                }
                 CriterionPlan::Ranges(ranges) => match sorted(source, &ranges, budget)? {
                     Some(positions) => vec![Cursor::Sorted(positions)],
                     None => return Ok(None),
@@ -204,14 +216,15 @@ struct List {
     ahead: Vec<Position>,
     /// Where in `ahead` the search is.
     at: usize,
-    reads: usize,
+    /// Entries that the next read takes.
+    count: usize,
     /// No entries follow those in `ahead`.
     at_end: bool,
 }
 
 impl Cursor {
-    fn of_lists(lists: Lists) -> Self {
-        let list = |beginning| List { beginning, ahead: Vec::new(), at: 0, reads: 0, at_end: false };
+    fn of_lists(lists: Lists, count: usize) -> Self {
+        let list = |beginning| List { beginning, ahead: Vec::new(), at: 0, count, at_end: false };
         Self::Lists(lists.beginnings.into_iter().map(list).collect())
     }
 
@@ -283,8 +296,7 @@ impl List {
         direction: Direction,
         budget: &mut dyn Budget,
     ) -> Result<bool, Fault> {
-        let count = READ_AHEAD[self.reads.min(1)];
-        self.reads += 1;
+        let count = std::mem::replace(&mut self.count, READ_AHEAD[1]);
         // Then no row around `from` can name anything that the rows read so far did not.
         let goes_on = self.ahead.last().is_some_and(|last| Some(*last) == step(from, Direction::Ascending));
         self.ahead.clear();
@@ -307,6 +319,11 @@ impl List {
                 return ControlFlow::Break(());
             }
             match self.take(physical_key, value, from, direction) {
+                // A step backwards costs as much as a search, so none is made to see whether the list ends.
+                Ok(()) if direction == Direction::Descending && self.ahead.len() >= count => {
+                    ends = false;
+                    ControlFlow::Break(())
+                }
                 Ok(()) => ControlFlow::Continue(()),
                 Err(error) => {
                     fault = Some(error);

@@ -193,9 +193,7 @@ impl BoundaryIndexes {
 
     /// Index and value of the entry that events of this type have in the index on it.
     pub(crate) fn type_entry(&self, event_type: &str) -> Vec<u8> {
-        let mut beginning = self.type_prefix();
-        put_value(Some(&Value::Text(event_type.into())), ValueType::Any, &mut beginning);
-        beginning
+        followed_by_type(self.type_prefix(), event_type)
     }
 
     pub(crate) fn type_prefix(&self) -> Vec<u8> {
@@ -210,8 +208,9 @@ impl BoundaryIndexes {
     pub(crate) fn entries(&self, fields: &mut LazyFields<'_>, wanted: impl Fn(&[u8]) -> bool) -> Entries {
         let event = fields.event();
         let mut entries = Entries::default();
-        if wanted(&self.type_prefix()) {
-            entries.of_keys.push(self.type_entry(&event.stored.event_type));
+        let of_type = self.type_prefix();
+        if wanted(&of_type) {
+            entries.of_keys.push(followed_by_type(of_type, &event.stored.event_type));
         }
         if self.has_only_type() {
             return entries;
@@ -250,6 +249,11 @@ impl BoundaryIndexes {
             self.created.iter().flat_map(|index| &index.definition.fields).map(|field| field.key.as_str());
         self.names = Names::new(created.chain(self.attributes.iter().map(|index| index.key.as_str())));
     }
+}
+
+fn followed_by_type(mut prefix: Vec<u8>, event_type: &str) -> Vec<u8> {
+    put_value(Some(&Value::Text(event_type.into())), ValueType::Any, &mut prefix);
+    prefix
 }
 
 impl CreatedIndex {

@@ -8,14 +8,7 @@ use crate::query::{Comparison, Decimal, Tag, Value};
 
 /// The encodings of all values that `text` is equal to, in a field of this type.
 pub(super) fn equal_values(text: &str, value_type: ValueType) -> Vec<Vec<u8>> {
-    let mut values = vec![Value::Text(text.into())];
-    if Decimal::parse(text).is_some() {
-        values.push(Value::Number(text.into()));
-    }
-    if let Ok(boolean) = text.parse() {
-        values.push(Value::Boolean(boolean));
-    }
-    let mut encoded: Vec<_> = values.iter().map(|value| encoded(value, value_type)).collect();
+    let mut encoded: Vec<_> = Value::equal_to(text).map(|value| encoded(&value, value_type)).collect();
     encoded.sort();
     encoded.dedup();
     encoded

@@ -207,6 +207,9 @@ pub(crate) fn from_attribute(value: &attribute::Value) -> Value<'_> {
 /// The value that the JSON text `raw` stands for. A string that is none in Unicode is nothing that could be matched.
 pub(crate) fn from_json(raw: &str) -> Value<'_> {
     match raw.as_bytes() {
+        [b'"', text @ .., b'"'] if memchr::memchr(b'\\', text).is_none() => {
+            Value::Text(Cow::Borrowed(&raw[1..raw.len() - 1]))
+        }
         [b'"', ..] => match serde_json::from_str(raw) {
             Ok(Text(text)) => Value::Text(text),
             Err(_) => Value::Other,

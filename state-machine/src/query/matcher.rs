@@ -51,7 +51,15 @@ struct Test {
 impl Matcher {
     /// Compiles `query`, which has passed [`Query::check`].
     pub fn new(query: &Query) -> Self {
-        let has_needles = query.tags().count() <= NEEDLE_TAGS_MAX;
+        Self::compile(query, query.tags().count() <= NEEDLE_TAGS_MAX)
+    }
+
+    /// For events that are expected to match: needles only tell quickly that one does not.
+    pub(crate) fn without_needles(query: &Query) -> Self {
+        Self::compile(query, false)
+    }
+
+    fn compile(query: &Query, has_needles: bool) -> Self {
         let mut of_store: BTreeMap<StoreField, Vec<Test>> = BTreeMap::new();
         let mut of_names: BTreeMap<&str, [Vec<Test>; 2]> = BTreeMap::new();
         for (criterion, tags) in query.criteria.iter().map(|criterion| &criterion.tags).enumerate() {

@@ -199,7 +199,11 @@ fn check_criterion(criterion: usize, Criterion { tags }: &Criterion) -> Result<(
         if tag.value.contains('\0') {
             return Err(QueryError::NulInValue { criterion, tag: index });
         }
-        if tag.operator == Operator::Eq && *wanted.entry(&tag.key).or_insert(&tag.value) != &tag.value {
+        // A single tag, which is the usual case, needs no table.
+        if tags.len() > 1
+            && tag.operator == Operator::Eq
+            && *wanted.entry(&tag.key).or_insert(&tag.value) != &tag.value
+        {
             return Err(QueryError::TwoValues { criterion, tag: index, key: tag.key.clone() });
         }
     }

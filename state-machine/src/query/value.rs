@@ -20,7 +20,15 @@ pub enum Value<'a> {
     Other,
 }
 
-impl Value<'_> {
+impl<'a> Value<'a> {
+    /// All values that are equal to `operand`: a text, and a number or a boolean if it reads like one.
+    pub(crate) fn equal_to(operand: &'a str) -> impl Iterator<Item = Self> {
+        let number = Decimal::parse(operand).map(|_| Self::Number(operand.into()));
+        [Some(Self::Text(operand.into())), number, operand.parse().ok().map(Self::Boolean)]
+            .into_iter()
+            .flatten()
+    }
+
     /// Whether this value, on the left, compares with `operand`, on the right, as `operator` says.
     pub fn holds(&self, operator: Operator, operand: &Operand) -> bool {
         let predicate = operator.predicate();

@@ -10,19 +10,19 @@ use tidemark_storage::{BoundaryHash, EventId, Position, Read, tables::Idempotenc
 use crate::{
     boundary::Boundary,
     command::AppendRequest,
-    context::{CheckedHistory, ObservationKind, WriteContext},
+    context::{CheckedHistory, ObservationKind},
     fault::Fault,
     idempotency,
     index::plan::Planner,
     outcome::{AppendOutcome, AppendRejection},
-    read::{self, Budget, Latest, PreparedQuery, latest::latest_planned},
+    read::{self, Budget, Latest, latest::latest_planned},
     seeded,
 };
 
 /// What the check of a save found.
 #[derive(Clone, Debug, PartialEq)]
 pub enum HistoryCheck {
-    /// The save was accepted before, or another one under its idempotency key. Asked first of all: a retry must not be
+    /// The save was accepted before, or another one under its idempotency key. Goes before all else: a retry must not be
     /// told that its own events are in conflict with it.
     Recorded(AppendOutcome),
     /// All observations hold.
@@ -92,26 +92,58 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
 
     /// Checks `request`. If it was checked before, only what became visible since is looked at.
     pub fn check(&mut self, request: &AppendRequest, budget: &mut dyn Budget) -> Result<HistoryCheck, Fault> {
+        match self.answer_without_search(request)? {
+            Some(answer) if !seeded!(KeyAfterObservations) => Ok(answer),
+            answer => match self.search(request, budget)? {
+                holds @ HistoryCheck::Holds(_) => Ok(answer.unwrap_or(holds)),
+                refusal => Ok(refusal),
+            },
+        }
+    }
+
+    /// As [`check`](Self::check), for a request that is proposed if its observations hold. Then its idempotency key is not
+    /// looked up here, because apply does that.
+    pub fn check_for_apply(
+        &mut self,
+        request: &AppendRequest,
+        budget: &mut dyn Budget,
+    ) -> Result<HistoryCheck, Fault> {
+        match self.search(request, budget)? {
+            holds @ HistoryCheck::Holds(_) => Ok(holds),
+            refusal if seeded!(KeyAfterObservations) => Ok(refusal),
+            refusal => Ok(self.answer_without_search(request)?.unwrap_or(refusal)),
+        }
+    }
+
+    /// What is known of the boundary of `request`, if that takes it.
+    fn admit(&mut self, request: &AppendRequest) -> Result<Result<&Known, AppendRejection>, Fault> {
+        let known = self.known(request.boundary)?.ok_or(AppendRejection::BoundaryUnknown);
+        Ok(known.and_then(|known| known.boundary.rejects(request).map_or(Ok(known), Err)))
+    }
+
+    /// The rejection by the boundary, or the outcome of an earlier save with the same key.
+    fn answer_without_search(&mut self, request: &AppendRequest) -> Result<Option<HistoryCheck>, Fault> {
+        if let Err(rejection) = self.admit(request)? {
+            return Ok(Some(HistoryCheck::Rejected(rejection)));
+        }
+        Ok(recorded(self.source, request, self.clock_ms)?.map(HistoryCheck::Recorded))
+    }
+
+    /// Checks the observations alone.
+    fn search(&mut self, request: &AppendRequest, budget: &mut dyn Budget) -> Result<HistoryCheck, Fault> {
         let (source, clock_ms, last_event_id) = (self.source, self.clock_ms, self.last_event_id);
-        let Some(Known { boundary, planner }) = self.known(request.boundary)? else {
-            return Ok(HistoryCheck::Rejected(AppendRejection::BoundaryUnknown));
+        let Known { boundary, planner } = match self.admit(request)? {
+            Ok(known) => known,
+            Err(rejection) => return Ok(HistoryCheck::Rejected(rejection)),
         };
-        if let Some(rejection) = boundary.rejects(request) {
-            return Ok(HistoryCheck::Rejected(rejection));
-        }
-        let recorded = recorded(source, request, clock_ms)?;
-        if let Some(answer) = &recorded
-            && !seeded!(KeyAfterObservations)
-        {
-            return Ok(HistoryCheck::Recorded(answer.clone()));
-        }
         let mut frontier = Position::new(boundary.clock_bucket(clock_ms), last_event_id);
         if seeded!(FrontierLate) {
             frontier.prepare_position += 1;
         }
         let mut observed_expires_at_ms = Vec::new();
-        for (index, (observation, kind)) in request.context.iter().flat_map(WriteContext::iter).enumerate() {
-            let asked = PreparedQuery::new(observation.query.clone());
+        let prepared =
+            request.context.iter().flat_map(|context| context.iter().zip(context.prepared_queries()));
+        for (index, ((observation, kind), asked)) in prepared.enumerate() {
             let mut search =
                 |after| latest_planned(source, planner, boundary, &asked, after, clock_ms, budget);
             let observation_index = index as u32;
@@ -140,9 +172,7 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
             }
             observed_expires_at_ms.push(expires_at_ms.filter(|_| !seeded!(ExpiryNotCarried)));
         }
-        let holds = HistoryCheck::Holds(CheckedHistory { frontier, observed_expires_at_ms, clock_ms });
-        // Only a seeded fault comes here with a recorded save.
-        Ok(recorded.map_or(holds, HistoryCheck::Recorded))
+        Ok(HistoryCheck::Holds(CheckedHistory { frontier, observed_expires_at_ms, clock_ms }))
     }
 }
 

@@ -10,7 +10,7 @@ use crate::{
     boundary::Boundary,
     fault::Fault,
     index::{
-        plan::Planner,
+        plan::{CriterionPlan, Planner},
         search::{LAST, Proposed, Search, step},
     },
     stored_event::Event,
@@ -29,11 +29,14 @@ pub(super) struct IndexedSearch<'s, R: Read + ?Sized> {
     next: Option<Position>,
     /// The first event is looked at whatever the budget says.
     is_first: bool,
+    /// All tags lead to the entries, so nearly every event that is proposed matches.
+    is_by_all_tags: bool,
 }
 
 /// What is found next.
+#[allow(clippy::large_enum_variant, reason = "it is an event nearly always, and is not kept")]
 pub(super) enum Found {
-    Event(EventKey, Bytes, Box<Event>),
+    Event(EventKey, Bytes, Event),
     End,
     /// The budget ended the search; it goes on at this position.
     OverBudget(Position),
@@ -52,6 +55,8 @@ impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
     ) -> Result<Option<Self>, Fault> {
         let plans: Option<Vec<_>> = planner.plan(asked.query()).into_iter().collect();
         let Some(plans) = plans else { return Ok(None) };
+        let is_by_all_tags =
+            plans.iter().map(CriterionPlan::tag_count).sum::<usize>() >= asked.query().tags().count();
         let Some(search) = Search::open(source, plans, direction, budget)? else { return Ok(None) };
         let newest = Position::new(boundary.clock_bucket(clock_ms), EventId::MAX);
         let (first, last) = asked.positions(boundary);
@@ -70,6 +75,7 @@ impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
             positions,
             next,
             is_first: true,
+            is_by_all_tags,
         }))
     }
 
@@ -92,12 +98,13 @@ impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
             let key = EventKey::at(self.boundary.hash(), position);
             let physical_key = tables::event_key(&key);
             let Some(value) = self.source.get(&physical_key)? else { continue };
-            if latest::is_expired(&physical_key, &value, self.clock_ms)? {
+            let event = Event::decode(key, value.clone())?;
+            if latest::is_over(event.stored.expires_at_ms, self.clock_ms) {
                 continue;
             }
-            let event = Event::decode(key, value.clone())?;
-            if self.asked.matches(&event) {
-                return Ok(Found::Event(key, value, Box::new(event)));
+            let matches = if self.is_by_all_tags { PreparedQuery::confirms } else { PreparedQuery::matches };
+            if matches(self.asked, &event) {
+                return Ok(Found::Event(key, value, event));
             }
         }
     }
@@ -122,7 +129,7 @@ pub(super) fn latest_match(
         return Ok(None);
     };
     Ok(Some(match search.next(budget)? {
-        Found::Event(_, _, event) => Latest::Found(event),
+        Found::Event(_, _, event) => Latest::Found(Box::new(event)),
         Found::End => Latest::Nothing,
         Found::OverBudget(_) => Latest::OverBudget,
     }))

@@ -1,12 +1,17 @@
 //! The latest visible event that matches a query: what an observation is about.
 
-use std::{collections::BTreeSet, ops::ControlFlow, sync::OnceLock};
+use std::{
+    collections::BTreeSet,
+    ops::ControlFlow,
+    sync::{Arc, OnceLock},
+};
 
 use bytes::Bytes;
 use tidemark_storage::{Direction, KeyRange, Position, Read, key, tables};
 
 use crate::{
     boundary::Boundary,
+    context::Observation,
     fault::Fault,
     index::plan::Planner,
     query::{Matcher, Query, Tag, fields::StoreField, times::Times},
@@ -18,26 +23,57 @@ use crate::{
 /// A query together with its compiled matcher.
 #[derive(Clone, Debug)]
 pub struct PreparedQuery {
-    pub(crate) query: Query,
+    query: HeldQuery,
     /// Compiled for the first event: the search of a new context finds none.
     matcher: OnceLock<Matcher>,
+    /// The same, for events that are expected to match.
+    confirmer: OnceLock<Matcher>,
     times: Times,
+}
+
+#[derive(Clone, Debug)]
+enum HeldQuery {
+    Own(Query),
+    /// That of one of these observations.
+    Observed(Arc<[Observation]>, usize),
+}
+
+impl HeldQuery {
+    fn get(&self) -> &Query {
+        match self {
+            Self::Own(query) => query,
+            Self::Observed(observations, index) => &observations[*index].query,
+        }
+    }
 }
 
 impl PreparedQuery {
     /// Makes `query` ready; it has passed [`Query::check`].
     pub fn new(query: Query) -> Self {
-        Self { matcher: OnceLock::new(), times: Times::of(&query), query }
+        Self::of(HeldQuery::Own(query))
+    }
+
+    pub(crate) fn observed(observations: Arc<[Observation]>, index: usize) -> Self {
+        Self::of(HeldQuery::Observed(observations, index))
+    }
+
+    fn of(query: HeldQuery) -> Self {
+        Self { matcher: OnceLock::new(), confirmer: OnceLock::new(), times: Times::of(query.get()), query }
     }
 
     /// The query.
     pub fn query(&self) -> &Query {
-        &self.query
+        self.query.get()
     }
 
     /// Whether `event` matches.
     pub fn matches(&self, event: &Event) -> bool {
-        self.matcher.get_or_init(|| Matcher::new(&self.query)).matches(event)
+        self.matcher.get_or_init(|| Matcher::new(self.query())).matches(event)
+    }
+
+    /// As [`matches`](Self::matches), and faster for an event that does.
+    pub(super) fn confirms(&self, event: &Event) -> bool {
+        self.confirmer.get_or_init(|| Matcher::without_needles(self.query())).matches(event)
     }
 
     /// The first and the last position that a match can have in `boundary`.
@@ -184,5 +220,9 @@ pub(crate) fn visible_match(
 
 pub(crate) fn is_expired(physical_key: &[u8], value: &[u8], clock_ms: u64) -> Result<bool, Fault> {
     let expires_at_ms = stored_event::expires_at_ms(physical_key, value)?;
-    Ok(expires_at_ms.is_some_and(|expires_at_ms| expires_at_ms <= clock_ms) && !seeded!(ShowsExpired))
+    Ok(is_over(expires_at_ms, clock_ms))
+}
+
+pub(super) fn is_over(expires_at_ms: Option<u64>, clock_ms: u64) -> bool {
+    expires_at_ms.is_some_and(|expires_at_ms| expires_at_ms <= clock_ms) && !seeded!(ShowsExpired)
 }

@@ -41,7 +41,7 @@ pub(super) enum Candidates {
 
 impl KnownFields {
     /// The values of an event in the known fields.
-    pub(super) fn known_values(&self, fields: &mut LazyFields<'_>) -> KnownValues {
+    pub(super) fn known_values(&mut self, fields: &mut LazyFields<'_>) -> KnownValues {
         KnownValues { hashes: self.postings.hashes(fields), beginnings: self.columns.beginnings(fields) }
     }
 

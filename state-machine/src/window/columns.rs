@@ -65,6 +65,9 @@ impl Bounded<'_> {
 impl Columns {
     /// What an event has in each column.
     pub(super) fn beginnings(&self, fields: &mut LazyFields<'_>) -> Vec<Beginning> {
+        if self.by_key.is_empty() {
+            return Vec::new();
+        }
         let leaves = self.names.select(fields);
         (0..self.by_key.len()).map(|name| beginning_of(leaves.of(name))).collect()
     }

@@ -77,11 +77,11 @@ impl Windows {
 
     /// The values of a new event in the fields that its boundary's window knows; `None` without a window.
     pub(crate) fn known_values(
-        &self,
+        &mut self,
         boundary: &Boundary,
         fields: &mut LazyFields<'_>,
     ) -> Option<KnownValues> {
-        let entry = self.windows.get(&(boundary.hash(), boundary.incarnation))?;
+        let entry = self.windows.get_mut(&(boundary.hash(), boundary.incarnation))?;
         Some(entry.window.known_values(fields))
     }
 

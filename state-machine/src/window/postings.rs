@@ -10,7 +10,7 @@ use xxhash_rust::xxh64::xxh64;
 use crate::{
     index::encoding,
     query::{
-        Comparison, Criterion, Decimal, LazyFields, Value,
+        Comparison, Criterion, LazyFields, Value,
         names::{Leaf, Names},
     },
     stored_event::Event,
@@ -36,7 +36,7 @@ pub(super) struct Postings {
     by_hash: BTreeMap<Hash, Posted>,
     /// Where each event is posted, so that the oldest event can be forgotten.
     hashes: VecDeque<Vec<Hash>>,
-    /// For the encodings of operands.
+    /// For the encodings of values and operands.
     buffer: Vec<u8>,
 }
 
@@ -49,11 +49,11 @@ struct Posted {
 
 impl Postings {
     /// Where an event is to be posted.
-    pub(super) fn hashes(&self, fields: &mut LazyFields<'_>) -> Vec<Hash> {
+    pub(super) fn hashes(&mut self, fields: &mut LazyFields<'_>) -> Vec<Hash> {
         let leaves = self.names.select(fields);
         let mut hashes = Vec::with_capacity(self.keys.len());
         for (field, name) in self.keys.iter().filter_map(|key| self.names.find(key)).enumerate() {
-            add_hashes(field, leaves.of(name), &mut hashes);
+            add_hashes(field, leaves.of(name), &mut hashes, &mut self.buffer);
         }
         hashes
     }
@@ -116,7 +116,7 @@ impl Postings {
             let alone = Names::new([key]);
             for ((number, event), hashes) in events.zip(&mut self.hashes) {
                 let before = hashes.len();
-                add_hashes(field, alone.select(&mut LazyFields::of(event)).of(0), hashes);
+                add_hashes(field, alone.select(&mut LazyFields::of(event)).of(0), hashes, &mut self.buffer);
                 hashes[before..].iter().for_each(|hash| post(&mut self.by_hash, *hash, number));
             }
         }
@@ -132,12 +132,12 @@ fn post(by_hash: &mut BTreeMap<Hash, Posted>, hash: Hash, number: u64) {
 }
 
 /// Adds the different hashes of the values of one field.
-fn add_hashes(field: usize, leaves: &[Leaf<'_>], hashes: &mut Vec<Hash>) {
+fn add_hashes(field: usize, leaves: &[Leaf<'_>], hashes: &mut Vec<Hash>, buffer: &mut Vec<u8>) {
     if leaves.len() > VALUES_MAX {
         return hashes.push((field, MANY));
     }
-    let (before, mut buffer) = (hashes.len(), Vec::with_capacity(64));
-    for hash in leaves.iter().map(|leaf| (field, hash_of_value(&leaf.value, &mut buffer))) {
+    let before = hashes.len();
+    for hash in leaves.iter().map(|leaf| (field, hash_of_value(&leaf.value, buffer))) {
         if !hashes[before..].contains(&hash) {
             hashes.push(hash);
         }
@@ -150,14 +150,7 @@ fn hash_of_value(value: &Value<'_>, buffer: &mut Vec<u8>) -> u64 {
     xxh64(buffer, 0)
 }
 
-/// The hashes of all values that are equal to `operand`: a text, and a number or a boolean if it reads like one.
+/// The hashes of all values that are equal to `operand`.
 fn hashes_of_operand<'a>(operand: &'a str, buffer: &'a mut Vec<u8>) -> impl Iterator<Item = u64> {
-    let text = Value::Text(operand.into());
-    let number = Decimal::parse(operand).map(|_| Value::Number(operand.into()));
-    let boolean = match operand {
-        "true" => Some(Value::Boolean(true)),
-        "false" => Some(Value::Boolean(false)),
-        _ => None,
-    };
-    [Some(text), number, boolean].into_iter().flatten().map(|value| hash_of_value(&value, buffer))
+    Value::equal_to(operand).map(|value| hash_of_value(&value, buffer))
 }

@@ -128,7 +128,7 @@ impl Window {
     }
 
     /// The values of an event in the fields that this window knows.
-    pub(super) fn known_values(&self, fields: &mut LazyFields<'_>) -> KnownValues {
+    pub(super) fn known_values(&mut self, fields: &mut LazyFields<'_>) -> KnownValues {
         self.fields.known_values(fields)
     }
 

@@ -137,7 +137,7 @@ impl Shared {
         Ok(Levels { files, base: base.ok().flatten().and_then(|base| base.try_into().ok()).unwrap_or(1) })
     }
 
-    fn get(&self, key: &[u8], options: &ReadOptions) -> Result<Option<Bytes>> {
+    pub(super) fn get(&self, key: &[u8], options: &ReadOptions) -> Result<Option<Bytes>> {
         let value = self.db.get_pinned_cf_opt(Family::of(key).handle(&self.db), key, options);
         let value = value.map_err(|error| fault("read", &self.dir, error))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))

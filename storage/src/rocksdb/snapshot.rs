@@ -22,18 +22,19 @@ use super::{
 struct View<'a> {
     /// The cursor of the last scan of a list, for the next one: making it costs more than a search. It ends before the snapshot.
     of_lists: Mutex<Option<DBRawIteratorWithThreadMode<'a, DB>>>,
+    /// Made once for all reads of single rows.
+    of_rows: ReadOptions,
     snapshot: SnapshotWithThreadMode<'a, DB>,
-    db: &'a DB,
 }
 
 impl<'a> View<'a> {
     /// It sees only the list that it was last moved to.
-    fn list_cursor(&self) -> DBRawIteratorWithThreadMode<'a, DB> {
+    fn list_cursor(&self, db: &'a DB) -> DBRawIteratorWithThreadMode<'a, DB> {
         self.of_lists.lock().take().unwrap_or_else(|| {
             let mut options = ReadOptions::default();
             options.set_prefix_same_as_start(true);
             options.set_snapshot(&self.snapshot);
-            self.db.raw_iterator_cf_opt(Family::Others.handle(self.db), options)
+            db.raw_iterator_cf_opt(Family::Others.handle(db), options)
         })
     }
 }
@@ -51,10 +52,10 @@ pub(super) struct RocksDbSnapshot(Pinned);
 
 impl RocksDbSnapshot {
     pub(super) fn new(shared: Arc<Shared>) -> Self {
-        Self(Pinned::new(shared, |shared| View {
-            of_lists: Mutex::default(),
-            snapshot: shared.db().snapshot(),
-            db: shared.db(),
+        Self(Pinned::new(shared, |shared| {
+            let (snapshot, mut of_rows) = (shared.db().snapshot(), ReadOptions::default());
+            of_rows.set_snapshot(&snapshot);
+            View { of_lists: Mutex::default(), of_rows, snapshot }
         }))
     }
 
@@ -135,10 +136,7 @@ impl Cursor<'_> {
 
 impl Snapshot for RocksDbSnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        let family = Family::of(key).handle(self.shared().db());
-        let value = self.0.with_dependent(|_, view| view.snapshot.get_pinned_cf(family, key));
-        let value = value.map_err(|error| fault("read", self.shared().dir(), error))?;
-        Ok(value.map(|value| Bytes::copy_from_slice(&value)))
+        self.0.with_dependent(|shared, view| shared.get(key, &view.of_rows))
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
@@ -150,7 +148,7 @@ impl Snapshot for RocksDbSnapshot {
             return self.scan(&list.into(), direction, visit);
         }
         self.0.with_dependent(|shared, view| {
-            let mut cursor = Cursor { raw: view.list_cursor(), direction, shared };
+            let mut cursor = Cursor { raw: view.list_cursor(shared.db()), direction, shared };
             match direction {
                 Direction::Ascending => cursor.raw.seek(&list.first),
                 Direction::Descending => cursor.raw.seek_for_prev(&list.last),

@@ -1,8 +1,7 @@
 //! Checks queries and observations, and brings them into their canonical form.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt::Display};
 
-use bytes::Bytes;
 use prost::Message;
 use tidemark_proto::{ApiError, query_text::parse_redundant_query, v1};
 use tidemark_state_machine::{
@@ -32,8 +31,8 @@ impl<'a> Queries<'a> {
         Self { limits, observations: 0, criteria: 0, tags: 0, text_bytes: 0 }
     }
 
-    /// Checks the query in the field `path`.
-    pub(super) fn check(&mut self, path: &str, query: &v1::Query) -> Result<Query, ApiError> {
+    /// Checks the query in the field `path`, which is written out only for an error.
+    pub(super) fn check(&mut self, path: impl Display + Copy, query: &v1::Query) -> Result<Query, ApiError> {
         if query.text.is_empty() {
             return self.check_criteria(path, &query.criteria);
         }
@@ -53,7 +52,11 @@ impl<'a> Queries<'a> {
         self.check_criteria(path, &parsed.criteria).map_err(|error| renamed(error, rename))
     }
 
-    fn check_criteria(&mut self, path: &str, criteria: &[v1::Criterion]) -> Result<Query, ApiError> {
+    fn check_criteria(
+        &mut self,
+        path: impl Display + Copy,
+        criteria: &[v1::Criterion],
+    ) -> Result<Query, ApiError> {
         self.criteria += criteria.len() as u64;
         self.tags += criteria.iter().map(|criterion| criterion.tags.len() as u64).sum::<u64>();
         size("max_criteria", self.criteria, self.limits.max_criteria as u64)?;
@@ -61,14 +64,14 @@ impl<'a> Queries<'a> {
         let criteria = criteria
             .iter()
             .enumerate()
-            .map(|(index, criterion)| self.criterion(&format!("{path}.criteria[{index}]"), criterion))
+            .map(|(index, criterion)| self.criterion(format_args!("{path}.criteria[{index}]"), criterion))
             .collect::<Result<_, _>>()?;
         let query = Query { criteria };
         query.check().map_err(|error| invalid(path, &query, &error))?;
         Ok(query.into_canonical())
     }
 
-    fn criterion(&self, path: &str, criterion: &v1::Criterion) -> Result<Criterion, ApiError> {
+    fn criterion(&self, path: impl Display, criterion: &v1::Criterion) -> Result<Criterion, ApiError> {
         let tags = criterion
             .tags
             .iter()
@@ -108,7 +111,7 @@ impl<'a> Queries<'a> {
     }
 }
 
-fn invalid(path: &str, query: &Query, error: &QueryError) -> ApiError {
+fn invalid(path: impl Display, query: &Query, error: &QueryError) -> ApiError {
     let (field, why) = match error {
         QueryError::NoCriteria => (format!("{path}.criteria"), "must hold at least one criterion".to_owned()),
         QueryError::NoTags { criterion } => {
@@ -159,13 +162,10 @@ pub struct ValidContext {
 }
 
 impl ValidContext {
-    /// The context as it is logged, or no bytes without observations; and the indexes.
-    pub(super) fn encode(self) -> (Bytes, Vec<u32>) {
-        if self.observations.is_empty() {
-            return (Bytes::new(), self.indexes);
-        }
-        let context = WriteContext::of_kinds(self.observations.into_iter().zip(self.kinds).collect());
-        (context.encoded().clone(), self.indexes)
+    /// The context, or nothing without observations; and the indexes.
+    pub(super) fn into_context(self) -> (Option<WriteContext>, Vec<u32>) {
+        let observations: Vec<_> = self.observations.into_iter().zip(self.kinds).collect();
+        ((!observations.is_empty()).then(|| WriteContext::of_kinds(observations)), self.indexes)
     }
 }
 
@@ -192,7 +192,7 @@ pub(super) fn context(
                 return Err(ApiError::invalid(path("after"), "must be absent if there is a position"));
             }
         };
-        let query = queries.check(&path("query"), query)?;
+        let query = queries.check(format_args!("{field}[{index}].query"), query)?;
         if position != Position::NONE && !is_place(position) {
             return Err(ApiError::invalid(path(what), "must be (-1,-1), or both parts at least 0"));
         }

@@ -207,7 +207,7 @@ fn check_on_snapshot(short: &Short, batch: &[Job]) -> Result<Vec<Checked>, Fault
     let (mut view, now) = (HistoryView::new(&*snapshot)?, Instant::now());
     let check = |job: &Job| {
         let mut budget = RowBudget(SHORT_SEARCH_KEYS);
-        let found = view.check(&job.request, &mut budget);
+        let found = view.check_for_apply(&job.request, &mut budget);
         // One that the long lane repeats is noted there.
         if !matches!(found, Ok(HistoryCheck::OverBudget { .. })) {
             short.costly.note(

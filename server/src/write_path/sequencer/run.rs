@@ -19,7 +19,7 @@ use tidemark_raft::{
 };
 use tidemark_state_machine::{
     Command, Outcome,
-    command::{AppendRequest, Tick},
+    command::{AppendRequest, FEATURE_LEVEL, Tick},
     schedule::{self, TimeEffects},
     seeded,
 };
@@ -372,8 +372,10 @@ impl SequencerTask {
     }
 
     fn enqueue_append(&mut self, submission: QueuedSave) {
-        let needed = submission.work.feature_level();
-        if needed > self.progress.borrow().feature_level {
+        let agreed = self.progress.borrow().feature_level;
+        // The level of a save depends on all of its events, so it is looked for only where it can matter.
+        let needed = (agreed < FEATURE_LEVEL).then(|| submission.work.feature_level());
+        if let Some(needed) = needed.filter(|needed| *needed > agreed) {
             // Refuse it here: otherwise the whole entry that holds it would fail.
             submission.reply.send(Err(self.member_outdated(needed)));
             return;

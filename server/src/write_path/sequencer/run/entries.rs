@@ -9,7 +9,7 @@ use bytes::Bytes;
 use tidemark_raft::Progress;
 use tidemark_state_machine::{
     CheckedHistory, Command,
-    command::{AppendBatch, AppendRequest, FireOrDrop, feature_level},
+    command::{AppendBatch, AppendRequest, FireOrDrop},
 };
 use tokio::time::Instant;
 
@@ -137,7 +137,8 @@ impl SequencerTask {
         }
         let time_ms = stamp.time_ms();
         let entry = Entry {
-            feature_level: feature_level(&requests),
+            // Each save was looked at when it was queued, and the agreed level never falls.
+            feature_level: 0,
             encoded: AppendBatch::encode_from(
                 time_ms,
                 stamp.take_ids(events),
