@@ -11,7 +11,7 @@ use protox::prost_reflect::prost_types::FileDescriptorSet;
 
 const RECORD: &str = "tidemark/record/record.proto";
 const PEER: &str = "tidemark/peer/v1/peer.proto";
-const API: [&str; 11] = [
+const API: [&str; 12] = [
     "tidemark/v1/types.proto",
     "tidemark/v1/event_store.proto",
     "tidemark/v1/backups.proto",
@@ -23,6 +23,7 @@ const API: [&str; 11] = [
     "tidemark/v1/schedules.proto",
     "tidemark/v1/subscriptions.proto",
     "tidemark/v1/access.proto",
+    "tidemark/v1/reads.proto",
 ];
 
 /// Messages with a password or a token: their `Debug` shows nothing.

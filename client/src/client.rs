@@ -16,9 +16,9 @@ use tonic::{Request, Response, Status};
 use crate::channel::Channel;
 use crate::credentials::Credentials;
 use crate::error::Error;
-use crate::node::attempt;
+use crate::node::{Node, attempt, within};
 use crate::options::{Discovery, Options};
-use crate::retry::Attempts;
+use crate::retry::{Attempts, Failure};
 use crate::topology::{Refreshed, Topology};
 use crate::types::SaveRequest;
 
@@ -270,14 +270,23 @@ impl Client {
         M: Clone,
         F: Future<Output = Result<Response<T>, Status>>,
     {
+        let call = &call;
+        self.repeat_on_nodes(attempts, attempt_timeout, |node, until| {
+            attempt(until, move |timeout| call(node.channel(), within(timeout, message.clone())))
+        })
+        .await
+    }
+
+    /// Makes `attempt` on one node after the other, each time with a deadline.
+    pub(crate) async fn repeat_on_nodes<T, F: Future<Output = Result<T, Failure>>>(
+        &self,
+        attempts: &mut Attempts,
+        attempt_timeout: Duration,
+        attempt: impl Fn(Arc<Node>, Instant) -> F,
+    ) -> Result<T, Error> {
         while let Some(until) = attempts.next_deadline(attempt_timeout) {
             let node = self.topology().preferred();
-            let answer = attempt(until, |timeout| {
-                let mut request = Request::new(message.clone());
-                request.set_timeout(timeout);
-                call(node.channel(), request)
-            });
-            match answer.await {
+            match attempt(Arc::clone(&node), until).await {
                 Ok(answer) => {
                     node.succeeded();
                     return Ok(answer);

@@ -19,9 +19,9 @@ use crate::consume_stream::ConsumeStream;
 use crate::delivery::Delivery;
 use crate::error::Error;
 use crate::inbox::Inbox;
+use crate::multiplexed::no_answer;
 use crate::node::{Node, attempt, failure_of};
 use crate::retry::{Attempts, Failure};
-use crate::save_stream::no_answer;
 
 /// A node sends a heartbeat every ten seconds; the consumer abandons a stream after three missed heartbeats.
 const SILENCE_MAX: Duration = Duration::from_secs(30);

@@ -1,22 +1,26 @@
-//! One node as a client sees it: its connection, its save stream, and whether it is worth trying.
+//! One node as a client sees it: its connection, its streams, and whether it is worth trying.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tidemark_proto::ApiError;
 use tidemark_proto::v1::event_store_client::EventStoreClient;
-use tidemark_proto::v1::{GetServerInfoRequest, Limits, SaveEventsRequest, WriteResult};
+use tidemark_proto::v1::save_events_stream_response::Result as Outcome;
+use tidemark_proto::v1::{
+    GetEventsRequest, GetEventsResponse, GetServerInfoRequest, Limits, SaveEventsRequest,
+    SaveEventsStreamResponse, WriteResult,
+};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Request, Response, Status};
 
 use crate::channel::{Channel, Connector, bare};
 use crate::error::Error;
 use crate::limits;
+use crate::multiplexed::{self, Reopening, no_answer};
+use crate::read_stream::ReadStream;
 use crate::retry::Failure;
-use crate::save_stream::{SaveStream, no_answer};
 
 /// After a failure a node is left alone for this long, twice as long after each further one.
 const AVOID_FIRST: Duration = Duration::from_millis(250);
@@ -26,27 +30,40 @@ pub(crate) struct Node {
     address: String,
     channel: Channel,
     max_message_bytes: usize,
-    stream: Mutex<Option<Arc<SaveStream>>>,
+    saves: Reopening<SaveEventsStreamResponse>,
+    reads: ReadStream,
     /// The limits that the node last reported.
     limits: Mutex<Option<Limits>>,
-    /// The node does not offer the stream.
-    unary_only: AtomicBool,
     /// Failures since the last success; read on every success, hence outside the lock.
     failures: AtomicU32,
     avoid_until: Mutex<Option<Instant>>,
 }
 
+impl multiplexed::Response for SaveEventsStreamResponse {
+    const PATH: &str = "/tidemark.v1.EventStore/SaveEventsStream";
+
+    type Output = WriteResult;
+
+    fn into_parts(self) -> (u64, Option<Result<WriteResult, ApiError>>) {
+        let outcome = self.result.map(|outcome| match outcome {
+            Outcome::Written(written) => Ok(written),
+            Outcome::Error(error) => Err(error.into()),
+        });
+        (self.request_id, outcome)
+    }
+}
+
 impl Node {
     /// Nothing is connected before the first call.
     pub(crate) fn new(address: &str, connector: &Connector) -> Result<Self, Error> {
-        let channel = connector.channel(address)?;
+        let (channel, max_message_bytes) = (connector.channel(address)?, connector.options.max_message_bytes);
         Ok(Self {
             address: bare(address).to_owned(),
+            saves: Reopening::new(channel.clone(), max_message_bytes),
+            reads: ReadStream::new(channel.clone(), max_message_bytes),
             channel,
-            max_message_bytes: connector.options.max_message_bytes,
-            stream: Mutex::new(None),
+            max_message_bytes,
             limits: Mutex::new(None),
-            unary_only: AtomicBool::new(false),
             failures: AtomicU32::new(0),
             avoid_until: Mutex::new(None),
         })
@@ -71,16 +88,24 @@ impl Node {
         if encoded.len() > limits::UNCHECKED_BYTES_MAX {
             Box::pin(self.check_limits(save, deadline)).await?;
         }
-        if !self.unary_only.load(Ordering::Relaxed) {
-            let stream = self.stream();
-            let answer = stream.save(encoded.clone(), deadline).await;
-            if answer.is_ok() || !stream.is_unsupported() {
-                return answer;
-            }
-            tracing::info!(address = %self.address, "the node offers no save stream, saving one by one");
-            self.unary_only.store(true, Ordering::Relaxed);
+        match self.saves.call(encoded.clone(), deadline).await {
+            Some(answer) => answer,
+            None => Box::pin(self.save_alone(save, deadline)).await,
         }
-        self.save_alone(save, deadline).await
+    }
+
+    /// One attempt to read a page, until the deadline of the attempt.
+    pub(crate) async fn get_events(
+        &self,
+        read: &GetEventsRequest,
+        deadline: Instant,
+    ) -> Result<GetEventsResponse, Failure> {
+        if let Some(answer) = self.reads.read(read, deadline).await {
+            return answer;
+        }
+        let mut client =
+            EventStoreClient::new(self.channel()).max_decoding_message_size(self.max_message_bytes);
+        Box::pin(attempt(deadline, |timeout| client.get_events(within(timeout, read.clone())))).await
     }
 
     /// Asks again before it refuses: the node may have been started with other limits.
@@ -101,22 +126,7 @@ impl Node {
 
     async fn save_alone(&self, save: &SaveEventsRequest, deadline: Instant) -> Result<WriteResult, Failure> {
         let mut client = EventStoreClient::new(self.channel());
-        attempt(deadline, |timeout| {
-            let mut request = Request::new(save.clone());
-            request.set_timeout(timeout);
-            async move { client.save_events(request).await }
-        })
-        .await
-    }
-
-    fn stream(&self) -> Arc<SaveStream> {
-        let mut current = self.stream.lock();
-        if let Some(stream) = current.as_ref().filter(|stream| stream.is_open()) {
-            return stream.clone();
-        }
-        let stream = Arc::new(SaveStream::open(self.channel(), self.max_message_bytes));
-        *current = Some(stream.clone());
-        stream
+        attempt(deadline, |timeout| client.save_events(within(timeout, save.clone()))).await
     }
 
     pub(crate) fn succeeded(&self) {
@@ -143,6 +153,13 @@ impl Node {
         self.failures.load(Ordering::Relaxed) != 0
             && self.avoid_until.lock().is_some_and(|until| until > Instant::now())
     }
+}
+
+/// A request that tells the node how long it has.
+pub(crate) fn within<M>(timeout: Duration, message: M) -> Request<M> {
+    let mut request = Request::new(message);
+    request.set_timeout(timeout);
+    request
 }
 
 /// One unary call, until the deadline of the attempt. The node is told how long it has.

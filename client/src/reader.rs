@@ -16,9 +16,9 @@ use tonic::{Code, Streaming};
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::multiplexed::no_answer;
 use crate::node::{Node, attempt, failure_of};
 use crate::retry::Failure;
-use crate::save_stream::no_answer;
 use crate::types::NOTHING;
 
 /// All matching events of one boundary, in order, up to an end that is fixed when the first message arrives. Made by

@@ -18,10 +18,10 @@ use tonic::{Code, Request, Streaming};
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::multiplexed::no_answer;
 use crate::node::{Node, attempt, failure_of};
 use crate::pages::all_pages;
 use crate::retry::{Attempts, Failure};
-use crate::save_stream::no_answer;
 
 /// The default interval between a node's heartbeats.
 const HEARTBEAT: Duration = Duration::from_secs(5);

@@ -2,6 +2,8 @@
 
 #[path = "queries/conditions.rs"]
 mod conditions;
+#[path = "queries/read_stream.rs"]
+mod read_stream;
 #[allow(dead_code)] // Each test binary uses a part of it.
 mod support;
 #[path = "../../proto/tests/vectors/query_texts.rs"]

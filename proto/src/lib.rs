@@ -47,7 +47,7 @@ pub mod peer {
 }
 
 /// What clients see (package `tidemark.v1`): messages, clients and servers of the services `EventStore`,
-/// `Backups`, `Boundaries`, `Groups`, `Indexes`, `Leases`, `Schedules`, `Subscriptions` and `Cluster`.
+/// `Backups`, `Boundaries`, `Groups`, `Indexes`, `Leases`, `Reads`, `Schedules`, `Subscriptions` and `Cluster`.
 #[cfg(feature = "grpc")]
 #[allow(missing_docs)]
 #[allow(clippy::large_enum_variant, reason = "the large one comes once, as the first message of a stream")]

@@ -1,11 +1,14 @@
 //! The [`Client`] calls that read events, write contexts, tracking and query plans.
 
+use std::sync::Arc;
+
 use futures::Stream;
 use futures::stream::try_unfold;
 use tidemark_proto::v1::{self, read_consistency::Level};
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::node::Node;
 use crate::pages::{FULL_PAGE, Paged, all_pages};
 use crate::reader::Reader;
 
@@ -19,7 +22,9 @@ impl Client {
     /// [`Error::Api`] if a node refused the request permanently; [`Error::Unavailable`] if no node served it before the
     /// timeout.
     pub async fn get_events(&self, request: v1::GetEventsRequest) -> Result<v1::GetEventsResponse, Error> {
-        self.event_store(request, |mut client, request| async move { client.get_events(request).await }).await
+        let (timeouts, request) = (self.timeouts(), &request);
+        let attempt = |node: Arc<Node>, until| async move { node.get_events(request, until).await };
+        self.repeat_on_nodes(&mut self.attempts(timeouts.call), timeouts.attempt, attempt).await
     }
 
     /// All events from the request's position on, page by page; `count` is the size of a page (0: 1,000). Each page

@@ -68,10 +68,9 @@ pub async fn call(channel: Channel, rpc: &str, token: Option<&str>, message: Vec
     grpc.ready().await.expect("a lazy channel is ready");
     let path = format!("/tidemark.v1.{}", rpc.replace('.', "/")).parse().expect("a path");
     let answer = grpc.streaming(request, path, Raw).await?.into_inner().message().await?.unwrap_or_default();
+    // Both streams have an error in the same field.
     match v1::SaveEventsStreamResponse::decode(answer).map(|answer| answer.result) {
-        Ok(Some(Saved::Error(error))) if rpc == "EventStore.SaveEventsStream" => {
-            Err(ApiError::from(error).into())
-        }
+        Ok(Some(Saved::Error(error))) if rpc.ends_with("EventsStream") => Err(ApiError::from(error).into()),
         _ => Ok(()),
     }
 }
@@ -102,6 +101,10 @@ fn request(line: &str) -> Vec<u8> {
         ((_, "SaveEvents"), _) => save.encode_to_vec(),
         ((_, "SaveEventsStream"), _) => {
             v1::SaveEventsStreamRequest { save: Some(save), ..Default::default() }.encode_to_vec()
+        }
+        ((_, "GetEventsStream"), _) => {
+            let read = Some(v1::GetEventsRequest { boundary, ..Default::default() });
+            v1::GetEventsStreamRequest { read, ..Default::default() }.encode_to_vec()
         }
         (_, "with a name") => {
             v1::CatchUpSubscribeToEventsRequest { boundary, subscriber_name: name, ..Default::default() }

@@ -194,3 +194,28 @@ async fn a_node_that_missed_the_mode_lets_nothing_through_that_waited_for_it() {
         });
     assert_eq!([refusal(saved), refusal(read)], ["credentials are missing"; 2]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_open_stream_of_reads_answers_nothing_after_a_right_or_a_token_is_gone() {
+    let secured = Secured::start(1, |_| {}).await;
+    fill_archive(&secured.admin).await;
+    let issued = secured.user("shop", &["READ:orders", "READ:archive"]).await;
+    let shop = secured.client(0, &issued.secret);
+    let read = |boundary: &str| {
+        shop.get_events(v1::GetEventsRequest {
+            boundary: boundary.to_owned(),
+            count: 1,
+            ..Default::default()
+        })
+    };
+    assert_eq!(read("archive").await.unwrap().events.len(), 1);
+    let known = secured.admin.user("shop").await.unwrap().unwrap();
+    secured.admin.put_user(User { grants: vec![grant("READ:orders")], ..known }).await.unwrap();
+    assert_eq!(
+        refusal(read("archive").await),
+        r#"GetEvents in "archive" without the right READ is not permitted"#
+    );
+    read("orders").await.unwrap();
+    secured.admin.revoke_token(issued.token.unwrap().id).await.unwrap();
+    assert_eq!(refusal(read("orders").await), "the credentials are not valid");
+}

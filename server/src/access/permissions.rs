@@ -30,6 +30,9 @@ needs! {
     "EventStore.SaveEventsStream", Streaming<v1::SaveEventsStreamRequest>, |_| Need::new(Rule::Opening, "");
     "EventStore.SaveEventsStream", v1::SaveEventsStreamRequest, |r| r.save.as_ref().map_or_else(any, save);
     "EventStore.GetEvents", v1::GetEventsRequest, |r| all(&[Read], &r.boundary);
+    "Reads.GetEventsStream", Streaming<v1::GetEventsStreamRequest>, |_| Need::new(Rule::Opening, "");
+    // The same read may come either way, so refusals and the audit name it alike.
+    "EventStore.GetEvents", v1::GetEventsStreamRequest, |r| r.read.as_ref().map_or_else(any, Guarded::need);
     "EventStore.ReadEvents", v1::ReadEventsRequest, |r| all(&[Read], &r.boundary);
     "EventStore.CountEvents", v1::CountEventsRequest, |r| all(&[Read], &r.boundary);
     "EventStore.GetLatestByCriteria", v1::GetLatestByCriteriaRequest, |r| all(&[Read], &r.boundary);

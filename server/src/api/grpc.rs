@@ -4,6 +4,8 @@
 
 mod bounded_body;
 mod bounds;
+mod multiplexed;
+mod read_stream;
 mod save_stream;
 mod services;
 mod skipped;
@@ -48,7 +50,11 @@ pub(super) fn deadline(api: &Api, metadata: &MetadataMap) -> Instant {
 }
 
 fn timeout(metadata: &MetadataMap) -> Option<Duration> {
-    grpc_timeout(metadata).map(|timeout| timeout - (timeout / 5).min(ANSWER_BEFORE))
+    grpc_timeout(metadata).map(answer_within)
+}
+
+fn answer_within(timeout: Duration) -> Duration {
+    timeout - (timeout / 5).min(ANSWER_BEFORE)
 }
 
 /// The `grpc-timeout` header: at most eight digits and a unit.

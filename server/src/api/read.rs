@@ -5,6 +5,7 @@ mod count;
 mod explain;
 mod latest;
 mod page;
+mod small_page;
 mod stream;
 
 pub use stream::EventStream;

@@ -13,8 +13,8 @@ use tidemark_proto::{
     v1::{
         access_server::AccessServer, backups_server::BackupsServer, boundaries_server::BoundariesServer,
         cluster_server::ClusterServer, event_store_server::EventStoreServer, groups_server::GroupsServer,
-        indexes_server::IndexesServer, leases_server::LeasesServer, schedules_server::SchedulesServer,
-        subscriptions_server::SubscriptionsServer,
+        indexes_server::IndexesServer, leases_server::LeasesServer, reads_server::ReadsServer,
+        schedules_server::SchedulesServer, subscriptions_server::SubscriptionsServer,
     },
 };
 use tidemark_raft::{
@@ -118,6 +118,7 @@ pub(super) async fn serve_clients(
         .layer(tower::util::MapRequestLayer::new(move |request| bounds.apply(request)))
         .add_service(EventStoreServer::new(services.clone()).max_decoding_message_size(request_bytes))
         .add_service(BackupsServer::new(services.clone()).max_decoding_message_size(request_bytes))
+        .add_service(ReadsServer::new(services.clone()))
         .add_service(BoundariesServer::new(services.clone()))
         .add_service(IndexesServer::new(services.clone()))
         .add_service(GroupsServer::new(services.clone()))

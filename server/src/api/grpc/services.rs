@@ -6,7 +6,7 @@ use tidemark_proto::{
     v1::{
         self, access_server::Access, backups_server::Backups, boundaries_server::Boundaries,
         cluster_server::Cluster, event_store_server::EventStore, groups_server::Groups,
-        indexes_server::Indexes, leases_server::Leases, schedules_server::Schedules,
+        indexes_server::Indexes, leases_server::Leases, reads_server::Reads, schedules_server::Schedules,
         subscriptions_server::Subscriptions,
     },
 };
@@ -86,6 +86,18 @@ service! {
         request: Request<v1::GetServerInfoRequest>,
     ) -> Result<Response<v1::GetServerInfoResponse>, Status> {
         Ok(Response::new(self.admit(request).await?.api.server_info()))
+    }
+}
+
+#[tonic::async_trait]
+impl Reads for Services {
+    type GetEventsStreamStream = Answers<v1::GetEventsStreamResponse>;
+
+    async fn get_events_stream(
+        &self,
+        request: Request<Streaming<v1::GetEventsStreamRequest>>,
+    ) -> Result<Response<Self::GetEventsStreamStream>, Status> {
+        Ok(Response::new(self.admit(request).await?.answers()))
     }
 }
 

@@ -1,21 +1,19 @@
-//! One `SaveEventsStream` to one node, shared by all saves of a client.
+//! One stream to one node, shared by all saves of a client, or by its small reads.
 //!
-//! A save costs one queue entry, one place in a table and one message: no task and no HTTP/2 stream of its own. The
-//! transport takes queued saves from [`Requests`] and packs whatever is there into one buffer; a reader task hands
-//! the answers out. A save knows one of three things at the end: its answer, that it never left, or that it left
+//! A request costs one queue entry, one place in a table and one message: no task and no HTTP/2 stream of its own. The
+//! transport takes queued requests from [`Requests`] and packs whatever is there into one buffer; a reader task hands
+//! the answers out. A request knows one of three things at the end: its answer, that it never left, or that it left
 //! and no answer came.
 
 use std::collections::HashMap;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures::{FutureExt, Stream};
 use parking_lot::Mutex;
-use tidemark_proto::v1::save_events_stream_response::Result as Outcome;
-use tidemark_proto::v1::{SaveEventsStreamResponse, WriteResult};
 use tidemark_proto::{ApiError, Retry};
 use tokio::sync::{SetOnce, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
@@ -26,43 +24,52 @@ use tonic_prost::ProstCodec;
 use crate::channel::Channel;
 use crate::retry::Failure;
 
-const PATH: &str = "/tidemark.v1.EventStore/SaveEventsStream";
+/// The response message of a streaming RPC.
+pub(crate) trait Response: prost::Message + Default + 'static {
+    /// The RPC.
+    const PATH: &str;
 
-/// `tidemark.v1.SaveEventsStreamRequest` with a `SaveEventsRequest` that is encoded already, so that a save is
-/// encoded once for all of its attempts.
+    /// What a request that succeeds gets.
+    type Output: Send + 'static;
+
+    /// The id of the request, and its outcome unless that is of a kind that this release does not know.
+    fn into_parts(self) -> (u64, Option<Result<Self::Output, ApiError>>);
+}
+
+/// The request message of each such RPC, with a request in it that is encoded already: once for all of its attempts.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct EncodedSave {
+struct EncodedRequest {
     #[prost(uint64, tag = "1")]
     request_id: u64,
     #[prost(bytes = "bytes", tag = "2")]
-    save: Bytes,
+    request: Bytes,
     #[prost(uint32, tag = "3")]
     timeout_ms: u32,
 }
 
-type Answer = Result<WriteResult, Failure>;
+type Answer<R> = Result<<R as Response>::Output, Failure>;
 
-struct Queued {
-    message: EncodedSave,
-    answer: oneshot::Sender<Answer>,
+struct Queued<R: Response> {
+    message: EncodedRequest,
+    answer: oneshot::Sender<Answer<R>>,
 }
 
-/// The sending half, shared by all saves.
-pub(crate) struct SaveStream {
-    queue: mpsc::UnboundedSender<Queued>,
+/// The sending half, shared by all requests.
+struct Multiplexed<R: Response> {
+    queue: mpsc::UnboundedSender<Queued<R>>,
     next_id: AtomicU64,
-    shared: Arc<Shared>,
+    shared: Arc<Shared<R>>,
 }
 
-struct Shared {
-    sent: Mutex<HashMap<u64, oneshot::Sender<Answer>>>,
-    /// What saves that were not sent are told. Set before the sent ones are told.
+struct Shared<R: Response> {
+    sent: Mutex<HashMap<u64, oneshot::Sender<Answer<R>>>>,
+    /// What requests that were not sent are told. Set before the sent ones are told.
     ended: SetOnce<Failure>,
 }
 
-impl SaveStream {
-    /// Opens a stream in the background. The caller bounds the number of queued saves.
-    pub(crate) fn open(channel: Channel, max_message_bytes: usize) -> Self {
+impl<R: Response> Multiplexed<R> {
+    /// Opens a stream in the background. The caller bounds the number of queued requests.
+    fn open(channel: Channel, max_message_bytes: usize) -> Self {
         let (queue, queued) = mpsc::unbounded_channel();
         let (running, stop) = oneshot::channel();
         let shared = Arc::new(Shared { sent: Mutex::new(HashMap::new()), ended: SetOnce::new() });
@@ -71,22 +78,22 @@ impl SaveStream {
         Self { queue, next_id: AtomicU64::new(1), shared }
     }
 
-    pub(crate) fn is_open(&self) -> bool {
+    fn is_open(&self) -> bool {
         !self.queue.is_closed() && !self.shared.ended.initialized()
     }
 
-    /// The node does not know the stream: saves must go one by one.
-    pub(crate) fn is_unsupported(&self) -> bool {
+    /// The node does not know the stream: requests must go one by one.
+    fn is_unsupported(&self) -> bool {
         self.shared.ended.get().is_some_and(|failure| failure.error().code() == Code::Unimplemented)
     }
 
-    /// Sends one save and waits for its answer, the end of the stream or the deadline. Dropping the future takes the
-    /// save back if it is still queued.
-    pub(crate) async fn save(&self, save: Bytes, deadline: Instant) -> Answer {
+    /// Sends one request and waits for its answer, the end of the stream or the deadline. Dropping the future takes the
+    /// request back if it is still queued.
+    async fn call(&self, request: Bytes, deadline: Instant) -> Answer<R> {
         let request_id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let timeout = deadline.saturating_duration_since(Instant::now());
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1);
-        let message = EncodedSave { request_id, save, timeout_ms };
+        let message = EncodedRequest { request_id, request, timeout_ms };
         let (sender, receiver) = oneshot::channel();
         let mut pending = Pending { request_id, receiver, shared: &self.shared };
         // When the queue is closed, the sender comes back in the error and is dropped: the receiver sees it.
@@ -104,50 +111,87 @@ impl SaveStream {
     }
 }
 
-/// Gives the place in the table back when its save is not waited for any more.
-struct Pending<'a> {
-    request_id: u64,
-    receiver: oneshot::Receiver<Answer>,
-    shared: &'a Shared,
+/// The stream to one node: opened on first use, and again after it has ended.
+pub(crate) struct Reopening<R: Response> {
+    channel: Channel,
+    max_message_bytes: usize,
+    current: Mutex<Option<Arc<Multiplexed<R>>>>,
+    is_unsupported: AtomicBool,
 }
 
-impl Pending<'_> {
-    /// The time is up. Whether the save was sent, is still queued or was answered just now is decided under the
-    /// lock, which everything that moves a save on holds.
-    fn give_up(mut self) -> Answer {
+impl<R: Response> Reopening<R> {
+    pub(crate) fn new(channel: Channel, max_message_bytes: usize) -> Self {
+        Self { channel, max_message_bytes, current: Mutex::new(None), is_unsupported: AtomicBool::new(false) }
+    }
+
+    /// As [`Multiplexed::call`]. Nothing: the node does not offer the stream.
+    pub(crate) async fn call(&self, request: Bytes, deadline: Instant) -> Option<Answer<R>> {
+        if self.is_unsupported.load(Ordering::Relaxed) {
+            return None;
+        }
+        let stream = self.stream();
+        let answer = stream.call(request, deadline).await;
+        if answer.is_ok() || !stream.is_unsupported() {
+            return Some(answer);
+        }
+        tracing::debug!(rpc = R::PATH, "the node does not offer the stream, so requests go one by one");
+        self.is_unsupported.store(true, Ordering::Relaxed);
+        None
+    }
+
+    fn stream(&self) -> Arc<Multiplexed<R>> {
+        let mut current = self.current.lock();
+        if let Some(stream) = current.as_ref().filter(|stream| stream.is_open()) {
+            return stream.clone();
+        }
+        current.insert(Arc::new(Multiplexed::open(self.channel.clone(), self.max_message_bytes))).clone()
+    }
+}
+
+/// Gives the place in the table back when its request is not waited for any more.
+struct Pending<'a, R: Response> {
+    request_id: u64,
+    receiver: oneshot::Receiver<Answer<R>>,
+    shared: &'a Shared<R>,
+}
+
+impl<R: Response> Pending<'_, R> {
+    /// The time is up. Whether the request was sent, is still queued or was answered just now is decided under the
+    /// lock, which everything that moves a request on holds.
+    fn give_up(mut self) -> Answer<R> {
         let mut sent = self.shared.sent.lock();
         if sent.remove(&self.request_id).is_some() {
             return Err(Failure::Lost(no_answer()));
         }
         let answered = self.receiver.try_recv();
-        // From here on the queue drops the save.
+        // From here on the queue drops the request.
         self.receiver.close();
         drop(sent);
         answered.unwrap_or_else(|_not_answered| Err(Failure::NotSent(no_answer())))
     }
 }
 
-impl Drop for Pending<'_> {
+impl<R: Response> Drop for Pending<'_, R> {
     fn drop(&mut self) {
         if self.receiver.is_terminated() {
             return;
         }
-        // Closed first: a save that is taken from the queue after this is dropped there.
+        // Closed first: a request that is taken from the queue after this is dropped there.
         self.receiver.close();
         self.shared.sent.lock().remove(&self.request_id);
     }
 }
 
 /// What the transport sends.
-struct Requests {
-    queued: mpsc::UnboundedReceiver<Queued>,
-    /// Fires when the reader ends, so that no save stays in an abandoned queue.
+struct Requests<R: Response> {
+    queued: mpsc::UnboundedReceiver<Queued<R>>,
+    /// Fires when the reader ends, so that no request stays in an abandoned queue.
     stop: oneshot::Receiver<()>,
-    shared: Arc<Shared>,
+    shared: Arc<Shared<R>>,
 }
 
-impl Stream for Requests {
-    type Item = EncodedSave;
+impl<R: Response> Stream for Requests<R> {
+    type Item = EncodedRequest;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
@@ -179,11 +223,11 @@ impl Stream for Requests {
 }
 
 /// Owns the receiving half until the stream ends. `_running` stops the sending half when this returns.
-async fn run(
+async fn run<R: Response>(
     channel: Channel,
     max_message_bytes: usize,
-    requests: Requests,
-    shared: Arc<Shared>,
+    requests: Requests<R>,
+    shared: Arc<Shared<R>>,
     _running: oneshot::Sender<()>,
 ) {
     match open(channel, max_message_bytes, requests).await {
@@ -195,7 +239,7 @@ async fn run(
                     Err(status) => break ApiError::from(status),
                 }
             };
-            // A node that no longer accepts the caller answers all saves that it has taken before it ends the stream.
+            // A node that no longer accepts the caller answers all requests that it has taken before it ends the stream.
             let is_refused = matches!(error, ApiError::Unauthenticated { .. });
             let sent =
                 if is_refused { Failure::NotSent(error.clone()) } else { Failure::Lost(error.clone()) };
@@ -211,7 +255,7 @@ async fn run(
                 }
             };
             let sent = match error.retryable() {
-                // A node that refuses the stream as such has not looked at any save in it.
+                // A node that refuses the stream as such has not looked at any request in it.
                 Retry::Never | Retry::AtOnce | Retry::AfterBackoff => queued.clone(),
                 Retry::WithIdempotencyKey => Failure::Lost(error),
             };
@@ -220,15 +264,15 @@ async fn run(
     }
 }
 
-async fn open(
+async fn open<R: Response>(
     channel: Channel,
     max_message_bytes: usize,
-    requests: Requests,
-) -> Result<Streaming<SaveEventsStreamResponse>, Status> {
+    requests: Requests<R>,
+) -> Result<Streaming<R>, Status> {
     let mut grpc = tonic::client::Grpc::new(channel).max_decoding_message_size(max_message_bytes);
     grpc.ready().await.map_err(Status::from_error)?;
-    let codec = ProstCodec::<EncodedSave, SaveEventsStreamResponse>::default();
-    let answers = grpc.streaming(Request::new(requests), PathAndQuery::from_static(PATH), codec).await?;
+    let codec = ProstCodec::<EncodedRequest, R>::default();
+    let answers = grpc.streaming(Request::new(requests), PathAndQuery::from_static(R::PATH), codec).await?;
     Ok(answers.into_inner())
 }
 
@@ -236,27 +280,27 @@ fn closed_by_node() -> ApiError {
     ApiError::Transport { code: Code::Unavailable, message: "the node closed the stream".to_owned() }
 }
 
-impl Shared {
-    /// Ignores an answer that no save waits for: it is a duplicate or too late.
-    fn answer(&self, answer: SaveEventsStreamResponse) {
-        let result = match answer.result {
-            Some(Outcome::Written(written)) => Ok(written),
-            Some(Outcome::Error(error)) => Err(Failure::Refused(error.into())),
-            // A kind of answer that this release does not know: it says nothing about the save.
+impl<R: Response> Shared<R> {
+    /// Ignores an answer that no request waits for: it is a duplicate or too late.
+    fn answer(&self, answer: R) {
+        let (request_id, outcome) = answer.into_parts();
+        let result = match outcome {
+            Some(outcome) => outcome.map_err(Failure::Refused),
+            // It says nothing about the request.
             None => Err(Failure::Lost(ApiError::Transport {
                 code: Code::Unknown,
                 message: "the node sent an answer without a result".to_owned(),
             })),
         };
         let mut sent = self.sent.lock();
-        if let Some(waiting) = sent.remove(&answer.request_id) {
+        if let Some(waiting) = sent.remove(&request_id) {
             // Fails only if the caller has stopped waiting.
             let _ = waiting.send(result);
         }
     }
 
     fn end(&self, queued: Failure, failure: Failure) {
-        tracing::debug!(error = %failure.error(), "save stream ended");
+        tracing::debug!(error = %failure.error(), rpc = R::PATH, "stream ended");
         let mut sent = self.sent.lock();
         // Set here only, and once per stream.
         let _ = self.ended.set(queued);
@@ -284,8 +328,8 @@ mod tests {
     #[test]
     fn an_encoded_save_reads_as_the_public_message() {
         let save = SaveEventsRequest { boundary: "b".to_owned(), ..Default::default() };
-        let encoded =
-            EncodedSave { request_id: 7, save: save.encode_to_vec().into(), timeout_ms: 9 }.encode_to_vec();
+        let encoded = EncodedRequest { request_id: 7, request: save.encode_to_vec().into(), timeout_ms: 9 }
+            .encode_to_vec();
         let decoded = SaveEventsStreamRequest::decode(encoded.as_slice()).expect("it was just encoded");
         assert_eq!(decoded, SaveEventsStreamRequest { request_id: 7, save: Some(save), timeout_ms: 9 });
     }

@@ -1,0 +1,66 @@
+//! Reads a page for a stream that many reads share. The page is encoded from the stored bytes.
+
+use prost::Message;
+use tidemark_proto::{ApiError, v1};
+use tidemark_state_machine::read::{PageRequest, PreparedQuery};
+use tokio::time::Instant;
+
+use super::page::largest;
+use crate::{
+    api::{Api, validate},
+    convert::{event_batch, position_to_message},
+};
+
+/// With these bounds, a stream that is not read holds little memory, and no answer delays the others for long.
+const REQUEST_BYTES_MAX: usize = 4 << 10;
+const PAGE_BYTES_MAX: usize = 64 << 10;
+
+/// A read after the checks that need no state.
+pub(in crate::api) struct SmallRead(validate::ValidRead);
+
+impl Api {
+    /// Nothing: the request is too large.
+    pub(in crate::api) fn check_small_read(
+        &self,
+        request: &v1::GetEventsRequest,
+    ) -> Result<Option<SmallRead>, ApiError> {
+        let is_small = request.encoded_len() <= REQUEST_BYTES_MAX;
+        is_small.then(|| validate::get_events(request, &self.limits).map(SmallRead)).transpose()
+    }
+
+    /// The page of [`get_events`](Self::get_events). Nothing: it is too large.
+    pub(in crate::api) async fn small_page(
+        &self,
+        SmallRead(read): SmallRead,
+        deadline: Instant,
+    ) -> Result<Option<v1::EventPage>, ApiError> {
+        // Half of the limit, so that `get_events` would not have cut the page either.
+        let bytes_max = PAGE_BYTES_MAX.min(self.page_size(read.count).bytes / 2);
+        let request = PageRequest {
+            from: read.from,
+            until: None,
+            direction: read.direction,
+            count_max: read.count as usize,
+            bytes_max,
+        };
+        let asked = read.query.map(PreparedQuery::new);
+        let (beginnings, budget) = (self.reads.first_visible(), self.reads.read_budgets());
+        let page = self.reads.read(&read.boundary, read.level, deadline, move |snapshot, boundary| {
+            let mut budget = budget();
+            let page = beginnings.read_events(snapshot, boundary, &request, asked.as_ref(), &mut budget)?;
+            if page.next.is_some() && page.events.len() < request.count_max && budget.ended_by().is_none() {
+                return Ok(None);
+            }
+            let (next, context) = (page.next, largest(&page));
+            let batch = event_batch::batch(page.events)?;
+            Ok((batch.encoded_len() <= bytes_max).then_some((batch, next, context)))
+        });
+        let (page, state) = page.await?;
+        Ok(page.map(|(batch, next, context)| v1::EventPage {
+            batch: Some(batch),
+            next_position: next.map(position_to_message),
+            context_position: Some(position_to_message(context)),
+            read_state: Some(state),
+        }))
+    }
+}
