@@ -1,6 +1,6 @@
 //! `tidemark server`: runs one node in this process.
 
-use std::{io::Read, path::PathBuf, time::Duration};
+use std::{path::PathBuf, time::Duration};
 
 use clap::{Arg, ArgMatches, Args, FromArgMatches};
 use tidemark_server::{
@@ -159,8 +159,9 @@ async fn serve(
     stop_with_stdin: bool,
     output: Output,
 ) -> Result<(), CliError> {
-    let parent_gone =
-        async move { if stop_with_stdin { stdin_closed().await } else { std::future::pending().await } };
+    let parent_gone = async move {
+        if stop_with_stdin { signals::stdin_closed().await } else { std::future::pending().await }
+    };
     tokio::pin!(parent_gone);
     let interrupted = signals::interrupted();
     tokio::pin!(interrupted);
@@ -197,20 +198,6 @@ fn start_error(error: StartError) -> CliError {
         StartError::Group(error) if error.is_disk_failure() => CliError::Fault(error.to_string()),
         error => CliError::Start(Box::new(error)),
     }
-}
-
-/// Waits until standard input closes; what arrives on it is not looked at.
-async fn stdin_closed() {
-    let (closed, wait) = tokio::sync::oneshot::channel();
-    // A thread of its own: the runtime would wait at its end for a read that never returns.
-    std::thread::spawn(move || {
-        let mut buffer = [0; 256];
-        let mut stdin = std::io::stdin().lock();
-        while matches!(stdin.read(&mut buffer), Ok(1..)) {}
-        let _ = closed.send(());
-    });
-    // If the thread is gone, treat the input as closed.
-    let _ = wait.await;
 }
 
 #[cfg(test)]

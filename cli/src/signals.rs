@@ -1,4 +1,6 @@
-//! Waits for Ctrl-C or SIGTERM.
+//! Waits for Ctrl-C, SIGTERM or the end of standard input.
+
+use std::io::Read;
 
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -14,4 +16,18 @@ pub async fn interrupted() {
         _ = interrupt.recv() => {}
         _ = terminate.recv() => {}
     }
+}
+
+/// Waits until standard input closes; what arrives on it is not looked at.
+pub async fn stdin_closed() {
+    let (closed, wait) = tokio::sync::oneshot::channel();
+    // A thread of its own: the runtime would wait at its end for a read that never returns.
+    std::thread::spawn(move || {
+        let mut buffer = [0; 256];
+        let mut stdin = std::io::stdin().lock();
+        while matches!(stdin.read(&mut buffer), Ok(1..)) {}
+        let _ = closed.send(());
+    });
+    // If the thread is gone, treat the input as closed.
+    let _ = wait.await;
 }

@@ -1,5 +1,7 @@
 //! The commands about queries, facts and indexes, as a shell runs them against real nodes.
 
+#[path = "cli/bench.rs"]
+mod bench;
 #[path = "cli/imports.rs"]
 mod imports;
 #[allow(dead_code)] // Each test binary uses a part of it.

@@ -3,28 +3,31 @@
 //! A closed loop: each of a fixed number of clients sends its next save when the one before was acknowledged, so
 //! latencies include all queueing, and no client gets ahead of the cluster.
 
+mod boundaries;
+mod caller;
 pub mod fsync;
 mod history;
 mod load;
 
 use std::{
-    num::NonZeroUsize,
+    num::{NonZeroU32, NonZeroUsize},
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, UNIX_EPOCH},
 };
 
+use boundaries::Boundaries;
 use clap::Args;
 use history::{BLOCK_EVENTS, History};
 use load::{Freshness, Work};
 use serde::Serialize;
 use tidemark_client::{Client, Options};
 use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
-use tidemark_proto::v1::{self, BoundaryDefinition};
+use tidemark_proto::v1;
 use tidemark_server::config::{Engine, UnknownEngine};
 
 use crate::{
     access::{Connection, local::Certificates},
-    boundary::create_and_wait,
+    arguments::time::parse_duration,
     exit::CliError,
     output::{Form, Output, grouped},
     signals,
@@ -60,7 +63,7 @@ pub struct BenchArgs {
     #[arg(long, default_value = "1", value_name = "EVENTS")]
     batch: NonZeroUsize,
     /// Events that the boundary has before the run, in steps of 100,000: ten for each account. Updates and reads choose
-    /// among those accounts. What an earlier run has filled counts [default: 100000 for update, otherwise 0].
+    /// among those accounts. Their data are random, so compression gains little. What an earlier run has filled counts [default: 100000 for update, otherwise 0].
     #[arg(long, value_name = "EVENTS")]
     fill: Option<u64>,
     /// How long to measure, after the warm-up.
@@ -75,6 +78,18 @@ pub struct BenchArgs {
     /// The boundary to write; created when it is missing.
     #[arg(long, default_value = "bench")]
     boundary: String,
+    /// Spreads the load and --fill over this number of boundaries, which get numbers after that name.
+    #[arg(long, default_value = "1", value_name = "NUMBER")]
+    boundaries: NonZeroUsize,
+    /// Requests per second of all clients together, at most [default: as many as are answered].
+    #[arg(long, value_name = "REQUESTS")]
+    rate: Option<NonZeroU32>,
+    /// The events of the run expire after this time, for example 30s.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    ttl: Option<Duration>,
+    /// Stops measuring early when standard input closes.
+    #[arg(long)]
+    stop_with_stdin: bool,
     /// The nodes that are started enforce access, and the clients have TLS and a token.
     #[arg(long)]
     secure: bool,
@@ -121,12 +136,15 @@ struct Report {
     events_per_second: f64,
     p50_ms: f64,
     p99_ms: f64,
+    max_ms: f64,
     errors: u64,
     fsync_p50_ms: f64,
     engine: String,
     nodes: u64,
     clients: usize,
     batch: usize,
+    /// When the warm-up was over, so that a script can tell what the nodes used meanwhile.
+    began_unix_seconds: f64,
     seconds: f64,
     operations: u64,
     /// The operations that were meant to be refused, and saved nothing.
@@ -192,9 +210,9 @@ async fn measure(
         started.start_all(START_PATIENCE).await?;
         match certificates {
             Some(certificates) => {
-                secured = Some(
-                    certificates.user(started, "bench", &format!("READ,APPEND:{}", args.boundary)).await?.0,
-                );
+                let any_number = if args.boundaries.get() > 1 { "*" } else { "" };
+                let grant = format!("READ,APPEND:{}{any_number}", args.boundary);
+                secured = Some(certificates.user(started, "bench", &grant).await?.0);
                 let admin = certificates.administrator(started).await?;
                 admin.set_access(v1::AccessMode::Enforced, v1::AuditLevel::Unspecified).await?;
                 admin
@@ -202,21 +220,11 @@ async fn measure(
             None => Client::connect(Options::new(started.client_addresses())).await?,
         }
     };
-    let definition = BoundaryDefinition { name: args.boundary.clone(), ..BoundaryDefinition::default() };
-    let exists = client
-        .list_boundaries()
-        .await?
-        .iter()
-        .any(|found| found.definition.as_ref().is_some_and(|found| found.name == args.boundary));
-    if !exists {
-        create_and_wait(&client, definition, START_PATIENCE).await?;
-    }
-    if args.work.needs_index() {
-        create_index(&client, &args.boundary).await?;
-    }
+    let boundaries = Boundaries::new(&args.boundary, args.boundaries);
+    boundaries.create(&client, args.work.needs_index()).await?;
     let history = match args.fill.unwrap_or(if args.work == WorkName::Update { BLOCK_EVENTS } else { 0 }) {
         0 => History::default(),
-        events => History::fill(&client, &args.boundary, events).await?,
+        events => History::fill(&client, &boundaries, events).await?,
     };
     if args.work == WorkName::Update && history.accounts < args.clients.get() as u64 {
         return Err(CliError::Usage(
@@ -226,48 +234,39 @@ async fn measure(
     let info = client.cluster_info().await?;
     let load = load::Load {
         work: args.work.work(),
-        boundary: args.boundary.clone(),
+        boundaries,
         history,
+        rate: args.rate,
+        ttl: args.ttl,
         clients: args.clients.get(),
         batch: args.batch.get(),
         warm_up: Duration::from_secs(args.warm_up),
         measured: Duration::from_secs(args.seconds.max(1)),
     };
     let client = secured.unwrap_or(client);
-    let callers = load::prepare(&client, &load).await?;
-    let measured = load::run(&client, &load, callers).await;
-    let seconds = load.measured.as_secs_f64();
+    let callers = caller::prepare(&client, &load).await?;
+    let stop = async {
+        if args.stop_with_stdin { signals::stdin_closed().await } else { std::future::pending().await }
+    };
+    let measured = load::run(&client, &load, callers, stop).await;
+    let seconds = measured.lasted.as_secs_f64().max(f64::EPSILON);
     let per_operation = if matches!(load.work, Work::Read(_)) { 1.0 } else { args.batch.get() as f64 };
     Ok(Report {
         events_per_second: (measured.operations - measured.conflicts) as f64 * per_operation / seconds,
         p50_ms: measured.quantile_ms(0.50),
         p99_ms: measured.quantile_ms(0.99),
+        max_ms: measured.quantile_ms(1.0),
         errors: measured.errors,
         fsync_p50_ms: fsync_p50.as_secs_f64() * 1e3,
         engine: info.members.first().map_or_else(|| args.engine.to_string(), |member| member.engine.clone()),
         nodes: info.members.len() as u64,
         clients: load.clients,
         batch: load.batch,
+        began_unix_seconds: measured.began.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64(),
         seconds,
         operations: measured.operations,
         conflicts: measured.conflicts,
     })
-}
-
-/// Creates the index that contexts and reads use, and waits until it is complete on the node that answers.
-async fn create_index(client: &Client, boundary: &str) -> Result<(), CliError> {
-    let field = v1::IndexField { json_key: "account".to_owned(), value_type: v1::IndexValueType::Any.into() };
-    let name = "bench_by_account".to_owned();
-    let definition = v1::IndexDefinition { name: name.clone(), fields: vec![field], ..Default::default() };
-    client.create_index(boundary, definition).await?;
-    let give_up = tokio::time::Instant::now() + START_PATIENCE;
-    while client.get_index(boundary, &name).await?.state() != v1::IndexState::Ready {
-        if tokio::time::Instant::now() >= give_up {
-            return Err(CliError::TimedOut { what: "building the index", seconds: START_PATIENCE.as_secs() });
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    Ok(())
 }
 
 /// The path of the running binary, for starting servers.
@@ -286,6 +285,8 @@ mod tests {
             events_per_second: 1.0,
             p50_ms: 2.0,
             p99_ms: 3.0,
+            max_ms: 3.5,
+            began_unix_seconds: 6.5,
             errors: 4,
             fsync_p50_ms: 5.0,
             engine: "sqlite".to_owned(),

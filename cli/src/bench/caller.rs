@@ -1,0 +1,217 @@
+//! What one client sends, and whether the answer is right.
+
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+use tidemark_client::{Client, Error, EventToSave, NOTHING, SaveRequest, tag, v1};
+
+use super::{
+    history::Account,
+    load::{Freshness, Load, Work},
+};
+
+/// Bytes of the data of one event.
+const EVENT_BYTES: usize = 256;
+
+/// Events of each account that is read.
+pub const ACCOUNT_EVENTS: usize = 10;
+
+/// Accounts that are read, for each client.
+const ACCOUNTS_PER_CLIENT: usize = 16;
+
+/// Updates have this many accounts for each second of a run, if the history has them. After those, the accounts come again.
+const UPDATES_PER_SECOND: u64 = 30_000;
+
+/// One in this number of contending saves is in conflict.
+const CONFLICT_EVERY: u64 = 10;
+
+/// Makes the clients ready: writes what they will read, or reads what they will observe.
+pub async fn prepare(client: &Client, load: &Load) -> Result<Vec<Caller>, Error> {
+    let (mut at_least, mut latest) = (NOTHING, Vec::new());
+    match load.work {
+        Work::Read(_) if load.history.accounts == 0 => at_least = write_accounts(client, load).await?,
+        Work::Update => {
+            let wanted = UPDATES_PER_SECOND * (load.warm_up + load.measured).as_secs();
+            let turns = load.history.accounts.min(wanted.max(load.clients as u64));
+            latest = load.history.latest(client, &load.boundaries, turns).await?;
+        }
+        Work::Read(_) | Work::Save | Work::SaveConditionally | Work::Contend => {}
+    }
+    let caller = |number| {
+        let latest = latest.iter().skip(number).step_by(load.clients).copied().collect();
+        Caller { load: load.clone(), number, sequence: 0, at_least, latest }
+    };
+    Ok((0..load.clients).map(caller).collect())
+}
+
+/// Gives a position that all of their events are at or before.
+async fn write_accounts(client: &Client, load: &Load) -> Result<v1::Position, Error> {
+    let mut last = NOTHING;
+    for number in 0..load.clients {
+        // The events of an account do not stand side by side.
+        for _ in 0..ACCOUNT_EVENTS {
+            let events = (0..ACCOUNTS_PER_CLIENT).map(|account| {
+                EventToSave::new("BenchEvent", event_data(&account_name(number, account as u64)))
+            });
+            let written =
+                client.save(SaveRequest::new(load.boundaries.nth(number as u64)).events(events)).await?;
+            last = written.log_position.unwrap_or(last);
+        }
+    }
+    Ok(last)
+}
+
+/// One client.
+pub struct Caller {
+    load: Load,
+    number: usize,
+    /// Its reads so far, or the events of its saves.
+    sequence: u64,
+    /// What its reads must see.
+    at_least: v1::Position,
+    /// Of the accounts that it updates.
+    latest: Vec<v1::Position>,
+}
+
+/// How a request was answered.
+pub enum Answer {
+    /// As expected.
+    Right,
+    /// A conflict that was meant to be one.
+    Conflict,
+    /// A read lacks events, or a conflict was not seen.
+    Wrong,
+}
+
+impl Caller {
+    /// Sends its request of this round; the first one is 1.
+    pub async fn ask(&mut self, client: &Client, round: u64) -> Result<Answer, Error> {
+        match self.load.work {
+            Work::Read(freshness) => self.read(client, freshness).await,
+            Work::Update => self.update(client).await,
+            Work::Contend if round.is_multiple_of(CONFLICT_EVERY) => self.conflict(client).await,
+            Work::Save | Work::SaveConditionally | Work::Contend => {
+                client.save(self.with_new_accounts()).await.map(|_| Answer::Right)
+            }
+        }
+    }
+
+    /// The account of the history that is this client's `nth`.
+    fn old_account(&self, nth: u64) -> Account<'_> {
+        self.load.history.account(&self.load.boundaries, nth * self.load.clients as u64 + self.number as u64)
+    }
+
+    /// The account of its `nth` new event. Those of one save are in one boundary.
+    fn new_account(&self, nth: u64) -> Account<'_> {
+        let boundary = self.load.boundaries.nth(self.number as u64 * 31 + nth / self.load.batch as u64);
+        Account { boundary, name: account_name(self.number, nth) }
+    }
+
+    fn event(&self, account: &str) -> EventToSave {
+        let event = EventToSave::new("BenchEvent", event_data(account));
+        match self.load.ttl {
+            Some(ttl) => event.ttl(ttl),
+            None => event,
+        }
+    }
+
+    async fn read(&mut self, client: &Client, freshness: Freshness) -> Result<Answer, Error> {
+        self.sequence += 1;
+        let account = match self.load.history.accounts {
+            0 => Account {
+                boundary: self.load.boundaries.nth(self.number as u64),
+                name: account_name(self.number, self.sequence % ACCOUNTS_PER_CLIENT as u64),
+            },
+            _ => self.old_account(self.sequence),
+        };
+        let level = match freshness {
+            Freshness::Linearizable => v1::read_consistency::Level::Linearizable(v1::Linearizable {}),
+            Freshness::AtLeast => v1::read_consistency::Level::AtLeast(self.at_least),
+        };
+        let request = v1::GetEventsRequest {
+            boundary: account.boundary.to_owned(),
+            query: Some(tag("account").eq(account.name).into()),
+            count: 100,
+            consistency: Some(v1::ReadConsistency { level: Some(level) }),
+            ..v1::GetEventsRequest::default()
+        };
+        let found = client.get_events(request).await?.events.len();
+        // Earlier runs may have updated an account of the history.
+        let is_whole = found == ACCOUNT_EVENTS || found > ACCOUNT_EVENTS && self.load.history.accounts > 0;
+        Ok(if is_whole { Answer::Right } else { Answer::Wrong })
+    }
+
+    fn with_new_accounts(&mut self) -> SaveRequest {
+        let first = self.new_account(self.sequence);
+        let mut request = SaveRequest::new(first.boundary);
+        let others = (self.sequence + 1..).map(|nth| account_name(self.number, nth));
+        for account in std::iter::once(first.name).chain(others).take(self.load.batch) {
+            request = request.event(self.event(&account));
+            if self.load.work != Work::Save {
+                request = request.observe(tag("account").eq(account), NOTHING);
+            }
+        }
+        self.sequence += self.load.batch as u64;
+        request
+    }
+
+    /// A save to `account`, whose latest event is said to be at `observed`.
+    fn to_account(&self, account: Account<'_>, observed: v1::Position) -> SaveRequest {
+        let events = (0..self.load.batch).map(|_| self.event(&account.name));
+        SaveRequest::new(account.boundary).events(events).observe(tag("account").eq(account.name), observed)
+    }
+
+    async fn update(&mut self, client: &Client) -> Result<Answer, Error> {
+        let nth = self.sequence as usize % self.latest.len();
+        self.sequence += 1;
+        let written = client.save(self.to_account(self.old_account(nth as u64), self.latest[nth])).await?;
+        self.latest[nth] = written.log_position.unwrap_or(NOTHING);
+        Ok(Answer::Right)
+    }
+
+    async fn conflict(&self, client: &Client) -> Result<Answer, Error> {
+        match client.save(self.to_account(self.new_account(self.sequence - 1), NOTHING)).await {
+            Ok(_) => Ok(Answer::Wrong),
+            Err(error) if error.is_conflict() => Ok(Answer::Conflict),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn account_name(client: usize, number: u64) -> String {
+    /// Tells apart what several runs on one boundary write. Asking for it each time would show in the figures.
+    static PROCESS: LazyLock<u32> = LazyLock::new(std::process::id);
+    format!("{}-{client}-{number}", *PROCESS)
+}
+
+fn event_data(account: &str) -> Bytes {
+    filled_event_data(account, std::iter::repeat(b'x'))
+}
+
+/// A JSON object of exactly [`EVENT_BYTES`] bytes.
+pub fn filled_event_data(account: &str, letters: impl Iterator<Item = u8>) -> Bytes {
+    const END: &[u8] = b"\"}";
+    let mut text = Vec::with_capacity(EVENT_BYTES);
+    text.extend_from_slice(b"{\"account\":\"");
+    text.extend_from_slice(account.as_bytes());
+    text.extend_from_slice(b"\",\"filler\":\"");
+    text.extend(letters.take((EVENT_BYTES - END.len()).saturating_sub(text.len())));
+    text.extend_from_slice(END);
+    text.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn events_are_json_objects_of_256_bytes() {
+        for (client, sequence) in [(0, 0), (9_999, u64::MAX)] {
+            let account = account_name(client, sequence);
+            let data = event_data(&account);
+            assert_eq!(data.len(), 256);
+            let parsed: serde_json::Value = serde_json::from_slice(&data).unwrap();
+            assert_eq!(parsed["account"], account);
+        }
+    }
+}
