@@ -67,7 +67,7 @@ impl Digests {
             }
         });
         let digests = Arc::clone(self);
-        environment.executor.spawn_blocking(Box::new(move || {
+        environment.executor.spawn_background(Box::new(move || {
             let computed = digest::digest(&*snapshot)
                 .map(|state| GetDigestResponse {
                     digest: Bytes::copy_from_slice(&state.hash),

@@ -19,8 +19,9 @@ use crate::fault::Fault;
 /// What a client's key is remembered by, read as a number, which keeps the order.
 type KeyNumber = u128;
 
-/// Boundaries at a time; beyond it the cache is cleared.
-const BOUNDARIES_MAX: usize = 256;
+/// Boundaries at a time, and keys of all of them; beyond either the cache is cleared.
+const BOUNDARIES_MAX: usize = 16_384;
+const ALL_KEYS_MAX: usize = 1 << 20;
 
 /// Keys of one boundary. Above it the older half goes.
 const KEYS_MAX: usize = 16_384;
@@ -34,7 +35,11 @@ const AHEAD_MS: u64 = 3_600_000;
 
 /// The newest keys of all boundaries that are written to.
 #[derive(Debug, Default)]
-pub(crate) struct RecentKeys(BTreeMap<BoundaryHash, Span>);
+pub(crate) struct RecentKeys {
+    spans: BTreeMap<BoundaryHash, Span>,
+    /// Of all spans.
+    keys: usize,
+}
 
 impl RecentKeys {
     /// Whether there may be a row of `key`; if not, there is none.
@@ -47,21 +52,24 @@ impl RecentKeys {
         if !tables::is_uuid_v7(&key.key_hash) {
             return Ok(true);
         }
-        let known = self.0.get(&key.boundary).filter(|span| now_ms < span.renew_at_ms);
-        if known.is_none() {
-            if self.0.len() >= BOUNDARIES_MAX {
-                self.0.clear();
-            }
-            self.0.insert(key.boundary, Span::read(overlay, key.boundary, now_ms)?);
+        if self.spans.len() > BOUNDARIES_MAX || self.keys > ALL_KEYS_MAX {
+            *self = Self::default();
         }
-        let (span, number) = (&self.0[&key.boundary], KeyNumber::from_be_bytes(key.key_hash));
+        if self.spans.get(&key.boundary).is_none_or(|span| now_ms >= span.renew_at_ms) {
+            let span = Span::read(overlay, key.boundary, now_ms)?;
+            self.keys += span.keys.len();
+            self.keys -= self.spans.insert(key.boundary, span).map_or(0, |earlier| earlier.keys.len());
+        }
+        let (span, number) = (&self.spans[&key.boundary], KeyNumber::from_be_bytes(key.key_hash));
         Ok(!span.covers.contains(&number) || span.keys.binary_search(&number).is_ok())
     }
 
     /// Notes a key whose row is being written.
     pub(crate) fn add(&mut self, key: &IdempotencyKey) {
-        if let Some(span) = self.0.get_mut(&key.boundary) {
+        if let Some(span) = self.spans.get_mut(&key.boundary) {
+            self.keys -= span.keys.len();
             span.add(KeyNumber::from_be_bytes(key.key_hash));
+            self.keys += span.keys.len();
         }
     }
 }
@@ -174,6 +182,19 @@ mod tests {
         assert!(!newest.may_have(&overlay, &made_at(later_ms, 2), later_ms).expect("readable"));
     }
 
+    /// With more than 256 boundaries, nearly every save read the span of its boundary again.
+    #[test]
+    fn a_thousand_boundaries_keep_their_spans_until_their_keys_are_too_many() {
+        let (overlay, mut newest) = (Overlay::empty(), RecentKeys::default());
+        for number in 0..=ALL_KEYS_MAX as u64 + 1 {
+            let key = IdempotencyKey { boundary: BoundaryHash(number % 1_000), ..made_at(NOW_MS, number) };
+            assert_eq!((newest.spans.len() as u64, newest.keys as u64), (number.min(1_000), number));
+            newest.may_have(&overlay, &key, NOW_MS).expect("readable");
+            newest.add(&key);
+        }
+        assert_eq!((newest.spans.len(), newest.keys), (1, 1));
+    }
+
     #[test]
     fn what_is_forgotten_is_looked_for() {
         let (mut overlay, mut newest) = (Overlay::empty(), RecentKeys::default());
@@ -188,7 +209,7 @@ mod tests {
             for key in &keys {
                 assert!(newest.may_have(&overlay, key, NOW_MS).expect("readable"));
             }
-            assert!(newest.0[&BOUNDARY].keys.len() <= KEYS_MAX);
+            assert!(newest.spans[&BOUNDARY].keys.len() <= KEYS_MAX);
             assert!(!newest.may_have(&overlay, &made_at(NOW_MS + 1, 0), NOW_MS).expect("readable"));
         }
     }

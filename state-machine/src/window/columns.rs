@@ -83,7 +83,7 @@ impl Columns {
     pub(super) fn forget(&mut self, number: u64) {
         self.first_number = number + 1;
         for column in self.by_key.values_mut() {
-            column.pop_front();
+            super::pop_oldest(column);
         }
     }
 

@@ -12,7 +12,7 @@ mod columns;
 mod postings;
 mod tail;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use tidemark_storage::{BoundaryHash, EventId, Overlay, Position};
 
@@ -21,11 +21,11 @@ use crate::{boundary::Boundary, context::Observation, fault::Fault, query::LazyF
 use candidates::KnownValues;
 use tail::Window;
 
-/// Bytes of event values in all windows together. Above it the window that was used longest ago goes.
+/// Bytes of event values in all windows together. Above it the windows that were used longest ago go.
 const BYTES_MAX: usize = 64 << 20;
 
-/// Windows at a time, for the same reason.
-const WINDOWS_MAX: usize = 256;
+/// Windows at a time, for the same reason. Opening one costs several saves, so every busy boundary should keep its own.
+const WINDOWS_MAX: usize = 16_384;
 
 /// The windows of a replica.
 #[derive(Debug, Default)]
@@ -110,14 +110,98 @@ impl Windows {
         Ok(())
     }
 
+    /// Frees an eighth at once, because finding the oldest ones looks at all.
     fn make_room(&mut self, keep: (BoundaryHash, EventId)) {
-        while self.bytes > BYTES_MAX || self.windows.len() > WINDOWS_MAX {
-            let others = self.windows.iter().filter(|(id, _)| **id != keep);
-            let Some((oldest, _)) = others.min_by_key(|(_, entry)| entry.used) else { return };
-            let oldest = *oldest;
-            if let Some(entry) = self.windows.remove(&oldest) {
-                self.bytes -= entry.window.bytes();
-            }
+        if self.bytes <= BYTES_MAX && self.windows.len() <= WINDOWS_MAX {
+            return;
         }
+        let others = self.windows.iter().filter(|(id, _)| **id != keep);
+        let mut by_use: Vec<_> = others.map(|(id, entry)| (entry.used, *id)).collect();
+        by_use.sort_unstable();
+        for (_, id) in by_use {
+            if self.bytes <= BYTES_MAX / 8 * 7 && self.windows.len() <= WINDOWS_MAX / 8 * 7 {
+                return;
+            }
+            self.bytes -= self.windows.remove(&id).map_or(0, |entry| entry.window.bytes());
+        }
+    }
+}
+
+/// Takes the oldest item. A window that was long once must not keep that memory, which nothing counts.
+fn pop_oldest<T>(items: &mut VecDeque<T>) -> Option<T> {
+    if items.capacity() / 4 > items.len() {
+        items.shrink_to(2 * items.len());
+    }
+    items.pop_front()
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use tidemark_proto::record::StoredEvent;
+    use tidemark_storage::EventKey;
+
+    use super::*;
+    use crate::{
+        boundary::{BoundaryDefinition, BoundaryState, Retention},
+        query::{Criterion, Operator, Query, Tag},
+    };
+
+    const NOW_MS: u64 = 7;
+
+    fn boundary(number: usize) -> Boundary {
+        let definition = BoundaryDefinition {
+            name: format!("b{number}"),
+            description: String::new(),
+            time_bucket_ms: 1,
+            placement_group: 0,
+            idempotency_retention_ms: 1,
+            retention: Retention::default(),
+        };
+        Boundary {
+            definition,
+            incarnation: EventId::ZERO,
+            created_at_ms: 0,
+            state: BoundaryState::Active,
+            failure: String::new(),
+            changed_at: Position::START,
+            erasure: None,
+            removed_to: Position::NONE,
+        }
+    }
+
+    /// Checks a context in `boundary`, and writes an event with `data` there.
+    fn save(windows: &mut Windows, boundary: &Boundary, data: &Bytes) {
+        let tag = Tag { key: "a".to_owned(), operator: Operator::Eq, value: "1".to_owned() };
+        let query = Query { criteria: vec![Criterion { tags: vec![tag] }] };
+        let (overlay, observation) = (Overlay::empty(), Observation { query, position: Position::NONE });
+        windows.latest_match(&overlay, boundary, &observation, Position::START, NOW_MS).expect("readable");
+        let key = EventKey::at(boundary.hash(), Position::new(boundary.clock_bucket(NOW_MS), EventId::MAX));
+        let event = Event { key, stored: StoredEvent { data: data.clone(), ..StoredEvent::default() } };
+        let values = windows.known_values(boundary, &mut LazyFields::of(&event)).expect("it has a window");
+        windows.add(&overlay, boundary, event, values, NOW_MS).expect("readable");
+    }
+
+    /// With more than 256 boundaries, nearly every conditional save opened a window.
+    #[test]
+    fn a_thousand_boundaries_keep_their_windows_and_the_oldest_make_room() {
+        let boundaries: Vec<Boundary> = (0..1_100).map(boundary).collect();
+        let mut windows = Windows::default();
+        boundaries[..1_000].iter().for_each(|boundary| save(&mut windows, boundary, &Bytes::new()));
+        assert!(boundaries[..1_000].iter().all(|boundary| windows.has(boundary)));
+        let large = Bytes::from(vec![0; 1 << 20]);
+        for boundary in &boundaries[1_000..] {
+            save(&mut windows, boundary, &large);
+            assert!(windows.bytes <= BYTES_MAX);
+        }
+        assert!(!windows.has(&boundaries[1_000]) && windows.has(&boundaries[1_050]));
+        assert_eq!(windows.bytes, windows.windows.values().map(|entry| entry.window.bytes()).sum::<usize>());
+    }
+
+    #[test]
+    fn a_queue_that_was_long_gives_its_memory_back() {
+        let mut items: VecDeque<u64> = (0..10_000).collect();
+        assert!((0..9_990).all(|oldest| pop_oldest(&mut items) == Some(oldest)));
+        assert!(items.capacity() < 100, "{}", items.capacity());
     }
 }

@@ -66,7 +66,7 @@ impl Postings {
 
     /// Forgets the oldest event, whose number is `number`.
     pub(super) fn forget(&mut self, number: u64) {
-        for hash in self.hashes.pop_front().unwrap_or_default() {
+        for hash in super::pop_oldest(&mut self.hashes).unwrap_or_default() {
             if let Entry::Occupied(mut posted) = self.by_hash.entry(hash) {
                 posted.get_mut().older.pop_front_if(|oldest| *oldest == number);
                 if posted.get().newest == number {

@@ -263,7 +263,7 @@ impl Window {
     }
 
     fn drop_oldest(&mut self) {
-        let Some(oldest) = self.tail.pop_front() else { return };
+        let Some(oldest) = super::pop_oldest(&mut self.tail) else { return };
         self.start = oldest.event.position();
         self.bytes -= oldest.bytes;
         self.fields.forget(self.first_number);
