@@ -7,16 +7,17 @@
 
 use std::collections::HashMap;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{FutureExt, Stream};
 use parking_lot::Mutex;
 use tidemark_proto::{ApiError, Retry};
 use tokio::sync::{SetOnce, mpsc, oneshot};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Code, Request, Status, Streaming};
 use tonic_prost::ProstCodec;
@@ -115,13 +116,27 @@ impl<R: Response> Multiplexed<R> {
 pub(crate) struct Reopening<R: Response> {
     channel: Channel,
     max_message_bytes: usize,
-    current: Mutex<Option<Arc<Multiplexed<R>>>>,
+    current: Arc<Current<R>>,
     is_unsupported: AtomicBool,
+    idle_max: Option<Duration>,
 }
+
+type Current<R> = Mutex<Option<Arc<Multiplexed<R>>>>;
 
 impl<R: Response> Reopening<R> {
     pub(crate) fn new(channel: Channel, max_message_bytes: usize) -> Self {
-        Self { channel, max_message_bytes, current: Mutex::new(None), is_unsupported: AtomicBool::new(false) }
+        Self {
+            channel,
+            max_message_bytes,
+            current: Arc::default(),
+            is_unsupported: AtomicBool::new(false),
+            idle_max: None,
+        }
+    }
+
+    /// The stream closes when it has had no request for this time, or up to twice as long.
+    pub(crate) fn closing_after(self, idle: Duration) -> Self {
+        Self { idle_max: Some(idle), ..self }
     }
 
     /// As [`Multiplexed::call`]. Nothing: the node does not offer the stream.
@@ -144,7 +159,30 @@ impl<R: Response> Reopening<R> {
         if let Some(stream) = current.as_ref().filter(|stream| stream.is_open()) {
             return stream.clone();
         }
-        current.insert(Arc::new(Multiplexed::open(self.channel.clone(), self.max_message_bytes))).clone()
+        let stream =
+            current.insert(Arc::new(Multiplexed::open(self.channel.clone(), self.max_message_bytes)));
+        if let Some(idle) = self.idle_max {
+            tokio::spawn(close_when_idle(Arc::downgrade(&self.current), Arc::downgrade(stream), idle));
+        }
+        stream.clone()
+    }
+}
+
+/// Requests that still wait keep the stream open until they are answered.
+async fn close_when_idle<R: Response>(
+    current: Weak<Current<R>>,
+    stream: Weak<Multiplexed<R>>,
+    idle: Duration,
+) {
+    let mut seen_id = 0;
+    while let Some(next_id) = stream.upgrade().map(|stream| stream.next_id.load(Ordering::Relaxed)) {
+        if std::mem::replace(&mut seen_id, next_id) == next_id {
+            if let Some(current) = current.upgrade() {
+                current.lock().take_if(|open| Arc::as_ptr(open) == stream.as_ptr());
+            }
+            return;
+        }
+        sleep(idle).await;
     }
 }
 

@@ -1,5 +1,7 @@
 //! Small reads over one stream to a node. The stream only makes them cheaper: what it cannot answer gets a call of its own.
 
+use std::time::Duration;
+
 use prost::Message;
 use tidemark_proto::ApiError;
 use tidemark_proto::v1::get_events_stream_response::Result as Outcome;
@@ -16,6 +18,9 @@ const REQUEST_BYTES_MAX: usize = 4 << 10;
 
 /// A node works on this number at once. A further read would wait for others, which may be slow.
 const READS_IN_FLIGHT: usize = 256;
+
+/// An open stream is one of the calls that a node allows for a connection.
+const IDLE_MAX: Duration = Duration::from_secs(1);
 
 /// A page with more events is likely to be too large, except in the first read of a query: most contexts are short.
 const FEW_EVENTS: u32 = 128;
@@ -43,7 +48,10 @@ pub(crate) struct ReadStream {
 
 impl ReadStream {
     pub(crate) fn new(channel: Channel, max_message_bytes: usize) -> Self {
-        Self { stream: Reopening::new(channel, max_message_bytes), places: Semaphore::new(READS_IN_FLIGHT) }
+        Self {
+            stream: Reopening::new(channel, max_message_bytes).closing_after(IDLE_MAX),
+            places: Semaphore::new(READS_IN_FLIGHT),
+        }
     }
 
     /// One attempt to read. Nothing: the read needs a call of its own.

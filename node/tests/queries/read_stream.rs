@@ -130,6 +130,42 @@ async fn a_read_that_fails_or_waits_holds_up_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_long_search_leaves_the_stream_and_finds_its_event() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let client = cluster.client(0).await;
+    create(&client, boundary("shop")).await;
+    for number in 0..3 {
+        let events = (0..500).map(|_| EventToSave::new("Moved", format!(r#"{{"number":{number}}}"#)));
+        client.save(SaveRequest::new("shop").events(events)).await.unwrap();
+    }
+    let read = v1::GetEventsRequest { query: Some(text("number=2")), count: 1, ..everything("shop") };
+    let (answers, _) = on_one_stream(&cluster, vec![Some(read.clone())], 0).await;
+    assert!(matches!(answers[..], [Answer::TooLarge(_)]), "{answers:?}");
+    assert_eq!(client.get_events(read).await.unwrap().events.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_of_many_readers_sees_its_own_last_save_through_a_follower() {
+    let cluster = Cluster::start(3, |_| {}).await;
+    let leader = cluster.leader().await;
+    let (writer, reader) = (&cluster.client(leader).await, &cluster.client((leader + 1) % 3).await);
+    create(writer, boundary("shop")).await;
+    create_index(writer, "shop", "by_account", "account").await;
+    let accounts = (0..24).map(async |account| {
+        for saved in 1..=10 {
+            let event = EventToSave::new("Moved", format!(r#"{{"account":{account}}}"#));
+            writer.save(SaveRequest::new("shop").event(event)).await.unwrap();
+            let read = v1::GetEventsRequest {
+                query: Some(text(&format!("account={account}"))),
+                ..everything("shop")
+            };
+            assert_eq!(reader.get_events(read).await.unwrap().events.len(), saved);
+        }
+    });
+    futures::future::join_all(accounts).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn more_reads_at_once_than_the_stream_takes_all_get_their_own_events() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0).await;
@@ -139,4 +175,15 @@ async fn more_reads_at_once_than_the_stream_takes_all_get_their_own_events() {
         assert_eq!(client.get_events(read).await.unwrap().events[0].position, Some(*position));
     });
     futures::future::join_all(reads).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_stream_gives_its_place_to_other_calls() {
+    let cluster = Cluster::start(1, |config| config.limits.connection_calls = Some(1)).await;
+    let client = cluster.client(0).await;
+    create(&client, boundary("shop")).await;
+    for _ in 0..2 {
+        client.get_events(v1::GetEventsRequest { count: 1, ..everything("shop") }).await.unwrap();
+        client.ping("").await.unwrap();
+    }
 }

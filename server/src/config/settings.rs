@@ -301,7 +301,7 @@ settings! {
         /// Client connections to this node. The limit of open files can lower this number.
         connections: Option<usize> as Optional<Count> = None,
             shown "what the limit of open files leaves: 704 of 1,024";
-        /// Calls that one client connection has open. Further ones wait in the client.
+        /// Calls that one client connection has open. Further ones wait in the client. The Rust client has one for all saves and one for small reads.
         connection_calls: Option<u32> as Optional<Count> = None, shown "any number";
         /// Time that a client has for the handshake of TLS and the preface of HTTP/2.
         handshake_ms: u64 as Millis = 5_000;

@@ -5,6 +5,7 @@
 mod boundary;
 mod level;
 mod readiness;
+mod short_lane;
 mod stats;
 
 pub use level::ReadLevel;
@@ -21,16 +22,26 @@ use tidemark_state_machine::{
     Boundary, BoundaryState, Fault,
     read::{self, FirstVisiblePositions},
 };
-use tidemark_storage::{Position, Snapshot, contract::Db};
+use tidemark_storage::{Position, Snapshot};
 use tokio::{sync::watch, time::Instant};
 
-use self::stats::ReadStats;
+use self::{short_lane::ShortLane, stats::ReadStats};
 use crate::{
     catalog::Catalog,
     config::limits::Limits,
     convert::{errors, position_to_message},
     scan_budget::ScanBudget,
 };
+
+/// Keys that a short read may look at: this number takes about a millisecond.
+const SHORT_READ_KEYS: u64 = 1_000;
+
+/// Where a read runs.
+#[derive(Clone, Copy)]
+enum Lane {
+    OwnThread,
+    Short,
+}
 
 /// What a read found in one view of the state, and what that view had.
 struct View<T> {
@@ -51,6 +62,7 @@ pub(crate) struct StateReader {
     limits: Limits,
     readiness: watch::Receiver<Readiness>,
     first_visible: Arc<FirstVisiblePositions>,
+    short_lane: Arc<ShortLane>,
     stats: ReadStats,
 }
 
@@ -63,6 +75,7 @@ impl StateReader {
         readiness: watch::Receiver<Readiness>,
     ) -> Self {
         Self {
+            short_lane: ShortLane::new(raft.clone(), environment.clone()),
             raft,
             environment,
             catalog,
@@ -98,15 +111,41 @@ impl StateReader {
         deadline: Instant,
         job: impl Fn(&dyn Snapshot, &Boundary) -> Result<T, Fault> + Send + Sync + 'static,
     ) -> Result<(T, v1::ReadState), ApiError> {
+        self.read_on(Lane::OwnThread, name, level, deadline, job).await
+    }
+
+    /// As [`read`](Self::read), for a job that keeps to the small budget that it gets. Such jobs run in batches.
+    pub(crate) fn read_short<T: Send + 'static>(
+        &self,
+        name: &str,
+        level: ReadLevel,
+        deadline: Instant,
+        job: impl Fn(&dyn Snapshot, &Boundary, &mut ScanBudget) -> Result<T, Fault> + Send + Sync + 'static,
+    ) -> impl Future<Output = Result<(T, v1::ReadState), ApiError>> {
+        let clock = Arc::clone(&self.environment.clock);
+        let (keys, ms) = (self.limits.read_scan_keys.min(SHORT_READ_KEYS), self.limits.read_scan_ms);
+        self.read_on(Lane::Short, name, level, deadline, move |snapshot, boundary| {
+            job(snapshot, boundary, &mut ScanBudget::new(Arc::clone(&clock), keys, ms))
+        })
+    }
+
+    async fn read_on<T: Send + 'static>(
+        &self,
+        lane: Lane,
+        name: &str,
+        level: ReadLevel,
+        deadline: Instant,
+        job: impl Fn(&dyn Snapshot, &Boundary) -> Result<T, Fault> + Send + Sync + 'static,
+    ) -> Result<(T, v1::ReadState), ApiError> {
         let began = Instant::now();
         self.fresh_enough(level, deadline).await?;
         let job = Arc::new(job);
-        let mut view = self.view(name, Arc::clone(&job)).await?;
+        let mut view = self.view(lane, name, Arc::clone(&job)).await?;
         if view.found.is_err() && level != ReadLevel::Local {
             // Unknown or not active here may be so only here, or only for a moment.
             Box::pin(self.refresh_catalog(deadline)).await?;
             Box::pin(self.provisioned(name, deadline)).await;
-            view = self.view(name, job).await?;
+            view = self.view(lane, name, job).await?;
         }
         self.stats.read(level, began.elapsed());
         let state = self.read_state(&view);
@@ -115,13 +154,21 @@ impl StateReader {
 
     async fn view<T: Send + 'static>(
         &self,
+        lane: Lane,
         name: &str,
         job: Arc<impl Fn(&dyn Snapshot, &Boundary) -> Result<T, Fault> + Send + Sync + 'static>,
     ) -> Result<View<T>, ApiError> {
         let applied_index = self.raft.progress().borrow().index();
-        let (db, name) = (self.raft.database(), name.to_owned());
-        let view = self.environment.blocking(move || read_view(&db, &name, &*job, applied_index)).await;
-        view.map_err(|fault| errors::fault(&fault))
+        let name = name.to_owned();
+        let read = move |snapshot: &dyn Snapshot| read_view(snapshot, &name, &*job, applied_index);
+        let failed = |fault| errors::fault(&fault);
+        match lane {
+            Lane::OwnThread => {
+                let db = self.raft.database();
+                self.environment.blocking(move || read(&*db.snapshot()?)).await.map_err(failed)
+            }
+            Lane::Short => self.short_lane.run(move |snapshot| read(snapshot).map_err(failed)).await,
+        }
     }
 
     fn read_state<T>(&self, view: &View<T>) -> v1::ReadState {
@@ -150,18 +197,17 @@ impl StateReader {
 }
 
 fn read_view<T>(
-    db: &Arc<dyn Db>,
+    snapshot: &dyn Snapshot,
     name: &str,
     job: &dyn Fn(&dyn Snapshot, &Boundary) -> Result<T, Fault>,
     applied_index: u64,
 ) -> Result<View<T>, Fault> {
-    let snapshot = db.snapshot()?;
-    let (clock_ms, last_event_id) = (read::clock_ms(&*snapshot)?, read::last_event_id(&*snapshot)?);
-    let boundary = read::boundary_by_name(&*snapshot, name)?;
+    let (clock_ms, last_event_id) = (read::clock_ms(snapshot)?, read::last_event_id(snapshot)?);
+    let boundary = read::boundary_by_name(snapshot, name)?;
     let head =
         boundary.as_ref().map(|boundary| Position::new(boundary.clock_bucket(clock_ms), last_event_id));
     let found = match boundary {
-        Some(boundary) if boundary.state == BoundaryState::Active => Ok(job(&*snapshot, &boundary)?),
+        Some(boundary) if boundary.state == BoundaryState::Active => Ok(job(snapshot, &boundary)?),
         Some(boundary) => Err(errors::unavailable(&boundary)),
         None => Err(ApiError::BoundaryUnknown { boundary: name.to_owned() }),
     };

@@ -28,7 +28,7 @@ impl Api {
         is_small.then(|| validate::get_events(request, &self.limits).map(SmallRead)).transpose()
     }
 
-    /// The page of [`get_events`](Self::get_events). Nothing: it is too large.
+    /// The page of [`get_events`](Self::get_events). Nothing: it is too large, or its search too long.
     pub(in crate::api) async fn small_page(
         &self,
         SmallRead(read): SmallRead,
@@ -44,17 +44,18 @@ impl Api {
             bytes_max,
         };
         let asked = read.query.map(PreparedQuery::new);
-        let (beginnings, budget) = (self.reads.first_visible(), self.reads.read_budgets());
-        let page = self.reads.read(&read.boundary, read.level, deadline, move |snapshot, boundary| {
-            let mut budget = budget();
-            let page = beginnings.read_events(snapshot, boundary, &request, asked.as_ref(), &mut budget)?;
-            if page.next.is_some() && page.events.len() < request.count_max && budget.ended_by().is_none() {
-                return Ok(None);
-            }
-            let (next, context) = (page.next, largest(&page));
-            let batch = event_batch::batch(page.events)?;
-            Ok((batch.encoded_len() <= bytes_max).then_some((batch, next, context)))
-        });
+        let beginnings = self.reads.first_visible();
+        let page =
+            self.reads.read_short(&read.boundary, read.level, deadline, move |snapshot, boundary, budget| {
+                let page = beginnings.read_events(snapshot, boundary, &request, asked.as_ref(), budget)?;
+                if budget.ended_by().is_some() || page.next.is_some() && page.events.len() < request.count_max
+                {
+                    return Ok(None);
+                }
+                let (next, context) = (page.next, largest(&page));
+                let batch = event_batch::batch(page.events)?;
+                Ok((batch.encoded_len() <= bytes_max).then_some((batch, next, context)))
+            });
         let (page, state) = page.await?;
         Ok(page.map(|(batch, next, context)| v1::EventPage {
             batch: Some(batch),

@@ -1,0 +1,134 @@
+//! Runs short reads in batches. A batch shares a thread, a snapshot and the rows that describe the state, and its answers
+//! leave together: for a read of ten events, these cost as much as its search.
+//!
+//! **Invariant**: a read gets a snapshot that was taken after it came.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tidemark_proto::ApiError;
+use tidemark_raft::{Handle, environment::Environment};
+use tidemark_storage::{
+    Direction, Error, KeyRange, ListRange, Snapshot,
+    contract::{Rows, Visit},
+    tables,
+};
+use tokio::sync::oneshot;
+
+use crate::convert::errors;
+
+const READS_PER_BATCH: usize = 16;
+
+/// A batch that takes longer waits for the disk, which serves many reads at once. So its other reads get a thread each.
+const BATCH_TIME: Duration = Duration::from_millis(1);
+
+/// Reads, and gives what hands its answer over.
+type Job = Box<dyn FnOnce(Result<&dyn Snapshot, &ApiError>) -> Box<dyn FnOnce()> + Send>;
+
+pub(super) struct ShortLane {
+    raft: Handle,
+    environment: Environment,
+    waiting: Mutex<Waiting>,
+}
+
+#[derive(Default)]
+struct Waiting {
+    jobs: VecDeque<Job>,
+    /// Threads that were asked for and have not begun. They are enough for all jobs.
+    coming: usize,
+}
+
+impl ShortLane {
+    pub(super) fn new(raft: Handle, environment: Environment) -> Arc<Self> {
+        Arc::new(Self { raft, environment, waiting: Mutex::default() })
+    }
+
+    /// Runs `read`, which must bound its search.
+    pub(super) async fn run<T: Send + 'static>(
+        self: &Arc<Self>,
+        read: impl FnOnce(&dyn Snapshot) -> Result<T, ApiError> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let (answer, answered) = oneshot::channel();
+        self.push(Box::new(move |snapshot| {
+            let found = snapshot.map_err(Clone::clone).and_then(read);
+            // The caller may have gone away.
+            Box::new(move || drop(answer.send(found)))
+        }));
+        // A read of its batch panicked, or the node stops. Either way the caller may try again.
+        answered.await.unwrap_or(Err(ApiError::Stopping))
+    }
+
+    fn push(self: &Arc<Self>, job: Job) {
+        let mut waiting = self.waiting.lock();
+        waiting.jobs.push_back(job);
+        if waiting.jobs.len() <= waiting.coming * READS_PER_BATCH {
+            return;
+        }
+        waiting.coming += 1;
+        drop(waiting);
+        self.spawn(|lane| {
+            let mut waiting = lane.waiting.lock();
+            waiting.coming -= 1;
+            let count = waiting.jobs.len().min(READS_PER_BATCH);
+            waiting.jobs.drain(..count).collect()
+        });
+    }
+
+    fn spawn(self: &Arc<Self>, batch: impl FnOnce(&Self) -> Vec<Job> + Send + 'static) {
+        let lane = Arc::clone(self);
+        self.environment.executor.spawn_blocking(Box::new(move || lane.work(batch(&lane))));
+    }
+
+    fn work(self: &Arc<Self>, batch: Vec<Job>) {
+        let snapshot = self.raft.database().snapshot().map_err(|error| errors::fault(&error.into()));
+        let snapshot = snapshot.map(|snapshot| Remembering { snapshot, rows: Mutex::default() });
+        let (clock, mut answers) = (&self.environment.clock, Vec::with_capacity(batch.len()));
+        let began = clock.monotonic();
+        for job in batch {
+            if answers.is_empty() || clock.monotonic().saturating_sub(began) < BATCH_TIME {
+                answers.push(job(snapshot.as_ref().map(|snapshot| snapshot as &dyn Snapshot)));
+            } else {
+                self.spawn(|_| vec![job]);
+            }
+        }
+        answers.into_iter().for_each(|hand_over| hand_over());
+    }
+}
+
+/// Looks up each row once that is no event: every read asks for the clock, its boundary and its indexes.
+struct Remembering {
+    snapshot: Arc<dyn Snapshot>,
+    rows: Mutex<BTreeMap<Box<[u8]>, Option<Bytes>>>,
+}
+
+impl Snapshot for Remembering {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        if key.first() == Some(&tables::EVENTS) {
+            return self.snapshot.get(key);
+        }
+        let mut rows = self.rows.lock();
+        if let Some(value) = rows.get(key) {
+            return Ok(value.clone());
+        }
+        let value = self.snapshot.get(key)?;
+        rows.insert(key.into(), value.clone());
+        Ok(value)
+    }
+
+    fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<(), Error> {
+        self.snapshot.scan(range, direction, visit)
+    }
+
+    fn scan_list(&self, list: &ListRange, direction: Direction, visit: Visit<'_>) -> Result<(), Error> {
+        self.snapshot.scan_list(list, direction, visit)
+    }
+
+    fn rows<'a>(&'a self, range: &KeyRange, direction: Direction) -> Result<Rows<'a>, Error> {
+        self.snapshot.rows(range, direction)
+    }
+}
