@@ -2,7 +2,7 @@
 
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help demo test fix chaos leases kill-loop chaos-power chaos-syscalls racers catalog boundaries subscriptions relay schedules groups recovery nemeses worst-nemeses security fuzz bench release upgrade rocksdb-lib fresh-machine
+.PHONY: help demo test fix chaos leases kill-loop chaos-power chaos-syscalls racers catalog boundaries subscriptions relay schedules groups recovery nemeses worst-nemeses security fuzz bench bench-peers measure release upgrade rocksdb-lib fresh-machine
 
 help: ## Shows this list
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | while IFS=$$'\t' read -r name text; do printf '  make %-14s %s\n' "$$name" "$$text"; done
@@ -148,6 +148,15 @@ fuzz: ## Feeds random input to what reads credentials, five targets at once; ins
 bench: ENGINE ?= rocksdb
 bench: release ## Measures saves per second and their latency on this machine (ENGINE=rocksdb or sqlite, ARGS="--nodes 1 …")
 	$${CARGO_TARGET_DIR:-target}/release/tidemark bench --engine $(ENGINE) $(ARGS)
+
+bench-peers: ENGINE ?= rocksdb
+bench-peers: release ## Compares Tidemark with those of Tephra, UmaDB, etcd and NATS that are installed; takes 20 minutes (INSTALL=yes installs them)
+	scripts/bench-peers.sh $(ARGS) peers --engine $(ENGINE)
+
+measure: ENGINE ?= rocksdb
+measure: release ## Measures a table of docs/benchmarks.md (TABLE=conditions, growth, operations or soak; ENGINE=rocksdb or sqlite)
+	$(if $(TABLE),,$(error name a table: make measure TABLE=conditions, growth, operations or soak))
+	scripts/measure.py --tidemark $${CARGO_TARGET_DIR:-target}/release/tidemark $(TABLE) --engine $(ENGINE) $(ARGS)
 
 release: ## Builds the optimised binary with both engines: target/release/tidemark
 	scripts/with-rocksdb.sh cargo build --locked --release -p tidemark-node --features rocksdb

@@ -24,7 +24,11 @@ class Program:
         return {"HOME": str(self.directory), **self.variables}
 
     def start(
-        self, *words: str, stdin: int = subprocess.DEVNULL, stdout: int = subprocess.DEVNULL
+        self,
+        *words: str,
+        stdin: int = subprocess.DEVNULL,
+        stdout: int = subprocess.DEVNULL,
+        stderr: int | None = subprocess.DEVNULL,
     ) -> subprocess.Popen[bytes]:
         return subprocess.Popen(
             [self.path.resolve(), *words],
@@ -32,7 +36,7 @@ class Program:
             env=self.environment(),
             stdin=stdin,
             stdout=stdout,
-            stderr=subprocess.DEVNULL,
+            stderr=stderr,
         )
 
     def run(self, *words: str, typed: str = "") -> subprocess.CompletedProcess[str]:

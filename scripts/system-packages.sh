@@ -5,6 +5,7 @@
 #   rocksdb   also a C++ compiler and libclang (bindgen)
 #   network   tools that give each node its own host and cut it off
 #   disks     tools that give each node its own disk without root
+#   peers     etcd, and what the other stores and their clients need to be installed
 #
 # Each check looks for a package in the way that the build will use it. Tests set SYSTEM_ROOT, a prefix of the searched
 # directories.
@@ -62,6 +63,11 @@ if [ "${1:-base}" = network ]; then
 fi
 if [ "${1:-base}" = disks ] && [ "$(id -u)" != 0 ]; then
     command -v fusermount3 >/dev/null || missing+=(fuse3)
+fi
+if [ "${1:-base}" = peers ]; then
+    command -v etcd >/dev/null || missing+=(etcd-server)
+    [ -e /usr/include/google/protobuf/descriptor.proto ] || missing+=(libprotobuf-dev)
+    python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 fi
 if [ "$only_print" = yes ]; then
     printf '%s\n' "${missing[*]}"

@@ -51,7 +51,7 @@ side_by_side() {
 }
 
 # Functions that `step` runs as a condition are not left by `set -e`: their parts are joined with `&&`.
-format() { cargo fmt --all --check; }
+format() { cargo fmt --all --check && cargo fmt --manifest-path peers/Cargo.toml --check; }
 lints() { cargo clippy --locked --workspace --all-targets --features "$both" -- -D warnings; }
 # With the tests, because their features of third parties would otherwise be compiled a second time.
 binaries() {

@@ -1,0 +1,35 @@
+//! Tephra: an account is a tag.
+
+use anyhow::Result;
+use tephra_client::{AppendCondition, AsyncClient, Position, Query, QueryItem, Tag, Tags};
+
+use crate::{Event, Store};
+
+pub struct Tephra(AsyncClient);
+
+fn tagged(account: &str) -> Result<QueryItem> {
+    Ok(QueryItem::with_tags(Tags::new([Tag::new(account)?])?))
+}
+
+impl Store for Tephra {
+    async fn connect(address: &str) -> Result<Self> {
+        Ok(Self(AsyncClient::connect(address).await?))
+    }
+
+    async fn append(&self, events: Vec<Event>, if_new: bool) -> Result<()> {
+        let (mut items, mut appended) = (Vec::new(), Vec::new());
+        for Event { account, data } in events {
+            if if_new {
+                items.push(tagged(&account)?);
+            }
+            appended.push(tephra_client::Event::new("BenchEvent", [account], data)?);
+        }
+        self.0.append(appended, if_new.then(|| AppendCondition::new(Query::items(items)))).await?;
+        Ok(())
+    }
+
+    async fn read(&self, account: String) -> Result<usize> {
+        let (events, _) = self.0.read_all(Query::item(tagged(&account)?), Position::ZERO, None).await?;
+        Ok(events.len())
+    }
+}

@@ -1,0 +1,119 @@
+"""Starts the stores that Tidemark is compared with. Each syncs before it acknowledges."""
+
+import json
+import os
+import shutil
+import socket
+import subprocess
+import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.request import ProxyHandler, build_opener
+
+from local_nodes import free_addresses, wait_until
+
+Command = list[str]
+
+
+@dataclass(frozen=True)
+class Servers:
+    arguments: list[Command]
+    """Of each server."""
+    leader: Callable[[], str | None]
+    """Its address, as soon as it takes requests."""
+
+
+@dataclass(frozen=True)
+class Store:
+    name: str
+    program: str
+    servers: Callable[[], Servers]
+
+    def path(self) -> str | None:
+        return shutil.which(self.program, path=os.pathsep.join([os.environ["PATH"], "/usr/sbin"]))
+
+    def version(self) -> str:
+        printed = subprocess.run([str(self.path()), "--version"], capture_output=True, text=True, check=False)
+        return printed.stdout.partition("\n")[0] or "version unknown"
+
+    @contextmanager
+    def running(self, parent: Path) -> Iterator[tuple[str, list[int]]]:
+        """The address of the leader, and the processes."""
+        servers, quiet = self.servers(), subprocess.DEVNULL
+        with tempfile.TemporaryDirectory(dir=parent) as directory:
+            Path(directory, "nats.conf").write_text("jetstream { sync_interval: always }\n")
+            commands = [[str(self.path()), *arguments] for arguments in servers.arguments]
+            processes = [subprocess.Popen(command, cwd=directory, stdout=quiet, stderr=quiet) for command in commands]
+            try:
+                wait_until(f"{self.name} has a leader", lambda: servers.leader() is not None)
+                yield str(servers.leader()), [process.pid for process in processes]
+            finally:
+                for process in processes:
+                    process.kill()
+                    process.wait()
+
+
+def get(url: str) -> str:
+    with suppress(OSError), build_opener(ProxyHandler({})).open(url, timeout=1) as answer:
+        return str(answer.read().decode())
+    return ""
+
+
+def listening(address: str) -> str | None:
+    host, port = address.split(":")
+    with suppress(OSError), socket.create_connection((host, int(port))):
+        return address
+    return None
+
+
+def etcd() -> Servers:
+    addresses = free_addresses(6)
+    clients, peers = addresses[:3], [f"http://{address}" for address in addresses[3:]]
+    members = ",".join(f"n{number}={peer}" for number, peer in enumerate(peers))
+    arguments = [
+        [f"--name=n{number}", f"--initial-cluster={members}"]
+        + [f"--listen-client-urls=http://{client}", f"--advertise-client-urls=http://{client}"]
+        + [f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"]
+        for number, (client, peer) in enumerate(zip(clients, peers, strict=True))
+    ]
+
+    def leader() -> str | None:
+        return next(
+            (client for client in clients if "\netcd_server_is_leader 1" in get(f"http://{client}/metrics")), None
+        )
+
+    return Servers(arguments, leader)
+
+
+def nats() -> Servers:
+    addresses = free_addresses(9)
+    clients, monitors, peers = addresses[:3], addresses[3:6], [f"nats://{address}" for address in addresses[6:]]
+    arguments = [
+        ["--config=nats.conf", f"--name={number}", f"--store_dir=n{number}", "--addr=127.0.0.1"]
+        + [f"--port={client.split(':')[1]}", f"--http_port={monitor.split(':')[1]}"]
+        + ["--cluster_name=bench", f"--cluster={peer}", f"--routes={','.join(peers)}"]
+        for number, (client, monitor, peer) in enumerate(zip(clients, monitors, peers, strict=True))
+    ]
+
+    def leader() -> str | None:
+        """Of the cluster. The generator moves on to the leader of its stream."""
+        name = json.loads(get(f"http://{monitors[0]}/jsz") or "{}").get("meta_cluster", {}).get("leader")
+        return clients[int(name)] if name else None
+
+    return Servers(arguments, leader)
+
+
+def single(arguments: Callable[[str], Command]) -> Callable[[], Servers]:
+    def servers() -> Servers:
+        [address] = free_addresses(1)
+        return Servers([arguments(address)], lambda: listening(address))
+
+    return servers
+
+
+ETCD = Store("etcd", "etcd", etcd)
+NATS = Store("NATS", "nats-server", nats)
+TEPHRA = Store("Tephra", "tephra-server", single(lambda address: ["-b", address, "-d", "data"]))
+UMADB = Store("UmaDB", "umadb", single(lambda address: ["--listen", address, "--db-path", "uma.db"]))
