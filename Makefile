@@ -150,7 +150,7 @@ bench: release ## Measures saves per second and their latency on this machine (E
 	$${CARGO_TARGET_DIR:-target}/release/tidemark bench --engine $(ENGINE) $(ARGS)
 
 bench-peers: ENGINE ?= rocksdb
-bench-peers: release ## Compares Tidemark with those of Tephra, UmaDB, etcd and NATS that are installed; takes 20 minutes (INSTALL=yes installs them)
+bench-peers: release ## Compares Tidemark with those of Tephra, UmaDB, etcd and NATS that are installed; takes 20 minutes (PEERS=install installs them)
 	scripts/bench-peers.sh $(ARGS) peers --engine $(ENGINE)
 
 measure: ENGINE ?= rocksdb

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Compares Tidemark with the other stores that are installed: `bench-peers.sh [ARGUMENTS OF measure.py]`.
-# With INSTALL=yes it installs them first, which takes about ten minutes on two cores.
+# With PEERS=install it installs them first, which takes about ten minutes on two cores.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 cached="${XDG_CACHE_HOME:-$HOME/.cache}/tidemark/peers"
 export PATH="$cached/bin:$PATH"
 
-if [ "${INSTALL:-no}" = yes ]; then
+if [ "${PEERS:-}" = install ]; then
     scripts/system-packages.sh peers
     [ -x "$cached/bin/pip" ] || python3 -m venv "$cached"
     # Tephra compiles only with this release of protoc.
@@ -18,6 +18,6 @@ fi
 if [ "$(protoc --version 2>/dev/null)" = "libprotoc 36.2" ]; then
     (cd peers && cargo build --locked --release --target-dir target)
 else
-    echo "the load generator for other stores needs protoc 36.2: make bench-peers INSTALL=yes installs it and them" >&2
+    echo "the load generator for other stores needs protoc 36.2: make bench-peers PEERS=install installs it and them" >&2
 fi
 exec scripts/measure.py --tidemark "${CARGO_TARGET_DIR:-target}/release/tidemark" "$@"

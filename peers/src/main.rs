@@ -1,5 +1,5 @@
 //! Loads another store as `tidemark bench` loads Tidemark, and prints the same line of JSON.
-//! `scripts/bench-peers.py` starts the servers and runs it.
+//! `scripts/measure.py peers` starts the servers and runs it.
 
 mod etcd;
 mod load;
