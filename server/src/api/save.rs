@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
-    AppendOutcome, ObservationKind, WriteContext, access::AUDIT_BOUNDARY, catalog::ADMIN_BOUNDARY,
-    command::AppendRequest, first_format, read,
+    AppendOutcome, ObservationKind, access::AUDIT_BOUNDARY, catalog::ADMIN_BOUNDARY, command::AppendRequest,
+    first_format, read,
 };
 use tidemark_storage::BoundaryHash;
 use tokio::time::Instant;
@@ -64,13 +64,12 @@ impl Api {
 
     fn valid_save(&self, request: v1::SaveEventsRequest) -> Result<Save, ApiError> {
         let first = if self.catalog.may_have_first_keys() { FirstIdempotency::of(&request) } else { None };
-        let (valid, context) = validate::save_with_context(request, &self.limits, || self.new_event_id())?;
-        let ValidSave { boundary, mut request, observation_indexes, conditional, .. } = valid;
-        let encoded = std::mem::take(&mut request.context);
-        debug_assert_eq!(WriteContext::decode(encoded).ok(), context, "replicas read the same context");
+        let ValidSave { boundary, request, observation_indexes, conditional, .. } =
+            validate::save(request, &self.limits, || self.new_event_id())?;
+        // Decoded as the replicas will decode it: a save that they cannot read would stop them all.
         let request = AppendRequest::from_record(request)
+            .map(Arc::new)
             .map_err(|error| ApiError::invalid("events", error.to_string()))?;
-        let request = Arc::new(AppendRequest { context, ..request });
         Ok(Save { boundary, request, observation_indexes, conditional, first: first.map(Box::new) })
     }
 

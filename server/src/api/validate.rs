@@ -31,7 +31,6 @@ pub use read::{
     ValidLatest, ValidRead, ValidStream, explain_query, get_events, get_latest, get_tracking,
     get_write_context, read_events,
 };
-pub(crate) use save::save_with_context;
 pub use save::{ValidSave, save};
 pub(crate) use schedule::pending_context;
 pub use schedule::{ValidSchedulePage, list_scheduled, scheduled_event, scheduled_outcome};

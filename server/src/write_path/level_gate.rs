@@ -26,7 +26,13 @@ pub(super) fn ahead(raft: &Handle, request: &WriteRequest) -> Option<u32> {
         WriteRequest::Single(_) => FEATURE_LEVEL_COMMON,
     };
     let agreed = raft.progress().borrow().feature_level;
-    (agreed < FEATURE_LEVEL).then(needed).filter(|needed| *needed > agreed && *needed >= FEATURE_LEVEL_NAMES)
+    above(agreed, needed).filter(|needed| *needed >= FEATURE_LEVEL_NAMES)
+}
+
+/// The level `needed`, if it is above `agreed`. That of a save depends on all of its events, so it is computed only
+/// where it can matter.
+pub(super) fn above(agreed: u32, needed: impl FnOnce() -> u32) -> Option<u32> {
+    (agreed < FEATURE_LEVEL).then(needed).filter(|needed| *needed > agreed)
 }
 
 /// Ends when this node has applied the agreement.

@@ -3,7 +3,6 @@
 use bytes::BytesMut;
 use prost::Message;
 use tidemark_proto::{ApiError, record, v1};
-use tidemark_state_machine::WriteContext;
 use tidemark_storage::BoundaryHash;
 
 use super::{
@@ -45,15 +44,6 @@ pub fn save(
     limits: &Limits,
     new_event_id: impl FnMut() -> String,
 ) -> Result<ValidSave, ApiError> {
-    save_with_context(request, limits, new_event_id).map(|(valid, _)| valid)
-}
-
-/// As [`save`], and gives the context also as it was before it was encoded.
-pub(crate) fn save_with_context(
-    request: v1::SaveEventsRequest,
-    limits: &Limits,
-    new_event_id: impl FnMut() -> String,
-) -> Result<(ValidSave, Option<WriteContext>), ApiError> {
     check(&request, limits)?;
     let mut queries = Queries::new(limits);
     let (context, observation_indexes) =
@@ -80,14 +70,14 @@ pub(crate) fn save_with_context(
         incarnation: 0,
         events,
         idempotency,
-        context: context.as_ref().map(|context| context.encoded().clone()).unwrap_or_default(),
+        context: context.map(|context| context.encoded().clone()).unwrap_or_default(),
         checked: None,
         tracking: tracking
             .map(|tracking| record::Tracking { source: tracking.source, position: tracking.position }),
     };
     let bytes = request.encoded_len();
     size("max_save_bytes", bytes as u64, limits.max_save_bytes)?;
-    Ok((ValidSave { boundary, request, bytes, events: count, observation_indexes, conditional }, context))
+    Ok(ValidSave { boundary, request, bytes, events: count, observation_indexes, conditional })
 }
 
 fn check(request: &v1::SaveEventsRequest, limits: &Limits) -> Result<(), ApiError> {

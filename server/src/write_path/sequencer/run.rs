@@ -19,7 +19,7 @@ use tidemark_raft::{
 };
 use tidemark_state_machine::{
     Command, Outcome,
-    command::{AppendRequest, FEATURE_LEVEL, Tick},
+    command::{AppendRequest, Tick},
     schedule::{self, TimeEffects},
     seeded,
 };
@@ -36,6 +36,7 @@ use super::{
 };
 use crate::write_path::{
     clock::{ActiveLeadership, LeaderClock, monitor},
+    level_gate,
     request::{SubmitError, WriteRequest},
 };
 
@@ -373,9 +374,7 @@ impl SequencerTask {
 
     fn enqueue_append(&mut self, submission: QueuedSave) {
         let agreed = self.progress.borrow().feature_level;
-        // The level of a save depends on all of its events, so it is looked for only where it can matter.
-        let needed = (agreed < FEATURE_LEVEL).then(|| submission.work.feature_level());
-        if let Some(needed) = needed.filter(|needed| *needed > agreed) {
+        if let Some(needed) = level_gate::above(agreed, || submission.work.feature_level()) {
             // Refuse it here: otherwise the whole entry that holds it would fail.
             submission.reply.send(Err(self.member_outdated(needed)));
             return;

@@ -9,12 +9,13 @@ use bytes::Bytes;
 use tidemark_raft::Progress;
 use tidemark_state_machine::{
     CheckedHistory, Command,
-    command::{AppendBatch, AppendRequest, FireOrDrop},
+    command::{AppendBatch, AppendRequest, FireOrDrop, feature_level},
 };
 use tokio::time::Instant;
 
 use super::{CompletedEntry, EntryInFlight, ProposeError, SequencerTask, Stamp};
 use crate::write_path::{
+    level_gate,
     request::SubmitError,
     sequencer::{QueuedSave, UnstampedCommand, feature_levels},
 };
@@ -136,9 +137,9 @@ impl SequencerTask {
             self.stats.queue_seconds.observe(oldest.elapsed().as_secs_f64());
         }
         let time_ms = stamp.time_ms();
+        let agreed = self.progress.borrow().feature_level;
         let entry = Entry {
-            // Each save was looked at when it was queued, and the agreed level never falls.
-            feature_level: 0,
+            feature_level: level_gate::above(agreed, || feature_level(&requests)).unwrap_or(agreed),
             encoded: AppendBatch::encode_from(
                 time_ms,
                 stamp.take_ids(events),
