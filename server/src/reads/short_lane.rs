@@ -5,6 +5,7 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
+    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     sync::Arc,
     time::Duration,
 };
@@ -53,14 +54,9 @@ impl ShortLane {
         self: &Arc<Self>,
         read: impl FnOnce(&dyn Snapshot) -> Result<T, ApiError> + Send + 'static,
     ) -> Result<T, ApiError> {
-        let (answer, answered) = oneshot::channel();
-        self.push(Box::new(move |snapshot| {
-            let found = snapshot.map_err(Clone::clone).and_then(read);
-            // The caller may have gone away.
-            Box::new(move || drop(answer.send(found)))
-        }));
-        // A read of its batch panicked, or the node stops. Either way the caller may try again.
-        answered.await.unwrap_or(Err(ApiError::Stopping))
+        let (job, answered) = job(read);
+        self.push(job);
+        answered.await
     }
 
     fn push(self: &Arc<Self>, job: Job) {
@@ -100,6 +96,23 @@ impl ShortLane {
     }
 }
 
+/// Splits `read` into a job and its answer. A panic goes to the caller, and spares the other reads of the batch.
+fn job<T: Send + 'static>(
+    read: impl FnOnce(&dyn Snapshot) -> Result<T, ApiError> + Send + 'static,
+) -> (Job, impl Future<Output = Result<T, ApiError>>) {
+    let (answer, answered) = oneshot::channel();
+    let job: Job = Box::new(move |snapshot| {
+        let found = catch_unwind(AssertUnwindSafe(|| snapshot.map_err(Clone::clone).and_then(read)));
+        // The caller may have gone away.
+        Box::new(move || drop(answer.send(found)))
+    });
+    let answered = async {
+        let found = answered.await.map_err(|_| ApiError::Stopping)?;
+        found.unwrap_or_else(|panic| resume_unwind(panic))
+    };
+    (job, answered)
+}
+
 /// Looks up each row once that is no event: every read asks for the clock, its boundary and its indexes.
 struct Remembering {
     snapshot: Arc<dyn Snapshot>,
@@ -130,5 +143,27 @@ impl Snapshot for Remembering {
 
     fn rows<'a>(&'a self, range: &KeyRange, direction: Direction) -> Result<Rows<'a>, Error> {
         self.snapshot.rows(range, direction)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use futures::FutureExt;
+    use tidemark_storage::{
+        Engine,
+        model::{ModelDisk, ModelEngine},
+    };
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_panic_reaches_its_caller_and_not_the_batch() {
+        let db = ModelEngine::new(ModelDisk::new()).create(Path::new("db")).unwrap();
+        let (job, answered) = job::<()>(|_| panic!("this read"));
+        job(Ok(&*db.snapshot().unwrap()))();
+        let panic = AssertUnwindSafe(answered).catch_unwind().await.unwrap_err();
+        assert_eq!(panic.downcast_ref(), Some(&"this read"));
     }
 }
