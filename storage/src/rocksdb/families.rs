@@ -126,6 +126,12 @@ const MEMTABLE_FILTER_RATIO: f64 = 0.01;
 /// The price is that reads search more files.
 pub(super) const FLUSHED_FILES: i32 = 8;
 
+/// Numbers of flushed files of events at which writes slow down, and stop. These files wait for the only compaction
+/// thread while it merges the other family, and are then moved without being read. RocksDB's 20 and 36 are meant for
+/// files that overlap.
+const WAITING_EVENT_FILES_SLOW: i32 = 64;
+const WAITING_EVENT_FILES_STOP: i32 = 96;
+
 /// A file is compacted soon if this many of `MARKERS_AMONG` neighbouring rows are deletion markers, because every
 /// scan there has to skip them all.
 const MARKERS_MAX: usize = 4_096;
@@ -265,6 +271,8 @@ fn events_options(chosen: &EngineOptions, cache: &Cache) -> Options {
     let mut options = options.expect("this release of RocksDB can do that");
     tune_family(&mut options, chosen, &table);
     options.set_compression_per_level(&COMPRESSION_OF_EVENTS);
+    options.set_level_zero_slowdown_writes_trigger(WAITING_EVENT_FILES_SLOW);
+    options.set_level_zero_stop_writes_trigger(WAITING_EVENT_FILES_STOP);
     options
 }
 
