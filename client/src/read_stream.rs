@@ -3,21 +3,15 @@
 use std::time::Duration;
 
 use prost::Message;
-use tidemark_proto::ApiError;
 use tidemark_proto::v1::get_events_stream_response::Result as Outcome;
 use tidemark_proto::v1::{EventPage, GetEventsRequest, GetEventsResponse, GetEventsStreamResponse};
+use tidemark_proto::{ApiError, READ_STREAM_IN_FLIGHT, READ_STREAM_REQUEST_BYTES_MAX};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::channel::Channel;
 use crate::multiplexed::{Reopening, Response};
 use crate::retry::Failure;
-
-/// What a node takes on the stream.
-const REQUEST_BYTES_MAX: usize = 4 << 10;
-
-/// A node works on this number at once. A further read would wait for others, which may be slow.
-const READS_IN_FLIGHT: usize = 256;
 
 /// An open stream is one of the calls that a node allows for a connection.
 const IDLE_MAX: Duration = Duration::from_secs(1);
@@ -50,7 +44,7 @@ impl ReadStream {
     pub(crate) fn new(channel: Channel, max_message_bytes: usize) -> Self {
         Self {
             stream: Reopening::new(channel, max_message_bytes).closing_after(IDLE_MAX),
-            places: Semaphore::new(READS_IN_FLIGHT),
+            places: Semaphore::new(READ_STREAM_IN_FLIGHT),
         }
     }
 
@@ -62,7 +56,7 @@ impl ReadStream {
     ) -> Option<Result<GetEventsResponse, Failure>> {
         let is_small =
             request.count <= FEW_EVENTS || request.query.is_some() && request.from_position.is_none();
-        if !is_small || request.encoded_len() > REQUEST_BYTES_MAX {
+        if !is_small || request.encoded_len() > READ_STREAM_REQUEST_BYTES_MAX {
             return None;
         }
         let _place = self.places.try_acquire().ok()?;

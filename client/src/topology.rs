@@ -16,11 +16,11 @@ use tidemark_proto::v1::{GetClusterInfoRequest, GetClusterInfoResponse};
 use tidemark_proto::{ApiError, LeaderHint, UnknownCause};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
-use tonic::{Code, Request};
+use tonic::Code;
 
 use crate::channel::Connector;
 use crate::error::Error;
-use crate::node::{Node, attempt};
+use crate::node::{Node, attempt, within};
 use crate::options::{Discovery, Options};
 use crate::retry::Failure;
 
@@ -328,10 +328,8 @@ fn no_node_answered(lost: &[(&str, ApiError)]) -> ApiError {
 
 async fn ask(node: &Node) -> Result<GetClusterInfoResponse, Failure> {
     let mut client = ClusterClient::new(node.channel());
-    attempt(Instant::now() + INFO_TIMEOUT, |timeout| {
-        let mut request = Request::new(GetClusterInfoRequest {});
-        request.set_timeout(timeout);
-        async move { client.get_cluster_info(request).await }
+    attempt(Instant::now() + INFO_TIMEOUT, |timeout| async move {
+        client.get_cluster_info(within(timeout, GetClusterInfoRequest {})).await
     })
     .await
 }

@@ -61,6 +61,14 @@ pub mod v1 {
 #[cfg(feature = "grpc")]
 pub const INCARNATION_KEY: &str = "tidemark-incarnation";
 
+/// The largest request that a node answers on `GetEventsStream`, as encoded.
+#[cfg(feature = "grpc")]
+pub const READ_STREAM_REQUEST_BYTES_MAX: usize = 4 << 10;
+
+/// Reads of one `GetEventsStream` that a node works on at once. A further read waits for others, which may be slow.
+#[cfg(feature = "grpc")]
+pub const READ_STREAM_IN_FLIGHT: usize = 256;
+
 /// The encoded `google.protobuf.FileDescriptorSet` of `tidemark.v1` and its imports, for server reflection.
 #[cfg(feature = "grpc")]
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

@@ -5,6 +5,9 @@ use std::{sync::Arc, time::Duration};
 use tidemark_raft::environment::Clock;
 use tidemark_state_machine::read::Budget;
 
+/// Keys that a search may look at while others wait for its thread: this number takes about a millisecond.
+pub(crate) const SHORT_SEARCH_KEYS: u64 = 1_000;
+
 /// Keys between two readings of the clock.
 const KEYS_PER_LOOK: u64 = 64;
 

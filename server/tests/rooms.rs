@@ -14,7 +14,7 @@ const ROOMS: &[(&str, &[&str])] = &[
     ("scan_budget", &[]),
     ("telemetry", &["config"]),
     ("write_path", &["convert", "scan_budget", "telemetry"]),
-    ("leader_tasks", &["write_path"]),
+    ("leader_tasks", &["scan_budget", "write_path"]),
     ("lease_holder", &["write_path"]),
     ("catalog", &["convert", "write_path", "leader_tasks", "lease_holder"]),
     ("reads", &["config", "convert", "scan_budget", "telemetry", "catalog"]),

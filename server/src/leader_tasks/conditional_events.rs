@@ -22,15 +22,13 @@ use tokio::{
 };
 
 use super::{LeaderTask, Term, while_leading};
-use crate::write_path::{
-    SubmitError, UnstampedCommand, WriteAnswer, WritePath, WriteRequest, fields_that_help,
+use crate::{
+    scan_budget::SHORT_SEARCH_KEYS,
+    write_path::{SubmitError, UnstampedCommand, WriteAnswer, WritePath, WriteRequest, fields_that_help},
 };
 
 /// How long an entry, or the check of one event, may take.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Keys that the check of an event may look at together with others: this number takes about a millisecond.
-const SHORT_SEARCH_KEYS: u64 = 1_000;
 
 /// Events that wait for a separate check.
 const LONG_MAX: usize = 16_384;

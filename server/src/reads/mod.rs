@@ -30,11 +30,8 @@ use crate::{
     catalog::Catalog,
     config::limits::Limits,
     convert::{errors, position_to_message},
-    scan_budget::ScanBudget,
+    scan_budget::{SHORT_SEARCH_KEYS, ScanBudget},
 };
-
-/// Keys that a short read may look at: this number takes about a millisecond.
-const SHORT_READ_KEYS: u64 = 1_000;
 
 /// Where a read runs.
 #[derive(Clone, Copy)]
@@ -122,10 +119,9 @@ impl StateReader {
         deadline: Instant,
         job: impl Fn(&dyn Snapshot, &Boundary, &mut ScanBudget) -> Result<T, Fault> + Send + Sync + 'static,
     ) -> impl Future<Output = Result<(T, v1::ReadState), ApiError>> {
-        let clock = Arc::clone(&self.environment.clock);
-        let (keys, ms) = (self.limits.read_scan_keys.min(SHORT_READ_KEYS), self.limits.read_scan_ms);
+        let budget = self.budgets(self.limits.read_scan_keys.min(SHORT_SEARCH_KEYS));
         self.read_on(Lane::Short, name, level, deadline, move |snapshot, boundary| {
-            job(snapshot, boundary, &mut ScanBudget::new(Arc::clone(&clock), keys, ms))
+            job(snapshot, boundary, &mut budget())
         })
     }
 
@@ -191,8 +187,12 @@ impl StateReader {
 
     /// Makes the budgets of reads, each of which begins when it is made.
     pub(crate) fn read_budgets(&self) -> impl Fn() -> ScanBudget + Send + Sync + 'static + use<> {
-        let (clock, limits) = (Arc::clone(&self.environment.clock), self.limits);
-        move || ScanBudget::new(Arc::clone(&clock), limits.read_scan_keys, limits.read_scan_ms)
+        self.budgets(self.limits.read_scan_keys)
+    }
+
+    fn budgets(&self, keys: u64) -> impl Fn() -> ScanBudget + Send + Sync + 'static + use<> {
+        let (clock, ms) = (Arc::clone(&self.environment.clock), self.limits.read_scan_ms);
+        move || ScanBudget::new(Arc::clone(&clock), keys, ms)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Serves many small reads over one stream.
 
 use tidemark_proto::{
-    ApiError,
+    ApiError, READ_STREAM_IN_FLIGHT,
     v1::{self, get_events_stream_response::Result as ReadResult},
 };
 use tonic::Streaming;
@@ -12,12 +12,9 @@ use crate::{
     api::Api,
 };
 
-/// Reads of one stream that are in progress at once.
-const READS_IN_FLIGHT: usize = 256;
-
 impl Admitted<'_, Api, Streaming<v1::GetEventsStreamRequest>> {
     pub(super) fn answers(self) -> Answers<v1::GetEventsStreamResponse> {
-        self.answer_each(READS_IN_FLIGHT, |api, pass, request| {
+        self.answer_each(READ_STREAM_IN_FLIGHT, |api, pass, request| {
             let (pass, request_id) = (pass.clone(), request.request_id);
             let deadline = api.deadline(multiplexed::timeout(request.timeout_ms).map(answer_within));
             // Neither keeps a large request while the read waits.

@@ -3,7 +3,7 @@
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     Event, Fault,
-    read::{Page, PageRequest, PreparedQuery},
+    read::{Page, PreparedQuery},
 };
 use tidemark_storage::Position;
 use tokio::time::Instant;
@@ -26,13 +26,7 @@ impl Api {
     ) -> Result<v1::GetEventsResponse, ApiError> {
         let read = validate::get_events(&request, &self.limits)?;
         let size = self.page_size(read.count);
-        let request = PageRequest {
-            from: read.from,
-            until: None,
-            direction: read.direction,
-            count_max: read.count as usize,
-            bytes_max: size.bytes,
-        };
+        let request = read.page_request(size.bytes);
         let asked = read.query.map(PreparedQuery::new);
         let (beginnings, budget) = (self.reads.first_visible(), self.reads.read_budgets());
         let page = self.reads.read(&read.boundary, read.level, deadline, move |snapshot, boundary| {

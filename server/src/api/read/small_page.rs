@@ -1,8 +1,8 @@
 //! Reads a page for a stream that many reads share. The page is encoded from the stored bytes.
 
 use prost::Message;
-use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::read::{PageRequest, PreparedQuery};
+use tidemark_proto::{ApiError, READ_STREAM_REQUEST_BYTES_MAX, v1};
+use tidemark_state_machine::read::PreparedQuery;
 use tokio::time::Instant;
 
 use super::page::largest;
@@ -11,8 +11,7 @@ use crate::{
     convert::{event_batch, position_to_message},
 };
 
-/// With these bounds, a stream that is not read holds little memory, and no answer delays the others for long.
-const REQUEST_BYTES_MAX: usize = 4 << 10;
+/// With this bound, a stream that is not read holds little memory, and no answer delays the others for long.
 const PAGE_BYTES_MAX: usize = 64 << 10;
 
 /// A read after the checks that need no state.
@@ -24,7 +23,7 @@ impl Api {
         &self,
         request: &v1::GetEventsRequest,
     ) -> Result<Option<SmallRead>, ApiError> {
-        let is_small = request.encoded_len() <= REQUEST_BYTES_MAX;
+        let is_small = request.encoded_len() <= READ_STREAM_REQUEST_BYTES_MAX;
         is_small.then(|| validate::get_events(request, &self.limits).map(SmallRead)).transpose()
     }
 
@@ -36,13 +35,7 @@ impl Api {
     ) -> Result<Option<v1::EventPage>, ApiError> {
         // Half of the limit, so that `get_events` would not have cut the page either.
         let bytes_max = PAGE_BYTES_MAX.min(self.page_size(read.count).bytes / 2);
-        let request = PageRequest {
-            from: read.from,
-            until: None,
-            direction: read.direction,
-            count_max: read.count as usize,
-            bytes_max,
-        };
+        let request = read.page_request(bytes_max);
         let asked = read.query.map(PreparedQuery::new);
         let beginnings = self.reads.first_visible();
         let page =

@@ -1,7 +1,7 @@
 //! Checks reads.
 
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::{WriteId, query::Query, write_id::InvalidWriteId};
+use tidemark_state_machine::{WriteId, query::Query, read::PageRequest, write_id::InvalidWriteId};
 use tidemark_storage::{BoundaryHash, Direction, Position};
 
 use super::{
@@ -25,6 +25,18 @@ pub struct ValidRead {
     pub query: Option<Query>,
     /// How fresh the answer must be.
     pub level: ReadLevel,
+}
+
+impl ValidRead {
+    pub(crate) fn page_request(&self, bytes_max: usize) -> PageRequest {
+        PageRequest {
+            from: self.from,
+            until: None,
+            direction: self.direction,
+            count_max: self.count as usize,
+            bytes_max,
+        }
+    }
 }
 
 /// Checks `request`.

@@ -21,7 +21,7 @@ use super::{
     costly::CostlyConditions,
 };
 use crate::{
-    scan_budget::ScanBudget,
+    scan_budget::{SHORT_SEARCH_KEYS, ScanBudget},
     write_path::{
         request::SubmitError,
         sequencer::{Reserved, Sequencer},
@@ -30,9 +30,6 @@ use crate::{
 
 /// Checks that share a snapshot.
 const CHECKS_PER_SNAPSHOT: usize = 64;
-
-/// A search that looks at more keys goes to the long lane: this number takes about a millisecond.
-const SHORT_SEARCH_KEYS: u64 = 1_000;
 
 /// The outcome of a check.
 pub(super) enum Checked {
