@@ -1,11 +1,14 @@
 //! Builds indexes over the history, and removes the entries of dropped ones, in bounded steps between chunks of the
 //! log: so nothing that is removed meanwhile comes back, and a crash leaves a step done or not.
+//!
+//! A pass skips the events that were saved after its first step, because apply has indexed them. Otherwise it would not
+//! end while saves are faster than it.
 
-use std::ops::ControlFlow;
+use std::{num::NonZeroU64, ops::ControlFlow};
 
 use bytes::Bytes;
 use tidemark_storage::{
-    Batch, BoundaryHash, Direction, EventKey, KeyRange, Read, key,
+    Batch, BoundaryHash, Direction, EventId, EventKey, KeyRange, Read, key,
     overlay::Base,
     tables::{self, INDEX_ENTRIES},
 };
@@ -142,49 +145,71 @@ fn build(
     rows_max: usize,
     (batch, progress): (&mut Batch, &mut Progress),
 ) -> Result<Option<Cursor>, Fault> {
-    let lower = cursor
-        .last
-        .map_or_else(|| key::boundary_lower(boundary), |last| key::position_upper(boundary, last.position()));
-    let range = KeyRange::new(lower, key::boundary_upper(boundary));
-    let (mut rows, mut bytes, mut at_end) = (0, 0, true);
-    let mut fault = None;
-    if !range.is_empty() {
-        source.scan(&range, Direction::Ascending, &mut |physical_key, value| {
+    cursor.until = cursor.until.or(NonZeroU64::new(read::last_event_id(source)?.get()));
+    let until = cursor.until.map_or(0, NonZeroU64::get);
+    let (mut rows, mut bytes) = (0, 0);
+    loop {
+        let lower = cursor.last.map_or_else(
+            || key::boundary_lower(boundary),
+            |last| key::position_upper(boundary, last.position()),
+        );
+        let range = KeyRange::new(lower, key::boundary_upper(boundary));
+        if range.is_empty() {
+            return Ok(None);
+        }
+        let mut visit = |physical_key: &[u8], value: &[u8]| -> Result<Option<Stop>, Fault> {
             if rows >= rows_max.max(1) || bytes >= STEP_BYTES_MAX {
-                at_end = false;
-                return ControlFlow::Break(());
+                return Ok(Some(Stop::StepIsFull));
             }
             rows += 1;
             bytes += value.len();
-            let event: Result<(EventKey, Event), Fault> = tables::parse_event_key(physical_key)
-                .map_err(Fault::from)
-                .and_then(|key| Ok((key, Event::decode(key, Bytes::copy_from_slice(value))?)));
-            match event {
-                Ok((key, event)) => {
-                    let wanted = |prefix: &[u8]| together.iter().any(|building| building == prefix);
-                    let entries = indexes.entries(&mut LazyFields::of(&event), wanted);
-                    for (prefix, multiplicity) in &entries.multiple {
-                        progress.note(prefix, *multiplicity);
-                    }
-                    // Each has a row of its own, which takes the place of one that names several events once its last one is
-                    // looked at.
-                    entries.beginnings().for_each(|beginning| {
-                        batch.put(entry::key(&beginning, event.position()), Bytes::new())
-                    });
-                    cursor = Cursor { last: Some(key), events: cursor.events + 1 };
-                    ControlFlow::Continue(())
-                }
-                Err(error) => {
-                    fault = Some(error);
-                    ControlFlow::Break(())
-                }
+            let key = tables::parse_event_key(physical_key)?;
+            if key.event_id.get() > until {
+                // The rest of its bucket is newer still. A later bucket may have older events that were scheduled.
+                cursor.last = Some(EventKey { event_id: EventId::MAX, ..key });
+                return Ok(Some(Stop::SkipsBucket));
             }
+            let event = Event::decode(key, Bytes::copy_from_slice(value))?;
+            index_event(&event, indexes, together, batch, progress);
+            (cursor.last, cursor.events) = (Some(key), cursor.events + 1);
+            Ok(None)
+        };
+        let mut stop = Ok(None);
+        source.scan(&range, Direction::Ascending, &mut |physical_key, value| {
+            stop = visit(physical_key, value);
+            if matches!(stop, Ok(None)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
+        match stop? {
+            None => return Ok(None),
+            Some(Stop::StepIsFull) => return Ok(Some(cursor)),
+            Some(Stop::SkipsBucket) => {}
+        }
     }
-    match fault {
-        Some(fault) => Err(fault),
-        None => Ok((!at_end).then_some(cursor)),
+}
+
+/// Why a scan of events ends before their end.
+enum Stop {
+    StepIsFull,
+    SkipsBucket,
+}
+
+/// Writes the entries of `event` in the indexes `together`.
+fn index_event(
+    event: &Event,
+    indexes: &BoundaryIndexes,
+    together: &[Vec<u8>],
+    batch: &mut Batch,
+    progress: &mut Progress,
+) {
+    let wanted = |prefix: &[u8]| together.iter().any(|building| building == prefix);
+    let entries = indexes.entries(&mut LazyFields::of(event), wanted);
+    for (prefix, multiplicity) in &entries.multiple {
+        progress.note(prefix, *multiplicity);
     }
+    // Each has a row of its own, which takes the place of one that names several events once its last one is looked at.
+    entries
+        .beginnings()
+        .for_each(|beginning| batch.put(entry::key(&beginning, event.position()), Bytes::new()));
 }
 
 /// Removes the next entries of a dropped index.
@@ -250,7 +275,7 @@ pub fn built(
     let (first, last) = (boundary.incarnation.get(), read::last_event_id(source)?.get());
     let of = |cursor: Cursor| {
         let done = cursor.last.map_or(0, |key| key.event_id.get().saturating_sub(first));
-        let all = last.saturating_sub(first).max(1);
+        let all = cursor.until.map_or(last, NonZeroU64::get).saturating_sub(first).max(1);
         // 100 % is only what is ready.
         let percent = u8::try_from((u128::from(done) * 100 / u128::from(all)).min(99)).unwrap_or(99);
         BackfillProgress::Building { events_scanned: cursor.events, percent }

@@ -6,6 +6,8 @@
 //! Releases before feature level 11 index root keys only, and a node may return to one until the members have agreed on that
 //! level. So only a pass that begins after the agreement makes an index serve names.
 
+use std::num::NonZeroU64;
+
 use prost::Message;
 use tidemark_proto::record;
 use tidemark_storage::{BoundaryHash, EventKey, Read, tables};
@@ -38,6 +40,8 @@ pub(crate) struct Cursor {
     pub(crate) last: Option<EventKey>,
     /// Events that were looked at.
     pub(crate) events: u64,
+    /// The last event id at the first step. Apply has indexed the events with larger ids.
+    pub(crate) until: Option<NonZeroU64>,
 }
 
 impl Default for IndexProgress {
@@ -92,7 +96,11 @@ impl Progress {
                 [] => None,
                 key => Some(EventKey::decode(key).map_err(|_| corrupt(None))?),
             };
-            Ok::<_, Fault>(Cursor { last, events: cursor.events_scanned })
+            Ok::<_, Fault>(Cursor {
+                last,
+                events: cursor.events_scanned,
+                until: NonZeroU64::new(cursor.until_event_id),
+            })
         };
         let index = |row: record::LocalIndexRow| {
             let record::LocalIndexRow { by_name, has_several, has_many, has_repeated_attribute, .. } = row;
@@ -112,6 +120,7 @@ impl Progress {
             let cursor = progress.cursor.map(|cursor| record::BuildCursor {
                 last_event_key: cursor.last.map(|key| key.encode().to_vec()).unwrap_or_default().into(),
                 events_scanned: cursor.events,
+                until_event_id: cursor.until.map_or(0, NonZeroU64::get),
             });
             let (building, rebuilding) = if progress.is_rebuilding { (None, cursor) } else { (cursor, None) };
             let Multiplicity { has_several, has_many, has_repeated_attribute } = progress.multiplicity;
@@ -190,7 +199,7 @@ mod tests {
         let mut progress = Progress::default();
         progress.set(b"ready", None);
         progress.set(b"begun", Some(Cursor::default()));
-        progress.set(b"building", Some(Cursor { last: Some(last), events: 7 }));
+        progress.set(b"building", Some(Cursor { last: Some(last), events: 7, until: NonZeroU64::new(9) }));
         progress.set(b"gone", None);
         progress.forget(b"gone");
         for prefix in [b"again", b"names"] {

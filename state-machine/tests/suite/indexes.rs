@@ -556,6 +556,28 @@ fn a_replica_that_got_a_snapshot_answers_before_its_indexes_are_built() {
 }
 
 #[test]
+fn a_build_ends_although_saves_are_faster_than_it() {
+    let mut run = thousand_orders();
+    let late = |due| EventToAppend {
+        stored: stored_json("Late", r#"{"order":"late"}"#, 0),
+        due,
+        ttl_ms: None,
+        fire_if: None,
+    };
+    // It lies behind the newer events, and needs its entry all the same.
+    run.append(vec![late(Due::After { delay_ms: 500 })]);
+    run.step(&Step::Create(index("by_order", &["order"])));
+    let mut saved = 1_001;
+    while run.replica.fill(100) {
+        assert!(saved < 5_000, "the build follows the saves");
+        run.time_ms += 1;
+        run.append((0..200).map(|_| late(Due::Now)).collect());
+        saved += 200;
+    }
+    assert_eq!(run.replica.index_entries().len(), 2 * saved);
+}
+
+#[test]
 fn a_filler_that_only_removes_builds_nothing() {
     let mut run = thousand_orders();
     run.step(&Step::Create(index("by_order", &["order"])));
