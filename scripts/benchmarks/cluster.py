@@ -94,6 +94,9 @@ class Cluster:
     def fill(self, events: int, *flags: str) -> None:
         began = time.monotonic()
         reading = ["--work=read", "--clients=1", "--seconds=1", "--warm-up=0"]
-        self.program.output("bench", "--nodes=0", f"--fill={events}", *reading, *flags)
+        printed = self.start_load(f"--fill={events}", *reading, *flags).communicate()[0]
+        # A busy node may answer no read in the second after the fill, but none may be wrong.
+        if not printed or json.loads(printed)["errors"]:
+            raise SystemExit(f"the fill of {events:,} events failed: {printed.decode()}")
         wait_until_quiet(self.pids())
         progress(f"filled {self.size} nodes with {events:,} events in {time.monotonic() - began:.0f} s")
