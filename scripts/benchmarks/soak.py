@@ -45,7 +45,13 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
         start_proxies(dict(zip(cluster.advertised, cluster.peer_addresses, strict=True)), options.delay_ms / 1000)
         cluster.start()
         cluster.program.output("boundary", "create", "bench", f"--idempotency-retention={LIFETIME}")
-        common = [f"--rate={options.rate}", "--clients=4", f"--ttl={LIFETIME}", "--seconds=31536000", "--stop-with-stdin"]
+        common = [
+            f"--rate={options.rate}",
+            "--clients=4",
+            f"--ttl={LIFETIME}",
+            "--seconds=31536000",
+            "--stop-with-stdin",
+        ]
         loads = {
             name: running.enter_context(cluster.start_load(*common, *flags, stdin=subprocess.PIPE))
             for name, flags in LOADS.items()
