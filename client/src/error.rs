@@ -18,7 +18,8 @@ pub enum Error {
     /// No node could serve the call before the deadline. For a save: nothing was written.
     #[error("no node could serve the call in time{}", Because(.last))]
     Unavailable {
-        /// The error of the last attempt; absent if there was no time for an attempt.
+        /// The error of the last attempt, or of the one before it if the deadline cut the last one short. Absent if there
+        /// was no time for an attempt.
         last: Option<ApiError>,
     },
     /// An address is not of the form `host:port`, with or without `http://` or `https://` before it.

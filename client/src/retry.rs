@@ -12,6 +12,8 @@ use crate::error::Error;
 const PAUSE_FIRST: Duration = Duration::from_millis(20);
 /// Short enough that a save lands soon after an election, which takes about a second.
 const PAUSE_MAX: Duration = Duration::from_millis(250);
+/// An attempt that had less time than this says nothing about its node when it times out.
+const TIME_TO_ANSWER: Duration = Duration::from_secs(1);
 
 /// Why an attempt at one node gave no answer to hand out.
 #[derive(Debug, Clone, PartialEq)]
@@ -37,7 +39,8 @@ pub(crate) struct Attempts {
     deadline: Instant,
     failed: u32,
     may_be_written: MayBeWritten,
-    last: Option<ApiError>,
+    /// The error to report, and when it came.
+    last: Option<(ApiError, Instant)>,
     /// Credentials that are refused are read anew and tried once more.
     may_renew: bool,
 }
@@ -82,17 +85,18 @@ impl Attempts {
     }
 
     fn next_pause(&mut self, failure: Failure) -> Result<Duration, ApiError> {
-        match failure {
-            Failure::NotSent(error) => self.last = Some(error),
+        let error = match failure {
+            Failure::NotSent(error) => error,
             Failure::Lost(error) => {
                 if error.code() == Code::ResourceExhausted {
                     self.failed = self.failed.max(1);
                 }
                 self.may_be_written = MayBeWritten::Yes;
-                self.last = Some(error);
+                error
             }
             Failure::Refused(error @ ApiError::Unauthenticated { .. }) if self.may_renew => {
-                (self.may_renew, self.last) = (false, Some(error));
+                self.may_renew = false;
+                error
             }
             // Waiting frees no space, but only a retry can reveal the outcome of an earlier attempt.
             Failure::Refused(error) if error.is_out_of_space() && !self.may_have_been_done() => {
@@ -106,25 +110,40 @@ impl Attempts {
                     Retry::AfterBackoff => self.failed = self.failed.max(1),
                     Retry::WithIdempotencyKey => self.may_be_written = MayBeWritten::Yes,
                 }
-                self.last = Some(error);
+                error
             }
-        }
+        };
+        self.remember(error);
         let pause = pause(self.failed);
         self.failed += 1;
         Ok(pause)
+    }
+
+    /// The deadline of the call cuts its last attempt short. That timeout must not hide why the others failed.
+    fn remember(&mut self, error: ApiError) {
+        let is_timeout = matches!(
+            error,
+            // tonic's own timer cancels the call.
+            ApiError::DeadlineExceeded
+                | ApiError::Transport { code: Code::DeadlineExceeded | Code::Cancelled, .. }
+        );
+        let was_short = self.last.as_ref().is_some_and(|(_, at)| self.deadline < *at + TIME_TO_ANSWER);
+        if !(is_timeout && was_short) {
+            self.last = Some((error, Instant::now()));
+        }
     }
 
     /// What to tell the caller of a save when the time is up.
     pub(crate) fn save_out_of_time(self, idempotency_key: String) -> Error {
         match self.may_be_written {
             MayBeWritten::Yes => Error::OutcomeUnknown { idempotency_key },
-            MayBeWritten::No => Error::Unavailable { last: self.last },
+            MayBeWritten::No => self.out_of_time(),
         }
     }
 
     /// What to tell the caller of anything that may be repeated freely when the time is up.
     pub(crate) fn out_of_time(&self) -> Error {
-        Error::Unavailable { last: self.last.clone() }
+        Error::Unavailable { last: self.last.as_ref().map(|(error, _)| error.clone()) }
     }
 }
 
@@ -188,6 +207,30 @@ mod tests {
         let mut attempts = attempts();
         attempts.next_pause(Failure::Lost(ApiError::Stopping)).expect("it is repeated");
         assert!(attempts.next_pause(Failure::Refused(full)).is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_timeout_replaces_an_earlier_cause_only_if_its_attempt_had_time() {
+        let timeouts = [
+            Failure::Lost(crate::multiplexed::no_answer()),
+            Failure::NotSent(crate::multiplexed::no_answer()),
+            Failure::Refused(ApiError::DeadlineExceeded),
+            crate::node::failure_of(&tonic::Status::cancelled("Timeout expired")),
+        ];
+        for timeout in timeouts {
+            for (left, cause) in
+                [(TIME_TO_ANSWER / 2, &ApiError::NoQuorum), (TIME_TO_ANSWER, timeout.error())]
+            {
+                let mut attempts = Attempts::until(Instant::now() + left);
+                attempts.next_pause(Failure::Refused(ApiError::NoQuorum)).expect("it is repeated");
+                tokio::time::advance(left).await;
+                attempts.next_pause(timeout.clone()).expect("it is not final");
+                assert_eq!(attempts.out_of_time(), Error::Unavailable { last: Some(cause.clone()) });
+            }
+            let mut only = attempts();
+            only.next_pause(timeout.clone()).expect("it is not final");
+            assert_eq!(only.out_of_time(), Error::Unavailable { last: Some(timeout.error().clone()) });
+        }
     }
 
     #[test]

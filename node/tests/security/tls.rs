@@ -114,7 +114,8 @@ async fn a_certificate_stands_for_the_one_user_that_it_is_bound_to() {
         caller(showing(&["anna.example"], &files.clients, Some(Credentials::token("tmk_1_wrong")))).await,
     );
     assert!(failure(showing(&["anna.example"], &files.nodes, None)).await.starts_with("no node could serve"));
-    assert!(failure(options(&address)).await.contains("this port takes TLS only"));
+    let plain = failure(options(&address)).await;
+    assert!(plain.contains("this port takes TLS only"), "{plain}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -123,7 +124,8 @@ async fn a_new_certificate_needs_no_restart_and_clients_are_never_members() {
     let mut cluster = Cluster::start(1, |config| files.for_clients(config)).await;
     let (old, address) =
         (Client::connect(files.options(&cluster.address(0), None)).await.unwrap(), cluster.address(0));
-    assert!(failure(next.options(&address, None)).await.contains("UnknownIssuer"));
+    let distrusted = failure(next.options(&address, None)).await;
+    assert!(distrusted.contains("UnknownIssuer"), "{distrusted}");
     files.issue(1, &cluster.config(0).listen.host, &next.nodes);
     Client::connect(next.options(&format!("https://{address}"), None)).await.unwrap();
     old.ping("").await.unwrap();
