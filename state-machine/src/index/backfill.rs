@@ -145,7 +145,9 @@ fn build(
     rows_max: usize,
     (batch, progress): (&mut Batch, &mut Progress),
 ) -> Result<Option<Cursor>, Fault> {
-    cursor.until = cursor.until.or(NonZeroU64::new(read::last_event_id(source)?.get()));
+    if cursor.until.is_none() {
+        cursor.until = NonZeroU64::new(read::last_event_id(source)?.get());
+    }
     let until = cursor.until.map_or(0, NonZeroU64::get);
     let (mut rows, mut bytes) = (0, 0);
     loop {

@@ -61,7 +61,7 @@ pub(super) fn fire_if(
     if context.observations.len() < event.fire_if.len() {
         return Err(field.invalid("holds equivalent observations: give each of them once"));
     }
-    Ok(context.into_context().0.map(|context| context.encoded().clone()))
+    Ok(context.encode().0)
 }
 
 /// Whether `content_type` says that the data is JSON. Case and parameters do not matter (RFC 9110, section 8.3.1), and

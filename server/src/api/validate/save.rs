@@ -47,7 +47,7 @@ pub fn save(
     check(&request, limits)?;
     let mut queries = Queries::new(limits);
     let (context, observation_indexes) =
-        query::context("consistency", &request.consistency, &mut queries)?.into_context();
+        query::context("consistency", &request.consistency, &mut queries)?.encode();
     let mut conditions = Vec::new();
     for (index, event) in request.events.iter().enumerate() {
         conditions.extend(event::fire_if(index, event, &mut queries)?.map(|fire_if| (index, fire_if)));
@@ -70,7 +70,7 @@ pub fn save(
         incarnation: 0,
         events,
         idempotency,
-        context: context.map(|context| context.encoded().clone()).unwrap_or_default(),
+        context: context.unwrap_or_default(),
         checked: None,
         tracking: tracking
             .map(|tracking| record::Tracking { source: tracking.source, position: tracking.position }),
