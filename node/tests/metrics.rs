@@ -213,16 +213,86 @@ async fn the_documentation_lists_what_is_served() {
         }
     }
     assert!(served.len() > 40, "the page is complete");
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operations.md");
-    let text = std::fs::read_to_string(path).expect("the documentation is there");
+    let text = document("operations.md");
     let is_row = |line: &&str| line.starts_with("| `tidemark_") || line.starts_with("| `process_");
     let documented: Vec<_> = text.lines().filter(is_row).collect();
-    let (_, alerts) = text.split_once("\ngroups:\n").expect("there are alerts");
-    let (alerts, _) = alerts.split_once("```").expect("they end");
-    for word in alerts.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_') {
-        let name = word.strip_suffix("_bucket").unwrap_or(word);
-        let is_served = !name.starts_with("tidemark_") || meanings.contains_key(name);
-        assert!(is_served, "an alert is about {name}, which is not served");
-    }
     assert!(documented == served, "docs/operations.md should list:\n{}", served.join("\n"));
+}
+
+fn document(name: &str) -> String {
+    std::fs::read_to_string(format!("{}/../docs/{name}", env!("CARGO_MANIFEST_DIR"))).expect("it is there")
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_')
+        .filter(|word| !word.is_empty())
+}
+
+/// The parts of `text` that stand between `open` and `close`.
+fn between<'a>(text: &'a str, open: &'a str, close: &'a str) -> impl Iterator<Item = &'a str> {
+    text.split(open).skip(1).filter_map(move |rest| Some(rest.split_once(close)?.0))
+}
+
+/// The metrics, labels and values of labels in `query` that `pages` do not have. A legend may follow the query.
+fn missing(query: &str, pages: &str) -> Vec<String> {
+    let names: Vec<_> = words(query).filter(|word| word.starts_with("tidemark_")).collect();
+    let samples_of =
+        |name| pages.lines().filter(move |line| words(line).next() == Some(name) && !line.starts_with('#'));
+    // Some gauges have no sample while there is nothing to tell.
+    let is_served =
+        |name| samples_of(name).next().is_some() || pages.contains(&format!("# TYPE {name} gauge"));
+    let mut missing: Vec<_> =
+        names.iter().filter(|name| !is_served(name)).map(|name| (*name).to_owned()).collect();
+
+    let named = between(query, "by (", ")").chain(between(query, "{{", "}}")).flat_map(words);
+    let mut labels: Vec<_> =
+        named.filter(|word| *word != "labels").map(|label| format!("{label}=")).collect();
+    for matcher in between(query, "{", "}").flat_map(|selector| selector.split(',')) {
+        let Some((label, values)) = matcher.trim().split_once('=') else { continue };
+        labels.extend(words(values).map(|value| format!("{label}=\"{value}\"")));
+    }
+    // Prometheus adds these two.
+    labels.retain(|label| !label.starts_with("job=") && !label.starts_with("instance="));
+    let has = |line: &str, label: &str| line.split(['{', ',']).any(|part| part.starts_with(label));
+    let is_on_a_sample =
+        |label: &String| names.iter().flat_map(|name| samples_of(name)).any(|line| has(line, label));
+    missing.extend(labels.into_iter().filter(|label| !is_on_a_sample(label)));
+    missing
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_dashboard_and_the_alerts_ask_for_what_is_served() {
+    let cluster = cluster(3).await;
+    let page = async || get(metrics_of(&cluster, cluster.leader().await), "/metrics").await.1;
+    let pages = std::cell::RefCell::new(String::new());
+    wait_until("the leader knows the clocks", async || {
+        let page = page().await;
+        pages.borrow_mut().push_str(&page);
+        page.contains("\ntidemark_clock_offset_seconds{")
+    })
+    .await;
+    let pages = pages.into_inner();
+    let wrong = r#"sum by (peer) (tidemark_saves_total{result=~"written|lost"}) + tidemark_save {{role}}"#;
+    assert_eq!(missing(wrong, &pages), ["tidemark_save", "peer=", "role=", r#"result="lost""#]);
+
+    let alerts = document("grafana/alerts.yaml");
+    let mut queries: Vec<_> = alerts.split("- alert: ").skip(1).map(str::to_owned).collect();
+    assert!(queries.len() > 10 && queries.iter().all(|alert| alert.contains("summary: ")));
+    let dashboard: serde_json::Value =
+        serde_json::from_str(&document("grafana/tidemark.json")).expect("it is JSON");
+    let text = |value: &serde_json::Value| value.as_str().unwrap_or_default().to_owned();
+    for panel in
+        dashboard["panels"].as_array().expect("it has panels").iter().filter(|panel| panel["type"] != "row")
+    {
+        let is_explained = text(&panel["description"]).ends_with('.');
+        assert!(is_explained && panel["fieldConfig"]["defaults"]["unit"].is_string(), "{}", panel["title"]);
+        let targets = panel["targets"].as_array().expect("it has queries").iter();
+        queries.extend(
+            targets.map(|target| format!("{} {}", text(&target["expr"]), text(&target["legendFormat"]))),
+        );
+    }
+    let variables = dashboard["templating"]["list"].as_array().expect("it has variables");
+    for query in queries.into_iter().chain(variables.iter().map(|variable| text(&variable["query"]))) {
+        assert_eq!(missing(&query, &pages), [""; 0], "{query}");
+    }
 }

@@ -1,0 +1,78 @@
+# Rules for Prometheus. The first group should page an operator; the second can wait until the morning.
+groups:
+  - name: tidemark-page
+    rules:
+      - alert: TidemarkNodeDown
+        expr: up{job="tidemark"} == 0
+        for: 2m
+        annotations:
+          summary: The node does not answer. In a cluster of three, saves go on, but no other node may fail.
+      - alert: TidemarkNoQuorum
+        expr: tidemark_in_quorum == 0
+        for: 1m
+        annotations:
+          summary: The node reaches no quorum, so nothing can be saved through it.
+      - alert: TidemarkSavesFail
+        expr: sum by (instance) (rate(tidemark_saves_total{result=~"unavailable|unknown"}[2m])) > 0
+        for: 5m
+        annotations:
+          summary: Saves are refused, or their outcome is unknown.
+      - alert: TidemarkDiskFull
+        expr: tidemark_disk_free_bytes < tidemark_disk_min_free_bytes
+        for: 1m
+        annotations:
+          summary: The disk is full. Saves are refused, or will be with the next such node.
+      - alert: TidemarkScheduleLate
+        expr: time() - tidemark_next_due_time_seconds > 10
+        for: 1m
+        annotations:
+          summary: Scheduled events should have happened and have not.
+  - name: tidemark-ticket
+    rules:
+      - alert: TidemarkEventsUndecided
+        expr: time() - tidemark_undecided_since_time_seconds > 60
+        for: 1m
+        annotations:
+          summary: The conditions of due events take too long to check. An index may help.
+      - alert: TidemarkCostlyConditions
+        expr: increase(tidemark_costly_checks_total[1h]) > 0
+        annotations:
+          summary: Conditions will be refused as the boundary grows. `tidemark cluster status` names the index to create.
+      - alert: TidemarkMemberBehind
+        expr: tidemark_raft_peer_lag_entries > 10000
+        for: 10m
+        annotations:
+          summary: Node {{ $labels.peer }} lags. Saves would wait for it if another member failed.
+      - alert: TidemarkDiskFillsUp
+        expr: predict_linear(tidemark_disk_free_bytes[6h], 2 * 86400) < tidemark_disk_min_free_bytes
+        for: 30m
+        annotations:
+          summary: At this rate the disk is full within two days.
+      - alert: TidemarkSlowDisk
+        expr: histogram_quantile(0.99, rate(tidemark_log_sync_duration_seconds_bucket[5m])) > 0.1
+        for: 10m
+        annotations:
+          summary: The disk syncs slowly, and saves wait for it.
+      - alert: TidemarkClockWrong
+        expr: abs(tidemark_clock_offset_seconds) > 0.5
+        for: 5m
+        annotations:
+          summary: The clock of node {{ $labels.peer }} is wrong. The order of events is not affected.
+      - alert: TidemarkLeaderUnstable
+        expr: increase(tidemark_raft_leader_changes_total[30m]) > 3
+        annotations:
+          summary: The leader changes often. Nodes are overloaded, or the network loses messages.
+      - alert: TidemarkRelayStopped
+        expr: tidemark_relays{state="stopped"} > 0
+        for: 5m
+        annotations:
+          summary: A relay has stopped. An operator must repair its stream.
+      - alert: TidemarkEventsParked
+        expr: increase(tidemark_group_parked_events_total[1h]) > 0
+        annotations:
+          summary: Consumers failed too often. Inspect the parked events.
+      - alert: TidemarkSubscriberBehind
+        expr: tidemark_subscription_lag_seconds > 300
+        for: 15m
+        annotations:
+          summary: A subscriber reads more slowly than others write.
