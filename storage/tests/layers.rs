@@ -34,6 +34,7 @@ const ENGINES: &str = "rocksdb,sqlite";
 const STORAGE: &str = "tidemark-storage";
 const STATE_MACHINE: &str = "tidemark-state-machine";
 const PROTO: &str = "tidemark-proto";
+const HTTP: &str = "tidemark-http";
 const RAFT: &str = "tidemark-raft";
 const SERVER: &str = "tidemark-server";
 const LOCAL_CLUSTER: &str = "tidemark-local-cluster";
@@ -83,6 +84,13 @@ const LAYERS: &[Layer] = &[
         not_named: &[],
     },
     Layer {
+        member: HTTP,
+        feature_sets: &[""],
+        members: &[PROTO],
+        out_of_reach: &[RAFT, STORAGE, STATE_MACHINE],
+        not_named: &[],
+    },
+    Layer {
         member: RAFT,
         feature_sets: &[""],
         members: &[STORAGE, STATE_MACHINE, PROTO],
@@ -113,7 +121,7 @@ const LAYERS: &[Layer] = &[
     Layer {
         member: NODE,
         feature_sets: &["sqlite", "rocksdb", ENGINES],
-        members: &[STORAGE, STATE_MACHINE, PROTO, RAFT, SERVER, CLIENT, LOCAL_CLUSTER, CLI],
+        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, RAFT, SERVER, CLIENT, LOCAL_CLUSTER, CLI],
         out_of_reach: &[],
         not_named: &["openraft", "rocksdb", "rusqlite"],
     },

@@ -1,0 +1,197 @@
+//! Decides who answers a request. gRPC goes on untouched; everything else passes the guard, CORS and compression.
+
+use std::{
+    collections::HashMap,
+    convert::Infallible,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use futures::{
+    FutureExt,
+    future::{BoxFuture, Either},
+};
+use http::{
+    Extensions, HeaderMap, HeaderName, Method, Request, Response, StatusCode, Version,
+    header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE},
+};
+use prost_reflect::{DescriptorPool, MethodDescriptor};
+use tidemark_proto::{ApiError, FILE_DESCRIPTOR_SET, INCARNATION_KEY};
+use tonic::{Code, body::Body};
+use tonic_web::GrpcWebLayer;
+use tower::{Layer as _, ServiceBuilder, ServiceExt, service_fn, util::BoxCloneSyncService};
+use tower_http::{
+    compression::{CompressionLayer, CompressionLevel, Predicate, predicate::SizeAbove},
+    cors::{AllowOrigin, CorsLayer},
+    decompression::RequestDecompressionLayer,
+};
+
+use crate::{
+    connect::{self, Call},
+    guard::Guard,
+    health,
+    linger::Lingering,
+    protocol::{self, Protocol},
+    refusal::Refusal,
+};
+
+/// Smaller answers fit into one packet anyway.
+const COMPRESS_ABOVE_BYTES: u16 = 1024;
+
+/// How long a browser may remember that a site is allowed. Chromium keeps it no longer.
+const PREFLIGHT_AGE_MAX: Duration = Duration::from_secs(2 * 60 * 60);
+
+/// The gRPC services.
+pub(crate) type Grpc = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
+
+/// Who may call over HTTP, and with how much.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Names by which callers may reach this node, beside IP addresses and `localhost`.
+    pub hosts: Vec<String>,
+    /// Sites whose scripts may call, such as `https://shop.example`.
+    pub allowed_origins: Vec<String>,
+    /// The largest message that a service takes, as protobuf. Its JSON may be twice as long.
+    pub message_bytes_max: usize,
+}
+
+/// Adds JSON, Connect, gRPC-Web and `GET /healthz` to the gRPC services of the API.
+#[derive(Clone)]
+pub struct Layer {
+    guard: Arc<Guard>,
+    methods: Arc<HashMap<String, MethodDescriptor>>,
+    message_bytes_max: usize,
+}
+
+impl Layer {
+    /// A layer for all methods of `tidemark.v1`.
+    pub fn new(options: &Options) -> Self {
+        let api = DescriptorPool::decode(FILE_DESCRIPTOR_SET).expect("it was compiled with this binary");
+        let mut methods = HashMap::new();
+        for service in api.services() {
+            let path = |method: &MethodDescriptor| format!("/{}/{}", service.full_name(), method.name());
+            methods.extend(service.methods().map(|method| (path(&method), method)));
+        }
+        Self {
+            guard: Arc::new(Guard::new(&options.hosts, &options.allowed_origins)),
+            methods: Arc::new(methods),
+            message_bytes_max: options.message_bytes_max,
+        }
+    }
+
+    async fn answer(self, grpc: Grpc, request: Request<Body>) -> Result<Response<Body>, Refusal> {
+        let path = request.uri().path();
+        if path == health::PATH && matches!(*request.method(), Method::GET | Method::HEAD) {
+            return Ok(health::answer(grpc).await);
+        }
+        let method = self.methods.get(path).ok_or_else(|| self.unknown(path))?.clone();
+        if request.method() != Method::POST {
+            return Err(Refusal::header(StatusCode::METHOD_NOT_ALLOWED, "method", "must be POST"));
+        }
+        // The layer that unpacks has removed the header if it knows the encoding.
+        if request.headers().get(CONTENT_ENCODING).is_some_and(|encoding| encoding != "identity") {
+            let status = StatusCode::UNSUPPORTED_MEDIA_TYPE;
+            return Err(Refusal::header(status, "Content-Encoding", "must be gzip or identity"));
+        }
+        if protocol::is_grpc_web(request.headers()) {
+            let Ok(response) = GrpcWebLayer::new().layer(grpc).oneshot(request).await;
+            return Ok(response);
+        }
+        let protocol = Protocol::of(request.headers(), &method)?;
+        Ok(Call::new(method, protocol, self.message_bytes_max).answer(grpc, request).await)
+    }
+
+    /// Lists the methods of the service that `path` names, or else the services.
+    fn unknown(&self, path: &str) -> Refusal {
+        let service = path.trim_start_matches('/').split('/').next().unwrap_or_default();
+        let siblings = self.methods.values().find(|method| method.parent_service().full_name() == service);
+        let message = match siblings.map(MethodDescriptor::parent_service) {
+            Some(service) => {
+                let names: Vec<_> = service.methods().map(|method| method.name().to_owned()).collect();
+                format!("there is no such method: {} has {}", service.name(), names.join(", "))
+            }
+            None => "there is no such path: a call is POST /tidemark.v1.<Service>/<Method>".to_owned(),
+        };
+        Refusal::new(StatusCode::NOT_FOUND, ApiError::Transport { code: Code::Unimplemented, message })
+    }
+
+    fn cors(&self) -> CorsLayer {
+        let guard = Arc::clone(&self.guard);
+        let sent =
+            [protocol::CONNECT_VERSION, connect::TIMEOUT, "grpc-timeout", "x-grpc-web", "x-user-agent"];
+        let sent = sent.into_iter().chain([INCARNATION_KEY]).map(HeaderName::from_static);
+        let answered = ["grpc-status", "grpc-message", "grpc-status-details-bin", INCARNATION_KEY];
+        CorsLayer::new()
+            .allow_origin(AllowOrigin::predicate(move |origin, _| guard.allows(origin)))
+            .allow_methods([Method::POST])
+            .allow_headers(Vec::from_iter(sent.chain([AUTHORIZATION, CONTENT_TYPE, CONTENT_ENCODING])))
+            .expose_headers(answered.map(HeaderName::from_static))
+            .max_age(PREFLIGHT_AGE_MAX)
+    }
+}
+
+impl<S> tower::Layer<S> for Layer
+where
+    S: tower::Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
+    S: Clone + Send + Sync + 'static,
+    S::Future: Send,
+{
+    type Service = Service<S>;
+
+    fn layer(&self, grpc: S) -> Service<S> {
+        let (layer, called) = (self.clone(), Grpc::new(grpc.clone()));
+        let answer = service_fn(move |request: Request<_>| {
+            let answer = layer.clone().answer(called.clone(), request.map(Body::new));
+            answer.map(|answer| Ok::<_, Infallible>(answer.unwrap_or_else(Refusal::into_response)))
+        });
+        // A packed stream would hold messages back.
+        let is_whole =
+            |_: StatusCode, _: Version, headers: &HeaderMap, _: &Extensions| protocol::is_whole(headers);
+        let compression = CompressionLayer::new()
+            .quality(CompressionLevel::Fastest)
+            .compress_when(SizeAbove::new(COMPRESS_ABOVE_BYTES + 1).and(is_whole));
+        let http = ServiceBuilder::new()
+            .layer(self.cors())
+            .map_response(|response: Response<_>| response.map(Body::new))
+            .layer(compression)
+            .map_response(|response: Response<_>| response.map(Body::new))
+            .layer(RequestDecompressionLayer::new().pass_through_unaccepted(true))
+            .service(answer);
+        Service { grpc, http: BoxCloneSyncService::new(http), guard: Arc::clone(&self.guard) }
+    }
+}
+
+/// The gRPC services `S` behind a [`Layer`].
+#[derive(Clone)]
+pub struct Service<S> {
+    grpc: S,
+    http: BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>,
+    guard: Arc<Guard>,
+}
+
+impl<S> tower::Service<Request<Body>> for Service<S>
+where
+    S: tower::Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
+{
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = Either<S::Future, BoxFuture<'static, Result<Response<Body>, Infallible>>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.grpc.poll_ready(context)
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        if protocol::is_grpc(&request) {
+            return Either::Left(self.grpc.call(request));
+        }
+        if request.version() < Version::HTTP_2 {
+            request = request.map(|body| Body::new(Lingering(body)));
+        }
+        Either::Right(match self.guard.check(&request) {
+            Ok(()) => self.http.clone().oneshot(request).boxed(),
+            Err(refusal) => std::future::ready(Ok(refusal.into_response())).boxed(),
+        })
+    }
+}
