@@ -1,38 +1,25 @@
 //! `tidemark index`: creates, lists, shows and drops indexes.
 
-use std::{str::FromStr, time::Duration};
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::json;
 use tidemark_client::Client;
 use tidemark_proto::{
-    query_text::{QueryTextError, name_text, parse_field},
-    v1::{
-        ConditionCombinator, Criterion, Index, IndexDefinition, IndexField, IndexState, IndexValueType,
-        ListIndexesRequest,
-    },
+    query_text::name_text,
+    text::index::{FieldText, condition_text, fields_text, type_name},
+    v1::{Index, IndexDefinition, IndexField, IndexState, ListIndexesRequest},
 };
 use tokio::time::sleep;
 
 use crate::{
-    arguments::query::{QueryText, query_text},
+    arguments::query::QueryText,
     boundary::valid_name,
     exit::CliError,
     output::{self, Form, Output, Table, counted, grouped},
 };
 
 const POLL: Duration = Duration::from_millis(200);
-
-/// Types as they are written, the one that fits everything first. Of two names the first one is printed.
-const TYPES: [(&str, IndexValueType); 7] = [
-    ("any", IndexValueType::Any),
-    ("text", IndexValueType::Text),
-    ("numeric", IndexValueType::Numeric),
-    ("number", IndexValueType::Numeric),
-    ("boolean", IndexValueType::Boolean),
-    ("timestamptz", IndexValueType::Timestamptz),
-    ("time", IndexValueType::Timestamptz),
-];
 
 /// Manages indexes: they make queries faster and never change their results.
 #[derive(Subcommand, Debug)]
@@ -86,42 +73,6 @@ pub struct CreateArgs {
     /// Waits until existing events are indexed on the node that answers.
     #[arg(long)]
     wait: bool,
-}
-
-/// `KEY` or `KEY:TYPE`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct FieldText {
-    key: String,
-    value_type: IndexValueType,
-}
-
-/// The text is not a valid index field.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-enum FieldError {
-    /// The name.
-    #[error(transparent)]
-    Name(#[from] QueryTextError),
-    /// The type after the last colon is unknown.
-    #[error(
-        "{0:?} is not a type; use any, text, number, boolean or time. A name with a colon needs quotes: '\"a:b\"'"
-    )]
-    Type(String),
-}
-
-impl FromStr for FieldText {
-    type Err = FieldError;
-
-    fn from_str(text: &str) -> Result<Self, FieldError> {
-        let (key, value_type) = parse_field(text)?;
-        let value_type = match value_type {
-            None => IndexValueType::Any,
-            Some(name) => {
-                let known = TYPES.iter().find(|(known, _)| *known == name);
-                known.map(|(_, value_type)| *value_type).ok_or_else(|| FieldError::Type(name.to_owned()))?
-            }
-        };
-        Ok(Self { key, value_type })
-    }
 }
 
 /// Runs the command.
@@ -239,31 +190,6 @@ fn state_text(index: &Index) -> String {
     }
 }
 
-fn type_name(value_type: IndexValueType) -> &'static str {
-    TYPES.iter().find(|(_, known)| *known == value_type).map_or("any", |(name, _)| name)
-}
-
-fn fields_text(definition: &IndexDefinition) -> String {
-    let field = |field: &IndexField| match type_name(field.value_type()) {
-        "any" => field.json_key.clone(),
-        name => format!("{}:{name}", field.json_key),
-    };
-    definition.fields.iter().map(field).collect::<Vec<_>>().join(", ")
-}
-
-fn condition_text(definition: &IndexDefinition) -> String {
-    if let Some(query) = &definition.r#where {
-        return query_text(query);
-    }
-    let tags = definition.conditions.clone();
-    let criteria = match definition.condition_combinator() {
-        _ if tags.is_empty() => Vec::new(),
-        ConditionCombinator::Or => tags.into_iter().map(|tag| Criterion { tags: vec![tag] }).collect(),
-        ConditionCombinator::And | ConditionCombinator::Unspecified => vec![Criterion { tags }],
-    };
-    query_text(&criteria.into_iter().collect())
-}
-
 fn as_json(index: &Index) -> serde_json::Value {
     let definition = index.definition.clone().unwrap_or_default();
     let field = |field: &IndexField| json!({"key": field.json_key, "type": type_name(field.value_type())});
@@ -285,39 +211,18 @@ fn as_json(index: &Index) -> serde_json::Value {
 
 #[cfg(test)]
 mod tests {
+    use tidemark_proto::v1::ConditionCombinator;
+
     use super::*;
-
-    fn field(text: &str) -> (String, IndexValueType) {
-        let FieldText { key, value_type } = text.parse().unwrap();
-        (key, value_type)
-    }
-
-    #[test]
-    fn a_field_may_have_a_type_and_a_colon() {
-        assert_eq!(field("sku"), ("sku".to_owned(), IndexValueType::Any));
-        assert_eq!(field("amount:numeric"), ("amount".to_owned(), IndexValueType::Numeric));
-        assert_eq!(field("amount:number"), field("amount:numeric"));
-        assert_eq!(field("'a:b'"), ("a:b".to_owned(), IndexValueType::Any));
-        assert_eq!(field("\"a:b\":text"), ("a:b".to_owned(), IndexValueType::Text));
-        assert_eq!(field("a:text:text"), ("a:text".to_owned(), IndexValueType::Text));
-        for (text, why) in [
-            ("a:b", "\"b\" is not a type"),
-            ("total:int", "\"int\" is not a type"),
-            ("items[]", "needs quotes"),
-            ("event_type", "the store calls this @type"),
-            ("", "missing"),
-            ("a b", "needs quotes"),
-        ] {
-            let error = text.parse::<FieldText>().expect_err(text).to_string();
-            assert!(error.contains(why), "{text}: {error}");
-        }
-    }
 
     #[test]
     fn an_advised_index_can_be_typed_as_it_is_printed() {
         let keys = ["sku", "a b", "a:b", "__eventId", "$(x)"].map(str::to_owned);
         let words = shlex::split(&create_command("shop", &keys)).unwrap();
-        let fields = words.windows(2).filter(|pair| pair[0] == "--field").map(|pair| field(&pair[1]).0);
+        let fields = words
+            .windows(2)
+            .filter(|pair| pair[0] == "--field")
+            .map(|pair| pair[1].parse::<FieldText>().unwrap().key);
         assert_eq!(fields.collect::<Vec<_>>(), keys);
     }
 

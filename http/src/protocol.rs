@@ -132,7 +132,7 @@ pub(crate) fn is_whole(headers: &HeaderMap) -> bool {
 }
 
 /// A content type without its parameters.
-pub(crate) fn media_type(content_type: &str) -> &str {
+fn media_type(content_type: &str) -> &str {
     content_type.split(';').next().unwrap_or_default().trim()
 }
 

@@ -20,6 +20,8 @@ mod record_json;
 mod secrets;
 #[cfg(feature = "grpc")]
 mod status;
+#[cfg(feature = "grpc")]
+pub mod text;
 
 #[cfg(feature = "grpc")]
 pub use causes::with_causes;
@@ -60,6 +62,13 @@ pub mod v1 {
 /// The key of the gRPC metadata that names the incarnation of a subscription's boundary, in decimal digits.
 #[cfg(feature = "grpc")]
 pub const INCARNATION_KEY: &str = "tidemark-incarnation";
+
+/// Whether an event with this `content_type` has JSON as data. Case and parameters do not matter (RFC 9110, section 8.3.1), and
+/// JSON defines none (RFC 8259, section 11).
+pub fn is_json(content_type: &str) -> bool {
+    let media_type = content_type.split(';').next().unwrap_or_default().trim();
+    content_type.is_empty() || media_type.eq_ignore_ascii_case("application/json")
+}
 
 /// The largest request that a node answers on `GetEventsStream`, as encoded.
 #[cfg(feature = "grpc")]

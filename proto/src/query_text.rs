@@ -32,7 +32,8 @@ mod written;
 
 pub use error::{GRAMMAR, QueryTextError, QueryTextErrorKind};
 pub use observation::{
-    ObservationTextError, expected_text, observation_text, observed_text, parse_observation, parse_position,
+    ObservationTextError, expected_text, observation_text, observed_text, parse_observation, parse_observed,
+    parse_position,
 };
 pub use written::{criterion_text, name_text, query_text};
 

@@ -13,6 +13,7 @@ use rustix::{
     termios::{tcgetpgrp, tcgetwinsize},
 };
 use serde::Serialize;
+pub use tidemark_proto::text::figures::{bytes, counted, duration_ms, grouped};
 
 pub use self::table::Table;
 use crate::exit::CliError;
@@ -96,12 +97,6 @@ impl Output {
     }
 }
 
-/// A number with what it counts, whose plural has an `s`: `1 event`, `1,234 events`.
-pub fn counted(number: u64, what: &str) -> String {
-    let plural = if number == 1 { "" } else { "s" };
-    format!("{} {what}{plural}", grouped(number))
-}
-
 /// Says on standard error what is no result: that there is none, that there is more, or what was left out.
 pub fn note(text: impl AsRef<str>) {
     // A closed standard error changes no result.
@@ -151,63 +146,14 @@ pub fn progress(total: Option<u64>, what: &'static str) -> ProgressBar {
     bar.with_style(style).with_prefix(what)
 }
 
-/// `1,234,567`.
-pub fn grouped(number: u64) -> String {
-    let digits = number.to_string();
-    let mut out = String::with_capacity(digits.len() + digits.len() / 3);
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            out.push(',');
-        }
-        out.push(digit);
-    }
-    out
-}
-
-/// `3.4 MiB`.
-pub fn bytes(number: u64) -> String {
-    const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
-    let mut value = number as f64;
-    let mut unit = 0;
-    while value >= 1024.0 && unit + 1 < UNITS.len() {
-        value /= 1024.0;
-        unit += 1;
-    }
-    if unit == 0 { format!("{number} B") } else { format!("{value:.1} {}", UNITS[unit]) }
-}
-
 /// A cell of a table: a dash where there is nothing.
 pub fn or_dash(text: String) -> String {
     if text.is_empty() { "-".to_owned() } else { text }
 }
 
-/// `1d 2h`, `3h 4m`, `5m 6s`, `7s`: the two largest units.
-pub fn duration_ms(milliseconds: u64) -> String {
-    let seconds = milliseconds / 1000;
-    let (days, hours, minutes) = (seconds / 86_400, seconds / 3600 % 24, seconds / 60 % 60);
-    match (days, hours, minutes) {
-        (0, 0, 0) => format!("{seconds}s"),
-        (0, 0, _) => format!("{minutes}m {}s", seconds % 60),
-        (0, _, _) => format!("{hours}h {minutes}m"),
-        _ => format!("{days}d {hours}h"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn numbers_bytes_and_durations_read_well() {
-        assert_eq!(
-            [0, 1, 2_000].map(|count| counted(count, "event")),
-            ["0 events", "1 event", "2,000 events"]
-        );
-        assert_eq!([0, 999, 1000, 1_234_567].map(grouped), ["0", "999", "1,000", "1,234,567"]);
-        assert_eq!([0, 1023, 1024, 3 << 20].map(bytes), ["0 B", "1023 B", "1.0 KiB", "3.0 MiB"]);
-        let durations = [999, 61_000, 3_661_000, 90_000_000].map(duration_ms);
-        assert_eq!(durations, ["0s", "1m 1s", "1h 1m", "1d 1h"]);
-    }
 
     #[test]
     fn nothing_is_coloured_unless_a_terminal_reads_it() {

@@ -32,9 +32,7 @@ pub(super) fn as_object<'a>(
 
 fn has_json_data(event: &DynamicMessage) -> bool {
     let content_type = event.get_field_by_name("content_type");
-    let content_type = content_type.as_deref().and_then(|value| value.as_str()).unwrap_or_default();
-    content_type.is_empty()
-        || crate::protocol::media_type(content_type).eq_ignore_ascii_case("application/json")
+    tidemark_proto::is_json(content_type.as_deref().and_then(|value| value.as_str()).unwrap_or_default())
 }
 
 /// Appends `object` on one line. JSON has line breaks only between tokens, so blanks can replace them.

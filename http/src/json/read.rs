@@ -17,7 +17,7 @@ use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 use prost_types::Timestamp;
 use tidemark_proto::{
     ApiError,
-    query_text::parse_position,
+    query_text::parse_observed,
     v1::{Position, Query},
 };
 
@@ -202,9 +202,6 @@ fn bytes(field: &FieldDescriptor, json: &str, path: &Path<'_>) -> Result<Vec<u8>
 }
 
 fn position(json: &str, path: &Path<'_>) -> Result<Position, ApiError> {
-    let text = text(json, path).unwrap_or_default();
-    let none =
-        text.eq_ignore_ascii_case("none").then_some(Position { commit_position: -1, prepare_position: -1 });
-    none.or_else(|| parse_position(&text))
+    parse_observed(&text(json, path).unwrap_or_default())
         .ok_or_else(|| path.invalid("must be a position such as \"1357387083000/42\", or \"none\""))
 }

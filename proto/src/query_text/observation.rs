@@ -43,6 +43,11 @@ pub fn parse_position(text: &str) -> Option<v1::Position> {
     Some(v1::Position { commit_position: commit.parse().ok()?, prepare_position: prepare.parse().ok()? })
 }
 
+/// Reads what [`observed_text`] writes.
+pub fn parse_observed(text: &str) -> Option<v1::Position> {
+    if text.eq_ignore_ascii_case("none") { Some(NOTHING) } else { parse_position(text) }
+}
+
 /// Reads a condition.
 ///
 /// # Errors
@@ -51,12 +56,10 @@ pub fn parse_position(text: &str) -> Option<v1::Position> {
 pub fn parse_observation(text: &str) -> Result<v1::Observation, ObservationTextError> {
     let wrong = || ObservationTextError::Position(text.to_owned());
     let (head, query) = text.split_once(':').ok_or_else(wrong)?;
-    let read =
-        |word: &str| if word.eq_ignore_ascii_case("none") { Some(NOTHING) } else { parse_position(word) };
     let (position, after) = match head.split_whitespace().collect::<Vec<_>>()[..] {
-        [position] => (Some(read(position).ok_or_else(wrong)?), None),
+        [position] => (Some(parse_observed(position).ok_or_else(wrong)?), None),
         [word, position] if word.eq_ignore_ascii_case("after") => {
-            (None, Some(read(position).ok_or_else(wrong)?))
+            (None, Some(parse_observed(position).ok_or_else(wrong)?))
         }
         _ => return Err(wrong()),
     };

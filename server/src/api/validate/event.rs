@@ -16,9 +16,6 @@ use crate::{
     config::limits::Limits,
 };
 
-/// The media type that an empty `content_type` stands for.
-const JSON: &str = "application/json";
-
 /// Checks the event at `index` of a save.
 pub(super) fn check(
     index: usize,
@@ -30,7 +27,7 @@ pub(super) fn check(
     check_time(index, event)?;
     size("max_event_bytes", payload_bytes(event), limits.max_event_bytes)?;
     let names = check_attributes(index, &event.attributes, limits)?;
-    if is_json(&event.content_type) {
+    if tidemark_proto::is_json(&event.content_type) {
         let root_keys = RootKeys::Queried { attributes: &names };
         json.object(&event.data, root_keys)
             .map_err(|error| refused_json(Field::Event(index, "data"), &error))?;
@@ -62,13 +59,6 @@ pub(super) fn fire_if(
         return Err(field.invalid("holds equivalent observations: give each of them once"));
     }
     Ok(context.encode().0)
-}
-
-/// Whether `content_type` says that the data is JSON. Case and parameters do not matter (RFC 9110, section 8.3.1), and
-/// JSON defines none (RFC 8259, section 11).
-pub(super) fn is_json(content_type: &str) -> bool {
-    let media_type = content_type.split(';').next().unwrap_or_default().trim();
-    content_type.is_empty() || media_type.eq_ignore_ascii_case(JSON)
 }
 
 fn refused_json(field: Field, error: &JsonError) -> ApiError {

@@ -143,7 +143,8 @@ fn expected_bytes(boundary: &str, events: &[v1::EventToSave]) -> usize {
 
 fn to_stored(event: v1::EventToSave, write_index: u32) -> record::StoredEvent {
     // JSON is always stored as the empty type, so that no reader has to parse media types again.
-    let content_type = if event::is_json(&event.content_type) { String::new() } else { event.content_type };
+    let content_type =
+        if tidemark_proto::is_json(&event.content_type) { String::new() } else { event.content_type };
     let (delay_ms, deliver_at_ms) = match event.delivery {
         None => (None, None),
         Some(v1::event_to_save::Delivery::DelayMs(delay_ms)) => (Some(delay_ms), None),

@@ -1,0 +1,6 @@
+//! How people write and read values of the API, alike in the command and in the console. Queries have
+//! [`query_text`](crate::query_text).
+
+pub mod figures;
+pub mod grant;
+pub mod index;
