@@ -35,6 +35,10 @@ const SECRETS: [&str; 4] = [
     ".tidemark.v1.IssueTokenResponse",
 ];
 
+/// Methods that services got after they were published.
+#[cfg(feature = "grpc")]
+const LATER_METHODS: [&str; 3] = ["count_events", "get_dependents", "get_node_state"];
+
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
     let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
@@ -126,6 +130,7 @@ fn services(out: &Path, files: &FileDescriptorSet) -> Result<(), Box<dyn Error>>
         .extern_path(".tidemark.v1.EventBatch", "crate::v1::EventBatch")
         .out_dir(directory(out, "api")?)
         .compile_fds(select(files, &api))?;
+    default_later_methods(&out.join("api/tidemark.v1.rs"))?;
     // Comments would make the set that reflection serves several times larger.
     let mut published = select(files, &api);
     for file in &mut published.file {
@@ -133,4 +138,18 @@ fn services(out: &Path, files: &FileDescriptorSet) -> Result<(), Box<dyn Error>>
     }
     fs::write(out.join("descriptors.bin"), prost::Message::encode_to_vec(&published))?;
     Ok(())
+}
+
+/// Gives these methods of the server traits a body that answers `UNIMPLEMENTED`, so that programs which implement a trait still
+/// compile. The generator's own option for this would change the types of all streams.
+#[cfg(feature = "grpc")]
+fn default_later_methods(generated: &Path) -> Result<(), Box<dyn Error>> {
+    let mut code = fs::read_to_string(generated)?;
+    for method in LATER_METHODS {
+        // That of the client is `pub`.
+        let start = code.find(&format!("  async fn {method}(")).ok_or(format!("no trait has {method}"))?;
+        let end = start + code[start..].find(';').ok_or(format!("{method} has no end"))?;
+        code.replace_range(end..=end, r#" { drop(request); Err(tonic::Status::unimplemented("")) }"#);
+    }
+    Ok(fs::write(generated, code)?)
 }

@@ -5,6 +5,8 @@
 #   rocksdb   also a C++ compiler and libclang (bindgen)
 #   network   tools that give each node its own host and cut it off
 #   disks     tools that give each node its own disk without root
+#   http      curl, jq and Python, which the examples for HTTP use
+#   browser   Chromium and its driver, for the tests of the console
 #   peers     etcd, and what the other stores and their clients need to be installed
 #
 # Each check looks for a package in the way that the build will use it. Tests set SYSTEM_ROOT, a prefix of the searched
@@ -63,6 +65,12 @@ if [ "${1:-base}" = network ]; then
 fi
 if [ "${1:-base}" = disks ] && [ "$(id -u)" != 0 ]; then
     command -v fusermount3 >/dev/null || missing+=(fuse3)
+fi
+if [ "${1:-base}" = http ]; then
+    for program in curl jq python3; do command -v "$program" >/dev/null || missing+=("$program"); done
+fi
+if [ "${1:-base}" = browser ]; then
+    command -v chromedriver >/dev/null || missing+=(chromium chromium-driver fonts-dejavu-core)
 fi
 if [ "${1:-base}" = peers ]; then
     command -v etcd >/dev/null || missing+=(etcd-server)

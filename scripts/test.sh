@@ -18,6 +18,12 @@ export NATS_SERVERS
 scripts/system-packages.sh disks
 # And a network of their own.
 scripts/system-packages.sh network
+# The examples for HTTP run.
+scripts/system-packages.sh http
+TYPESCRIPT_EXAMPLE=$(scripts/typescript-example.sh)
+export TYPESCRIPT_EXAMPLE
+# Without a browser its tests are skipped, except in CI.
+scripts/system-packages.sh browser || [ "${CI:-}" != true ]
 # Copies of what was built: another cargo in this clone may meanwhile replace it by a build with other features.
 built=$(mktemp -d)
 trap 'jobs -p | xargs -r kill; rm -rf "$built"' EXIT

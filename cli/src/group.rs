@@ -31,11 +31,11 @@ use crate::{
 pub enum GroupCommand {
     /// Creates a group, which starts collecting events. Succeeds if it already exists with the same definition.
     Create(Box<CreateArgs>),
-    /// Lists the groups of a boundary and their backlogs.
+    /// Lists groups and their backlogs.
     List {
-        /// The boundary.
+        /// The boundary [default: all].
         #[arg(long, short)]
-        boundary: String,
+        boundary: Option<String>,
     },
     /// Shows a group's definition, progress and connected consumers.
     Show(Name),
@@ -160,7 +160,10 @@ pub async fn run(client: &Client, command: GroupCommand, output: Output) -> Resu
                 Form::Human => output.line(format!("group {} collects events", definition(&group).name)),
             }
         }
-        GroupCommand::List { boundary } => list(&boundary, &client.list_groups(&boundary).await?, output),
+        GroupCommand::List { boundary } => {
+            let groups = client.list_groups(boundary.clone().unwrap_or_default()).await?;
+            list(boundary.as_deref(), &groups, output)
+        }
         GroupCommand::Show(name) => {
             let group = client.get_group(&name.boundary, &name.name).await;
             show(&group.map_err(|error| name.explain(error))?, output)
@@ -179,6 +182,7 @@ pub async fn run(client: &Client, command: GroupCommand, output: Output) -> Resu
                 group: name.name.clone(),
                 from_position: from.map(Position::from),
                 count: limit,
+                consistency: None,
             };
             let found = client.list_parked(request).await.map_err(|error| name.explain(error))?;
             parked(&found, output)?;
@@ -265,12 +269,17 @@ fn creation(args: CreateArgs) -> Result<CreateGroupRequest, CliError> {
     })
 }
 
-fn list(boundary: &str, groups: &[Group], output: Output) -> Result<(), CliError> {
+fn list(boundary: Option<&str>, groups: &[Group], output: Output) -> Result<(), CliError> {
     if output.form() == Form::Json {
-        return output.json(&groups.iter().map(as_json).collect::<Vec<_>>());
+        let with_boundary = |group: &Group| {
+            let mut json = as_json(group);
+            json["boundary"] = boundary.unwrap_or(&group.boundary).into();
+            json
+        };
+        return output.json(&groups.iter().map(with_boundary).collect::<Vec<_>>());
     }
     if groups.is_empty() {
-        note(format!("no groups: tidemark group create --boundary {boundary} NAME"));
+        note(format!("no groups: tidemark group create --boundary {} NAME", boundary.unwrap_or("BOUNDARY")));
         return Ok(());
     }
     let headings = ["name", "query", "behind", "for", "in flight", "retrying", "parked", "consumers"];
@@ -278,7 +287,11 @@ fn list(boundary: &str, groups: &[Group], output: Output) -> Result<(), CliError
     for group in groups {
         let definition = definition(group);
         table.row([
-            definition.name,
+            if boundary.is_some() {
+                definition.name
+            } else {
+                format!("{}/{}", group.boundary, definition.name)
+            },
             or_dash(definition.query.as_ref().map(query_text).unwrap_or_default()),
             format!("{}{}", up_to(group), grouped(group.backlog)),
             waited(group),

@@ -14,6 +14,8 @@ mod boundary;
 mod cert;
 mod cluster;
 mod completions;
+#[cfg(feature = "console")]
+mod console;
 mod consume;
 mod context;
 mod count;
@@ -162,6 +164,13 @@ enum Command {
         #[command(subcommand)]
         command: cluster::ClusterCommand,
     },
+    #[cfg(feature = "console")]
+    Console {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: console::ConsoleArgs,
+    },
     Backup {
         #[command(flatten)]
         connection: Connection,
@@ -290,6 +299,8 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
         Command::Cluster { connection, command } => {
             cluster::run(&connection.client().await?, command, output).await
         }
+        #[cfg(feature = "console")]
+        Command::Console { connection, args } => console::run(&connection, &args, output).await,
         Command::Backup { connection, args } => {
             backup::run(&connection.client_of_these().await?, args, output).await
         }

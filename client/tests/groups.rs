@@ -30,9 +30,9 @@ async fn group_calls_arrive_and_come_back_as_they_are() {
     let (boundary, name) = (|| "orders".to_owned(), || "billing".to_owned());
     groups.created.on(|_, _| Ok(CreateGroupResponse { group: Some(group()) }));
     groups.shown.on(|_, _| Ok(GetGroupResponse { group: Some(group()) }));
-    groups.listed.on(|_, _| {
-        Ok(ListGroupsResponse { groups: vec![group(), Group::default()], next_name: String::new() })
-    });
+    groups
+        .listed
+        .on(|_, _| Ok(ListGroupsResponse { groups: vec![group(), Group::default()], ..Default::default() }));
 
     let create = CreateGroupRequest {
         boundary: boundary(),
@@ -42,7 +42,10 @@ async fn group_calls_arrive_and_come_back_as_they_are() {
     assert_eq!(client.create_group(create.clone()).await, Ok(group()));
     assert_eq!(groups.created.asked(), [create]);
     assert_eq!(client.get_group("orders", "billing").await, Ok(group()));
-    assert_eq!(groups.shown.asked(), [GetGroupRequest { boundary: boundary(), name: name() }]);
+    assert_eq!(
+        groups.shown.asked(),
+        [GetGroupRequest { boundary: boundary(), name: name(), consistency: None }]
+    );
     assert_eq!(client.list_groups("orders").await, Ok(vec![group(), Group::default()]));
     assert!(
         matches!(&groups.listed.asked()[..], [ListGroupsRequest { boundary: asked, count: 1.., .. }] if *asked == boundary())
@@ -60,8 +63,13 @@ async fn calls_about_parked_events_arrive_and_come_back_as_they_are() {
     let page = ListParkedResponse { events: vec![parked], next_position: Some(at(4)) };
     let answer = page.clone();
     groups.parked.on(move |_, _| Ok(answer.clone()));
-    let list =
-        ListParkedRequest { boundary: boundary(), group: group(), from_position: Some(at(2)), count: 10 };
+    let list = ListParkedRequest {
+        boundary: boundary(),
+        group: group(),
+        from_position: Some(at(2)),
+        count: 10,
+        consistency: None,
+    };
     assert_eq!(client.list_parked(list.clone()).await, Ok(page));
     assert_eq!(groups.parked.asked(), [list]);
 

@@ -6,11 +6,11 @@ use tonic_health::pb::{
     HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient,
 };
 
-use crate::{connect::whole_response, layer::Grpc};
+use crate::{connect::whole_response, layer::Handler};
 
 pub(crate) const PATH: &str = "/healthz";
 
-pub(crate) async fn answer(grpc: Grpc) -> Response<Body> {
+pub(crate) async fn answer(grpc: Handler) -> Response<Body> {
     let checked = HealthClient::new(grpc).check(HealthCheckRequest::default()).await;
     let (status, text) = match checked.map(|answer| answer.get_ref().status()) {
         Ok(ServingStatus::Serving) => (StatusCode::OK, "serving\n"),

@@ -16,8 +16,8 @@ use http::{
     Extensions, HeaderMap, HeaderName, Method, Request, Response, StatusCode, Version,
     header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE},
 };
-use prost_reflect::{DescriptorPool, MethodDescriptor};
-use tidemark_proto::{ApiError, FILE_DESCRIPTOR_SET, INCARNATION_KEY};
+use prost_reflect::MethodDescriptor;
+use tidemark_proto::{ApiError, INCARNATION_KEY};
 use tonic::{Code, body::Body};
 use tonic_web::GrpcWebLayer;
 use tower::{Layer as _, ServiceBuilder, ServiceExt, service_fn, util::BoxCloneSyncService};
@@ -29,6 +29,8 @@ use tower_http::{
 
 use crate::{
     connect::{self, Call},
+    descriptors::API,
+    expect,
     guard::Guard,
     health,
     linger::Lingering,
@@ -42,8 +44,11 @@ const COMPRESS_ABOVE_BYTES: u16 = 1024;
 /// How long a browser may remember that a site is allowed. Chromium keeps it no longer.
 const PREFLIGHT_AGE_MAX: Duration = Duration::from_secs(2 * 60 * 60);
 
-/// The gRPC services.
-pub(crate) type Grpc = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
+/// Where the console is.
+const CONSOLE: &str = "/console";
+
+/// Answers requests.
+pub type Handler = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
 
 /// Who may call over HTTP, and with how much.
 #[derive(Clone, Debug)]
@@ -62,14 +67,14 @@ pub struct Layer {
     guard: Arc<Guard>,
     methods: Arc<HashMap<String, MethodDescriptor>>,
     message_bytes_max: usize,
+    console: Option<Handler>,
 }
 
 impl Layer {
     /// A layer for all methods of `tidemark.v1`.
     pub fn new(options: &Options) -> Self {
-        let api = DescriptorPool::decode(FILE_DESCRIPTOR_SET).expect("it was compiled with this binary");
         let mut methods = HashMap::new();
-        for service in api.services() {
+        for service in API.services() {
             let path = |method: &MethodDescriptor| format!("/{}/{}", service.full_name(), method.name());
             methods.extend(service.methods().map(|method| (path(&method), method)));
         }
@@ -77,10 +82,17 @@ impl Layer {
             guard: Arc::new(Guard::new(&options.hosts, &options.allowed_origins)),
             methods: Arc::new(methods),
             message_bytes_max: options.message_bytes_max,
+            console: None,
         }
     }
 
-    async fn answer(self, grpc: Grpc, request: Request<Body>) -> Result<Response<Body>, Refusal> {
+    /// Gives `/` and everything under `/console` to `console`, after the guards. Allowed origins cannot read its answers.
+    #[must_use]
+    pub fn with_console(self, console: Handler) -> Self {
+        Self { console: Some(console), ..self }
+    }
+
+    async fn answer(self, grpc: Handler, request: Request<Body>) -> Result<Response<Body>, Refusal> {
         let path = request.uri().path();
         if path == health::PATH && matches!(*request.method(), Method::GET | Method::HEAD) {
             return Ok(health::answer(grpc).await);
@@ -94,6 +106,7 @@ impl Layer {
             let status = StatusCode::UNSUPPORTED_MEDIA_TYPE;
             return Err(Refusal::header(status, "Content-Encoding", "must be gzip or identity"));
         }
+        let request = expect::invite_body(request).await;
         if protocol::is_grpc_web(request.headers()) {
             let Ok(response) = GrpcWebLayer::new().layer(grpc).oneshot(request).await;
             return Ok(response);
@@ -110,6 +123,9 @@ impl Layer {
             Some(service) => {
                 let names: Vec<_> = service.methods().map(|method| method.name().to_owned()).collect();
                 format!("there is no such method: {} has {}", service.name(), names.join(", "))
+            }
+            None if is_for_console(path) => {
+                "this node has no console: run `tidemark console`, or see console.enabled".to_owned()
             }
             None => "there is no such path: a call is POST /tidemark.v1.<Service>/<Method>".to_owned(),
         };
@@ -140,7 +156,7 @@ where
     type Service = Service<S>;
 
     fn layer(&self, grpc: S) -> Service<S> {
-        let (layer, called) = (self.clone(), Grpc::new(grpc.clone()));
+        let (layer, called) = (self.clone(), Handler::new(grpc.clone()));
         let answer = service_fn(move |request: Request<_>| {
             let answer = layer.clone().answer(called.clone(), request.map(Body::new));
             answer.map(|answer| Ok::<_, Infallible>(answer.unwrap_or_else(Refusal::into_response)))
@@ -158,15 +174,27 @@ where
             .map_response(|response: Response<_>| response.map(Body::new))
             .layer(RequestDecompressionLayer::new().pass_through_unaccepted(true))
             .service(answer);
-        Service { grpc, http: BoxCloneSyncService::new(http), guard: Arc::clone(&self.guard) }
+        let (http, console) = (Handler::new(http), self.console.clone());
+        Service { grpc, others: Arc::new(Others { http, console, guard: Arc::clone(&self.guard) }) }
     }
+}
+
+fn is_for_console(path: &str) -> bool {
+    path == "/" || path.strip_prefix(CONSOLE).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// The gRPC services `S` behind a [`Layer`].
 #[derive(Clone)]
 pub struct Service<S> {
     grpc: S,
-    http: BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>,
+    /// Shared, because the server clones this service for each gRPC call.
+    others: Arc<Others>,
+}
+
+/// What answers everything but gRPC.
+struct Others {
+    http: Handler,
+    console: Option<Handler>,
     guard: Arc<Guard>,
 }
 
@@ -189,8 +217,10 @@ where
         if request.version() < Version::HTTP_2 {
             request = request.map(|body| Body::new(Lingering(body)));
         }
-        Either::Right(match self.guard.check(&request) {
-            Ok(()) => self.http.clone().oneshot(request).boxed(),
+        let Others { http, console, guard } = &*self.others;
+        let handler = console.as_ref().filter(|_| is_for_console(request.uri().path())).unwrap_or(http);
+        Either::Right(match guard.check(&request) {
+            Ok(()) => handler.clone().oneshot(request).boxed(),
             Err(refusal) => std::future::ready(Ok(refusal.into_response())).boxed(),
         })
     }

@@ -6,6 +6,8 @@
 //! the services decide about limits, errors and permissions.
 
 mod connect;
+mod descriptors;
+mod expect;
 mod guard;
 mod health;
 pub mod json;
@@ -14,4 +16,4 @@ mod linger;
 mod protocol;
 mod refusal;
 
-pub use layer::{Layer, Options, Service};
+pub use layer::{Handler, Layer, Options, Service};

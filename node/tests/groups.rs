@@ -59,7 +59,8 @@ async fn create_group(groups: &mut GroupsClient<Channel>, definition: v1::GroupD
 }
 
 async fn billing_now(groups: &GroupsClient<Channel>) -> v1::Group {
-    let request = v1::GetGroupRequest { boundary: "orders".to_owned(), name: "billing".to_owned() };
+    let request =
+        v1::GetGroupRequest { boundary: "orders".to_owned(), name: "billing".to_owned(), consistency: None };
     groups.clone().get_group(request).await.expect("it is there").into_inner().group.expect("described")
 }
 
@@ -292,6 +293,7 @@ async fn an_event_that_fails_comes_again_and_is_parked_after_its_last_attempt() 
         group: "billing".to_owned(),
         from_position: None,
         count: 10,
+        consistency: None,
     };
     let parked = groups.list_parked(list.clone()).await.expect("listed").into_inner().events;
     assert_eq!(parked.len(), 1);
@@ -558,7 +560,11 @@ async fn when_leaders_go_nothing_is_lost_and_nothing_confirmed_comes_again() {
     let node = cluster.leader().await;
     let groups = groups(&cluster, node).await;
     wait_until("nothing is left", async || {
-        let request = v1::GetGroupRequest { boundary: "orders".to_owned(), name: "billing".to_owned() };
+        let request = v1::GetGroupRequest {
+            boundary: "orders".to_owned(),
+            name: "billing".to_owned(),
+            consistency: None,
+        };
         let group = groups.clone().get_group(request).await.ok().and_then(|group| group.into_inner().group);
         group.is_some_and(|group| group.backlog == 0 && group.retrying == 0 && group.parked == 0)
     })

@@ -311,6 +311,18 @@ impl Handle {
         matches!(tokio::time::timeout(patience, self.inner.barrier.local()).await, Ok(Ok(_)))
     }
 
+    /// The time since this member heard a leader, or as leader a quorum; nothing if it has not since its start.
+    pub fn since_quorum_contact(&self) -> Option<Duration> {
+        let (own_id, members) = (self.identity().node_id, self.status().members);
+        let voters: Vec<_> =
+            members.iter().filter(|member| member.voter).map(|voter| voter.node_id).collect();
+        let since =
+            |id: &NodeId| if *id == own_id { Some(Duration::ZERO) } else { self.space().since_heard(*id) };
+        let mut answers: Vec<_> = voters.iter().filter_map(since).collect();
+        answers.sort_unstable();
+        answers.get(voters.len() / 2).copied().into_iter().chain(self.contacts().since_leader_contact()).min()
+    }
+
     /// What this member knows about consensus.
     pub fn status(&self) -> Status {
         self.inner.consensus.status()

@@ -33,6 +33,7 @@ const AMPLIFICATION: u64 = 4;
 #[derive(Debug, Default)]
 pub struct Space {
     own: Mutex<Option<DiskSpace>>,
+    disk_bytes: Mutex<Option<u64>>,
     /// What the others said last, and when.
     heard: Mutex<BTreeMap<NodeId, (Instant, Option<DiskSpace>)>>,
     budget: Mutex<Budget>,
@@ -78,6 +79,11 @@ impl Space {
         *self.own.lock()
     }
 
+    /// The size of this member's disk; nothing if it is not measured.
+    pub fn disk_bytes(&self) -> Option<u64> {
+        *self.disk_bytes.lock()
+    }
+
     /// Whether this member's disk has less free than it must keep.
     pub(crate) fn is_low(&self) -> bool {
         self.own().is_some_and(is_low)
@@ -97,6 +103,11 @@ impl Space {
         let heard = self.heard.lock();
         let recent = heard.iter().filter(|(_, (at, _))| at.elapsed() < patience);
         recent.map(|(node_id, (_, disk))| (*node_id, *disk)).collect()
+    }
+
+    /// The time since `node_id` answered a heartbeat of this member.
+    pub(crate) fn since_heard(&self, node_id: NodeId) -> Option<Duration> {
+        self.heard.lock().get(&node_id).map(|(at, _)| at.elapsed())
     }
 
     /// Admits a save of `bytes` as soon as the disks are known to have room for it.

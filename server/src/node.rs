@@ -7,6 +7,7 @@ mod disk;
 mod examine;
 mod force_new;
 mod founders;
+mod http_layer;
 mod join;
 mod listeners;
 mod metrics_listener;
@@ -243,7 +244,7 @@ impl Node {
         };
         let api = Arc::new(Api::with_access(
             parts,
-            security::access_options(&config, certificate.clone(), admin_token),
+            security::access_options(&config, (certificate.clone(), grpc.certificates.clone()), admin_token),
         ));
         raft.set_peer_handler(Arc::new(NodePeerHandler { api: Arc::downgrade(&api) }));
         let sources = metrics::Sources {
@@ -302,7 +303,7 @@ impl Node {
         }
         let clients = tokio::spawn(supervisor.clone().watch(serve_clients(
             Arc::clone(&api),
-            (clients, Port::of_clients(&config, certificate), config.limits.connection_calls),
+            (clients, Port::of_clients(&config, certificate), config.clone()),
             listeners.clone(),
             ended,
             readiness_receiver,

@@ -17,6 +17,9 @@ use crate::{context::WriteContext, fault::Fault, state::State};
 /// A row of this size takes no further context, because reading one context reads its whole row.
 const ROW_BYTES_MAX: usize = 16 << 10;
 
+/// Rows that a search holds at a time.
+const ROWS_PER_SCAN: usize = 64;
+
 /// Position and length before each context.
 const HEAD_LENGTH: usize = POSITION_LENGTH + 4;
 
@@ -68,15 +71,20 @@ impl NewContexts {
     }
 }
 
+/// Takes the next context from the rest of a row: the position of its save, and its encoded form. Nothing if it is malformed.
+fn take_next(rest: &mut Bytes) -> Option<(Bytes, Bytes)> {
+    let position = (rest.len() >= HEAD_LENGTH).then(|| rest.split_to(POSITION_LENGTH))?;
+    let length = Some(rest.get_u32() as usize).filter(|length| *length <= rest.len())?;
+    Some((position, rest.split_to(length)))
+}
+
 /// The contexts in the value of a row; nothing unless it is well formed.
 pub(crate) fn decode_all(row: &Bytes) -> Option<Vec<WriteContext>> {
     let (mut rest, mut contexts) = (row.clone(), Vec::new());
-    while rest.len() >= HEAD_LENGTH {
-        rest.advance(POSITION_LENGTH);
-        let length = Some(rest.get_u32() as usize).filter(|length| *length <= rest.len())?;
-        contexts.push(WriteContext::decode(rest.split_to(length)).ok()?);
+    while !rest.is_empty() {
+        contexts.push(WriteContext::decode(take_next(&mut rest)?.1).ok()?);
     }
-    rest.is_empty().then_some(contexts)
+    Some(contexts)
 }
 
 /// The context of the save of `boundary` whose first event is at `first`; nothing if it had none, or if there was no such
@@ -86,29 +94,76 @@ pub(crate) fn find(
     boundary: BoundaryHash,
     first: Position,
 ) -> Result<Option<WriteContext>, Fault> {
-    let upper = tables::just_after(&tables::write_contexts_key(boundary, first.parts().1));
-    let range = KeyRange::new(tables::write_contexts_key(boundary, EventId::ZERO), upper);
+    let Some((key, mut rest)) = row_of(source, boundary, first.parts().1)? else { return Ok(None) };
     let wanted = tables::encode_position(first);
-    let mut found = None;
-    source.scan(&range, Direction::Descending, &mut |key, value| {
-        found = Some((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
-        ControlFlow::Break(())
-    })?;
-    let Some((key, mut contexts)) = found else { return Ok(None) };
-    let corrupt = || Fault::CorruptRow { table: "write contexts", key: key.to_vec(), source: None };
-    while !contexts.is_empty() {
-        if contexts.len() < HEAD_LENGTH {
-            return Err(corrupt());
-        }
-        let of = contexts.split_to(POSITION_LENGTH);
-        let length = contexts.get_u32() as usize;
-        if length > contexts.len() {
-            return Err(corrupt());
-        }
-        let encoded = contexts.split_to(length);
-        if of[..] == wanted {
-            return WriteContext::decode(encoded).map(Some).map_err(|_| corrupt());
+    while !rest.is_empty() {
+        let (position, encoded) = take_next(&mut rest).ok_or_else(|| corrupt(&key))?;
+        if position[..] == wanted {
+            return WriteContext::decode(encoded).map(Some).map_err(|_| corrupt(&key));
         }
     }
     Ok(None)
+}
+
+/// Visits the contexts of `boundary` with the positions of their saves, in the order of event ids from `from` on. `visit` may read
+/// from `source`.
+pub(crate) fn visit_from(
+    source: &(impl Read + ?Sized),
+    boundary: BoundaryHash,
+    from: EventId,
+    mut visit: impl FnMut(Position, WriteContext) -> Result<ControlFlow<()>, Fault>,
+) -> Result<(), Fault> {
+    let upper = tables::just_after(&tables::write_contexts_key(boundary, EventId::MAX));
+    let first_row = row_of(source, boundary, from)?;
+    let mut lower = first_row.map_or_else(|| tables::write_contexts_key(boundary, from), |(key, _)| key);
+    loop {
+        let rows = rows(source, &KeyRange::new(lower, upper.clone()), Direction::Ascending, ROWS_PER_SCAN)?;
+        let Some((last, _)) = rows.last() else { return Ok(()) };
+        lower = tables::just_after(last);
+        for (key, mut rest) in rows {
+            while !rest.is_empty() {
+                let (position, encoded) = take_next(&mut rest).ok_or_else(|| corrupt(&key))?;
+                let position = tables::decode_position(&position)?;
+                let context = || WriteContext::decode(encoded).map_err(|_| corrupt(&key));
+                if position.parts().1 >= from && visit(position, context()?)?.is_break() {
+                    return Ok(());
+                }
+            }
+        }
+    }
+}
+
+/// The row that has the context of the save with this first event id, if any has it.
+fn row_of(
+    source: &(impl Read + ?Sized),
+    boundary: BoundaryHash,
+    first: EventId,
+) -> Result<Option<(Bytes, Bytes)>, Fault> {
+    let upper = tables::just_after(&tables::write_contexts_key(boundary, first));
+    let range = KeyRange::new(tables::write_contexts_key(boundary, EventId::ZERO), upper);
+    Ok(rows(source, &range, Direction::Descending, 1)?.pop())
+}
+
+/// At most `count` rows; fewer if they are large.
+fn rows(
+    source: &(impl Read + ?Sized),
+    range: &KeyRange,
+    direction: Direction,
+    count: usize,
+) -> Result<Vec<(Bytes, Bytes)>, Fault> {
+    let (mut rows, mut bytes) = (Vec::new(), 0);
+    source.scan(range, direction, &mut |key, value| {
+        rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+        bytes += value.len();
+        if rows.len() < count && bytes < count * ROW_BYTES_MAX {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(())
+        }
+    })?;
+    Ok(rows)
+}
+
+fn corrupt(key: &[u8]) -> Fault {
+    Fault::CorruptRow { table: "write contexts", key: key.to_vec(), source: None }
 }

@@ -14,6 +14,17 @@ pub fn free_bytes(path: &Path) -> io::Result<u64> {
     Ok(space.f_bavail.saturating_mul(space.f_frsize))
 }
 
+/// What is used and what is free on the file system of `path`, which must exist. As in the percentage of `df`, what is reserved
+/// does not count.
+///
+/// # Errors
+/// What the file system reports.
+pub fn disk_bytes(path: &Path) -> io::Result<u64> {
+    let space = rustix::fs::statvfs(path)?;
+    let blocks = space.f_blocks.saturating_sub(space.f_bfree).saturating_add(space.f_bavail);
+    Ok(blocks.saturating_mul(space.f_frsize))
+}
+
 /// Whether an error says that the disk, the quota or the shared memory is full.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)

@@ -35,6 +35,7 @@ const STORAGE: &str = "tidemark-storage";
 const STATE_MACHINE: &str = "tidemark-state-machine";
 const PROTO: &str = "tidemark-proto";
 const HTTP: &str = "tidemark-http";
+const CONSOLE: &str = "tidemark-console";
 const RAFT: &str = "tidemark-raft";
 const SERVER: &str = "tidemark-server";
 const LOCAL_CLUSTER: &str = "tidemark-local-cluster";
@@ -91,6 +92,13 @@ const LAYERS: &[Layer] = &[
         not_named: &[],
     },
     Layer {
+        member: CONSOLE,
+        feature_sets: &[""],
+        members: &[PROTO],
+        out_of_reach: &[RAFT, STORAGE, STATE_MACHINE],
+        not_named: &[],
+    },
+    Layer {
         member: RAFT,
         feature_sets: &[""],
         members: &[STORAGE, STATE_MACHINE, PROTO],
@@ -99,8 +107,8 @@ const LAYERS: &[Layer] = &[
     },
     Layer {
         member: SERVER,
-        feature_sets: &["sqlite", "rocksdb", ENGINES],
-        members: &[STORAGE, STATE_MACHINE, PROTO, RAFT],
+        feature_sets: &["sqlite", "rocksdb", ENGINES, "console,sqlite"],
+        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, CONSOLE, RAFT],
         out_of_reach: &["clap"],
         not_named: &["openraft", "rocksdb", "rusqlite"],
     },
@@ -114,14 +122,14 @@ const LAYERS: &[Layer] = &[
     Layer {
         member: CLI,
         feature_sets: &["sqlite", "rocksdb", ENGINES],
-        members: &[STORAGE, STATE_MACHINE, PROTO, RAFT, SERVER, CLIENT, LOCAL_CLUSTER],
+        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, CONSOLE, RAFT, SERVER, CLIENT, LOCAL_CLUSTER],
         out_of_reach: &[],
         not_named: &["openraft", "rocksdb", "rusqlite"],
     },
     Layer {
         member: NODE,
         feature_sets: &["sqlite", "rocksdb", ENGINES],
-        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, RAFT, SERVER, CLIENT, LOCAL_CLUSTER, CLI],
+        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, CONSOLE, RAFT, SERVER, CLIENT, LOCAL_CLUSTER, CLI],
         out_of_reach: &[],
         not_named: &["openraft", "rocksdb", "rusqlite"],
     },
@@ -135,7 +143,19 @@ const LAYERS: &[Layer] = &[
     Layer {
         member: CHAOS_TESTS,
         feature_sets: &["sqlite", "rocksdb", ENGINES],
-        members: &[STORAGE, STATE_MACHINE, PROTO, RAFT, SERVER, CLIENT, LOCAL_CLUSTER, CLI, NODE],
+        members: &[
+            STORAGE,
+            STATE_MACHINE,
+            PROTO,
+            HTTP,
+            CONSOLE,
+            RAFT,
+            SERVER,
+            CLIENT,
+            LOCAL_CLUSTER,
+            CLI,
+            NODE,
+        ],
         out_of_reach: &[],
         not_named: &["rocksdb", "rusqlite"],
     },

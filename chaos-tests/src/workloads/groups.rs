@@ -123,7 +123,8 @@ impl<N: Nodes> Groups<N> {
     /// Notes what a group has parked if nothing is left to settle; whether that is so.
     async fn finish(&mut self, group: usize, name: &str) -> bool {
         let steps_before = self.history.lock().consumed[group].steps.len();
-        let request = v1::GetGroupRequest { boundary: self.boundary.clone(), name: name.to_owned() };
+        let request =
+            v1::GetGroupRequest { boundary: self.boundary.clone(), name: name.to_owned(), consistency: None };
         let (node, deadline) = (self.any_node(), Instant::now() + ATTEMPT);
         let described = self.nodes.ask(node, request, deadline).await;
         let Ok(Ok(v1::GetGroupResponse { group: Some(state) })) = described else { return false };
@@ -135,6 +136,7 @@ impl<N: Nodes> Groups<N> {
             group: name.to_owned(),
             from_position: None,
             count: 10_000,
+            consistency: None,
         };
         let listed = self.nodes.ask(node, request, deadline).await;
         let Ok(Ok(page)) = listed else { return false };

@@ -28,7 +28,7 @@ impl Client {
     /// # Errors
     /// The same as for [`get_events`](Self::get_events).
     pub async fn get_boundary(&self, name: impl Into<String>) -> Result<v1::GetBoundaryResponse, Error> {
-        let request = v1::GetBoundaryRequest { name: name.into() };
+        let request = v1::GetBoundaryRequest { name: name.into(), consistency: None };
         self.call(self.timeouts(), &request, |channel, request| async move {
             BoundariesClient::new(channel).get_boundary(request).await
         })

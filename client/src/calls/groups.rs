@@ -59,7 +59,7 @@ impl Client {
         boundary: impl Into<String>,
         name: impl Into<String>,
     ) -> Result<v1::Group, Error> {
-        let request = v1::GetGroupRequest { boundary: boundary.into(), name: name.into() };
+        let request = v1::GetGroupRequest { boundary: boundary.into(), name: name.into(), consistency: None };
         let answer = self
             .call(self.timeouts(), &request, |channel, request| async move {
                 GroupsClient::new(channel)
@@ -71,14 +71,14 @@ impl Client {
         Ok(answer.group.unwrap_or_default())
     }
 
-    /// The groups of a boundary, ascending by name.
+    /// The groups of a boundary, ascending by name. An empty `boundary` means all that the caller may see.
     ///
     /// # Errors
     /// The same as for [`get_events`](Self::get_events).
     pub async fn list_groups(&self, boundary: impl Into<String>) -> Result<Vec<v1::Group>, Error> {
         let limit = self.options().max_message_bytes;
         let mut request =
-            v1::ListGroupsRequest { boundary: boundary.into(), from_name: String::new(), count: FULL_PAGE };
+            v1::ListGroupsRequest { boundary: boundary.into(), count: FULL_PAGE, ..Default::default() };
         let mut groups = Vec::new();
         loop {
             let answer = self
@@ -91,7 +91,7 @@ impl Client {
             if answer.next_name.is_empty() {
                 return Ok(groups);
             }
-            request.from_name = answer.next_name;
+            (request.from_boundary, request.from_name) = (answer.next_boundary, answer.next_name);
         }
     }
 

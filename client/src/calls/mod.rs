@@ -3,6 +3,7 @@
 mod access;
 mod backups;
 mod boundaries;
+mod generated;
 mod groups;
 mod indexes;
 mod leases;

@@ -146,6 +146,18 @@ impl Client {
         all_pages(request, ask).await
     }
 
+    /// Returns one page of the saves that depended on an event.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events).
+    pub async fn get_dependents(
+        &self,
+        request: v1::GetDependentsRequest,
+    ) -> Result<v1::GetDependentsResponse, Error> {
+        self.event_store(request, |mut client, request| async move { client.get_dependents(request).await })
+            .await
+    }
+
     /// Returns how far a source has been imported into a boundary by saves with
     /// [`SaveRequest::tracking`](crate::SaveRequest::tracking), so that an importer can continue there.
     ///

@@ -5,22 +5,20 @@ use std::sync::LazyLock;
 use base64::{Engine, prelude::BASE64_STANDARD_NO_PAD};
 use http::{HeaderValue, Response, StatusCode, header::WWW_AUTHENTICATE};
 use prost::Message;
-use prost_reflect::{DescriptorPool, MessageDescriptor};
+use prost_reflect::MessageDescriptor;
 use serde::Serialize;
 use serde_json::value::RawValue;
-use tidemark_proto::FILE_DESCRIPTOR_SET;
 use tonic::{Code, Status, body::Body};
 
 use super::whole_response;
 use crate::{
+    descriptors::API,
     json::{self, Form},
     protocol::JSON,
 };
 
-static TYPED_ERROR: LazyLock<MessageDescriptor> = LazyLock::new(|| {
-    let api = DescriptorPool::decode(FILE_DESCRIPTOR_SET).expect("it was compiled with this binary");
-    api.get_message_by_name("tidemark.v1.Error").expect("the API has it")
-});
+static TYPED_ERROR: LazyLock<MessageDescriptor> =
+    LazyLock::new(|| API.get_message_by_name("tidemark.v1.Error").expect("the API has it"));
 
 #[derive(Serialize)]
 pub(super) struct Error<'a> {

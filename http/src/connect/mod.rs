@@ -27,7 +27,7 @@ use tonic::{Status, Streaming, body::Body, metadata::MetadataMap};
 use self::{codec::Encoded, frames::Frames};
 use crate::{
     json,
-    layer::Grpc,
+    layer::Handler,
     protocol::{Encoding, Framing, Protocol},
 };
 
@@ -61,7 +61,7 @@ impl Call {
         Self { method, protocol, bytes_max, deadline: None }
     }
 
-    pub(crate) async fn answer(mut self, grpc: Grpc, request: Request<Body>) -> Response<Body> {
+    pub(crate) async fn answer(mut self, grpc: Handler, request: Request<Body>) -> Response<Body> {
         let answered = async {
             self.deadline = timeout(request.headers())?.map(|timeout| Instant::now() + timeout);
             self.in_time(self.run(grpc, request)).await
@@ -72,7 +72,7 @@ impl Call {
         })
     }
 
-    async fn run(&self, grpc: Grpc, request: Request<Body>) -> Result<Response<Body>, Status> {
+    async fn run(&self, grpc: Handler, request: Request<Body>) -> Result<Response<Body>, Status> {
         let (parts, body) = request.into_parts();
         let mut frames = Frames::new(body, &parts.headers, self.protocol.requests, self.bytes_max)?;
         let mistake = stream::Mistake::default();
@@ -100,7 +100,7 @@ impl Call {
     /// The extensions go along, because they have the caller's address and certificate.
     async fn call(
         &self,
-        grpc: Grpc,
+        grpc: Handler,
         parts: Parts,
         requests: BoxStream<'static, Bytes>,
     ) -> Result<tonic::Response<Streaming<Bytes>>, Status> {

@@ -49,7 +49,9 @@ async fn a_request_that_is_too_large_is_refused_alone_and_by_the_name_of_its_lim
 
     assert_eq!(limit_of(store.save_events(large).await.expect_err("too large")), "max_save_bytes");
     let mut boundaries = BoundariesClient::connect(address).await.expect("it listens");
-    let found = boundaries.get_boundary(v1::GetBoundaryRequest { name: "n".repeat(5 << 20) }).await;
+    let found = boundaries
+        .get_boundary(v1::GetBoundaryRequest { name: "n".repeat(5 << 20), consistency: None })
+        .await;
     assert_eq!(limit_of(found.expect_err("too large")), "bytes of one request");
     assert_alive_with(&client, 4).await;
 }

@@ -28,6 +28,7 @@ async fn large_events_and_long_reasons_fit_the_usual_limit_of_a_receiver() {
             group: "billing".to_owned(),
             from_position,
             count: 100,
+            consistency: None,
         };
         let page = groups.list_parked(request).await.expect("it fits").into_inner();
         (from_position, listed) = (page.next_position, listed + page.events.len());
@@ -54,8 +55,12 @@ async fn groups_are_listed_in_pages() {
         .await;
     }
     for (from, count, listed, next) in [("", 0, 4, ""), ("", 1, 1, "b"), ("b", 9, 2, "d"), ("d", 9, 1, "")] {
-        let request =
-            v1::ListGroupsRequest { boundary: "orders".to_owned(), from_name: from.to_owned(), count };
+        let request = v1::ListGroupsRequest {
+            boundary: "orders".to_owned(),
+            from_name: from.to_owned(),
+            count,
+            ..Default::default()
+        };
         let page = groups.list_groups(request).await.expect("listed").into_inner();
         assert_eq!((page.groups.len(), page.next_name.as_str()), (listed, next));
         assert!(count == 0 || page.encoded_len() as u64 <= PAGE_BYTES);

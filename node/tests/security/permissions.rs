@@ -80,8 +80,9 @@ fn request(line: &str) -> Vec<u8> {
     let (boundary, name) = (TARGET.to_owned(), NAME.to_owned());
     // Most requests begin with the boundary, and go on with a name.
     let (in_boundary, named) = (
-        v1::GetBoundaryRequest { name: boundary.clone() }.encode_to_vec(),
-        v1::GetGroupRequest { boundary: boundary.clone(), name: name.clone() }.encode_to_vec(),
+        v1::GetBoundaryRequest { name: boundary.clone(), consistency: None }.encode_to_vec(),
+        v1::GetGroupRequest { boundary: boundary.clone(), name: name.clone(), consistency: None }
+            .encode_to_vec(),
     );
     let facts = |if_it_has: &str| vec![v1::Observation::default(); usize::from(line.ends_with(if_it_has))];
     let events = vec![v1::EventToSave { fire_if: facts("fire_if"), ..Default::default() }];
@@ -118,6 +119,7 @@ fn request(line: &str) -> Vec<u8> {
             .encode_to_vec()
         }
         ((_, "CreateBoundary" | "BeginImport"), _) => v1::BeginImportRequest { definition }.encode_to_vec(),
+        (_, "of all boundaries") => Vec::new(),
         (_, "of a boundary") => v1::TakeBackupRequest { boundary, ..Default::default() }.encode_to_vec(),
         (_, "with credentials") => {
             v1::TakeBackupRequest { credentials: true, ..Default::default() }.encode_to_vec()

@@ -84,6 +84,43 @@ async fn failure(options: Options) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn curl_gets_json_over_both_versions_of_http_and_its_certificate_counts() {
+    let files = Files::new();
+    let cluster = Cluster::start(1, |config| files.for_clients(config)).await;
+    let anna = User { identities: vec!["certificate:anna.example".to_owned()], ..user("anna", &["OBSERVE"]) };
+    files.admin(&cluster).put_user(anna).await.unwrap();
+    files.admin(&cluster).set_access(AccessMode::Enforced, AuditLevel::Unspecified).await.unwrap();
+    let issued = files.clients.issue(&["anna.example".to_owned()], DAY).unwrap();
+    files.write("anna.pem", issued.certificate + &issued.key);
+    let curl = async |flags: &str, url: String| {
+        let mut curl = tokio::process::Command::new("curl");
+        curl.current_dir(files.directory.path()).args(["-q", "--noproxy", "*", "-isS", "--cacert", "ca.pem"]);
+        let ended = curl.args(flags.split(' ')).arg(url).output().await.expect("curl is installed");
+        String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned()
+    };
+    let address = cluster.address(0);
+    for (flag, version) in [("--http1.1", "HTTP/1.1 200"), ("--http2", "HTTP/2 200")] {
+        let flags = format!("{flag} --cert anna.pem -H Content-Type:application/json -d {{}}");
+        let answer = curl(&flags, format!("https://{address}/tidemark.v1.Access/GetCaller")).await;
+        assert!(answer.starts_with(version) && answer.contains(r#""name":"anna""#), "{answer}");
+    }
+    let plain = curl("--http1.1", format!("http://{address}/healthz")).await;
+    assert!(plain.starts_with("HTTP/1.1 400") && plain.contains("use https://"), "{plain}");
+    if cfg!(feature = "console") {
+        let page = curl("--cert anna.pem", format!("https://{address}/console/")).await;
+        assert!(
+            page.contains("<span>anna</span>")
+                && page.contains("The certificate of node 1 for clients ends in"),
+            "{page}"
+        );
+        let token = fs::read_to_string(admin_token(&cluster, 0)).unwrap();
+        let flags = format!("-H Origin:https://{address} -d token={}", token.trim());
+        let login = curl(&flags, format!("https://{address}/console/login")).await;
+        assert!(login.contains("; HttpOnly; SameSite=Lax; Secure; Path=/console"), "{login}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_certificate_stands_for_the_one_user_that_it_is_bound_to() {
     let files = Files::new();
     let cluster = Cluster::start(1, |config| files.for_clients(config)).await;

@@ -15,7 +15,7 @@ use tonic::Status;
 
 pub use self::connection::Connection;
 pub(super) use self::connection::{Greeting, greeted_stream};
-use super::socket;
+use super::{http1, socket};
 
 /// A caller that is refused has this long to make a call and hear why.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ const WARN_EVERY: Duration = Duration::from_secs(10);
 pub struct Bounds {
     /// Connections that are served.
     pub connections: usize,
-    /// Further ones, whose gRPC calls get `LIMIT_EXCEEDED`. Any beyond these are closed without a word.
+    /// Further ones, whose gRPC calls get `LIMIT_EXCEEDED`, or 503 over HTTP/1. Any beyond these are closed without a word.
     pub refusals: usize,
 }
 
@@ -138,7 +138,11 @@ impl Listener {
 }
 
 /// Answers every call with `error`, and tells the caller to connect anew.
-async fn answer_calls(connection: Connection, error: ApiError) -> Result<(), h2::Error> {
+async fn answer_calls(mut connection: Connection, error: ApiError) -> Result<(), h2::Error> {
+    if http1::is_spoken(&connection.stream).await {
+        http1::refuse(&mut connection, http1::UNAVAILABLE, &error.to_string()).await;
+        return Ok(());
+    }
     let mut calls = h2::server::handshake(connection).await?;
     while let Some((_, mut answer)) = calls.accept().await.transpose()? {
         answer.send_response(Status::from(error.clone()).into_http(), true)?;

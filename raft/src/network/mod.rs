@@ -6,6 +6,7 @@ pub(crate) mod client;
 mod connector;
 pub mod grpc;
 mod handshake;
+mod http1;
 pub mod listener;
 pub(crate) mod messages;
 pub mod service;

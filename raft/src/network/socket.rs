@@ -3,13 +3,28 @@
 use std::{io, time::Duration};
 
 use futures::StreamExt;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::{
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
+    net::{TcpListener, TcpStream},
+};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Uri;
 
 /// A connection ends when sent data stays unacknowledged for this time (RFC 5482). After a partition, TCP may wait
 /// as long as the partition lasted before it retransmits; a new connection does not.
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(1);
+
+/// A caller that is refused may have sent this much meanwhile.
+const UNREAD_MAX_BYTES: u64 = 64 * 1024;
+
+/// Writes the last bytes of a connection.
+pub(super) async fn say_last(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), bytes: &[u8]) {
+    // A caller that has disconnected needs no answer.
+    if stream.write_all(bytes).await.is_ok() && stream.shutdown().await.is_ok() {
+        // Closing with something unread would reset the connection, and take the answer with it.
+        let _ = tokio::io::copy(&mut stream.take(UNREAD_MAX_BYTES), &mut tokio::io::sink()).await;
+    }
+}
 
 /// A failure shows in what follows.
 pub(super) fn prepare(stream: &TcpStream) {

@@ -14,7 +14,7 @@ use futures::StreamExt;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::{
-    io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
+    io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader},
     net::{TcpListener, TcpStream},
     time::Instant,
 };
@@ -33,7 +33,7 @@ use tonic::transport::Uri;
 use tower::{Service, service_fn};
 
 pub use self::{
-    accepted::{Accepted, CallerInfo, ClientCertificate, Entrance},
+    accepted::{Accepted, CallerInfo, ClientCertificate, Entrance, HttpVersions},
     clients::{ClientsPem, ServerCertificate, system_roots},
 };
 use super::{listener::Connection, socket};
@@ -100,6 +100,7 @@ pub enum CertificateError {
 struct Loaded {
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
+    expires_at_ms: Option<u64>,
 }
 
 /// The certificates of this member. They can be exchanged: connections that are made later use the new ones.
@@ -136,12 +137,18 @@ impl Certificates {
         self.are_optional
     }
 
+    /// When this member's certificate ends, milliseconds since 1970.
+    pub fn expires_at_ms(&self) -> Option<u64> {
+        self.loaded.load().expires_at_ms
+    }
+
     /// As [`secure`](Self::secure), and also callers that do not encrypt.
     pub fn secure_or_plain(
         self,
         connections: impl futures::Stream<Item = io::Result<Connection>>,
     ) -> impl futures::Stream<Item = io::Result<Accepted>> {
-        let entrance = Entrance { takes_plain: true, handshake: HANDSHAKE_TIMEOUT, is_http1: false };
+        let entrance =
+            Entrance { takes_plain: true, handshake: HANDSHAKE_TIMEOUT, versions: HttpVersions::Two };
         accepted::accept_all(connections, entrance, move || Some(Arc::clone(&self.loaded.load().server)))
     }
 
@@ -265,15 +272,8 @@ async fn refuse_in_clear(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), tex
     frames.extend([0, 0, 8 + text.len() as u8, 7, 0, 0, 0, 0, 0]);
     frames.extend([0, 0, 0, 0, 0, 0, 0, 0x0c]);
     frames.extend(text.as_bytes());
-    // A caller that has disconnected needs no answer.
-    if stream.write_all(&frames).await.is_ok() && stream.shutdown().await.is_ok() {
-        // Closing with something unread would reset the connection, and take the answer with it.
-        let _ = tokio::io::copy(&mut stream.take(UNREAD_MAX_BYTES), &mut tokio::io::sink()).await;
-    }
+    socket::say_last(stream, &frames).await;
 }
-
-/// A caller that is refused may have sent this much meanwhile.
-const UNREAD_MAX_BYTES: u64 = 64 * 1024;
 
 /// A refused member retries at once, so refusals are logged at most once in this time.
 const REPORT_EVERY: Duration = Duration::from_secs(10);
@@ -357,6 +357,7 @@ fn identity(
 fn load(pem: &Pem) -> Result<Loaded, CertificateError> {
     let (provider, roots) = (provider(), roots(&pem.authority)?);
     let (chain, key) = identity(&pem.certificate, &pem.key)?;
+    let own = chain.first().and_then(|leaf| ClientCertificate::parse(leaf));
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
     let verifier = verifier.build().map_err(CertificateError::Verifier)?;
     let server =
@@ -374,5 +375,9 @@ fn load(pem: &Pem) -> Result<Loaded, CertificateError> {
         .with_client_auth_cert(chain, key)
         .map_err(CertificateError::Mismatch)?;
     client.alpn_protocols = vec![HTTP2.to_vec()];
-    Ok(Loaded { server: Arc::new(server), client: Arc::new(client) })
+    Ok(Loaded {
+        server: Arc::new(server),
+        client: Arc::new(client),
+        expires_at_ms: own.map(|own| own.expires_at_ms),
+    })
 }

@@ -67,7 +67,9 @@ struct Monitor {
 impl Monitor {
     async fn step(&mut self) {
         let (vfs, data_dir) = (Arc::clone(&self.environment.vfs), self.options.data_dir.clone());
-        let free = self.environment.blocking(move || vfs.free_bytes(&data_dir)).await;
+        let (free, size) =
+            self.environment.blocking(move || (vfs.free_bytes(&data_dir), vfs.disk_bytes(&data_dir))).await;
+        *self.raft.space().disk_bytes.lock() = size;
         let log = self.raft.log().stats();
         let min_free_bytes = self.options.min_free_bytes;
         // After a failure the last figure is better than none.

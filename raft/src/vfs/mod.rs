@@ -91,6 +91,11 @@ pub trait Vfs: fmt::Debug + Send + Sync + 'static {
     /// # Errors
     /// What the file system reports.
     fn free_bytes(&self, path: &Path) -> io::Result<u64>;
+
+    /// The size of the file system of `path`, if it tells.
+    fn disk_bytes(&self, _path: &Path) -> Option<u64> {
+        None
+    }
 }
 
 /// A lock on a file, held until dropped.

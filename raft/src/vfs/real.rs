@@ -78,6 +78,10 @@ impl Vfs for RealVfs {
     fn free_bytes(&self, path: &Path) -> io::Result<u64> {
         tidemark_storage::space::free_bytes(path)
     }
+
+    fn disk_bytes(&self, path: &Path) -> Option<u64> {
+        tidemark_storage::space::disk_bytes(path).ok()
+    }
 }
 
 /// The lock goes with the descriptor.

@@ -38,7 +38,7 @@ impl<A> Gate<A> {
     ) -> Result<Admitted<'_, A, T>, ApiError> {
         let deadline = Instant::now() + timeout.unwrap_or(self.timeout);
         let (metadata, mut extensions, request) = request.into_parts();
-        let CallerInfo { host, certificate } = extensions.remove().unwrap_or_default();
+        let CallerInfo { host, certificate, .. } = extensions.remove().unwrap_or_default();
         let header = metadata.get("authorization").map(|header| header.as_bytes());
         let credential = self.access.credential(header, certificate).await;
         self.access.once(Freshness::Stored, deadline).await?;

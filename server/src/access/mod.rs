@@ -21,13 +21,17 @@ mod permissions;
 mod refusals;
 mod state;
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc};
 
 use parking_lot::{RwLock, RwLockReadGuard};
 use prometheus_client::metrics::{counter::Counter, family::Family};
 use prost::Message;
 use tidemark_proto::{ApiError, peer, record::AccessMode, v1};
-use tidemark_raft::{Handle, environment::Environment, network::tls::ServerCertificate};
+use tidemark_raft::{
+    Handle,
+    environment::Environment,
+    network::tls::{Certificates, ServerCertificate},
+};
 use tidemark_state_machine::access::AUDIT_BOUNDARY;
 use tokio::{
     sync::{Mutex, Semaphore, watch},
@@ -59,6 +63,8 @@ pub struct Options {
     pub oidc: Option<OidcOptions>,
     /// What it shows its clients.
     pub certificate: Option<ServerCertificate>,
+    /// What it shows the other members.
+    pub peer_certificates: Option<Certificates>,
     /// Subscriptions and consumers at a time; nothing: any number.
     pub subscriptions_max: Option<usize>,
 }
@@ -188,9 +194,14 @@ impl AccessControl {
         }
     }
 
-    /// When the certificate for clients ends, since 1970.
-    pub(crate) fn certificate_expiry(&self) -> Option<Duration> {
-        self.options.certificate.as_ref()?.expires_at_ms().map(Duration::from_millis)
+    /// When the certificate for clients ends, milliseconds since 1970.
+    pub(crate) fn certificate_expires_at_ms(&self) -> Option<u64> {
+        self.options.certificate.as_ref()?.expires_at_ms()
+    }
+
+    /// The same for members.
+    pub(crate) fn peer_certificate_expires_at_ms(&self) -> Option<u64> {
+        self.options.peer_certificates.as_ref()?.expires_at_ms()
     }
 
     fn now_ms(&self) -> u64 {

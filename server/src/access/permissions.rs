@@ -37,6 +37,7 @@ needs! {
     "EventStore.CountEvents", v1::CountEventsRequest, |r| all(&[Read], &r.boundary);
     "EventStore.GetLatestByCriteria", v1::GetLatestByCriteriaRequest, |r| all(&[Read], &r.boundary);
     "EventStore.GetWriteContext", v1::GetWriteContextRequest, |r| all(&[Read], &r.boundary);
+    "EventStore.GetDependents", v1::GetDependentsRequest, |r| all(&[Read], &r.boundary);
     "EventStore.ExplainQuery", v1::ExplainQueryRequest, |r| all(&[Read], &r.boundary);
     "EventStore.GetTracking", v1::GetTrackingRequest, |r| one_of(&[Read, Append], &r.boundary);
     "EventStore.Ping", v1::PingRequest, |_| any();
@@ -51,7 +52,7 @@ needs! {
     "Groups.CreateGroup", v1::CreateGroupRequest, |r| manage(&r.boundary, r.definition.as_ref().map_or("", |group| &group.name));
     "Groups.DeleteGroup", v1::DeleteGroupRequest, |r| manage(&r.boundary, &r.name);
     "Groups.GetGroup", v1::GetGroupRequest, |r| one_of(&[Manage, Consume], &r.boundary).named(&r.name);
-    "Groups.ListGroups", v1::ListGroupsRequest, |r| one_of(&[Manage, Consume], &r.boundary);
+    "Groups.ListGroups", v1::ListGroupsRequest, |r| if r.boundary.is_empty() { any() } else { one_of(&[Manage, Consume], &r.boundary) };
     "Groups.ListParked", v1::ListParkedRequest, |r| all(&[Consume], &r.boundary).named(&r.group);
     "Groups.ReplayParked", v1::ReplayParkedRequest, |r| all(&[Consume], &r.boundary).named(&r.group).audited();
     "Groups.PurgeParked", v1::PurgeParkedRequest, |r| all(&[Consume], &r.boundary).named(&r.group).audited();
@@ -81,6 +82,7 @@ needs! {
     "Leases.ListLeases", v1::ListLeasesRequest, |_| any();
 
     "Cluster.GetClusterInfo", v1::GetClusterInfoRequest, |_| any();
+    "Cluster.GetNodeState", v1::GetNodeStateRequest, |_| any();
     "Cluster.CompareReplicas", v1::CompareReplicasRequest, |_| all(&[Operate], "");
     "Cluster.ChangeMembers", v1::ChangeMembersRequest, |r| all(&[Operate], "").named(describe(r.change.as_ref())).audited();
 

@@ -15,7 +15,7 @@ use tidemark_state_machine::{
 use tidemark_storage::{BoundaryHash, EventId, Position, contract::Db};
 use tokio::time::Instant;
 
-use super::{Api, validate};
+use super::{Api, page::containing, validate};
 use crate::{
     access::author,
     catalog::{catalog_request, change},
@@ -123,7 +123,7 @@ impl Api {
         deadline: Instant,
     ) -> Result<v1::GetBoundaryResponse, ApiError> {
         validate::boundary_of(&request.name, &self.limits)?;
-        self.access.catch_up(deadline).await?;
+        self.catalog_as_fresh_as(request.consistency.as_ref(), deadline).await?;
         let (db, name) = (self.raft.database(), request.name.clone());
         let beginnings = self.reads.first_visible();
         let found = self.environment.blocking(move || describe(&*db, &beginnings, &name)).await;
@@ -154,7 +154,7 @@ impl Api {
         request: &v1::ListBoundariesRequest,
         deadline: Instant,
     ) -> Result<v1::ListBoundariesResponse, ApiError> {
-        self.access.catch_up(deadline).await?;
+        self.catalog_as_fresh_as(request.consistency.as_ref(), deadline).await?;
         let db = self.raft.database();
         let listed = self.environment.blocking(move || {
             let snapshot = db.snapshot()?;
@@ -169,14 +169,26 @@ impl Api {
             }
         });
         let mut boundaries = listed.await.map_err(|fault| errors::fault(&fault))?;
+        let is_wanted = containing(&request.name_contains);
         boundaries.retain(|boundary| {
-            boundary.state != BoundaryState::Deleted && boundary.definition.name >= request.from_name
+            let name = &boundary.definition.name;
+            boundary.state != BoundaryState::Deleted && *name >= request.from_name && is_wanted(name)
         });
         boundaries.sort_by(|a, b| a.definition.name.cmp(&b.definition.name));
         let boundaries = boundaries.into_iter().map(|boundary| self.with_quota(to_message(boundary)));
         let (boundaries, next) = self.page_size(request.count).take(boundaries);
         let next_name = next.and_then(|next| next.definition).unwrap_or_default().name;
         Ok(v1::ListBoundariesResponse { boundaries, next_name })
+    }
+
+    /// Waits until boundaries and their quotas are as fresh as a read wants them.
+    async fn catalog_as_fresh_as(
+        &self,
+        consistency: Option<&v1::ReadConsistency>,
+        deadline: Instant,
+    ) -> Result<(), ApiError> {
+        self.reads.fresh_enough(validate::level(consistency)?, deadline).await?;
+        self.access.refresh().await
     }
 
     /// The boundary that was just created as it is once it has been provisioned, or when the caller's time is up.

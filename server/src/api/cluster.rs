@@ -5,13 +5,21 @@ use std::time::Duration;
 use futures::{StreamExt, stream::FuturesUnordered};
 use tidemark_proto::{ApiError, peer, v1};
 use tidemark_raft::{MemberStatus, Role, clocks::Clocks, peer::PeerError};
+use tidemark_state_machine::conditional::due;
 use tokio::time::Instant;
 
 use super::Api;
-use crate::write_path::{UnstampedCommand, WriteAnswer, WriteRequest};
+use crate::{
+    convert::errors,
+    reads::Readiness,
+    write_path::{UnstampedCommand, WriteAnswer, WriteRequest},
+};
 
 /// A member that does not describe itself within this time is shown as unreachable.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(800);
+
+/// A node has no leader if none with a quorum answers within this time.
+const QUORUM_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long replicas may take to digest their state when the caller does not say.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -54,7 +62,41 @@ impl Api {
             feature_level: self.raft.contacts().own_feature_level(),
             disk: self.raft.space().own(),
             costly_conditions,
+            disk_bytes: self.raft.space().disk_bytes().unwrap_or(0),
+            certificate_expires_at_ms: self.access.certificate_expires_at_ms(),
+            peer_certificate_expires_at_ms: self.access.peer_certificate_expires_at_ms(),
         }
+    }
+
+    /// Whether this node can save, and read what is current.
+    ///
+    /// # Errors
+    ///
+    /// [`ApiError`] if the schedule cannot be read.
+    pub async fn node_state(
+        &self,
+        request: v1::GetNodeStateRequest,
+    ) -> Result<v1::GetNodeStateResponse, ApiError> {
+        let state = match self.reads.readiness() {
+            Readiness::Recovering => v1::NodeState::Recovering,
+            Readiness::Stopping => v1::NodeState::Stopping,
+            Readiness::Serving if self.raft.in_quorum(QUORUM_TIMEOUT).await => v1::NodeState::Serving,
+            Readiness::Serving => v1::NodeState::NoLeader,
+        };
+        let mut due_ms = None;
+        if request.check_schedule {
+            let db = self.raft.database();
+            let found = self.environment.blocking(move || due::longest_due_ms(&*db.snapshot()?));
+            due_ms = found.await.map_err(|fault| errors::fault(&fault))?;
+        }
+        let wall_clock_ms = self.environment.clock.wall_ms();
+        Ok(v1::GetNodeStateResponse {
+            node_id: self.raft.identity().node_id,
+            state: state.into(),
+            quorum_contact_ms: self.raft.since_quorum_contact().map(|since| micros(since) / 1_000),
+            wall_clock_ms,
+            undecided_ms: due_ms.map_or(0, |due_ms| wall_clock_ms.saturating_sub(due_ms)),
+        })
     }
 
     /// By how many milliseconds the time that this node stamps is ahead of `clocks`, if it leads and they are known.
@@ -156,6 +198,9 @@ impl Api {
                 free_bytes: described.disk.map(|disk| disk.free_bytes),
                 min_free_bytes: described.disk.map_or(0, |disk| disk.min_free_bytes),
                 costly_conditions: described.costly_conditions.into_iter().map(costly_condition).collect(),
+                disk_bytes: described.disk_bytes,
+                certificate_expires_at_ms: described.certificate_expires_at_ms,
+                peer_certificate_expires_at_ms: described.peer_certificate_expires_at_ms,
                 ..known
             },
         }

@@ -12,7 +12,7 @@ use tidemark_state_machine::{
 use tidemark_storage::contract::Db;
 use tokio::time::Instant;
 
-use super::Api;
+use super::{Api, validate};
 use crate::convert::errors;
 
 impl Api {
@@ -35,8 +35,7 @@ impl Api {
         request: &v1::ListLeasesRequest,
         deadline: Instant,
     ) -> Result<v1::ListLeasesResponse, ApiError> {
-        self.reads.serving(deadline).await?;
-        self.raft.read_barrier(deadline).await.map_err(errors::barrier)?;
+        self.reads.fresh_enough(validate::level(request.consistency.as_ref())?, deadline).await?;
         let db = self.raft.database();
         let listed = self.environment.blocking(move || list(&*db)).await;
         let mut leases = listed.map_err(|fault| errors::fault(&fault))?;

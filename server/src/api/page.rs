@@ -66,3 +66,9 @@ impl PageSize {
         (page.into_iter().map(|(_, item)| item).collect(), next.map_or(0, |(index, _)| index))
     }
 }
+
+/// The filter of a request's `name_contains`.
+pub(super) fn containing(text: &str) -> impl Fn(&str) -> bool + use<> {
+    let text = text.to_lowercase();
+    move |name| text.is_empty() || name.to_lowercase().contains(&text)
+}

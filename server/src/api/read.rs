@@ -2,6 +2,7 @@
 
 mod context;
 mod count;
+mod dependents;
 mod explain;
 mod latest;
 mod page;

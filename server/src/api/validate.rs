@@ -25,12 +25,11 @@ pub use group::{
 };
 pub use index::{boundary_of, create_index, index_name};
 pub use query::ValidContext;
-pub(crate) use read::count_events;
-pub(crate) use read::level;
 pub use read::{
     ValidLatest, ValidRead, ValidStream, explain_query, get_events, get_latest, get_tracking,
     get_write_context, read_events,
 };
+pub(crate) use read::{count_events, get_dependents, level};
 pub use save::{ValidSave, save};
 pub(crate) use schedule::pending_context;
 pub use schedule::{ValidSchedulePage, list_scheduled, scheduled_event, scheduled_outcome};

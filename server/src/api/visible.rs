@@ -35,16 +35,13 @@ impl Api {
         pass: &Pass,
         deadline: Instant,
     ) -> Result<v1::ListGroupsResponse, ApiError> {
-        let caller = pass.restricted().filter(|caller| !caller.may(Manage, &request.boundary, None));
-        let Some(caller) = caller else { return self.list_groups(&request, deadline).await };
-        let name = |group: &v1::Group| {
-            group.definition.as_ref().map(|definition| definition.name.clone()).unwrap_or_default()
+        let caller = pass.restricted();
+        let is_visible = |boundary: &str, name: &str| {
+            caller.as_ref().is_none_or(|caller| {
+                caller.may(Manage, boundary, None) || caller.may(Consume, boundary, Some(name))
+            })
         };
-        let mut all =
-            self.list_groups(&v1::ListGroupsRequest { count: 0, ..request.clone() }, deadline).await?.groups;
-        all.retain(|group| caller.may(Consume, &request.boundary, Some(&name(group))));
-        let (groups, next) = self.page_size(request.count).take(all);
-        Ok(v1::ListGroupsResponse { groups, next_name: next.as_ref().map(name).unwrap_or_default() })
+        self.groups_page(&request, is_visible, deadline).await
     }
 
     pub(super) async fn visible_leases(

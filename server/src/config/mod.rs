@@ -8,6 +8,7 @@ pub mod limits;
 mod reference;
 mod relay;
 mod settings;
+mod sites;
 mod validate;
 mod value;
 
@@ -21,8 +22,9 @@ pub use relay::{MissingStream, RelayMode};
 pub use error::ConfigError;
 pub use reference::reference;
 pub use settings::{
-    AccessConfig, ClusterConfig, Config, KEYS, Key, LimitsConfig, LogConfig, OidcConfig, PeerTlsConfig,
-    RaftConfig, SECTIONS, Section, SequencerConfig, ServerConfig, StorageConfig, TlsConfig,
+    AccessConfig, ClusterConfig, Config, ConsoleConfig, HttpConfig, KEYS, Key, LimitsConfig, LogConfig,
+    OidcConfig, PeerTlsConfig, RaftConfig, SECTIONS, Section, SequencerConfig, ServerConfig, StorageConfig,
+    TlsConfig,
 };
 pub use value::{Address, AddressError, Engine, LogFormat, UnknownEngine, parse_size};
 

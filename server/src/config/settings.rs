@@ -8,6 +8,7 @@ use toml::Value;
 
 use super::{
     MissingStream, RelayMode,
+    sites::{HostNames, Origins},
     value::{
         Address, Codec, Count, CountOrZero, Engine, Flag, HostPort, LogFormat, Members, Millis, Name,
         Optional, Path, Size, Text,
@@ -195,6 +196,23 @@ settings! {
         key: Option<PathBuf> as Optional<Path> = None, shown "none";
         /// The authority that signs the certificates of clients, which stay optional. It must not be that of `peer_tls`.
         client_ca: Option<PathBuf> as Optional<Path> = None, shown "none: no client is asked for a certificate";
+    }
+
+    /// JSON, Connect and gRPC-Web on `listen`; `docs/http.md` is the manual.
+    http: HttpConfig {
+        /// Off: the port speaks only gRPC, and has no console.
+        enabled: bool as Flag = true;
+        /// Names by which browsers and `curl` may call this node, beside IP addresses, `localhost` and the hosts of `listen`
+        /// and `advertise`.
+        hosts: Vec<String> as HostNames = Vec::new(), shown "none";
+        /// Sites whose scripts may call the API.
+        allowed_origins: Vec<String> as Origins = Vec::new(), shown "none";
+    }
+
+    /// Pages for people; `docs/console.md` is the manual.
+    console: ConsoleConfig {
+        /// Serves the console at `/console/` on `listen`, if `http.enabled` is on and the program was built with it.
+        enabled: bool as Flag = true;
     }
 
     /// The way in that always works. Users, roles and the mode are no settings: the cluster stores them.

@@ -164,7 +164,7 @@ impl Readings {
             &access.refusals_total,
         )?;
         page.metric("tidemark_logins", "Checks of passwords, by result", &access.logins_total)?;
-        let expiry = access.certificate_expiry().map(|at| at.as_secs_f64());
+        let expiry = access.certificate_expires_at_ms().map(|at_ms| at_ms as f64 / 1e3);
         page.optional(
             "tidemark_certificate_expiry_time_seconds",
             "When the certificate for clients ends, seconds since 1970",

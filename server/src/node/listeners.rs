@@ -7,6 +7,7 @@ use std::{
 
 use prost::Message;
 use prost_types::FileDescriptorSet;
+use tidemark_http::Handler;
 use tidemark_proto::{
     FILE_DESCRIPTOR_SET,
     peer::admission_server::AdmissionServer,
@@ -26,14 +27,17 @@ use tidemark_raft::{
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
+use tower::{Layer, ServiceExt};
 
-use super::security::Port;
+use super::{http_layer, security::Port};
 use crate::{
     api::{
         Api,
         grpc::{RequestBounds, Services},
         join::Admissions,
     },
+    config::Config,
     reads::Readiness,
 };
 
@@ -93,7 +97,7 @@ pub(super) async fn serve_peers(
 
 pub(super) async fn serve_clients(
     api: Arc<Api>,
-    (listener, port, calls_max): (Listener, Port, Option<u32>),
+    (listener, port, config): (Listener, Port, Config),
     stop: CancellationToken,
     ended: watch::Sender<Option<String>>,
     readiness: watch::Receiver<Readiness>,
@@ -108,32 +112,41 @@ pub(super) async fn serve_clients(
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .build_v1()
         .expect("the descriptors were compiled with this binary");
-    let served = tonic::transport::Server::builder()
+    let routes =
+        Routes::new(EventStoreServer::new(services.clone()).max_decoding_message_size(request_bytes))
+            .add_service(BackupsServer::new(services.clone()).max_decoding_message_size(request_bytes))
+            .add_service(ReadsServer::new(services.clone()))
+            .add_service(BoundariesServer::new(services.clone()))
+            .add_service(IndexesServer::new(services.clone()))
+            .add_service(GroupsServer::new(services.clone()))
+            .add_service(LeasesServer::new(services.clone()))
+            .add_service(SchedulesServer::new(services.clone()))
+            .add_service(SubscriptionsServer::new(services.clone()))
+            .add_service(AccessServer::new(services.clone()))
+            .add_service(ClusterServer::new(services))
+            .add_service(health)
+            .add_service(reflection);
+    let routes = admissions.into_iter().fold(routes, Routes::add_service).prepare();
+    let grpc = routes.map_request(move |request| bounds.apply(request));
+    let server = tonic::transport::Server::builder()
         .tcp_nodelay(true)
-        .max_concurrent_streams(calls_max)
+        .max_concurrent_streams(config.limits.connection_calls)
         .initial_stream_window_size(CLIENT_STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CLIENT_CONNECTION_WINDOW_BYTES)
         .http2_keepalive_interval(Some(Duration::from_secs(10)))
-        .http2_max_pending_accept_reset_streams(Some(GIVEN_UP_CALLS_MAX))
-        .layer(tower::util::MapRequestLayer::new(move |request| bounds.apply(request)))
-        .add_service(EventStoreServer::new(services.clone()).max_decoding_message_size(request_bytes))
-        .add_service(BackupsServer::new(services.clone()).max_decoding_message_size(request_bytes))
-        .add_service(ReadsServer::new(services.clone()))
-        .add_service(BoundariesServer::new(services.clone()))
-        .add_service(IndexesServer::new(services.clone()))
-        .add_service(GroupsServer::new(services.clone()))
-        .add_service(LeasesServer::new(services.clone()))
-        .add_service(SchedulesServer::new(services.clone()))
-        .add_service(SubscriptionsServer::new(services.clone()))
-        .add_service(AccessServer::new(services.clone()))
-        .add_service(ClusterServer::new(services))
-        .add_optional_service(admissions)
-        .add_service(health)
-        .add_service(reflection)
-        .serve_with_incoming_shutdown(
-            port.entrance.accept(listener.incoming(), port.certificate),
-            stop.cancelled(),
-        );
+        .http2_max_pending_accept_reset_streams(Some(GIVEN_UP_CALLS_MAX));
+    if cfg!(feature = "console") && config.http.enabled && config.console.enabled {
+        let scheme = if port.certificate.is_some() { "https" } else { "http" };
+        tracing::info!("the console is at {scheme}://{}/console/", listener.address());
+    }
+    let connections = port.entrance.accept(listener.incoming(), port.certificate);
+    let served = async {
+        if !config.http.enabled {
+            return server.serve_with_incoming_shutdown(grpc, connections, stop.cancelled()).await;
+        }
+        let both = http_layer::of(&config, Handler::new(grpc.clone()), request_bytes).layer(grpc);
+        server.accept_http1(true).serve_with_incoming_shutdown(both, connections, stop.cancelled()).await
+    };
     let served = tokio::select! {
         biased;
         never = report_health(reporter, readiness) => match never {},

@@ -9,7 +9,7 @@ use std::{
 };
 
 use tidemark_proto::v1::NodeAccess;
-use tidemark_raft::network::tls::{Entrance, ServerCertificate};
+use tidemark_raft::network::tls::{Certificates, Entrance, HttpVersions, ServerCertificate};
 
 use crate::{
     access::{self, AdminToken, KeySource, OidcOptions},
@@ -28,7 +28,8 @@ pub(super) struct Port {
 impl Port {
     pub(super) fn of_clients(config: &Config, certificate: Option<ServerCertificate>) -> Self {
         let handshake = Duration::from_millis(config.limits.handshake_ms);
-        Self { entrance: Entrance { takes_plain: config.insecure, handshake, is_http1: false }, certificate }
+        let versions = if config.http.enabled { HttpVersions::Both } else { HttpVersions::Two };
+        Self { entrance: Entrance { takes_plain: config.insecure, handshake, versions }, certificate }
     }
 
     /// A port that takes plain text asks for no credentials either.
@@ -36,13 +37,13 @@ impl Port {
         let takes_plain =
             config.insecure || config.metrics.listen.as_ref().is_none_or(|address| address.is_loopback());
         let Self { entrance, certificate } = Self::of_clients(config, certificate);
-        Self { entrance: Entrance { takes_plain, is_http1: true, ..entrance }, certificate }
+        Self { entrance: Entrance { takes_plain, versions: HttpVersions::One, ..entrance }, certificate }
     }
 }
 
 pub(super) fn access_options(
     config: &Config,
-    certificate: Option<ServerCertificate>,
+    (certificate, peer_certificates): (Option<ServerCertificate>, Option<Certificates>),
     admin_token: Option<AdminToken>,
 ) -> access::Options {
     let (peer_tls, has_members) = (&config.peer_tls, config.peer_address().is_some());
@@ -55,7 +56,14 @@ pub(super) fn access_options(
         members_encrypted: has_members && peer_tls.is_on(),
     };
     let subscriptions_max = Some(config.limits.subscriptions);
-    access::Options { node, admin_token, oidc: oidc_options(config), certificate, subscriptions_max }
+    access::Options {
+        node,
+        admin_token,
+        oidc: oidc_options(config),
+        certificate,
+        peer_certificates,
+        subscriptions_max,
+    }
 }
 
 fn oidc_options(config: &Config) -> Option<OidcOptions> {

@@ -17,8 +17,12 @@ pub enum Readiness {
 }
 
 impl StateReader {
+    pub(crate) fn readiness(&self) -> Readiness {
+        *self.readiness.borrow()
+    }
+
     pub(crate) fn is_stopping(&self) -> bool {
-        *self.readiness.borrow() == Readiness::Stopping
+        self.readiness() == Readiness::Stopping
     }
 
     /// Waits until the node stops.

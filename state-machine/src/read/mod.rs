@@ -4,6 +4,7 @@
 //! change while it lives. An event is visible when its bucket is not above the clock's and it has not expired.
 
 mod budget;
+mod dependents;
 mod events;
 mod explain;
 mod first_visible;
@@ -32,6 +33,7 @@ use crate::{
 };
 
 pub use budget::{Budget, RowBudget, Unlimited};
+pub use dependents::{Dependent, dependents};
 pub use events::{Page, PageRequest, count_events, read_events, read_scheduled};
 pub use explain::{AccessPath, CriterionExplanation, explain, explain_with_filters};
 pub use first_visible::FirstVisiblePositions;

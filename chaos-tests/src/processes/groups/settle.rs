@@ -277,6 +277,7 @@ async fn parked(client: &Client, group: &str) -> Result<BTreeMap<usize, u32>, Er
         group: group.to_owned(),
         from_position: None,
         count: 1_000,
+        consistency: None,
     };
     let mut parked = BTreeMap::new();
     loop {

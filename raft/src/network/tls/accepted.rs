@@ -22,7 +22,13 @@ use tonic::transport::server::Connected;
 use x509_parser::{extensions::GeneralName, parse_x509_certificate};
 
 use super::{Refusals, TLS_HANDSHAKE, refuse_in_clear};
-use crate::network::listener::{Connection, Greeting, greeted_stream};
+use crate::network::{
+    http1,
+    listener::{Connection, Greeting, greeted_stream},
+};
+
+/// What HTTP/1.1 is called while a connection is set up.
+const HTTP1: &[u8] = b"http/1.1";
 
 /// Which connections a port takes.
 #[derive(Clone, Copy, Debug)]
@@ -31,8 +37,19 @@ pub struct Entrance {
     pub takes_plain: bool,
     /// How long the handshake of TLS and the first bytes of HTTP may take together.
     pub handshake: Duration,
-    /// The port speaks HTTP/1.1, not HTTP/2.
-    pub is_http1: bool,
+    /// What the port speaks.
+    pub versions: HttpVersions,
+}
+
+/// The versions of HTTP that a port offers in the handshake of TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HttpVersions {
+    /// HTTP/1.1.
+    One,
+    /// HTTP/2.
+    Two,
+    /// HTTP/2, and HTTP/1.1 for callers without it.
+    Both,
 }
 
 /// What a connection shows of its caller. Each request has it among its extensions.
@@ -42,6 +59,8 @@ pub struct CallerInfo {
     pub host: Option<IpAddr>,
     /// The certificate that it showed, if the authority of clients has signed that.
     pub certificate: Option<Arc<ClientCertificate>>,
+    /// The connection has TLS.
+    pub is_encrypted: bool,
 }
 
 /// What a verified certificate says.
@@ -125,7 +144,8 @@ pub(super) fn accept_all(
                 Either::Left(_) => None,
             };
             let certificate = certificate.and_then(|der| ClientCertificate::parse(der)).map(Arc::new);
-            let caller = CallerInfo { host: address.map(|address| address.ip().to_canonical()), certificate };
+            let host = address.map(|address| address.ip().to_canonical());
+            let caller = CallerInfo { host, certificate, is_encrypted: matches!(stream, Either::Right(_)) };
             Some(Ok(Accepted { stream, greeting: Greeting::until(deadline), caller }))
         }
     });
@@ -148,17 +168,18 @@ async fn handshake(
         if entrance.takes_plain {
             return Ok(Some(Either::Left(connection)));
         }
-        if !entrance.is_http1 {
-            refuse_in_clear(
-                &mut connection,
-                "this port takes TLS only: use https:// and the authority's certificate",
-            )
-            .await;
+        let advice = "this port takes TLS only: use https:// and the authority's certificate";
+        if entrance.versions == HttpVersions::Both && http1::is_spoken(connection.borrow()).await {
+            http1::refuse(&mut connection, http1::BAD_REQUEST, advice).await;
+        } else if entrance.versions != HttpVersions::One {
+            refuse_in_clear(&mut connection, advice).await;
         }
         return Err("it does not encrypt".to_owned());
     }
-    if entrance.is_http1 {
-        Arc::make_mut(&mut config).alpn_protocols = vec![b"http/1.1".to_vec()];
+    match entrance.versions {
+        HttpVersions::One => Arc::make_mut(&mut config).alpn_protocols = vec![HTTP1.to_vec()],
+        HttpVersions::Two => {}
+        HttpVersions::Both => Arc::make_mut(&mut config).alpn_protocols.push(HTTP1.to_vec()),
     }
     let stream = TlsAcceptor::from(config).accept(connection).await.map_err(|error| error.to_string())?;
     Ok(Some(Either::Right(Box::new(stream))))

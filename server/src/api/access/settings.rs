@@ -86,8 +86,12 @@ impl Api {
             deadline,
         )
         .await?;
-        let found =
-            self.get_boundary(v1::GetBoundaryRequest { name: AUDIT_BOUNDARY.to_owned() }, deadline).await?;
+        let found = self
+            .get_boundary(
+                v1::GetBoundaryRequest { name: AUDIT_BOUNDARY.to_owned(), consistency: None },
+                deadline,
+            )
+            .await?;
         let (incarnation, statistics) =
             (found.boundary.unwrap_or_default().incarnation, found.statistics.unwrap_or_default());
         // Events that somebody else has written must not pass for records.

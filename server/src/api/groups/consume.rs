@@ -106,7 +106,8 @@ impl Api {
             credit: wanted.credit,
         };
         // Before it gets events: they would wait for that.
-        let described = self.describe_group(&wanted.boundary, &name, deadline).await?;
+        let described =
+            self.describe_group(&wanted.boundary, &name, ReadLevel::Linearizable, deadline).await?;
         let session = self.groups.consume(opening, requests).await?;
         let node_id = self.raft.identity().node_id;
         let (raft, boundary) = (self.raft.clone(), wanted.boundary);

@@ -35,28 +35,9 @@ impl Api {
         deadline: Instant,
     ) -> Result<v1::GetGroupResponse, ApiError> {
         validate::group_of(&request.boundary, "name", &request.name, &self.limits)?;
-        let group = self.describe_group(&request.boundary, &request.name, deadline).await?;
+        let level = validate::level(request.consistency.as_ref())?;
+        let group = self.describe_group(&request.boundary, &request.name, level, deadline).await?;
         Ok(v1::GetGroupResponse { group: Some(group) })
-    }
-
-    /// A page of the consumer groups of a boundary, ascending by name.
-    ///
-    /// # Errors
-    ///
-    /// [`ApiError`].
-    pub async fn list_groups(
-        &self,
-        request: &v1::ListGroupsRequest,
-        deadline: Instant,
-    ) -> Result<v1::ListGroupsResponse, ApiError> {
-        validate::boundary_of(&request.boundary, &self.limits)?;
-        let name = |group: &v1::Group| {
-            group.definition.as_ref().map(|definition| definition.name.clone()).unwrap_or_default()
-        };
-        let all = self.describe_groups(&request.boundary, "", deadline).await?;
-        let rest = all.into_iter().skip_while(|group| name(group) < request.from_name);
-        let (groups, next) = self.page_size(request.count).take(rest);
-        Ok(v1::ListGroupsResponse { groups, next_name: next.as_ref().map(name).unwrap_or_default() })
     }
 
     /// A page of the parked events of a group.
@@ -74,7 +55,7 @@ impl Api {
         let size = self.page_size(request.count);
         let found = self.reads.read(
             &request.boundary,
-            ReadLevel::Linearizable,
+            validate::level(request.consistency.as_ref())?,
             deadline,
             move |snapshot, boundary| {
                 let Some((group, _)) = consumer_groups::find(snapshot, boundary.hash(), &name)? else {
@@ -106,18 +87,23 @@ impl Api {
         &self,
         boundary: &str,
         name: &str,
+        level: ReadLevel,
         deadline: Instant,
     ) -> Result<v1::Group, ApiError> {
-        self.describe_groups(boundary, name, deadline).await?.pop().ok_or_else(|| unknown(name))
+        self.describe_groups(boundary, name, level, deadline).await?.pop().ok_or_else(|| unknown(name))
     }
 
-    /// Asks the leader for the groups of a boundary, or for the one called `name`.
-    async fn describe_groups(
+    /// The groups of a boundary, or the one called `name`. Only a linearizable read asks the leader.
+    pub(super) async fn describe_groups(
         &self,
         boundary: &str,
         name: &str,
+        level: ReadLevel,
         deadline: Instant,
     ) -> Result<Vec<v1::Group>, ApiError> {
+        if level != ReadLevel::Linearizable {
+            return self.groups_known(boundary, name, level, deadline).await;
+        }
         let mut leadership = self.raft.leadership();
         loop {
             let current = *leadership.borrow_and_update();
@@ -198,22 +184,32 @@ impl Api {
         if !leads() {
             return Err(ApiError::NotLeader { leader: None });
         }
+        self.groups_known(boundary, name, ReadLevel::Linearizable, deadline).await
+    }
+
+    /// The groups by this node's state, with the deliveries of its own dispatchers.
+    async fn groups_known(
+        &self,
+        boundary: &str,
+        name: &str,
+        level: ReadLevel,
+        deadline: Instant,
+    ) -> Result<Vec<v1::Group>, ApiError> {
         let (name, clock) = (name.to_owned(), std::sync::Arc::clone(&self.environment.clock));
         let budgets = self.reads.read_budgets();
-        let found =
-            self.reads.read(boundary, ReadLevel::Linearizable, deadline, move |snapshot, boundary| {
-                let mut budget = budgets();
-                let mut found = match name.as_str() {
-                    "" => consumer_group::groups(snapshot, boundary.hash(), "", GROUPS_MAX)?.groups,
-                    name => consumer_group::group(snapshot, boundary.hash(), name)?.into_iter().collect(),
-                };
-                found.retain(|group| !group.is_deleted);
-                let described = found.into_iter().map(|group| {
-                    let state = consumer_groups::describe(snapshot, boundary, &group, &clock, &mut budget)?;
-                    Ok(state.map(|state| (group, state, boundary.incarnation)))
-                });
-                described.filter_map(Result::transpose).collect::<Result<Vec<_>, _>>()
+        let found = self.reads.read(boundary, level, deadline, move |snapshot, boundary| {
+            let mut budget = budgets();
+            let mut found = match name.as_str() {
+                "" => consumer_group::groups(snapshot, boundary.hash(), "", GROUPS_MAX)?.groups,
+                name => consumer_group::group(snapshot, boundary.hash(), name)?.into_iter().collect(),
+            };
+            found.retain(|group| !group.is_deleted);
+            let described = found.into_iter().map(|group| {
+                let state = consumer_groups::describe(snapshot, boundary, &group, &clock, &mut budget)?;
+                Ok(state.map(|state| (group, state, boundary.incarnation)))
             });
+            described.filter_map(Result::transpose).collect::<Result<Vec<_>, _>>()
+        });
         let (found, _) = found.await?;
         let all = found.into_iter().map(|(group, state, incarnation)| async move {
             let live = self.groups.live(&group.life, incarnation).await;

@@ -1,10 +1,11 @@
 //! Creates and deletes consumer groups, and replays or purges parked events. `consume` serves consumers; `describe`
-//! lists groups.
+//! and `list` show groups.
 
 mod consume;
 mod describe;
 mod fan_out;
 mod forward;
+mod list;
 
 pub(super) use consume::first;
 
@@ -53,7 +54,8 @@ impl Api {
         let wanted = validate::create_group(request, &self.limits)?;
         let group = self.ensure_group(&wanted, deadline).await?;
         // It exists, even if the leader cannot say any more what it does.
-        let described = self.describe_group(&request.boundary, &group.life.name, deadline).await;
+        let described =
+            self.describe_group(&request.boundary, &group.life.name, ReadLevel::Linearizable, deadline).await;
         let group = described.unwrap_or_else(|_| describe::definition(&group));
         Ok(v1::CreateGroupResponse { group: Some(group) })
     }

@@ -50,6 +50,7 @@ service! {
             api.get_latest_by_criteria(request, deadline);
         get_write_context(GetWriteContextRequest) -> GetWriteContextResponse =
             api.get_write_context(request, deadline);
+        get_dependents(GetDependentsRequest) -> GetDependentsResponse = api.get_dependents(request, deadline);
         get_tracking(GetTrackingRequest) -> GetTrackingResponse = api.get_tracking(request, deadline);
         explain_query(ExplainQueryRequest) -> ExplainQueryResponse = api.explain_query(request, deadline);
     }
@@ -215,6 +216,14 @@ service! {
     ) -> Result<Response<v1::GetClusterInfoResponse>, Status> {
         let Admitted { api, pass, .. } = self.admit(request).await?;
         Ok(Response::new(api.visible_cluster(&pass).await))
+    }
+
+    async fn get_node_state(
+        &self,
+        request: Request<v1::GetNodeStateRequest>,
+    ) -> Result<Response<v1::GetNodeStateResponse>, Status> {
+        let Admitted { api, request, .. } = self.admit(request).await?;
+        Ok(Response::new(api.node_state(request).await?))
     }
 
     async fn compare_replicas(

@@ -182,6 +182,18 @@ pub fn get_tracking(request: &v1::GetTrackingRequest, limits: &Limits) -> Result
     level(request.consistency.as_ref())
 }
 
+/// Checks `request`, and gives the position of the event and that at which the page begins.
+pub(crate) fn get_dependents(
+    request: &v1::GetDependentsRequest,
+    limits: &Limits,
+) -> Result<((Position, Option<Position>), ReadLevel), ApiError> {
+    boundary_name(&request.boundary, limits)?;
+    count(request.count, limits)?;
+    let observed = place("position", request.position.as_ref())?;
+    let from = request.from_position.as_ref().map(from_position).transpose()?;
+    Ok(((observed, from), level(request.consistency.as_ref())?))
+}
+
 pub(super) fn query(query: Option<&v1::Query>, limits: &Limits) -> Result<Option<Query>, ApiError> {
     query.map(|query| Queries::new(limits).check("query", query)).transpose()
 }

@@ -1,93 +1,58 @@
-//! The layer for JSON, Connect and gRPC-Web, in front of a connection to a real node.
-
-#![allow(
-    clippy::unwrap_used,
-    reason = "the lint spares test functions, and here the helpers are test code too"
-)]
-
-#[allow(dead_code)] // Each test binary uses a part of it.
-mod support;
+//! Every protocol reaches the same services, streams included.
 
 use std::convert::Infallible;
 
 use bytes::{Buf, Bytes};
 use futures::{StreamExt, channel::mpsc};
 use http_body::Frame;
-use http_body_util::{BodyExt, Full, StreamBody};
+use http_body_util::{BodyExt, StreamBody};
 use prost_reflect::{DescriptorPool, MethodDescriptor};
-use serde_json::{Value, json};
-use support::{Cluster, PATIENCE};
-use tidemark_http::{Layer, Options};
-use tidemark_proto::{FILE_DESCRIPTOR_SET, v1};
+use tidemark_proto::FILE_DESCRIPTOR_SET;
 use tonic::{
     Code, Status,
     body::Body,
-    codegen::http::{HeaderMap, HeaderName, Request, Response, Version},
-    transport::{Channel, Endpoint},
+    codegen::http::{HeaderMap, HeaderName, Response},
+    transport::Endpoint,
 };
-use tower::{Layer as _, ServiceExt, service_fn};
+use tower::ServiceExt;
 
-const JSON: (&str, &str) = ("content-type", "application/json");
+use super::{http::whole, *};
+
 const LINES: (&str, &str) = ("content-type", "application/x-ndjson");
 
 /// A message without fields, after its flags and its length.
 const EMPTY_PROTOBUF: &[u8] = &[0; 5];
 const EMPTY_JSON: &[u8] = b"\0\0\0\0\x02{}";
 
-struct Api(Channel);
-
 impl Api {
-    fn of(cluster: &Cluster, index: usize) -> Self {
-        Self(Endpoint::from_shared(format!("http://{}", cluster.address(index))).unwrap().connect_lazy())
-    }
-
+    /// gRPC goes over HTTP/2, and everything else over HTTP/1.1.
     async fn post(&self, method: &str, headers: &[(&str, &str)], body: Body) -> Response<Body> {
-        let request =
-            Request::post(format!("http://localhost/tidemark.v1.{method}")).version(Version::HTTP_2);
-        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
-        let channel = self.0.clone();
-        let node = service_fn(move |call| {
-            let answer = channel.clone().oneshot(call);
-            async { Ok::<_, Infallible>(answer.await.unwrap()) }
-        });
-        let options = Options { hosts: Vec::new(), allowed_origins: Vec::new(), message_bytes_max: 1 << 20 };
-        Layer::new(&options).layer(node).oneshot(request.body(body).unwrap()).await.unwrap()
-    }
-
-    async fn ask(&self, method: &str, headers: &[(&str, &str)], request: &Value) -> (u16, Value) {
-        let response = self.post(method, headers, whole(request.to_string())).await;
-        (response.status().as_u16(), next_line(&mut response.into_body()).await)
-    }
-
-    async fn tell(&self, method: &str, request: Value) -> Value {
-        let (status, answer) = self.ask(method, &[JSON], &request).await;
-        assert_eq!(status, 200, "{answer}");
-        answer
+        let request = http::request("POST", &format!("{}/tidemark.v1.{method}", self.url), headers, body);
+        if !headers.contains(&("content-type", "application/grpc")) {
+            return http::open(request).await;
+        }
+        Endpoint::from_shared(self.url.clone()).unwrap().connect_lazy().oneshot(request).await.unwrap()
     }
 
     /// A follower of a cluster with the boundary `shop`, which has one order.
     async fn of_shop() -> (Cluster, Self) {
         let cluster = Cluster::start(3, |_| {}).await;
-        let api = Self::of(&cluster, (cluster.leader().await + 1) % 3);
-        let client = cluster.client(0).await;
-        support::create(&client, support::boundary("shop")).await;
-        let order = tidemark_client::EventToSave::new("OrderPlaced", r#"{"orderId":"o-1"}"#);
-        client.save(tidemark_client::SaveRequest::new("shop").event(order)).await.unwrap();
-        support::wait_until("the follower has it", async || {
-            api.ask("EventStore/GetEvents", &[JSON], &json!({"boundary": "shop", "count": 1})).await.0 == 200
-        })
-        .await;
+        let api = Self::at(&cluster.address((cluster.leader().await + 1) % 3));
+        create(&api, "shop").await;
+        let order = json!({"eventType": "OrderPlaced", "data": {"orderId": "o-1"}});
+        api.tell("EventStore/SaveEvents", json!({"boundary": "shop", "events": [order]})).await;
         (cluster, api)
     }
 }
 
-fn whole(body: impl Into<Bytes>) -> Body {
-    Body::new(Full::new(body.into()))
-}
-
+/// The node writes each line at once, but a read may end inside one.
 async fn next_line(body: &mut Body) -> Value {
-    let frame = tokio::time::timeout(PATIENCE, body.frame()).await.expect("a line comes in time");
-    serde_json::from_slice(&frame.unwrap().unwrap().into_data().unwrap()).unwrap()
+    let mut line = Vec::new();
+    while line.last() != Some(&b'\n') {
+        let frame = tokio::time::timeout(PATIENCE, body.frame()).await.expect("a line comes in time");
+        line.extend(frame.unwrap().unwrap().into_data().unwrap());
+    }
+    serde_json::from_slice(&line).unwrap()
 }
 
 /// The next message of a stream that has the field `item`.
@@ -170,8 +135,8 @@ async fn assert_same_outcome(api: &Api, method: &MethodDescriptor) -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_method_has_the_same_outcome_in_every_protocol() {
     let cluster = Cluster::start(1, |_| {}).await;
-    support::create(&cluster.client(0).await, support::boundary("shop")).await;
-    let (api, mut outcomes) = (Api::of(&cluster, 0), Vec::new());
+    let (api, mut outcomes) = (Api::at(&cluster.address(0)), Vec::new());
+    create(&api, "shop").await;
     for service in DescriptorPool::decode(FILE_DESCRIPTOR_SET).unwrap().services() {
         for method in service.methods() {
             outcomes.push(assert_same_outcome(&api, &method).await);
@@ -199,9 +164,9 @@ async fn an_order_is_paid_once_and_a_subscriber_sees_it() {
         "consistency": [{"query": "orderId=o-1", "position": seen["contextPosition"]}],
     });
     let paid = api.tell("EventStore/SaveEvents", pay.clone()).await;
-    let (status, error) = api.ask("EventStore/SaveEvents", &[JSON], &pay).await;
+    let error = api.ask("EventStore/SaveEvents", pay).await;
     assert_eq!(
-        (status, &error["details"][0]["debug"]["contextConflict"]["actual"]),
+        (error.status, &error.json()["details"][0]["debug"]["contextConflict"]["actual"]),
         (409, &paid["logPosition"])
     );
     assert_eq!(
@@ -251,13 +216,11 @@ async fn a_consumer_settles_on_the_stream_that_delivers() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_node_decides_who_may_call() {
     let cluster = Cluster::start(1, |_| {}).await;
-    support::create(&cluster.client(0).await, support::boundary("shop")).await;
-    let token = std::fs::read_to_string(cluster.data_dir(0).join("admin.token")).unwrap();
-    let (api, bearer) = (Api::of(&cluster, 0), format!("Bearer {}", token.trim()));
-    let admin = [JSON, ("authorization", bearer.as_str())];
-    let enforce = json!({"mode": v1::AccessMode::Enforced.as_str_name()});
-    assert_eq!(api.ask("Access/SetAccess", &admin, &enforce).await.0, 200);
+    let api = Api::at(&cluster.address(0));
+    create(&api, "shop").await;
+    let admin = api.with_token(&std::fs::read_to_string(cluster.data_dir(0).join("admin.token")).unwrap());
+    admin.tell("Access/SetAccess", json!({"mode": "ACCESS_MODE_ENFORCED"})).await;
     let read = json!({"boundary": "shop", "count": 1});
-    assert_eq!(api.ask("EventStore/GetEvents", &[JSON], &read).await.0, 401);
-    assert_eq!(api.ask("EventStore/GetEvents", &admin, &read).await.0, 200);
+    assert_eq!(api.ask("EventStore/GetEvents", read.clone()).await.status, 401);
+    admin.tell("EventStore/GetEvents", read).await;
 }

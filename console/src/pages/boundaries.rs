@@ -1,0 +1,158 @@
+//! The first page: what is wrong right now, and the boundaries.
+
+use maud::{Markup, html};
+use serde_json::json;
+use tidemark_proto::{
+    ApiError,
+    v1::{
+        self, BoundaryState, boundaries_client::BoundariesClient, cluster_client::ClusterClient,
+        groups_client::GroupsClient, leases_client::LeasesClient,
+    },
+};
+
+use super::ROWS;
+use crate::{
+    failure, links,
+    parts::{
+        form,
+        layout::{Answer, Page},
+        notice::Change,
+        problems,
+        same::Same,
+        table::{Table, cells, pager},
+        time,
+    },
+    visit::{self, Visit, call},
+};
+
+/// Groups and leases that are looked at for problems.
+const WATCHED_MAX: u32 = 10_000;
+
+const BOUNDARIES: Table<4> =
+    Table([("Name", "type"), ("State", ""), ("Description", "text"), ("Created", "when")]);
+
+pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
+    let (name, from) = (visit.params.trimmed("name"), visit.params.text("from"));
+    let request = v1::ListBoundariesRequest {
+        from_name: from.to_owned(),
+        count: ROWS,
+        consistency: visit.consistency(),
+        name_contains: name.to_owned(),
+    };
+    let (page, health) = tokio::join!(call!(visit, BoundariesClient.list_boundaries, request), health(visit));
+    let link = |from| links::with(links::HOME, &[("name", name), ("from", from)]);
+    let rows = failure::part(visit, page.as_ref().map_err(Clone::clone), |page| {
+        html! {
+            (BOUNDARIES.of(page.boundaries.iter().map(|boundary| row(visit, boundary)), "No boundary that you may see matches."))
+            (pager([
+                ("First", (!from.is_empty()).then(|| link(""))),
+                ("Next", (!page.next_name.is_empty()).then(|| link(&page.next_name))),
+            ]))
+        }
+    });
+    let body = html! {
+        section #health data-refresh { (health) }
+        section {
+            h2 { "Boundaries" }
+            (form::search(visit))
+            div #boundaries data-refresh { (rows) }
+            (form::folded("New boundary", "/console/boundaries", &html! {
+                (form::required("Name", "name", "", "Letters, digits and underscores, such as orders."))
+                (form::field("Description", "description", "", ""))
+                (form::submit(visit, "primary", "Create"))
+            }))
+        }
+    };
+    let request = json!({"nameContains": name, "fromName": from, "count": ROWS});
+    Ok(Page::new("Overview", body).same_as(Same::new("boundary list", "Boundaries/ListBoundaries", request)))
+}
+
+pub(crate) async fn create(visit: &Visit) -> Result<Answer, ApiError> {
+    let (name, description) = (visit.params.trimmed("name"), visit.params.trimmed("description").to_owned());
+    let definition =
+        Some(v1::BoundaryDefinition { name: name.to_owned(), description, ..Default::default() });
+    call!(visit, BoundariesClient.create_boundary, v1::CreateBoundaryRequest { definition, wait_ms: None })
+        .await?;
+    Ok(Change::Created.shown_at(&links::boundary(name)))
+}
+
+async fn health(visit: &Visit) -> Markup {
+    // Parked events are in the replicated state, so the leader need not be asked.
+    let groups =
+        v1::ListGroupsRequest { count: WATCHED_MAX, consistency: visit::local(), ..Default::default() };
+    let leases =
+        v1::ListLeasesRequest { count: WATCHED_MAX, consistency: visit::local(), ..Default::default() };
+    let (node, cluster, groups, leases) = tokio::join!(
+        call!(visit, ClusterClient.get_node_state, v1::GetNodeStateRequest { check_schedule: true }),
+        call!(visit, ClusterClient.get_cluster_info, v1::GetClusterInfoRequest {}),
+        call!(visit, GroupsClient.list_groups, groups),
+        call!(visit, LeasesClient.list_leases, leases),
+    );
+    let mut found = Vec::new();
+    found.extend(cluster.iter().flat_map(|cluster| problems::of_cluster(cluster, visit.node.wall_clock_ms)));
+    found.extend(node.iter().filter_map(problems::of_schedule));
+    found.extend(groups.iter().flat_map(|page| problems::of_groups(&page.groups)));
+    found.extend(leases.iter().flat_map(|page| problems::of_relays(&page.leases)));
+    let unchecked = [
+        unchecked("The members", &cluster, problems::has_figures, "that needs the right OBSERVE"),
+        unchecked("Scheduled events", &node, |_| true, ""),
+        unchecked("Some groups", &groups, |page| page.next_name.is_empty(), "there are too many"),
+        unchecked("Some relays", &leases, |page| page.next_token.is_empty(), "there are too many"),
+    ];
+    let is_well = found.is_empty() && visit.has_leader() && unchecked.iter().all(Option::is_none);
+    html! {
+        @if is_well {
+            p.notice.good {
+                strong { "Nothing is wrong right now." }
+                " All nodes answer, keep up and have room. No group has parked events."
+            }
+        } @else if !found.is_empty() {
+            h2 { "What is wrong right now" }
+            (problems::list(found))
+        }
+        @for sentence in unchecked.into_iter().flatten() { p.muted { (sentence) } }
+    }
+}
+
+/// Says why the list of problems may lack some.
+fn unchecked<T>(
+    what: &str,
+    answer: &Result<T, ApiError>,
+    is_whole: impl Fn(&T) -> bool,
+    why: &str,
+) -> Option<String> {
+    let why = match answer {
+        Ok(answer) => (!is_whole(answer)).then(|| why.to_owned())?,
+        Err(error) => error.to_string(),
+    };
+    Some(format!("{what} were not checked: {why}."))
+}
+
+fn row(visit: &Visit, boundary: &v1::Boundary) -> [Markup; 4] {
+    let v1::BoundaryDefinition { name, description, .. } = boundary.definition.clone().unwrap_or_default();
+    let is_active = boundary.state() == BoundaryState::Active;
+    let link = if is_active { links::boundary(&name) } else { links::tab(&name, "settings") };
+    cells![
+        { a data-row href=(link) { (name) } },
+        { (state(visit, boundary)) },
+        { (description) },
+        { (time::of(boundary.created_at)) },
+    ]
+}
+
+/// The state in a word. A failed boundary also gets its cause, and a button to try again.
+pub(super) fn state(visit: &Visit, boundary: &v1::Boundary) -> Markup {
+    let name = boundary.definition.as_ref().map_or("", |definition| &definition.name);
+    html! {
+        @match boundary.state() {
+            BoundaryState::Active => "active",
+            BoundaryState::Provisioning | BoundaryState::Unspecified => span.badge { "being prepared" },
+            BoundaryState::Importing => span.badge { "being imported" },
+            BoundaryState::Inactive => span.badge { "being deleted" },
+            BoundaryState::Failed => {
+                span.badge.bad { "failed" } " " (boundary.failure)
+                form method="post" action=(links::tab(name, "settings/retry")) { (form::submit(visit, "small", "Try again")) }
+            }
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! The members of the cluster.
+
+use maud::{Markup, html};
+use serde_json::json;
+use tidemark_proto::{
+    ApiError,
+    text::figures::{bytes, grouped},
+    v1::{self, MemberInfo, Role, change_members_request, cluster_client::ClusterClient},
+};
+
+use crate::{
+    links,
+    parts::{
+        form,
+        layout::{Answer, Page},
+        notice::Change,
+        problems,
+        same::{Same, to_copy},
+        table::{Table, cells},
+    },
+    visit::{Visit, call},
+};
+
+const MEMBERS: Table<9> = Table([
+    ("Node", "type"),
+    ("Role", "text"),
+    ("Lags by", "figure"),
+    ("Sync p99", "figure"),
+    ("Log", "figure"),
+    ("Database", "figure"),
+    ("Disk free", "figure"),
+    ("Clock", "figure"),
+    ("Action", "act"),
+]);
+
+/// These are rare, and need a shell anyway.
+const OTHER_CHANGES: [(&str, &str); 3] = [
+    ("Add a node", "tidemark server --join MEMBER:PORT --peer-listen HOST:PORT"),
+    ("Replace a node with one that has joined", "tidemark cluster replace OLD_ID NEW_ID"),
+    ("Remove a node", "tidemark cluster remove ID"),
+];
+
+pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
+    let cluster = call!(visit, ClusterClient.get_cluster_info, v1::GetClusterInfoRequest {}).await?;
+    let body = html! {
+        div #members data-refresh {
+            p { (summary(visit, &cluster)) }
+            (problems::list(problems::of_cluster(&cluster, visit.node.wall_clock_ms)))
+            (MEMBERS.of(cluster.members.iter().map(|member| row(visit, &cluster, member)), "This node knows no members yet."))
+        }
+        section.same {
+            h2 { "Other changes of members" }
+            @for (what, command) in OTHER_CHANGES { p.muted { (what) } (to_copy(command)) }
+        }
+    };
+    Ok(Page::new("Cluster", body).same_as(Same::new("cluster status", "Cluster/GetClusterInfo", json!({}))))
+}
+
+pub(crate) async fn transfer(visit: &Visit) -> Result<Answer, ApiError> {
+    change(
+        visit,
+        change_members_request::Change::Transfer(v1::TransferLeadership {
+            node_id: visit.params.number("node")?,
+        }),
+    )
+    .await?;
+    Ok(Change::Transferred.shown_at(links::CLUSTER))
+}
+
+pub(crate) async fn promote(visit: &Visit) -> Result<Answer, ApiError> {
+    change(
+        visit,
+        change_members_request::Change::Promote(v1::PromoteMember { node_id: visit.params.number("node")? }),
+    )
+    .await?;
+    Ok(Change::Promoted.shown_at(links::CLUSTER))
+}
+
+async fn change(visit: &Visit, change: change_members_request::Change) -> Result<(), ApiError> {
+    call!(visit, ClusterClient.change_members, v1::ChangeMembersRequest { change: Some(change) })
+        .await
+        .map(drop)
+}
+
+fn summary(visit: &Visit, cluster: &v1::GetClusterInfoResponse) -> String {
+    let leader = match cluster.leader_id {
+        id if id > 0 && visit.has_leader() => format!("node {id} leads in term {}", cluster.term),
+        _ => "no leader".to_owned(),
+    };
+    if !problems::has_figures(cluster) {
+        return format!("{leader} · figures need the right OBSERVE");
+    }
+    let mut versions: Vec<_> =
+        cluster.members.iter().filter(|member| member.reachable).map(|member| &*member.version).collect();
+    let answering = versions.len();
+    versions.sort_unstable();
+    versions.dedup();
+    let (all, level) = (cluster.members.len(), cluster.feature_level);
+    format!(
+        "{answering} of {all} answer · {leader} · feature level {level} · version {}",
+        versions.join(" and ")
+    )
+}
+
+fn row(visit: &Visit, cluster: &v1::GetClusterInfoResponse, member: &MemberInfo) -> [Markup; 9] {
+    let known = |figure: String| if member.reachable { figure } else { String::new() };
+    let role = match member.role() {
+        Role::Leader if !visit.has_leader() => "leader without a quorum",
+        Role::Leader => "leader",
+        Role::Follower => "follower",
+        Role::Candidate => "candidate",
+        Role::Learner => "learner",
+        Role::Unspecified => "",
+    };
+    let node = form::hidden("node", &member.node_id.to_string());
+    cells![
+        { "node " (member.node_id) " " span.position { (member.client_address) } },
+        { (role) @if !member.reachable && problems::has_figures(cluster) { span.badge.bad { "does not answer" } } },
+        { (known(format!("{} entries", grouped(member.lag_entries)))) },
+        { (known(format!("{:.1} ms", member.fsync_p99_us as f64 / 1e3))) },
+        { (known(bytes(member.log_bytes))) },
+        { (known(bytes(member.database_bytes))) },
+        { (disk(member)) },
+        { @if let Some(offset_ms) = member.clock_offset_ms { (format!("{offset_ms:+} ms")) } },
+        {
+            @if member.reachable && !member.voter {
+                (form::folded("Promote", "/console/cluster/promote", &html! {
+                    (node) (form::submit(visit, "primary", "Let it vote"))
+                }))
+            } @else if member.reachable && member.role() != Role::Leader {
+                (form::folded("Hand over", "/console/cluster/transfer", &html! {
+                    (node) (form::submit(visit, "primary", "Let it lead"))
+                }))
+            }
+        },
+    ]
+}
+
+fn disk(member: &MemberInfo) -> Markup {
+    let Some(free) = member.free_bytes else { return html! {} };
+    let share = problems::free_percent(member).map(|percent| format!(" · {percent} %")).unwrap_or_default();
+    html! {
+        @if free < member.min_free_bytes { span.badge.bad { "full" } " " } @else if problems::is_filling(member) { span.badge.warn { "low" } " " }
+        (bytes(free)) (share)
+    }
+}

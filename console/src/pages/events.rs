@@ -1,0 +1,297 @@
+//! The events of a boundary: a query, a time to jump to, and pages in both directions.
+
+use maud::{Markup, html};
+use serde_json::json;
+use tidemark_proto::{
+    ApiError,
+    query_text::{QueryTextError, name_text, observed_text, parse_redundant_query, query_text},
+    text::figures::counted,
+    v1::{
+        self, Direction, Position, Tag, boundaries_client::BoundariesClient,
+        event_store_client::EventStoreClient,
+    },
+};
+
+use super::ROWS;
+use crate::{
+    failure, links,
+    parts::{
+        event_row, form,
+        layout::{Answer, Page},
+        same::Same,
+        table::pager,
+        time,
+    },
+    visit::{Visit, call},
+};
+
+/// Plans that are named. A query rarely has more alternatives.
+const PLANS_MAX: u32 = 8;
+
+/// What the address asks for.
+struct Search<'v> {
+    visit: &'v Visit,
+    /// The order of the rows.
+    direction: Direction,
+    at_ms: Option<u64>,
+    /// Where the page begins, inclusive.
+    from: Option<Position>,
+    /// Where it ends, if the visitor pages back.
+    back: Option<Position>,
+}
+
+/// Nothing for an empty text, which means every event.
+pub(crate) fn query(text: &str) -> Result<Option<v1::Query>, QueryTextError> {
+    (!text.is_empty()).then(|| parse_redundant_query(text)).transpose()
+}
+
+pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
+    let params = &visit.params;
+    let direction =
+        if params.text("order") == "oldest" { Direction::Ascending } else { Direction::Descending };
+    let search = Search {
+        visit,
+        direction,
+        at_ms: time::sent(params)?,
+        from: params.position("from")?,
+        back: params.position("back")?,
+    };
+    let query = match query(params.trimmed("q")) {
+        Ok(query) => query,
+        Err(error) => {
+            let page = Page::new("Events", html! { (search.form(None)) (search.mistake(&error)) });
+            return Ok(page.with_status(axum::http::StatusCode::BAD_REQUEST).into());
+        }
+    };
+    let request = search.request(query.clone()).await?;
+    let same = same(&request);
+    let (page, plan) =
+        tokio::join!(call!(visit, EventStoreClient.get_events, request), explain(visit, query));
+    if let Err(error) = &page
+        && failure::is_boundary_gone(error)
+    {
+        return Err(error.clone());
+    }
+    let head = page
+        .as_ref()
+        .ok()
+        .and_then(|page| page.read_state?.head_position)
+        .filter(|_| search.is_at_the_newest());
+    let body = html! {
+        (search.form(head))
+        @if let Some(plan) = &plan { (search.plan(plan)) }
+        (failure::part(visit, page, |page| search.rows(page)))
+    };
+    Ok(Page::new("Events", body).same_as(same))
+}
+
+/// Nothing without a query, or if it fails: the read then says why.
+async fn explain(visit: &Visit, query: Option<v1::Query>) -> Option<v1::ExplainQueryResponse> {
+    let (boundary, consistency) = (visit.boundary().to_owned(), visit.consistency());
+    let request = v1::ExplainQueryRequest {
+        boundary,
+        query: Some(query?),
+        consistency,
+        from_index: 0,
+        count: PLANS_MAX,
+    };
+    call!(visit, EventStoreClient.explain_query, request).await.ok()
+}
+
+impl Search<'_> {
+    fn is_at_the_newest(&self) -> bool {
+        self.direction == Direction::Descending && self.at_ms.is_none() && self.from.or(self.back).is_none()
+    }
+
+    async fn request(&self, query: Option<v1::Query>) -> Result<v1::GetEventsRequest, ApiError> {
+        let mut request = v1::GetEventsRequest {
+            boundary: self.visit.boundary().to_owned(),
+            query,
+            from_position: self.back.or(self.from),
+            count: ROWS,
+            direction: if self.back.is_some() { opposite(self.direction) } else { self.direction }.into(),
+            consistency: self.visit.consistency(),
+        };
+        let Some(at_ms) = self.at_ms else { return Ok(request) };
+        // The form has whole seconds, and the whole second counts.
+        let (operator, at_ms, event_id) = match self.direction {
+            Direction::Descending => ("lte", at_ms / 1_000 * 1_000 + 999, i64::MAX),
+            Direction::Ascending | Direction::Unspecified => ("gte", at_ms, 0),
+        };
+        let second = time::timestamp(at_ms / 1_000 * 1_000).to_string();
+        let bound = Tag::new(
+            "__dateCreated",
+            operator,
+            format!("{}.{:03}Z", second.trim_end_matches('Z'), at_ms % 1_000),
+        );
+        let criteria =
+            request.query.take().map_or_else(|| vec![v1::Criterion::default()], |query| query.criteria);
+        let bounded =
+            |criterion: v1::Criterion| v1::Criterion { tags: [criterion.tags, vec![bound.clone()]].concat() };
+        request.query = Some(criteria.into_iter().map(bounded).collect());
+        if request.from_position.is_none() {
+            // A comparison of times only filters. The position spares the search all events on the way there.
+            let asked =
+                v1::GetBoundaryRequest { name: request.boundary.clone(), consistency: request.consistency };
+            let boundary = call!(self.visit, BoundariesClient.get_boundary, asked).await?.boundary;
+            let width_ms =
+                boundary.and_then(|boundary| boundary.definition).unwrap_or_default().time_bucket_ms;
+            request.from_position = Some(Position {
+                commit_position: (at_ms / width_ms.max(1)) as i64,
+                prepare_position: event_id,
+            });
+        }
+        Ok(request)
+    }
+
+    /// This search, with `more` in the place of what it has under those names.
+    fn link(&self, more: &[(&str, &str)]) -> String {
+        let kept = ["q", "at", "zone", "order"]
+            .into_iter()
+            .filter(|name| more.iter().all(|(other, _)| name != other));
+        let pairs: Vec<_> =
+            kept.map(|name| (name, self.visit.params.trimmed(name))).chain(more.iter().copied()).collect();
+        links::with(&links::boundary(self.visit.boundary()), &pairs)
+    }
+
+    /// `head` is where a live tail would begin.
+    fn form(&self, head: Option<Position>) -> Markup {
+        let text = self.visit.params.trimmed("q");
+        let tail = |head| {
+            links::with(
+                &links::tab(self.visit.boundary(), "tail"),
+                &[("q", text), ("after", &observed_text(Some(&head)))],
+            )
+        };
+        html! {
+            form.search role="search" {
+                label.grow {
+                    span { "Query" }
+                    input.query type="search" name="q" value=(text) placeholder="@type=OrderPlaced and amount>=100"
+                        data-query autocapitalize="off" spellcheck="false";
+                }
+                (time::input("Begin at", self.at_ms))
+                (form::labelled("Order", "", &html! {
+                    select name="order" {
+                        option value="" { "Newest first" }
+                        option value="oldest" selected[self.direction == Direction::Ascending] { "Oldest first" }
+                    }
+                }))
+                button.primary { "Find" }
+                @if let Some(head) = head { button type="button" data-live=(tail(head)) aria-pressed="false" hidden { "Live" } }
+            }
+            p.muted #live role="status" {}
+        }
+    }
+
+    fn mistake(&self, error: &QueryTextError) -> Markup {
+        let text = self.visit.params.trimmed("q");
+        let (before, after) =
+            text.split_at(text.char_indices().nth(error.at).map_or(text.len(), |(index, _)| index));
+        html! {
+            div.notice.bad role="alert" {
+                p { strong { "The query has a mistake at character " (error.at + 1) ": " (error.why) "." } }
+                pre { code { (before) mark { @if after.is_empty() { " " } (after) } } }
+                @if let Some(instead) = &error.instead {
+                    p { "Did you mean " a href=(self.link(&[("q", instead)])) { code { (instead) } } "?" }
+                }
+            }
+        }
+    }
+
+    fn plan(&self, plan: &v1::ExplainQueryResponse) -> Markup {
+        let mut indexes: Vec<_> = plan
+            .plans
+            .iter()
+            .flat_map(|plan| &plan.indexes)
+            .map(|name| name.replace("__eventType", "@type"))
+            .collect();
+        indexes.sort_unstable();
+        indexes.dedup();
+        let advised: Vec<_> = plan.advised_fields.iter().map(|field| name_text(field)).collect();
+        html! {
+            p.muted {
+                @if indexes.is_empty() { "No index serves this query. " } @else { "Uses the index " (indexes.join(", ")) ". " }
+                "The search for the latest match looked at " (counted(plan.keys_examined, "key")) ". "
+                @if !advised.is_empty() && plan.unseen_fields.is_empty() {
+                    a href=(links::new_index(self.visit.boundary(), &plan.advised_fields)) { "Create an index on " (advised.join(", ")) }
+                }
+            }
+            @for (unseen, nearest) in plan.unseen_fields.iter().zip(&plan.nearest_fields) {
+                p.notice.warn {
+                    "None of the newest 1,000 events has the field " code { (unseen) } "."
+                    @if !nearest.is_empty() { " Did you mean " code { (nearest) } "?" }
+                }
+            }
+        }
+    }
+
+    fn rows(&self, mut page: v1::GetEventsResponse) -> Markup {
+        let link =
+            |name, position: Option<Position>| Some(self.link(&[(name, &observed_text(Some(&position?)))]));
+        let (previous, next, further) = match self.back {
+            None => {
+                let next = link("from", page.next_position);
+                (link("back", self.from.map(|from| step(from, opposite(self.direction)))), next.clone(), next)
+            }
+            Some(back) => {
+                page.events.reverse();
+                let previous = link("back", page.next_position);
+                (previous.clone(), link("from", Some(step(back, self.direction))), previous)
+            }
+        };
+        let [first, before, after] = match self.direction {
+            Direction::Descending => ["Newest", "Newer", "Older"],
+            Direction::Ascending | Direction::Unspecified => ["Oldest", "Older", "Newer"],
+        };
+        let (boundary, stopped) =
+            (self.visit.boundary(), further.filter(|_| page.events.len() < ROWS as usize));
+        html! {
+            (event_row::table(page.events.iter().map(|event| event_row::row(boundary, event))))
+            @if let Some(further) = stopped {
+                p.notice {
+                    "The search stopped at " span.position { (observed_text(page.next_position.as_ref())) } " with "
+                    (counted(page.events.len() as u64, "event"))
+                    ", because one page may not read more. " a href=(further) { "Search on" }
+                }
+            } @else if page.events.is_empty() {
+                p.empty {
+                    @if self.is_at_the_newest() && self.visit.params.trimmed("q").is_empty() {
+                        "This boundary has no events yet. " a href=(links::tab(boundary, "write")) { "Write the first one" }
+                    } @else { "No event matches." }
+                }
+            }
+            (pager([(first, self.from.or(self.back).map(|_| self.link(&[]))), (before, previous), (after, next)]))
+        }
+    }
+}
+
+fn opposite(direction: Direction) -> Direction {
+    if direction == Direction::Descending { Direction::Ascending } else { Direction::Descending }
+}
+
+/// The nearest position in this direction.
+fn step(position: Position, direction: Direction) -> Position {
+    let Position { commit_position: bucket, prepare_position: id } = position;
+    let (commit_position, prepare_position) = match (direction, id) {
+        (Direction::Descending, 0) if bucket > 0 => (bucket - 1, i64::MAX),
+        (Direction::Descending, _) => (bucket, (id - 1).max(0)),
+        (_, i64::MAX) => (bucket.saturating_add(1), 0),
+        _ => (bucket, id + 1),
+    };
+    Position { commit_position, prepare_position }
+}
+
+fn same(request: &v1::GetEventsRequest) -> Same {
+    let (query, from) = (
+        request.query.as_ref().map(query_text).unwrap_or_default(),
+        observed_text(request.from_position.as_ref()),
+    );
+    let command = if request.direction() == Direction::Descending { "read --descending" } else { "read" };
+    let json = json!({
+        "boundary": request.boundary, "query": query, "fromPosition": from,
+        "count": ROWS, "direction": request.direction().as_str_name()
+    });
+    let same = Same::new(command, "EventStore/GetEvents", json).flag("-b", &request.boundary);
+    same.flag("--query", &query).flag("--from", &from).flag("--limit", &ROWS.to_string())
+}

@@ -1,0 +1,188 @@
+//! A boundary's figures, indexes and history, and its deletion.
+
+use maud::{Markup, html};
+use serde_json::json;
+use tidemark_proto::{
+    ApiError,
+    text::{
+        figures::{bytes, counted, duration_ms, grouped},
+        index::{FieldText, condition_text, fields_text},
+    },
+    v1::{
+        self, BoundaryState, IndexState, boundaries_client::BoundariesClient, indexes_client::IndexesClient,
+    },
+};
+
+use super::{boundaries, events};
+use crate::{
+    failure, links,
+    parts::{
+        form, history,
+        layout::{Answer, Page},
+        notice::Change,
+        same::Same,
+        table::{Table, cells},
+        time,
+    },
+    visit::{Visit, call},
+};
+
+const INDEXES: Table<5> =
+    Table([("Name", "type"), ("Fields", "text"), ("Where", "text"), ("State", ""), ("Action", "act")]);
+
+pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
+    let name = visit.boundary();
+    let request = v1::GetBoundaryRequest { name: name.to_owned(), consistency: visit.consistency() };
+    let (found, indexes, history) = tokio::join!(
+        call!(visit, BoundariesClient.get_boundary, request),
+        indexes(visit),
+        history::of(visit, Some(name))
+    );
+    let is_active = found
+        .as_ref()
+        .is_ok_and(|found| found.boundary.as_ref().is_some_and(|one| one.state() == BoundaryState::Active));
+    let (exists, status) =
+        (found.is_ok(), found.as_ref().err().map_or(axum::http::StatusCode::OK, failure::status));
+    let body = html! {
+        section #facts data-refresh { (failure::part(visit, found, |found| facts(visit, found))) }
+        @if is_active { section { h2 { "Indexes" } div #indexes data-refresh { (indexes) } (new_index(visit)) } }
+        section { h2 { "Who changed this boundary" } (history) }
+        @if exists {
+            section {
+                h2 { "Delete" }
+                p { "This removes all its events, indexes and groups for good." }
+                form.stack method="post" action=(links::tab(name, "settings/delete")) {
+                    (form::confirmation(visit, name, "Delete the boundary"))
+                }
+            }
+        }
+    };
+    let same = Same::new("boundary show", "Boundaries/GetBoundary", json!({"name": name})).argument(name);
+    Ok(Page::new("Settings", body).with_status(status).same_as(same))
+}
+
+pub(crate) async fn retry(visit: &Visit) -> Result<Answer, ApiError> {
+    let request = v1::RetryBoundaryRequest { name: visit.boundary().to_owned(), wait_ms: None };
+    call!(visit, BoundariesClient.retry_boundary, request).await?;
+    Ok(Change::Retried.shown_at(&links::tab(visit.boundary(), "settings")))
+}
+
+pub(crate) async fn delete(visit: &Visit) -> Result<Answer, ApiError> {
+    visit.params.confirms(visit.boundary())?;
+    call!(
+        visit,
+        BoundariesClient.delete_boundary,
+        v1::DeleteBoundaryRequest { name: visit.boundary().to_owned() }
+    )
+    .await?;
+    Ok(Change::Deleted.shown_at(links::HOME))
+}
+
+pub(crate) async fn create_index(visit: &Visit) -> Result<Answer, ApiError> {
+    let field = |line: &str| match line.parse() {
+        Ok(FieldText { key, value_type }) => {
+            Ok(v1::IndexField { json_key: key, value_type: value_type.into() })
+        }
+        Err(error) => Err(ApiError::invalid("fields", format!("{line}: {error}"))),
+    };
+    let definition = v1::IndexDefinition {
+        name: visit.params.trimmed("name").to_owned(),
+        fields: visit.params.lines("fields").map(field).collect::<Result<_, _>>()?,
+        r#where: events::query(visit.params.trimmed("where")).map_err(|error| error.refusal("query"))?,
+        ..Default::default()
+    };
+    let request =
+        v1::CreateIndexRequest { boundary: visit.boundary().to_owned(), definition: Some(definition) };
+    call!(visit, IndexesClient.create_index, request).await?;
+    Ok(Change::Indexed.shown_at(&links::tab(visit.boundary(), "settings")))
+}
+
+pub(crate) async fn drop_index(visit: &Visit) -> Result<Answer, ApiError> {
+    let request = v1::DropIndexRequest {
+        boundary: visit.boundary().to_owned(),
+        name: visit.params.text("name").to_owned(),
+    };
+    call!(visit, IndexesClient.drop_index, request).await?;
+    Ok(Change::Dropped.shown_at(&links::tab(visit.boundary(), "settings")))
+}
+
+fn facts(visit: &Visit, found: v1::GetBoundaryResponse) -> Markup {
+    let (boundary, statistics) = (found.boundary.unwrap_or_default(), found.statistics.unwrap_or_default());
+    let definition = boundary.definition.clone().unwrap_or_default();
+    let (retention, quota) = (definition.retention.unwrap_or_default(), boundary.quota.unwrap_or_default());
+    let kept = [
+        retention.max_age_ms.map(|age_ms| format!("for {}", duration_ms(age_ms))),
+        retention.max_events.map(|events| format!("at most {}", counted(events, "event"))),
+        retention.max_bytes.map(|size| format!("at most {}", bytes(size))),
+        retention.until_settled.then(|| "until all groups have settled them".to_owned()),
+    ];
+    let limits = [
+        (quota.events_per_second > 0)
+            .then(|| format!("{} a second", counted(quota.events_per_second, "event"))),
+        (quota.bytes_per_second > 0).then(|| format!("{} a second", bytes(quota.bytes_per_second))),
+        (quota.stored_bytes > 0).then(|| format!("{} stored", bytes(quota.stored_bytes))),
+    ];
+    let listed = |parts: &[Option<String>], none| match Vec::from_iter(parts.iter().flatten().cloned()) {
+        parts if parts.is_empty() => String::from(none),
+        parts => parts.join(", "),
+    };
+    html! {
+        dl.facts {
+            dt { "State" } dd { (boundaries::state(visit, &boundary)) }
+            @if !definition.description.is_empty() { dt { "Description" } dd { (definition.description) } }
+            dt { "Size" } dd { (counted(statistics.events, "event")) ", " (bytes(statistics.bytes)) }
+            dt { "Scheduled" } dd { (grouped(statistics.scheduled)) }
+            dt { "Groups" } dd { (grouped(statistics.groups)) }
+            dt { "Keeps events" } dd { (listed(&kept, "for ever")) }
+            dt { "Quota" } dd { (listed(&limits, "none")) }
+            dt { "Created" } dd { (time::of(boundary.created_at)) }
+        }
+    }
+}
+
+async fn indexes(visit: &Visit) -> Markup {
+    if !visit.has_leader() {
+        return html! { p.empty { "This list needs a leader." } };
+    }
+    let request = v1::ListIndexesRequest { boundary: visit.boundary().to_owned(), ..Default::default() };
+    let row = |index: v1::Index| {
+        let definition = index.definition.clone().unwrap_or_default();
+        let condition = condition_text(&definition);
+        let drop = html! {
+            (form::hidden("name", &definition.name))
+            p { "Conditions that need it may be refused afterwards." }
+            (form::submit(visit, "danger", "Drop the index"))
+        };
+        cells![
+            { (definition.name) },
+            { code { (fields_text(&definition)) } },
+            { @if !condition.is_empty() { code { (condition) } } },
+            { @if index.state() == IndexState::Ready { "ready" } @else { span.badge { "building " (index.percent) " %" } } },
+            { (form::folded("Drop", &links::tab(visit.boundary(), "settings/drop-index"), &drop)) },
+        ]
+    };
+    failure::part(visit, call!(visit, IndexesClient.list_indexes, request).await, |page| {
+        INDEXES.of(page.indexes.into_iter().map(row), "Only the event type and attributes have indexes.")
+    })
+}
+
+/// Open, and filled in, if a link has advised fields.
+fn new_index(visit: &Visit) -> Markup {
+    let advised = visit.params.text("fields");
+    let name: String = advised
+        .chars()
+        .map(|letter| if letter.is_ascii_alphanumeric() { letter } else { '_' })
+        .take(60)
+        .collect();
+    html! {
+        details.folded open[!advised.is_empty()] {
+            summary { "New index" }
+            form.stack method="post" action=(links::tab(visit.boundary(), "settings/create-index")) {
+                (form::required("Name", "name", &if name.is_empty() { name } else { format!("by_{name}") }, ""))
+                (form::area("Fields", "fields", advised, "One per line, the most significant first, such as orderId or total:number."))
+                (form::field("Only events that match", "where", "", "A query. Empty: all events."))
+                (form::submit(visit, "primary", "Create"))
+            }
+        }
+    }
+}

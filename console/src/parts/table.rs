@@ -1,0 +1,54 @@
+//! Tables whose rows become cards on narrow screens, and the links to further pages.
+
+use maud::{Markup, html};
+
+/// The heading and the class of each column: `type` for the name of the row, `when`, `figure`, `data`, `text` for
+/// what users have written, `act` for buttons, or none.
+pub(crate) struct Table<const N: usize>(pub(crate) [(&'static str, &'static str); N]);
+
+impl<const N: usize> Table<N> {
+    pub(crate) fn row(&self, cells: [Markup; N]) -> Markup {
+        html! {
+            tr {
+                @for ((label, class), cell) in self.0.iter().zip(cells) { td class=(class) data-label=(label) { (cell) } }
+            }
+        }
+    }
+
+    /// The table, or the sentence `empty` if there is no row.
+    pub(crate) fn of(&self, rows: impl IntoIterator<Item = [Markup; N]>, empty: &str) -> Markup {
+        let rows: Vec<_> = rows.into_iter().map(|cells| self.row(cells)).collect();
+        if rows.is_empty() {
+            html! { p.empty { (empty) } }
+        } else {
+            self.around("", rows)
+        }
+    }
+
+    pub(crate) fn around(&self, class: &str, rows: impl IntoIterator<Item = Markup>) -> Markup {
+        html! {
+            table class=(class) {
+                thead { tr { @for (label, class) in self.0 { th class=(class) scope="col" { span { (label) } } } } }
+                tbody { @for row in rows { (row) } }
+            }
+        }
+    }
+}
+
+/// Makes the cells of a row from the contents of `html!`: `cells![{ "a" }, { (b) }]`.
+macro_rules! cells {
+    ($({ $($cell:tt)* }),+ $(,)?) => { [$(maud::html! { $($cell)* }),+] };
+}
+
+pub(crate) use cells;
+
+/// Buttons to the pages that exist.
+pub(crate) fn pager<const N: usize>(pages: [(&str, Option<String>); N]) -> Markup {
+    html! {
+        @if pages.iter().any(|(_, link)| link.is_some()) {
+            nav.pager aria-label="Pages" {
+                @for (name, link) in pages { @if let Some(link) = link { a.button href=(link) { (name) } } }
+            }
+        }
+    }
+}

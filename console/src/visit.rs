@@ -1,0 +1,143 @@
+//! One request to the console: what it asks for, who sends it, and how it calls the API.
+
+use std::time::Duration;
+
+use axum::http::{Extensions, HeaderMap, Method, Uri, uri::Authority};
+use tidemark_proto::{
+    ApiError, UnknownCause,
+    v1::{self, AccessMode, NodeState, Right, read_consistency::Level},
+};
+use tonic::{Request, Response, Status};
+
+use crate::{Api, Credentials, Visitor, caller::Login, params::Params};
+
+/// How long one part of a page may take.
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a change may take. An election fits into it.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(crate) struct Visit {
+    pub(crate) api: Api,
+    pub(crate) credentials: Credentials,
+    pub(crate) method: Method,
+    pub(crate) uri: Uri,
+    pub(crate) host: Authority,
+    pub(crate) headers: HeaderMap,
+    pub(crate) extensions: Extensions,
+    pub(crate) params: Params,
+    pub(crate) login: Option<Login>,
+    /// Nothing until the visitor is admitted.
+    pub(crate) caller: Option<v1::GetCallerResponse>,
+    /// Unspecified if the node does not say.
+    pub(crate) node: v1::GetNodeStateResponse,
+}
+
+/// Calls a method of a generated client: `call!(visit, EventStoreClient.get_events, request).await`.
+macro_rules! call {
+    ($visit:expr, $client:ident.$method:ident, $request:expr) => {
+        $visit.call($request, |api, request| async move {
+            $client::new(api).max_decoding_message_size(usize::MAX).$method(request).await
+        })
+    };
+}
+
+pub(crate) use call;
+
+impl Visit {
+    /// A call of a page, or the change of a form.
+    pub(crate) async fn call<M, T, F>(
+        &self,
+        message: M,
+        call: impl FnOnce(Api, Request<M>) -> F,
+    ) -> Result<T, ApiError>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        if self.method != Method::POST {
+            return self.read(message, call).await;
+        }
+        let answer = self.within(CHANGE_TIMEOUT, message, call).await;
+        answer.unwrap_or(Err(ApiError::OutcomeUnknown { cause: UnknownCause::Deadline }))
+    }
+
+    /// A call that changes nothing, even if it serves a form.
+    pub(crate) async fn read<M, T, F>(
+        &self,
+        message: M,
+        call: impl FnOnce(Api, Request<M>) -> F,
+    ) -> Result<T, ApiError>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        self.within(READ_TIMEOUT, message, call).await.unwrap_or(Err(ApiError::DeadlineExceeded))
+    }
+
+    async fn within<M, T, F>(
+        &self,
+        timeout: Duration,
+        message: M,
+        call: impl FnOnce(Api, Request<M>) -> F,
+    ) -> Option<Result<T, ApiError>>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let mut request = self.request(message);
+        request.set_timeout(timeout);
+        let answer = tokio::time::timeout(timeout, call(self.api.clone(), request)).await.ok()?;
+        Some(answer.map(Response::into_inner).map_err(ApiError::from))
+    }
+
+    /// A call in the visitor's name, without a deadline.
+    pub(crate) fn request<M>(&self, message: M) -> Request<M> {
+        let mut request = Request::from_parts(Default::default(), self.extensions.clone(), message);
+        if let Some(login) = &self.login {
+            request.metadata_mut().insert("authorization", login.authorization());
+        }
+        request
+    }
+
+    pub(crate) fn visitor(&self) -> Visitor {
+        self.extensions.get().copied().unwrap_or_default()
+    }
+
+    /// The boundary that the path names.
+    pub(crate) fn boundary(&self) -> &str {
+        self.params.text("boundary")
+    }
+
+    pub(crate) fn has_leader(&self) -> bool {
+        matches!(self.node.state(), NodeState::Serving | NodeState::Unspecified)
+    }
+
+    /// Linearizable, or what this node has while there is no leader.
+    pub(crate) fn consistency(&self) -> Option<v1::ReadConsistency> {
+        if self.has_leader() { None } else { local() }
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.caller.as_ref().is_some_and(|caller| caller.mode() == AccessMode::Open)
+    }
+
+    /// Whether the caller has `ADMIN`, or `right` for exactly this name. Pages ask first where most callers would be
+    /// refused, because the audit lists each refusal.
+    pub(crate) fn is_granted(&self, right: Right, boundary: &str) -> bool {
+        let mut grants = self.caller.iter().flat_map(|caller| &caller.grants);
+        grants.any(|grant| {
+            grant.rights().any(|own| own == Right::Admin || (own == right && grant.boundary == boundary))
+        })
+    }
+
+    /// Where programs reach the API.
+    pub(crate) fn api_url(&self) -> String {
+        match &self.credentials {
+            Credentials::OfConnection { url } => url.clone(),
+            Credentials::OfVisitor if self.visitor().is_encrypted => format!("https://{}", self.host),
+            Credentials::OfVisitor => format!("http://{}", self.host),
+        }
+    }
+}
+
+pub(crate) fn local() -> Option<v1::ReadConsistency> {
+    Some(v1::ReadConsistency { level: Some(Level::Local(v1::Local {})) })
+}

@@ -1,0 +1,143 @@
+//! Groups, schedules, boundaries and members, also without a leader.
+
+use super::*;
+
+const GROUP: &str = "/console/b/shop/groups/~..";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn parked_events_are_reported_and_only_the_confirmed_ones_are_skipped() {
+    let mut shop = Shop::start(1, |_| {}).await;
+    shop.save_types(["A", "B", "C", "D", "E"]).await;
+    shop.api.tell("Groups/CreateGroup", json!({"boundary": "shop", "definition": {"name": "-calm"}})).await;
+    shop.park(json!({"name": ".."}), 4, "card refused").await;
+    let overview = shop.visitor.get("/console/").await;
+    assert_eq!(
+        overview.says(200, "The group .. of shop has parked 4 events.").link("See why they failed"),
+        Some(GROUP)
+    );
+    assert_eq!(shop.visitor.get("/console/groups").await.rows(), ["..", "-calm"]);
+
+    let first = shop.visitor.get(GROUP).await.says(200, "card refused").value("event").to_owned();
+    let skip = format!("{GROUP}/skip");
+    shop.visitor.get(&skip).await.says(400, "tick 1 to 50 events");
+    shop.visitor.post(&skip, &[]).await.says(400, "tick 1 to 50 events");
+    shop.visitor.get(&format!("{skip}?event={first}")).await.says(200, "Skip 1 event?");
+    shop.visitor.post(&skip, &[("event", &first)]).await.says(200, "The group has skipped 1 event.");
+
+    let asked = shop.visitor.get(&format!("{skip}?all=1")).await;
+    let range = ["first", "last"].map(|name| (name, asked.says(200, "Skip 3 events?").value(name)));
+    shop.visitor.post(&skip, &range).await.says(400, "nothing was changed");
+    shop.park(json!({"name": ".."}), 1, "parked later").await;
+    let skipped = shop.visitor.post(&skip, &[range[0], range[1], ("confirm", "..")]).await;
+    skipped.says(200, "The group has skipped 3 events.").says(200, "Skip all 1…");
+
+    let asked = shop.visitor.get(skipped.link("Deliver all 1 again…").unwrap()).await;
+    let range = ["first", "last"].map(|name| (name, asked.value(name)));
+    shop.visitor
+        .post(&format!("{GROUP}/replay"), &range)
+        .await
+        .says(200, "delivers 1 event again")
+        .says(200, "No event is parked");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scheduled_events_are_moved_and_cancelled() {
+    let mut shop = Shop::start(1, |_| {}).await;
+    let page = shop.visitor.post("/console/b/shop/write", &[("type", "Reminder"), ("delay", "3600")]).await;
+    let position = page.says(200, "in 59m").value("position").to_owned();
+    let overdue = json!({
+        "eventType": "Overdue", "data": {}, "delayMs": 7_200_000, "fireIf": [{"query": "order=1", "position": "none"}]
+    });
+    shop.save(json!([overdue]), json!([])).await;
+    let fields = [("position", &*position), ("at", "2031-02-03T05:05"), ("zone", "+01:00")];
+    let moved = shop.visitor.post("/console/b/shop/schedule/move", &fields).await;
+    moved.says(200, "2031-02-03 04:05:00 UTC").says(200, "only if none: order=1");
+    for name in ["position", "handle"] {
+        shop.visitor
+            .post("/console/b/shop/schedule/cancel", &[(name, moved.value(name))])
+            .await
+            .says(200, "is cancelled");
+    }
+    shop.visitor.get("/console/b/shop/schedule").await.says(200, "No event is scheduled");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_condition_that_cannot_be_decided_makes_the_schedule_late() {
+    let shop = Shop::start(1, |config| config.limits.check_scan_keys = 100).await;
+    shop.save_types(0..2_000).await;
+    let overdue = json!({
+        "eventType": "Overdue", "data": {}, "delayMs": 1, "fireIf": [{"query": "order=1", "position": "none"}]
+    });
+    shop.save(json!([overdue]), json!([])).await;
+    let is_late = async || shop.visitor.get("/console/").await.text.contains("A scheduled event is late by");
+    wait_until("the first page says so", is_late).await;
+    shop.visitor.get("/console/b/shop/schedule").await.says(200, "late by");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn boundaries_are_created_found_in_pages_and_deleted_by_their_names() {
+    let mut shop = Shop::start(1, |_| {}).await;
+    let names = Vec::from_iter((10..70).map(|number| format!("tenant_{number}")));
+    let create =
+        |name| shop.api.tell("Boundaries/CreateBoundary", json!({"definition": {"name": name}, "waitMs": 0}));
+    futures::future::join_all(names[1..].iter().map(create)).await;
+    shop.visitor.post("/console/boundaries", &[("name", &names[0])]).await.says(200, "has no events yet");
+    shop.visitor.post("/console/boundaries", &[("name", "two words")]).await.says(400, "name");
+    let first = shop.visitor.get("/console/?name=TENANT").await;
+    assert_eq!([first.rows(), shop.visitor.get(first.link("Next").unwrap()).await.rows()].concat(), names);
+    let delete = "/console/b/shop/settings/delete";
+    shop.visitor.post(delete, &[("confirm", "shoe")]).await.says(400, "nothing was changed");
+    shop.visitor.get("/console/b/shop").await.says(200, "has no events yet");
+    shop.visitor.post(delete, &[("confirm", "shop")]).await.says(200, "The boundary is deleted");
+    shop.visitor.get("/console/b/shop").await.says(404, "list of boundaries");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_disk_is_named_with_the_next_step() {
+    let cluster = Cluster::start(1, |config| config.limits.min_free_bytes = Some(1 << 60)).await;
+    let visitor = Visitor::of(&cluster.address(0));
+    for path in ["/console/", "/console/cluster"] {
+        visitor.get(path).await.says(200, "The disk of node 1 is full").says(200, "Enlarge the disk");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_a_leader_every_page_shows_what_the_node_had_and_no_button_writes() {
+    let mut shop = Shop::start(3, |_| {}).await;
+    let paths = shop.fill("text").await;
+    let mut admin = shop.admin().await;
+    for node in ["2", "1"] {
+        admin
+            .post("/console/cluster/transfer", &[("node", node)])
+            .await
+            .says(200, "Leadership is handed over");
+        let leads = format!("node {node} leads");
+        wait_until(&leads, async || admin.get("/console/cluster").await.text.contains(&leads)).await;
+    }
+    shop.cluster.stop_node(2).await;
+    shop.cluster.stop_node(1).await;
+    let pages = paths
+        .iter()
+        .filter(|(method, path)| method == "GET" && !path.ends_with("tail") && !path.ends_with("raw"));
+    let check = async |path: &String| {
+        let page = admin.get(&format!("{path}?all=1")).await;
+        // Users and roles are not read locally.
+        let status = if path.contains("/access/") { 503 } else { 200 };
+        page.says(status, "No leader for").says(status, "This is what node 1 had at");
+        let writes = |button: &&page::Element| {
+            ["primary", "danger"].contains(&button.attribute("class").unwrap_or_default())
+        };
+        let enabled =
+            page.all("button").filter(writes).filter(|button| button.attribute("disabled").is_none());
+        assert!(enabled.into_iter().all(|button| ["Find", "Log in"].contains(&&*button.text)), "{path}");
+        let has_failure = page.elements.iter().any(|element| element.attribute("role") == Some("alert"));
+        assert_eq!(has_failure, path.contains("/access/"), "{path}: {}", page.text);
+    };
+    futures::future::join_all(pages.map(|(_, path)| check(path))).await;
+    admin
+        .get("/console/")
+        .await
+        .says(200, "Only 1 of 3 voters can be reached")
+        .says(200, "Node 3 does not answer");
+    assert_eq!(admin.get("/console/b/shop").await.rows().len(), 4);
+}
