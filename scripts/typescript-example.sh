@@ -11,7 +11,7 @@ fi
 copy=$(realpath -m "${CARGO_TARGET_DIR:-target}/typescript")
 mkdir -p "$copy"
 rm -rf "$copy/proto" "$copy/examples/typescript/src"
-cp -r --parents proto/proto console/assets node/tests/console/inspect.js biome.json examples/typescript/{*.json,*.yaml,.npmrc,src/*.ts} "$copy"
+tar -c proto/proto console/assets node/tests/console/inspect.js biome.json examples/typescript/{*.json,*.yaml,.npmrc,src/*.ts} | tar -x -C "$copy"
 cd "$copy/examples/typescript"
 {
     if ! cmp -s package-lock.json node_modules/.installed; then

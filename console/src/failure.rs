@@ -95,6 +95,10 @@ fn sentence(visit: &Visit, error: &ApiError) -> String {
         return "The node did not learn in time whether the change was written.".to_owned();
     }
     let text = error.to_string();
+    // A key or a field keeps its spelling.
+    if text.split(' ').next().is_some_and(|word| word.contains(['_', '.'])) {
+        return text + ".";
+    }
     let mut characters = text.chars();
     characters.next().into_iter().flat_map(char::to_uppercase).chain(characters).chain(['.']).collect()
 }

@@ -9,6 +9,9 @@ use crate::params::Params;
 /// `2013-01-05T11:58:03`.
 const SECONDS_LENGTH: usize = 19;
 
+/// The end of the year 9999. A later time has a text that sorts before all others.
+const LAST_MS: u64 = 253_402_300_799_999;
+
 pub(crate) fn of(time: Option<Timestamp>) -> Markup {
     let Some(time) = time.map(|time| time.to_string()) else { return html! {} };
     html! { time datetime=(time) { (time.get(..SECONDS_LENGTH).unwrap_or(&time).replace('T', " ")) " UTC" } }
@@ -52,7 +55,7 @@ pub(crate) fn sent(params: &Params) -> Result<Option<u64>, ApiError> {
     let zone = Some(params.trimmed("zone")).filter(|zone| !zone.is_empty()).unwrap_or("Z");
     let time =
         Some(format!("{at}{rest}{zone}")).filter(|text| text.is_ascii()).and_then(|text| text.parse().ok());
-    time.map(|time| Some(to_ms(time)))
+    time.map(|time| Some(to_ms(time).min(LAST_MS)))
         .ok_or_else(|| ApiError::invalid("time", "must be like 2013-01-05 12:00"))
 }
 
@@ -73,6 +76,7 @@ mod tests {
             assert_eq!(read(noon), Ok(Some(1_357_387_200_000)), "{noon}");
         }
         assert_eq!((read("at=2013-01-05"), read("at=&zone=-05:00")), (Ok(Some(1_357_344_000_000)), Ok(None)));
+        assert_eq!(read("at=9999-12-31T23:59&zone=-12:00"), Ok(Some(LAST_MS)));
         for wrong in ["at=noon", "at=2013-02-30", "at=2013-01-05T12:00&zone=CET", "at=%C3%A4"] {
             assert!(read(wrong).is_err(), "{wrong}");
         }
