@@ -2,7 +2,7 @@
 
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help demo test fix chaos leases kill-loop chaos-power chaos-syscalls racers catalog boundaries subscriptions relay schedules groups recovery nemeses worst-nemeses security fuzz bench bench-peers measure release upgrade rocksdb-lib fresh-machine
+.PHONY: help demo test fix chaos leases kill-loop chaos-power chaos-syscalls racers catalog boundaries subscriptions relay schedules groups recovery nemeses worst-nemeses security fuzz bench bench-peers measure screenshots release upgrade rocksdb-lib fresh-machine
 
 help: ## Shows this list
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | while IFS=$$'\t' read -r name text; do printf '  make %-14s %s\n' "$$name" "$$text"; done
@@ -154,9 +154,14 @@ bench-peers: release ## Compares Tidemark with those of Tephra, UmaDB, etcd and 
 	scripts/bench-peers.sh $(ARGS) peers --engine $(ENGINE)
 
 measure: ENGINE ?= rocksdb
-measure: release ## Measures a table of docs/benchmarks.md (TABLE=conditions, growth, operations or soak; ENGINE=rocksdb or sqlite)
-	$(if $(TABLE),,$(error name a table: make measure TABLE=conditions, growth, operations or soak))
+measure: release ## Measures a table of docs/benchmarks.md (TABLE=conditions, growth, operations, console or soak; ENGINE=rocksdb or sqlite)
+	$(if $(TABLE),,$(error name a table: make measure TABLE=conditions, growth, operations, console or soak))
 	scripts/measure.py --tidemark $${CARGO_TARGET_DIR:-target}/release/tidemark $(TABLE) --engine $(ENGINE) $(ARGS)
+
+screenshots: ## Writes the pictures of the console in docs/images
+	@scripts/system-packages.sh browser
+	cargo build --locked -p tidemark-node
+	scripts/screenshots.py --tidemark $${CARGO_TARGET_DIR:-target}/debug/tidemark
 
 release: ## Builds the optimised binary with both engines: target/release/tidemark
 	scripts/with-rocksdb.sh cargo build --locked --release -p tidemark-node --features rocksdb
