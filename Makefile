@@ -2,7 +2,7 @@
 
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help demo test fix chaos leases kill-loop chaos-power chaos-syscalls racers catalog boundaries subscriptions relay schedules groups recovery nemeses worst-nemeses security fuzz bench bench-peers measure screenshots release upgrade rocksdb-lib fresh-machine
+.PHONY: help demo test fix chaos leases kill-loop chaos-power chaos-syscalls racers catalog boundaries subscriptions relay schedules groups clients recovery nemeses worst-nemeses security fuzz bench bench-peers measure screenshots release upgrade rocksdb-lib fresh-machine
 
 help: ## Shows this list
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | while IFS=$$'\t' read -r name text; do printf '  make %-14s %s\n' "$$name" "$$text"; done
@@ -111,6 +111,12 @@ groups: ## Measures consumer groups and checks them under faults (ENGINE=rocksdb
 	@scripts/system-packages.sh base
 	$(with_engine) cargo build --locked --release -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
 	$${CARGO_TARGET_DIR:-target}/release/chaos groups --engine $(ENGINE) $(ARGS)
+
+clients: ENGINE ?= sqlite
+clients: ## Plays the scenarios that every client must pass (ENGINE=sqlite or rocksdb, ARGS="--only answer_lost")
+	@scripts/system-packages.sh base
+	$(with_engine) cargo build --locked -p tidemark-node -p tidemark-chaos-tests -p tidemark-client --bins --examples --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
+	$${CARGO_TARGET_DIR:-target}/debug/chaos clients --engine $(ENGINE) $(ARGS)
 
 recovery: ENGINE ?= rocksdb
 recovery: ## Adds and replaces nodes, fills their disks, restores backups; needs root (ENGINE=rocksdb or sqlite, ARGS="--part snapshot …")

@@ -61,8 +61,8 @@ format() { cargo fmt --all --check && cargo fmt --manifest-path peers/Cargo.toml
 lints() { cargo clippy --locked --workspace --all-targets --features "$both" -- -D warnings; }
 # With the tests, because their features of third parties would otherwise be compiled a second time.
 binaries() {
-    cargo build --locked --workspace --bins --tests --features "$both" &&
-        cp "$target/debug/tidemark" "$target/debug/chaos" "$built"
+    cargo build --locked --workspace --bins --tests --examples --features "$both" &&
+        cp "$target/debug/tidemark" "$target/debug/chaos" "$target/debug/examples/driver" "$built"
 }
 generated() {
     diff -u docs/configuration.md <("$built/tidemark" server --config-reference) ||
@@ -110,6 +110,16 @@ relays() { "$built/chaos" relay --part interruptions --rounds 1 --engine "$1" --
 subscribers() { "$built/chaos" subscriptions --part failover --kills 2 --engine "$1"; }
 cancellations() { "$built/chaos" schedules --part races --races 1000 --engine "$1"; }
 consumers() { "$built/chaos" groups --part settle --events 5000 --kills 1 --engine "$1"; }
+clients() { RUST_DRIVER=$built/driver "$built/chaos" clients --engine "$@"; }
+client_faults() {
+    local fault found
+    for fault in repeats-event:subscription_before_first_event omits-event:subscribe_from_start new-key:answer_lost \
+        unknown-is-unavailable:no_quorum; do
+        found=0
+        clients sqlite --language rust --fault "${fault%:*}" --only "${fault#*:}" || found=$?
+        [ "$found" = 1 ] || return 1
+    done
+}
 demo() { "$built/tidemark" demo --engine "$1"; }
 
 step "scripts: what is missing is found" scripts/tests/system-packages.sh
@@ -147,6 +157,8 @@ step "relays on SQLite, to the first NATS, and on RocksDB, to the last one" \
 step "subscribers on SQLite" subscribers sqlite
 step "cancellations on SQLite" cancellations sqlite
 step "consumer groups on RocksDB" consumers rocksdb
+step "conformance of the clients" clients sqlite
+step "seeded faults of a client are caught" client_faults
 step "demo on SQLite" demo sqlite
 step "demo on RocksDB" demo rocksdb
 

@@ -8,7 +8,7 @@ use clap::{Parser, Subcommand};
 
 use crate::{
     processes::{
-        boundaries, catalog, groups, kill_loop, power, racers, recovery, relay, run, schedules,
+        boundaries, catalog, clients, groups, kill_loop, power, racers, recovery, relay, run, schedules,
         subscriptions, syscalls, upgrade,
     },
     simulation,
@@ -52,6 +52,8 @@ enum Command {
     Schedules(schedules::Args),
     /// Lets consumer groups settle events while everything fails, and measures them.
     Groups(groups::Args),
+    /// Plays the scenarios that every client must pass, with the drivers of all languages.
+    Clients(clients::Args),
     /// Replaces the program of a cluster under load, node by node, forward and back.
     Upgrade(upgrade::Args),
 }
@@ -73,6 +75,7 @@ pub fn main() -> ExitCode {
         Command::Relay(args) => relay::main(args),
         Command::Schedules(args) => schedules::main(args),
         Command::Groups(args) => groups::main(args),
+        Command::Clients(args) => clients::main(args),
         Command::Upgrade(args) => upgrade::main(args),
     }
 }

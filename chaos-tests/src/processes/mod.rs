@@ -1,10 +1,11 @@
 //! Tests on real server processes: one module per command of `chaos`.
 //!
 //! The commands share `servers` (starts clusters), `nodes` (connects workloads), `process` (signals and `/proc`),
-//! `machine` (disks and clocks), `writers` (load), `measure` and `verify` (reads everything back).
+//! `machine` (disks and clocks), `proxy` (delays and cuts), `writers` (load), `measure` and `verify` (reads everything back).
 
 pub mod boundaries;
 pub mod catalog;
+pub mod clients;
 pub mod groups;
 pub mod kill_loop;
 mod machine;
@@ -12,6 +13,7 @@ mod measure;
 mod nodes;
 pub mod power;
 pub mod process;
+mod proxy;
 pub mod racers;
 pub mod recovery;
 pub mod relay;

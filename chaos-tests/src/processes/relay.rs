@@ -5,7 +5,6 @@ mod hints;
 mod independence;
 pub mod judge;
 pub mod nats;
-mod proxy;
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
@@ -15,15 +14,12 @@ use tidemark_client::{Client, Options, v1};
 use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
 use tokio::time::{Instant, sleep};
 
-use self::{
-    judge::Expected,
-    nats::NatsServer,
-    proxy::{Proxy, Way},
-};
+use self::{judge::Expected, nats::NatsServer};
 use super::{
     Error,
     process::{self, LookError, Signal},
     program,
+    proxy::{Proxy, Way},
     servers::say,
     writers::load::Load,
 };
@@ -186,8 +182,8 @@ impl Relayed {
 
     async fn prepare(args: &Args, mode: &str, scratch: &Scratch) -> Result<Self, Error> {
         let nats = NatsServer::start(&args.nats, &scratch.path().join("nats")).await?;
-        let proxy = Proxy::start(nats.address(), Way::Open(Duration::ZERO)).await.map_err(Error::Nats)?;
-        let url = proxy.url();
+        let proxy = Proxy::start(nats.address(), Way::Open(Duration::ZERO)).map_err(Error::Nats)?;
+        let url = format!("nats://{}", proxy.address());
         let arguments = [
             "--engine",
             &args.engine,

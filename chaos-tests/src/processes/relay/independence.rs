@@ -5,13 +5,11 @@ use std::{process::Stdio, time::Duration};
 use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
 use tokio::process::Command;
 
-use super::{
-    Args, Error, NODES, PATIENCE,
-    nats::NatsServer,
+use super::{Args, Error, NODES, PATIENCE, nats::NatsServer, say};
+use crate::processes::{
+    program,
     proxy::{Proxy, Way},
-    say,
 };
-use crate::processes::program;
 
 /// Runs of each kind, of which the median counts.
 const RUNS: usize = 5;
@@ -62,14 +60,14 @@ pub(super) async fn measure(args: &Args) -> Result<Vec<String>, Error> {
 async fn run(args: &Args, kind: Kind) -> Result<f64, Error> {
     let scratch = Scratch::new(None, "independence", Keep::Remove)?;
     let mut nats = NatsServer::start(&args.nats, &scratch.path().join("nats")).await?;
-    let proxy = Proxy::start(nats.address(), Way::Open(DELAY)).await.map_err(Error::Nats)?;
+    let proxy = Proxy::start(nats.address(), Way::Open(DELAY)).map_err(Error::Nats)?;
     let url = match kind {
         Kind::Never => None,
         Kind::Stopped => {
             nats.kill().await?;
             Some(format!("nats://{}", nats.address()))
         }
-        Kind::Slow => Some(proxy.url()),
+        Kind::Slow => Some(format!("nats://{}", proxy.address())),
     };
     let mut arguments = vec!["--engine".to_owned(), args.engine.clone()];
     if let Some(url) = url {

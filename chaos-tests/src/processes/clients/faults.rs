@@ -1,0 +1,138 @@
+//! Three nodes behind proxies, and the faults that strike them.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use tidemark_client::v1::{TransferLeadership, change_members_request::Change};
+use tidemark_local_cluster::{Cluster, Scratch};
+use tokio::{
+    task::JoinHandle,
+    time::{sleep, timeout},
+};
+
+use super::{Error, admin::Admin, scenario::Step, unusable};
+use crate::processes::{
+    process::{LookError, Signal, signal},
+    proxy::{Proxy, Way},
+    servers::{PATIENCE, Servers, client_of},
+};
+
+/// Short, so that the name of a subscriber is soon free after its node has died.
+const LEASES: [&str; 2] = ["--leases-duration-ms=2000", "--leases-renew-ms=500"];
+
+const OPEN: Way = Way::Open(Duration::ZERO);
+
+pub(super) struct Stage {
+    cluster: Cluster,
+    proxies: BTreeMap<u64, Proxy>,
+    /// Processes that stand still, each with the task that lets it go on.
+    paused: Vec<(u32, JoinHandle<()>)>,
+    _scratch: Scratch,
+}
+
+impl Stage {
+    pub(super) async fn start(servers: &Servers) -> Result<Self, Error> {
+        let ((mut cluster, scratch), mut proxies) = (servers.prepare(3, &LEASES)?, BTreeMap::new());
+        for id in cluster.ids() {
+            let proxy = Proxy::start(cluster.client_address(id), OPEN).map_err(broken)?;
+            cluster.set_variables(id, [("TIDEMARK_ADVERTISE".to_owned(), proxy.address().to_string())]);
+            proxies.insert(id, proxy);
+        }
+        let mut stage = Self { cluster, proxies, paused: Vec::new(), _scratch: scratch };
+        stage.restore().await.map(|()| stage)
+    }
+
+    pub(super) async fn admin(&self) -> Result<Admin, Error> {
+        let proxies = self.proxies.iter().map(|(id, proxy)| (*id, proxy.address().to_string())).collect();
+        Ok(Admin { client: client_of(self.cluster.client_addresses()).await?, proxies })
+    }
+
+    pub(super) async fn strike(&mut self, Step { json: step, .. }: &Step) -> Result<(), Error> {
+        let fault = step["fault"].as_str().unwrap_or_default();
+        if fault == "start" {
+            return self.restore().await;
+        }
+        let ids = match step["node"].as_str() {
+            Some("all") => self.cluster.running(),
+            Some("leader") => vec![self.leader().await?],
+            Some("follower") => {
+                let leader = self.leader().await?;
+                self.cluster.running().into_iter().filter(|id| *id != leader).take(1).collect()
+            }
+            _ => return Err(unusable(step, "its node must be leader, follower or all")),
+        };
+        for id in ids {
+            if let ("kill" | "stop", Some(proxy)) = (fault, self.proxies.get_mut(&id)) {
+                proxy.refuse().await.map_err(broken)?;
+            }
+            match fault {
+                "kill" => self.cluster.kill(id).await?,
+                "stop" => drop(self.cluster.stop(id, PATIENCE).await?),
+                "pause" => self.pause(id, Duration::from_millis(step["ms"].as_u64().unwrap_or(0))).await?,
+                "transfer" => {
+                    let client = client_of([self.cluster.client_address(id)]).await?;
+                    client.change_members(Change::Transfer(TransferLeadership { node_id: 0 })).await?;
+                }
+                "mute" => self.proxies[&id].set(Way::Muted),
+                "cut" => self.proxies[&id].reset(OPEN),
+                _ => return Err(unusable(step, "there is no such fault")),
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends all faults, and waits until each node answers a linearizable read.
+    pub(super) async fn restore(&mut self) -> Result<(), Error> {
+        for (pid, resuming) in std::mem::take(&mut self.paused) {
+            resuming.abort();
+            signal(pid, Signal::Continue).await?;
+        }
+        for (id, proxy) in &mut self.proxies {
+            proxy.set(OPEN);
+            proxy.listen().map_err(broken)?;
+            if !self.cluster.running().contains(id) {
+                self.cluster.start(*id)?;
+            }
+        }
+        for id in self.cluster.ids() {
+            self.cluster.wait_ready(id, PATIENCE).await?;
+            client_of([self.cluster.client_address(id)]).await?.list_leases().await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn end(mut self) -> Result<(), Error> {
+        Ok(self.cluster.kill_all().await?)
+    }
+
+    /// A node that says of itself that it leads.
+    async fn leader(&self) -> Result<u64, Error> {
+        let confirmed = async {
+            loop {
+                let id = self.cluster.wait_leader(PATIENCE).await?;
+                if self.cluster.cluster_info(id).await.is_some_and(|info| info.leader_id == id) {
+                    return Ok(id);
+                }
+                sleep(Duration::from_millis(20)).await;
+            }
+        };
+        timeout(PATIENCE, confirmed)
+            .await
+            .map_err(|_| Error::Late { what: "an election".to_owned(), patience: PATIENCE })?
+    }
+
+    async fn pause(&mut self, id: u64, time: Duration) -> Result<(), Error> {
+        let pid = self.cluster.pid(id).ok_or(LookError::NotRunning(id))?;
+        signal(pid, Signal::Stop).await?;
+        // If this fails, `restore` tries again and says why.
+        let resuming = tokio::spawn(async move {
+            sleep(time).await;
+            let _ = signal(pid, Signal::Continue).await;
+        });
+        self.paused.push((pid, resuming));
+        Ok(())
+    }
+}
+
+fn broken(error: std::io::Error) -> Error {
+    unusable("a proxy", error)
+}

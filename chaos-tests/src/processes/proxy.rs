@@ -1,0 +1,164 @@
+//! A proxy in front of a server that delays, holds or cuts its traffic.
+
+use std::{io, net::SocketAddr, time::Duration};
+
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{
+        TcpListener, TcpSocket, TcpStream,
+        tcp::{OwnedReadHalf, OwnedWriteHalf},
+    },
+    sync::{mpsc, watch},
+    task::JoinHandle,
+    time::{Instant, sleep_until},
+};
+
+/// tokio's default.
+const BACKLOG: u32 = 1_024;
+
+/// Read at once.
+const CHUNK_BYTES: usize = 16 << 10;
+
+/// Chunks that wait for their time.
+const CHUNKS: usize = 4_096;
+
+/// What passes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Way {
+    /// Everything, with this delay in each direction.
+    Open(Duration),
+    /// What callers send. The answers wait.
+    Muted,
+    /// Nothing: connections break, and no new ones are made.
+    Cut,
+}
+
+/// The proxy. It ends when it is dropped.
+pub(super) struct Proxy {
+    address: SocketAddr,
+    target: String,
+    way: watch::Sender<Way>,
+    /// Changes when all connections must end.
+    resets: watch::Sender<()>,
+    accepting: Option<JoinHandle<()>>,
+    /// Keeps the port while the proxy does not listen.
+    reserved: Option<TcpSocket>,
+}
+
+impl Proxy {
+    pub(super) fn start(target: String, way: Way) -> io::Result<Self> {
+        let socket = bind(([127, 0, 0, 1], 0).into())?;
+        let (address, way, resets) = (socket.local_addr()?, watch::Sender::new(way), watch::Sender::new(()));
+        let mut proxy = Self { address, target, way, resets, accepting: None, reserved: Some(socket) };
+        proxy.listen().map(|()| proxy)
+    }
+
+    /// Takes connections, if it does not yet.
+    pub(super) fn listen(&mut self) -> io::Result<()> {
+        if let Some(socket) = self.reserved.take() {
+            let listener = socket.listen(BACKLOG)?;
+            self.accepting = Some(tokio::spawn(accept(
+                listener,
+                self.target.clone(),
+                self.way.subscribe(),
+                self.resets.clone(),
+            )));
+        }
+        Ok(())
+    }
+
+    /// Refuses new connections, as the port of a dead server does.
+    pub(super) async fn refuse(&mut self) -> io::Result<()> {
+        if let Some(accepting) = self.accepting.take() {
+            accepting.abort();
+            // The listener is closed when its task has ended.
+            let _ = accepting.await;
+            self.reserved = Some(bind(self.address)?);
+        }
+        Ok(())
+    }
+
+    pub(super) fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Ends all connections with what they hold. New ones go this `way`.
+    pub(super) fn reset(&self, way: Way) {
+        self.resets.send_replace(());
+        self.set(way);
+    }
+
+    pub(super) fn set(&self, way: Way) {
+        self.way.send_replace(way);
+    }
+}
+
+impl Drop for Proxy {
+    fn drop(&mut self) {
+        self.accepting.iter().for_each(JoinHandle::abort);
+    }
+}
+
+fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address).map(|()| socket)
+}
+
+async fn accept(listener: TcpListener, target: String, way: watch::Receiver<Way>, resets: watch::Sender<()>) {
+    while let Ok((near, _)) = listener.accept().await {
+        if *way.borrow() == Way::Cut {
+            continue;
+        }
+        let (target, mut way, mut reset) = (target.clone(), way.clone(), resets.subscribe());
+        tokio::spawn(async move {
+            let Ok(far) = TcpStream::connect(target).await else { return };
+            // Small messages would wait for acknowledgements otherwise.
+            let _ = near.set_nodelay(true).and(far.set_nodelay(true));
+            let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
+            let there = pass(near_in, far_out, way.clone(), |_| true);
+            let back = pass(far_in, near_out, way.clone(), |way| *way != Way::Muted);
+            tokio::select! {
+                biased;
+                _ = reset.changed() => {}
+                () = there => {}
+                () = back => {}
+                _ = way.wait_for(|way| *way == Way::Cut) => {}
+            }
+        });
+    }
+}
+
+async fn pass(
+    mut from: OwnedReadHalf,
+    mut to: OwnedWriteHalf,
+    way: watch::Receiver<Way>,
+    lets_pass: fn(&Way) -> bool,
+) {
+    let mut gate = way.clone();
+    let (sender, mut waiting) = mpsc::channel::<(Instant, Vec<u8>)>(CHUNKS);
+    let reading = async {
+        let mut buffer = vec![0; CHUNK_BYTES];
+        while let Ok(count @ 1..) = from.read(&mut buffer).await {
+            let delay = match *way.borrow() {
+                Way::Open(delay) => delay,
+                Way::Muted => Duration::ZERO,
+                Way::Cut => return,
+            };
+            if sender.send((Instant::now() + delay, buffer[..count].to_vec())).await.is_err() {
+                return;
+            }
+        }
+        // The other half must get what still waits.
+        drop(sender);
+    };
+    let writing = async {
+        while let Some((due, chunk)) = waiting.recv().await {
+            sleep_until(due).await;
+            if gate.wait_for(lets_pass).await.is_err() || to.write_all(&chunk).await.is_err() {
+                return;
+            }
+        }
+    };
+    tokio::join!(reading, writing);
+}
