@@ -38,19 +38,26 @@ impl<'a> Queries<'a> {
             return self.check_criteria(path, &query.criteria);
         }
         let field = format!("{path}.text");
-        if !query.criteria.is_empty() {
+        let parsed = self.parse(&field, &query.text, &query.criteria)?;
+        self.check_criteria(path, &parsed)
+            .map_err(|error| of_text(error, &format!("{path}.criteria"), &field))
+    }
+
+    /// The criteria of the text in `field`. The request must have no `others`.
+    fn parse(
+        &mut self,
+        field: &str,
+        text: &str,
+        others: &[v1::Criterion],
+    ) -> Result<Vec<v1::Criterion>, ApiError> {
+        if !others.is_empty() {
             return Err(ApiError::invalid(field, "must be empty if there are criteria: give one of the two"));
         }
-        let parsed = parse_redundant_query(&query.text).map_err(|error| error.refusal(&field))?;
+        let parsed = parse_redundant_query(text).map_err(|error| error.refusal(field))?;
         // A short text may stand for many copies of a long value.
         self.text_bytes += parsed.encoded_len() as u64;
         size("max_save_bytes", self.text_bytes, self.limits.max_save_bytes)?;
-        // The client has sent no criteria that an error could name.
-        let rename = |name: &str| {
-            name.split_once(&format!("{path}.criteria"))
-                .map_or_else(|| name.to_owned(), |(limit, _)| format!("{limit}{field}"))
-        };
-        self.check_criteria(path, &parsed.criteria).map_err(|error| renamed(error, rename))
+        Ok(parsed.criteria)
     }
 
     fn check_criteria(
@@ -137,8 +144,26 @@ fn invalid(path: impl Display, query: &Query, error: &QueryError) -> ApiError {
     ApiError::invalid(field, why)
 }
 
-/// Each of `criteria` as a query of its own, in the order given.
-pub(super) fn each_criterion(criteria: &[v1::Criterion], limits: &Limits) -> Result<Vec<Query>, ApiError> {
+/// Lets an error about `criteria` name the `field` of their text: the client has sent no criteria.
+fn of_text(error: ApiError, criteria: &str, field: &str) -> ApiError {
+    renamed(error, |name: &str| {
+        name.split_once(criteria).map_or_else(|| name.to_owned(), |(limit, _)| format!("{limit}{field}"))
+    })
+}
+
+/// Each criterion of `request` as a query of its own, in the order given.
+pub(super) fn each_alternative(
+    request: &v1::GetLatestByCriteriaRequest,
+    limits: &Limits,
+) -> Result<Vec<Query>, ApiError> {
+    if request.text.is_empty() {
+        return each_criterion(&request.criteria, limits);
+    }
+    let criteria = Queries::new(limits).parse("text", &request.text, &request.criteria)?;
+    each_criterion(&criteria, limits).map_err(|error| of_text(error, "criteria[", "text"))
+}
+
+fn each_criterion(criteria: &[v1::Criterion], limits: &Limits) -> Result<Vec<Query>, ApiError> {
     if criteria.is_empty() {
         return Err(ApiError::invalid("criteria", "must hold at least one criterion"));
     }

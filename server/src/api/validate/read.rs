@@ -6,7 +6,7 @@ use tidemark_storage::{BoundaryHash, Direction, Position};
 
 use super::{
     field::{Field, boundary_name, size},
-    query::{Queries, each_criterion},
+    query::{Queries, each_alternative},
 };
 use crate::{config::limits::Limits, convert::position_from_message, reads::ReadLevel};
 
@@ -133,7 +133,7 @@ pub fn get_latest(
     limits: &Limits,
 ) -> Result<ValidLatest, ApiError> {
     boundary_name(&request.boundary, limits)?;
-    let queries = each_criterion(&request.criteria, limits)?;
+    let queries = each_alternative(request, limits)?;
     let level = level(request.consistency.as_ref())?;
     Ok(ValidLatest { boundary: request.boundary.clone(), queries, level })
 }

@@ -183,3 +183,26 @@ fn criteria_count_over_all_queries_of_a_latest_read() {
         "{error:?}"
     );
 }
+
+#[test]
+fn a_latest_read_takes_a_text_instead_of_criteria() {
+    let asked = |text: &str, criteria| v1::GetLatestByCriteriaRequest {
+        boundary: "flights".to_owned(),
+        criteria,
+        text: text.to_owned(),
+        ..v1::GetLatestByCriteriaRequest::default()
+    };
+    let criteria =
+        Vec::from(["b", "a"].map(|name| v1::Criterion { tags: vec![v1::Tag::new(name, "", "1")] }));
+    let limits = Limits { max_criteria: 2, ..Limits::DEFAULT };
+    let built = get_latest(&asked("", criteria.clone()), &limits).expect("it is valid");
+    assert_eq!(get_latest(&asked("b=1 or a=1", vec![]), &limits), Ok(built));
+
+    assert_invalid(get_latest(&asked("a=1", criteria), &limits).map(drop), "text", "give one of the two");
+    assert_invalid(get_latest(&asked("(a=1", vec![]), &limits).map(drop), "text", "is not closed");
+    let error = get_latest(&asked("a in (1, 2, 3)", vec![]), &limits).expect_err("it has three criteria");
+    assert!(
+        matches!(error, ApiError::LimitExceeded { ref limit, .. } if limit == "max_criteria"),
+        "{error:?}"
+    );
+}
