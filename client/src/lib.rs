@@ -83,6 +83,8 @@
 //! # }
 //! ```
 
+#[cfg(test)]
+mod attempts_table;
 mod calls;
 mod channel;
 mod client;

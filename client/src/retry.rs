@@ -84,7 +84,7 @@ impl Attempts {
         Ok(())
     }
 
-    fn next_pause(&mut self, failure: Failure) -> Result<Duration, ApiError> {
+    pub(crate) fn next_pause(&mut self, failure: Failure) -> Result<Duration, ApiError> {
         let error = match failure {
             Failure::NotSent(error) => error,
             Failure::Lost(error) => {
