@@ -6,6 +6,7 @@
 #   network   tools that give each node its own host and cut it off
 #   disks     tools that give each node its own disk without root
 #   http      curl, jq and Python, which the examples for HTTP use
+#   clients   Python with venv, and git, for the clients in other languages
 #   browser   Chromium and its driver, for the tests of the console
 #   peers     etcd, and what the other stores and their clients need to be installed
 #
@@ -68,6 +69,10 @@ if [ "${1:-base}" = disks ] && [ "$(id -u)" != 0 ]; then
 fi
 if [ "${1:-base}" = http ]; then
     for program in curl jq python3; do command -v "$program" >/dev/null || missing+=("$program"); done
+fi
+if [ "${1:-base}" = clients ]; then
+    python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+    command -v git >/dev/null || missing+=(git)
 fi
 if [ "${1:-base}" = browser ]; then
     command -v chromedriver >/dev/null || missing+=(chromium chromium-driver fonts-dejavu-core)

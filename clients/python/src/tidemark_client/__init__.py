@@ -1,0 +1,80 @@
+"""The Python client of Tidemark.
+
+`AsyncClient` is for asyncio, and `Client` has the same calls, blocking. Give either the address of any member: it finds
+the others and the leader, and retries whenever that is safe.
+"""
+
+from tidemark_client import v1
+from tidemark_client._async_client import AsyncClient
+from tidemark_client._client import Client, Reader, Subscription, Worker
+from tidemark_client._credentials import Credentials
+from tidemark_client._decide import Decided, DecisionContext, Found, Latest, latest
+from tidemark_client._errors import (
+    ApiError,
+    ClosedError,
+    ConflictError,
+    ContendedError,
+    OutcomeUnknownError,
+    TidemarkError,
+    TooManyEventsError,
+    UnavailableError,
+)
+from tidemark_client._events import Event, NewEvent, Observation, Tracking, Written
+from tidemark_client._options import Options, Tls
+from tidemark_client._position import NOTHING, START, Position
+from tidemark_client._query import Criterion, Key, Query, any_of, event_type, tag, write_id
+from tidemark_client._reader import AsyncReader
+from tidemark_client._subscription import AsyncSubscription, CaughtUp
+from tidemark_client._version import __version__
+from tidemark_client._work import Group, Park, RetryAfter, Summary, Work
+from tidemark_client._worker import AsyncWorker
+
+__all__ = [
+    "NOTHING",
+    "START",
+    "ApiError",
+    "AsyncClient",
+    "AsyncReader",
+    "AsyncSubscription",
+    "AsyncWorker",
+    "CaughtUp",
+    "Client",
+    "ClosedError",
+    "ConflictError",
+    "ContendedError",
+    "Credentials",
+    "Criterion",
+    "Decided",
+    "DecisionContext",
+    "Event",
+    "Found",
+    "Group",
+    "Key",
+    "Latest",
+    "NewEvent",
+    "Observation",
+    "Options",
+    "OutcomeUnknownError",
+    "Park",
+    "Position",
+    "Query",
+    "Reader",
+    "RetryAfter",
+    "Subscription",
+    "Summary",
+    "TidemarkError",
+    "Tls",
+    "TooManyEventsError",
+    "Tracking",
+    "UnavailableError",
+    "Work",
+    "Worker",
+    "Written",
+    "__version__",
+    "any_of",
+    "event_type",
+    "latest",
+    "tag",
+    "v1",
+    "write_id",
+]

@@ -1,0 +1,278 @@
+"""The blocking client: the calls of `AsyncClient`, run in a thread of its own."""
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Iterable, Sequence
+from time import monotonic
+from typing import Any, Generic, Self, TypeVar
+
+from google.protobuf.message import Message
+
+from tidemark_client import v1
+from tidemark_client._async_client import AsyncClient
+from tidemark_client._decide import (
+    ATTEMPTS_MAX,
+    EVENTS_MAX,
+    Decided,
+    Decider,
+    Decision,
+    DecisionContext,
+    Facts,
+    Found,
+    events_of,
+)
+from tidemark_client._errors import ClosedError
+from tidemark_client._events import Duration, Event, NewEvent, Observation, Tracking, Written
+from tidemark_client._feed import Consistency, Feed
+from tidemark_client._loop import LoopThread
+from tidemark_client._options import DEFAULT_ADDRESS, Target
+from tidemark_client._position import Position
+from tidemark_client._query import QueryLike
+from tidemark_client._reader import AsyncReader
+from tidemark_client._subscription import AsyncSubscription, CaughtUp
+from tidemark_client._work import CONCURRENCY, GRACE, Group, Summary, Work
+from tidemark_client._worker import AsyncWorker
+from tidemark_client.v1._calls import BlockingCalls
+
+F = TypeVar("F", bound=Feed[Any, Any])
+
+
+class _BlockingFeed(Generic[F]):
+    """Only the waits run in the other thread, so an interrupted caller loses no event."""
+
+    def __init__(self, loop: LoopThread, feed: F) -> None:
+        self._loop, self._feed = loop, feed
+
+    def close(self) -> None:
+        """Ends the stream. It may be called twice, and from any thread."""
+        with contextlib.suppress(ClosedError):
+            self._loop.run(self._feed.close())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __iter__(self) -> Self:
+        return self
+
+
+class Reader(_BlockingFeed[AsyncReader]):
+    """The events of one read, for `for`; see `AsyncReader`."""
+
+    @property
+    def context_position(self) -> Position:
+        """The largest position of the read, or `NOTHING`. Observe it after an ascending read of all matches."""
+        return self._feed.context_position
+
+    def __next__(self) -> Event:
+        while True:
+            # Looked at first: the other thread adds the last events before it sets this.
+            is_finished = self._feed._is_finished
+            if not self._feed._is_empty():
+                return self._feed._arrived.popleft()
+            if is_finished:
+                raise StopIteration
+            self._loop.run(self._feed._wait())
+
+
+class Subscription(_BlockingFeed[AsyncSubscription]):
+    """The events of a boundary as they come, for `with` and `for`; see `AsyncSubscription`."""
+
+    @property
+    def position(self) -> Position | None:
+        """The application has taken every matching event up to here; `None` before the first."""
+        return self._feed.position
+
+    def receive(self, timeout: float | None = None) -> Event | CaughtUp:
+        """Waits for the next event or `CaughtUp`. After `timeout` it raises `TimeoutError`, and loses nothing."""
+        deadline = None if timeout is None else monotonic() + timeout
+        while self._feed._is_empty():
+            self._loop.run(self._wait(deadline))
+        return self._feed._pop()
+
+    def commit(self) -> Position | None:
+        """Stores `position` under the subscription's name, for `resume`, and returns the stored position."""
+        return self._loop.run(self._feed.commit())
+
+    def __next__(self) -> Event:
+        while not isinstance(item := self.receive(), Event):
+            pass
+        return item
+
+    async def _wait(self, deadline: float | None) -> None:
+        async with asyncio.timeout(None if deadline is None else deadline - monotonic()):
+            await self._feed._wait()
+
+
+class Worker:
+    """Handles the events of a consumer group in threads; see `AsyncWorker`."""
+
+    def __init__(self, loop: LoopThread, worker: AsyncWorker) -> None:
+        self._loop, self._worker = loop, worker
+
+    @property
+    def summary(self) -> Summary:
+        """What it has done so far."""
+        return self._worker.summary
+
+    def run(self, handler: Callable[[Work], object]) -> Summary:
+        """Handles events until `stop()` is called; `AsyncWorker.run` says what becomes of them.
+
+        After `KeyboardInterrupt` or `SystemExit` the worker stops in order, and then raises that again.
+        """
+        running = self._loop.submit(self._worker.run(handler))
+        try:
+            running.exception()
+        except BaseException:
+            self.stop()
+            try:
+                running.exception()
+            finally:
+                running.cancel()
+            raise
+        return running.result()
+
+    def stop(self) -> None:
+        """Takes no more events, and gives the handlers `grace` to finish. Call it from any thread or signal handler."""
+        self._loop.call_soon(self._worker.stop)
+
+
+class Client(BlockingCalls):
+    """A client of one cluster with blocking calls, for all threads of one process. Make it after any `fork`.
+
+    `with` connects and closes it. Without that, the first call connects. `AsyncClient` documents the calls in full.
+    """
+
+    def __init__(self, target: Target = DEFAULT_ADDRESS) -> None:
+        self._client = AsyncClient(target)
+        self._loop = LoopThread()
+
+    @classmethod
+    def connect(cls, target: Target = DEFAULT_ADDRESS) -> Self:
+        """Makes a client and waits until a node answers. Raises `UnavailableError` after `request_timeout`."""
+        return cls(target).__enter__()
+
+    def close(self) -> None:
+        """Ends all calls, streams and workers at once, and the client's thread. It may be called twice."""
+        self._loop.close(self._client.close())
+
+    def __enter__(self) -> Self:
+        try:
+            self._loop.run(self._client.__aenter__())
+        except BaseException:
+            self.close()
+            raise
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    @property
+    def current_address(self) -> str:
+        """`host:port` of the node that the next call goes to: the leader, as far as known."""
+        return self._client.current_address
+
+    def create_boundary(self, boundary: str | v1.BoundaryDefinition) -> v1.Boundary:
+        """Creates a boundary, unless it exists with the same definition, and waits until it is active or has failed."""
+        return self._loop.run(self._client.create_boundary(boundary))
+
+    def save(
+        self,
+        boundary: str,
+        events: NewEvent | Iterable[NewEvent],
+        *,
+        observe: Observation | Iterable[Observation] | None = None,
+        tracking: Tracking | None = None,
+        key: str | None = None,
+        timeout: float | None = None,
+    ) -> Written:
+        """Appends events, all or none, if what `observe` names still holds.
+
+        Raises `OutcomeUnknownError` if the events may have been written; a second save with its `key` settles that.
+        """
+        # Generators run here: they may use this client, or data of this thread.
+        events = events if isinstance(events, NewEvent) else list(events)
+        observe = observe if isinstance(observe, Observation | None) else list(observe)
+        save = self._client.save(boundary, events, observe=observe, tracking=tracking, key=key, timeout=timeout)
+        return self._loop.run(save)
+
+    def read(
+        self,
+        boundary: str,
+        query: QueryLike | None = None,
+        *,
+        from_position: Position | None = None,
+        count: int | None = None,
+        descending: bool = False,
+        consistency: Consistency = "linearizable",
+    ) -> Reader:
+        """Reads the events that match, or all, in order: at most `count`, beginning with that at `from_position`."""
+        reader = self._client.read(
+            boundary, query, from_position=from_position, count=count, descending=descending, consistency=consistency
+        )
+        return Reader(self._loop, reader)
+
+    def latest(self, boundary: str, query: QueryLike) -> Found:
+        """Reads the latest match of each criterion, all from one view."""
+        return self._loop.run(self._client.latest(boundary, query))
+
+    def decide(
+        self,
+        boundary: str,
+        facts: Facts | Sequence[Facts],
+        decide: Callable[[DecisionContext], Decision],
+        *,
+        tracking: Tracking | None = None,
+        attempts_max: int = ATTEMPTS_MAX,
+        events_max: int = EVENTS_MAX,
+    ) -> Decided:
+        """Reads the facts, calls `decide` in this thread, and saves the events that it returns if the facts still hold.
+
+        After a conflict it reads and decides again, so `decide` must have no side effects.
+        """
+        client = self._client
+        decider = Decider(client._cluster, client._saver, boundary, facts, tracking, attempts_max, events_max)
+        while True:
+            events = events_of(decide(self._loop.run(decider.read())))
+            if decided := self._loop.run(decider.save(events)):
+                return decided
+
+    def subscribe(
+        self,
+        boundary: str,
+        query: QueryLike | None = None,
+        *,
+        after: Position | None = None,
+        name: str = "",
+        resume: bool = False,
+        consistency: Consistency = "linearizable",
+    ) -> Subscription:
+        """Follows the events after `after`: `START` for all, by default the latest match and then new ones.
+
+        With `resume` it begins after the position that was committed under `name`, if there is one.
+        """
+        feed = self._client.subscribe(boundary, query, after=after, name=name, resume=resume, consistency=consistency)
+        return Subscription(self._loop, feed)
+
+    def commit_position(self, boundary: str, name: str, position: Position) -> Position:
+        """Stores the position of a subscriber, unless a later one is stored. Returns the stored one."""
+        return self._loop.run(self._client.commit_position(boundary, name, position))
+
+    def worker(
+        self,
+        boundary: str,
+        group: str,
+        *,
+        create: Group | None = None,
+        concurrency: int = CONCURRENCY,
+        grace: Duration = GRACE,
+        name: str = "",
+    ) -> Worker:
+        """Makes a worker for a consumer group, which must exist unless `create` defines it."""
+        worker = self._client.worker(boundary, group, create=create, concurrency=concurrency, grace=grace, name=name)
+        return Worker(self._loop, worker)
+
+    def _call(self, method: str, request: Message, timeout: float | None) -> Message:
+        return self._loop.run(self._client._call(method, request, timeout))

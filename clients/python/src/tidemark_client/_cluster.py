@@ -1,0 +1,134 @@
+"""What all calls of one client share, and the attempts of one call."""
+
+import asyncio
+import random
+from time import monotonic
+
+import grpc
+from google.protobuf.message import Message
+
+from tidemark_client._channel import Connector
+from tidemark_client._credentials import Metadata
+from tidemark_client._errors import ApiError, ClosedError, UnavailableError
+from tidemark_client._failure import Again, Failure
+from tidemark_client._node import Node
+from tidemark_client._options import Options, check_timeout
+from tidemark_client._stream import M
+from tidemark_client._tasks import Tasks
+from tidemark_client._topology import Topology
+
+_CONNECT_PAUSE = 0.1
+_PAUSE_FIRST = 0.02
+# Short enough that a save lands soon after an election, which takes about a second.
+_PAUSE_MAX = 0.25
+# An attempt that had less time than this says nothing about its node when it times out.
+_TIME_TO_ANSWER = 1.0
+
+
+class Cluster:
+    def __init__(self, options: Options) -> None:
+        self.options = options
+        self.connector = Connector(options)
+        self.tasks = Tasks()
+        self.topology = Topology(self.connector, self.tasks)
+        self._loop: asyncio.AbstractEventLoop | None = None
+
+    def enter(self) -> None:
+        """Begins each call. The first one ties the client to its event loop."""
+        if self.tasks.is_closed:
+            raise ClosedError
+        loop = asyncio.get_running_loop()
+        if loop is self._loop:
+            return
+        if self._loop is not None:
+            raise RuntimeError("this client belongs to another event loop: make one for each loop")
+        self._loop = loop
+        if self.connector.discovers:
+            self.tasks.spawn(self.topology.keep_fresh())
+
+    async def connect(self) -> None:
+        self.enter()
+        last = None
+        try:
+            async with asyncio.timeout(self.options.request_timeout):
+                while last := await self.topology.refresh():
+                    await asyncio.sleep(_CONNECT_PAUSE)
+                    self.enter()
+        except TimeoutError:
+            raise UnavailableError(last) from None
+
+    async def close(self) -> None:
+        try:
+            await self.tasks.close()
+        finally:
+            await self.topology.disconnect()
+
+
+class Attempts:
+    """The attempts of one call, or those of a stream since it broke."""
+
+    # Defaults of the class, because most calls end before they need any of them.
+    may_be_written = False
+    _failures = 0
+    _has_renewed = False
+    _last: ApiError | None = None
+    _last_at = 0.0
+
+    def __init__(self, cluster: Cluster, timeout: float | None = None) -> None:
+        cluster.enter()
+        self._cluster = cluster
+        seconds = cluster.options.request_timeout if timeout is None else check_timeout("timeout", timeout)
+        self.deadline = monotonic() + seconds
+
+    async def unary(self, path: str, response: type[M], request: Message, extra: Metadata = ()) -> M:
+        """Calls one node after the other."""
+        encoded = request.SerializeToString()
+        while True:
+            node, deadline = self._cluster.topology.preferred, self.next_deadline()
+            try:
+                answer = await node.unary(path, response, encoded, deadline, extra)
+            except Failure as failure:
+                await self.failed(node, failure)
+            else:
+                node.succeeded()
+                return answer
+
+    def next_deadline(self) -> float:
+        """Raises if there is no next attempt."""
+        if self._cluster.tasks.is_closed:
+            raise ClosedError
+        now = monotonic()
+        if now >= self.deadline:
+            raise UnavailableError(self._last) from None
+        return min(self.deadline, now + self._cluster.options.attempt_timeout)
+
+    async def failed(self, node: Node, failure: Failure) -> None:
+        """Waits before the next attempt, or raises a final answer."""
+        # A short timeout of the caller does not count against the node.
+        if monotonic() < self.deadline:
+            self._cluster.topology.learn_from(node, failure)
+        await asyncio.sleep(min(self.next_pause(failure), self.deadline - monotonic()))
+
+    def next_pause(self, failure: Failure) -> float:
+        again, _, may_be_written = failure.rule()
+        authorizer = self._cluster.connector.authorizer
+        if failure.error.reason == "UNAUTHENTICATED" and authorizer and authorizer.can_change and not self._has_renewed:
+            again, self._has_renewed = Again.AT_ONCE, True
+        if again is Again.NO or (again is Again.IF_MAYBE_WRITTEN and not self.may_be_written):
+            raise failure.error from None
+        self.may_be_written |= may_be_written
+        self._remember(failure.error)
+        failures = self._failures if again is Again.AT_ONCE else max(self._failures, 1)
+        self._failures = failures + 1
+        # With jitter, so that thousands of calls that failed together do not come back together.
+        return backoff(failures, _PAUSE_FIRST, _PAUSE_MAX) * random.uniform(0.5, 1) if failures else 0
+
+    def _remember(self, error: ApiError) -> None:
+        """The deadline of the call cuts its last attempt short. That timeout must not hide why the others failed."""
+        is_timeout = error.code in (grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED)
+        if not (is_timeout and self._last and self.deadline < self._last_at + _TIME_TO_ANSWER):
+            self._last, self._last_at = error, monotonic()
+
+
+def backoff(failures: int, first: float, longest: float) -> float:
+    return min(first * (1 << min(failures - 1, 10)), longest)

@@ -1,0 +1,132 @@
+"""The errors of the client. Each passes its arguments to `Exception`, so that it can be pickled."""
+
+import grpc
+from google.protobuf.message import Message
+
+from tidemark_client import v1
+from tidemark_client._position import Position, position_of
+
+_CODES = {code.value[0]: code for code in grpc.StatusCode}
+
+
+class TidemarkError(Exception):
+    """The base of all errors of a call. Trying again at once does not help: the client has already done that."""
+
+
+class ApiError(TidemarkError):
+    """A node has refused the request. For a save: nothing was written."""
+
+    reason: str
+    """A name of `v1.Reason`, such as `BOUNDARY_UNKNOWN`. `REASON_UNSPECIFIED` if the error comes from the transport."""
+    code: grpc.StatusCode
+    """The code of gRPC."""
+    message: str
+    """What was wrong, for people."""
+    detail: Message | None
+    """The message that belongs to the reason, such as `v1.LimitExceeded`."""
+
+    def __init__(self, error: v1.Error) -> None:
+        super().__init__(error)
+        is_known = error.reason in v1.Reason.values()
+        self.reason = v1.Reason.Name(error.reason if is_known else v1.REASON_UNSPECIFIED)
+        self.code = _CODES.get(error.code, grpc.StatusCode.UNKNOWN)
+        self.message = error.message
+        field = error.WhichOneof("detail")
+        self.detail = getattr(error, field) if field else None
+
+    def __str__(self) -> str:
+        return self.message
+
+
+class ConflictError(ApiError):
+    """A fact that the save was based on has changed. Read again and decide again, or let `decide` do that."""
+
+    observation: int
+    """The index of the observation that no longer holds."""
+    expected: Position
+    """The position that was observed."""
+    actual: Position
+    """The position of the latest match."""
+
+    def __init__(self, error: v1.Error) -> None:
+        super().__init__(error)
+        self.observation = error.context_conflict.observation_index
+        self.expected = position_of(error.context_conflict.expected)
+        self.actual = position_of(error.context_conflict.actual)
+
+
+class OutcomeUnknownError(TidemarkError):
+    """The save may or may not have been written."""
+
+    key: str
+    """Save the same events again with this key: that returns the first result, or writes them if there was none."""
+
+    def __init__(self, key: str) -> None:
+        super().__init__(key)
+        self.key = key
+
+    def __str__(self) -> str:
+        return f"the outcome is unknown: save again with key={self.key!r} to find out"
+
+
+class UnavailableError(TidemarkError):
+    """No node could serve the call in time. For a save: nothing was written."""
+
+    last: ApiError | None
+    """Why the last attempt failed; `None` if there was no time for one."""
+
+    def __init__(self, last: ApiError | None) -> None:
+        super().__init__(last)
+        self.last = last
+
+    def __str__(self) -> str:
+        return "no node could serve the call in time" + (f": {self.last}" if self.last else "")
+
+
+class ContendedError(TidemarkError):
+    """Other saves changed the facts during every attempt of `decide`. Nothing was written."""
+
+    attempts: int
+    """How often the decision was made."""
+    last: ConflictError
+    """The last conflict."""
+
+    def __init__(self, attempts: int, last: ConflictError) -> None:
+        super().__init__(attempts, last)
+        self.attempts, self.last = attempts, last
+
+    def __str__(self) -> str:
+        return f"the facts changed during each of {self.attempts} attempts: {self.last}"
+
+
+class TooManyEventsError(TidemarkError):
+    """More events match the facts of `decide` than it may read. Nothing was written."""
+
+    events_max: int
+    """The limit."""
+
+    def __init__(self, events_max: int) -> None:
+        super().__init__(events_max)
+        self.events_max = events_max
+
+    def __str__(self) -> str:
+        return f"more than {self.events_max} events match: narrow the query, use latest(), or raise events_max"
+
+
+class ClosedError(TidemarkError):
+    """The client, the reader or the subscription was closed."""
+
+    def __init__(self, what: str = "client") -> None:
+        super().__init__(what)
+
+    def __str__(self) -> str:
+        return f"the {self.args[0]} is closed"
+
+
+def api_error(error: v1.Error) -> ApiError:
+    return ConflictError(error) if error.reason == v1.CONTEXT_CONFLICT else ApiError(error)
+
+
+def local_error(code: grpc.StatusCode, message: str, reason: v1.Reason = v1.REASON_UNSPECIFIED) -> ApiError:
+    """An error that no node has sent."""
+    return ApiError(v1.Error(code=code.value[0], message=message, reason=reason))

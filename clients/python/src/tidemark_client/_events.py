@@ -1,0 +1,202 @@
+"""What a save takes and gives, and the events that come back."""
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass, field
+from datetime import UTC, datetime, timedelta
+from typing import Any, TypeAlias
+
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from tidemark_client import v1
+from tidemark_client._position import START, Position, position_message, position_of
+from tidemark_client._query import QueryLike, query_message
+
+Duration: TypeAlias = timedelta | float
+"""A number stands for seconds."""
+
+Payload: TypeAlias = Mapping[str, Any] | str | bytes
+"""A mapping is written as JSON. A text or bytes are stored as they are."""
+
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_MILLISECOND = timedelta(milliseconds=1)
+_to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+
+
+@dataclass(frozen=True, slots=True)
+class Observation:
+    """A fact that a save depends on. Give `position` or `after`."""
+
+    query: QueryLike
+    position: Position | None = None
+    """The latest match must be at this position; `NOTHING` if no event may match."""
+    _: KW_ONLY
+    after: Position | None = None
+    """No event after this position may match."""
+
+
+@dataclass(frozen=True, slots=True)
+class Tracking:
+    """How far another log has been read. A save that carries it must move the source forward."""
+
+    source: str
+    position: int
+
+
+@dataclass(slots=True)
+class NewEvent:
+    """An event to save."""
+
+    type: str
+    data: Payload
+    """A JSON object, unless `content_type` names something else."""
+    _: KW_ONLY
+    id: str = ""
+    """A label of at most 128 bytes. By default the node makes one."""
+    metadata: Payload | None = None
+    """A JSON object that queries do not search."""
+    content_type: str = ""
+    """The kind of data if it is not JSON. Queries find such an event by its type and attributes only."""
+    attributes: Mapping[str, str | int | Sequence[str | int]] | None = None
+    """Values to find the event by, beside the fields of its data."""
+    delay: Duration | None = None
+    """The event happens this long after it was saved."""
+    deliver_at: datetime | None = None
+    """The event happens at this time, which needs a time zone."""
+    ttl: Duration | None = None
+    """The event is visible for this long after it has happened."""
+    fire_if: Sequence[Observation] = ()
+    """With `delay` or `deliver_at`: the event happens only if these facts hold then."""
+
+
+@dataclass(slots=True)
+class Written:
+    """The result of a save."""
+
+    position: Position
+    """That of the last event."""
+    write_id: str
+    """Names the save; each of its events has it."""
+    already_applied: bool = False
+    """An earlier attempt or call with the same key has written the events."""
+    handles: tuple[int, ...] = ()
+    """One for each event with `fire_if`."""
+
+
+@dataclass(slots=True)
+class Event:
+    """A stored event."""
+
+    type: str
+    data: bytes
+    """As it was saved; `json()` decodes it."""
+    _: KW_ONLY
+    position: Position = START
+    id: str = ""
+    metadata: bytes = b""
+    content_type: str = ""
+    attributes: dict[str, list[str | int]] = field(default_factory=dict)
+    write_id: str = ""
+    """Names the save that has written it."""
+    created_at: datetime = _EPOCH
+    """When it happened, by the leader's clock."""
+    appended_at: datetime = _EPOCH
+    """When it was saved: earlier than `created_at` if it was scheduled."""
+    expires_at: datetime | None = None
+
+    def json(self) -> Any:
+        """The data, decoded."""
+        return json.loads(self.data)
+
+
+def milliseconds(name: str, duration: Duration) -> int:
+    seconds = duration.total_seconds() if isinstance(duration, timedelta) else duration
+    if not 0 <= seconds * 1000 < 2**63:
+        raise ValueError(f"{name} is {duration!r}, but must be a finite time that is not negative")
+    # To a node 0 often means its default.
+    return max(round(seconds * 1000), 1 if seconds else 0)
+
+
+def observation_message(observation: Observation) -> v1.Observation:
+    return v1.Observation(
+        query=query_message(observation.query),
+        position=position_message(observation.position),
+        after=position_message(observation.after),
+    )
+
+
+def add_event(save: v1.SaveEventsRequest, event: NewEvent) -> None:
+    if not isinstance(event, NewEvent):
+        raise TypeError(f"a save takes NewEvent, not {type(event).__name__}")
+    message = save.events.add(event_type=event.type, data=_payload(event.data))
+    if event.id:
+        message.event_id = event.id
+    if event.content_type:
+        message.content_type = event.content_type
+    if event.metadata is not None:
+        message.metadata = _payload(event.metadata)
+    if event.attributes:
+        for key, values in event.attributes.items():
+            is_one = isinstance(values, str | bytes) or not isinstance(values, Sequence)
+            message.attributes.extend(_attribute(key, value) for value in ([values] if is_one else values))  # type: ignore[union-attr]
+    if event.delay is not None:
+        message.delay_ms = milliseconds("delay", event.delay)
+    if event.deliver_at is not None:
+        if event.delay is not None or event.deliver_at.utcoffset() is None:
+            raise ValueError("deliver_at needs a time zone, and cannot be given together with delay")
+        message.deliver_at_ms = (event.deliver_at - _EPOCH) // _MILLISECOND
+    if event.ttl is not None:
+        message.ttl_ms = milliseconds("ttl", event.ttl)
+    if event.fire_if:
+        message.fire_if.extend(map(observation_message, event.fire_if))
+
+
+def written_of(message: v1.WriteResult) -> Written:
+    handles = message.handles
+    return Written(
+        position_of(message.log_position), message.write_id, message.already_applied, tuple(handles) if handles else ()
+    )
+
+
+def event_of(message: v1.Event) -> Event:
+    attributes: dict[str, list[str | int]] = {}
+    for attribute in message.attributes:
+        value = attribute.integer if attribute.HasField("integer") else attribute.text
+        attributes.setdefault(attribute.key, []).append(value)
+    return Event(
+        message.event_type,
+        message.data,
+        position=position_of(message.position),
+        id=message.event_id,
+        metadata=message.metadata,
+        content_type=message.content_type,
+        attributes=attributes,
+        write_id=message.write_id,
+        created_at=_time(message.date_created),
+        appended_at=_time(message.date_appended),
+        expires_at=_time(message.expires_at) if message.HasField("expires_at") else None,
+    )
+
+
+def _payload(payload: Payload) -> bytes:
+    if isinstance(payload, dict):
+        return _to_json(payload).encode()
+    if isinstance(payload, str):
+        return payload.encode()
+    if isinstance(payload, bytes | bytearray | memoryview):
+        return bytes(payload)
+    if isinstance(payload, Mapping):
+        return _payload(dict(payload))
+    raise TypeError(f"data and metadata must be a mapping, a text or bytes, not {type(payload).__name__}")
+
+
+def _attribute(key: str, value: object) -> v1.Attribute:
+    if isinstance(value, str):
+        return v1.Attribute(key=key, text=value)
+    if isinstance(value, int) and not isinstance(value, bool):
+        return v1.Attribute(key=key, integer=value)
+    raise TypeError(f"the attribute {key!r} must have texts or integers, not {type(value).__name__}")
+
+
+def _time(time: Timestamp) -> datetime:
+    return _EPOCH + timedelta(0, time.seconds, time.nanos // 1000)

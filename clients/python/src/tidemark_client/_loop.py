@@ -1,0 +1,78 @@
+"""The event loop behind blocking clients, in a thread of its own."""
+
+import asyncio
+import concurrent.futures
+import contextlib
+import os
+import threading
+from collections.abc import Callable, Coroutine
+from typing import Any, TypeVar
+
+from tidemark_client._errors import ClosedError
+
+T = TypeVar("T")
+
+
+class LoopThread:
+    def __init__(self) -> None:
+        self._pid = os.getpid()
+        self._loop = asyncio.new_event_loop()
+        self._is_closed = False
+        # Nothing is submitted after the loop was told to end.
+        self._lock = threading.RLock()
+        # A daemon, so that a program that forgets `close` can still end.
+        self._thread = threading.Thread(target=self._loop.run_forever, name="tidemark", daemon=True)
+        self._thread.start()
+
+    def submit(self, work: Coroutine[Any, Any, T]) -> concurrent.futures.Future[T]:
+        try:
+            self._check()
+            with self._lock:
+                if self._is_closed:
+                    raise ClosedError
+                return asyncio.run_coroutine_threadsafe(work, self._loop)
+        except (RuntimeError, ClosedError):
+            work.close()
+            raise
+
+    def run(self, work: Coroutine[Any, Any, T]) -> T:
+        """A caller that is interrupted gives the call up."""
+        future = self.submit(work)
+        try:
+            return future.result()
+        except BaseException:
+            future.cancel()
+            raise
+
+    def call_soon(self, function: Callable[[], None]) -> None:
+        """It takes no lock, so a signal handler may call it. After `close` it does nothing."""
+        with contextlib.suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(function)
+
+    def _check(self) -> None:
+        if os.getpid() != self._pid:
+            raise RuntimeError("this client was made before a fork: make it in the process that uses it")
+        if threading.current_thread() is self._thread:
+            raise RuntimeError("a coroutine cannot use the blocking client that runs it: use AsyncClient")
+
+    def close(self, last: Coroutine[Any, Any, None]) -> None:
+        """Runs `last`, which must make all other work end, and waits for that."""
+        if os.getpid() != self._pid:
+            # The parent has the thread, and closes the connections.
+            return last.close()
+        self._check()
+        with self._lock:
+            was_closed, self._is_closed = self._is_closed, True
+        if was_closed:
+            return last.close()
+        try:
+            asyncio.run_coroutine_threadsafe(_wind_up(last), self._loop).result()
+        finally:
+            self._loop.call_soon_threadsafe(self._loop.stop)
+            self._thread.join()
+            self._loop.close()
+
+
+async def _wind_up(last: Coroutine[Any, Any, None]) -> None:
+    await last
+    await asyncio.gather(*(asyncio.all_tasks() - {asyncio.current_task()}), return_exceptions=True)

@@ -1,0 +1,158 @@
+"""Builds queries, so that values from outside cannot change their meaning."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable
+from dataclasses import dataclass
+from decimal import Decimal
+from typing import NoReturn, TypeAlias
+
+from tidemark_client import v1
+
+Ordered: TypeAlias = str | int | float | Decimal
+"""A value that has an order."""
+
+_STORE_PREFIX = "__"
+
+
+@dataclass(frozen=True, slots=True)
+class Key:
+    """A field to compare; `tag` makes one. `~tag("a")` negates a comparison, so events without `a` match."""
+
+    _name: str
+    _is_negated: bool = False
+
+    def eq(self, value: Ordered | bool) -> Criterion:
+        """One of the field's values is equal. Numbers are compared as exact decimals."""
+        # The Rust client spells it so, and a save that is repeated with its key must have the same bytes.
+        return self._compared("eq" if self._is_negated else "", _text(value))
+
+    def ne(self, value: Ordered | bool) -> Criterion:
+        """The field has a value, and none is equal."""
+        return self._compared("ne", _text(value))
+
+    def gt(self, value: Ordered) -> Criterion:
+        """One of the values is greater. Texts are compared by their bytes, so `"10"` is less than `"2"`."""
+        return self._compared("gt", _text(value))
+
+    def gte(self, value: Ordered) -> Criterion:
+        """One of the values is greater or equal."""
+        return self._compared("gte", _text(value))
+
+    def lt(self, value: Ordered) -> Criterion:
+        """One of the values is less."""
+        return self._compared("lt", _text(value))
+
+    def lte(self, value: Ordered) -> Criterion:
+        """One of the values is less or equal."""
+        return self._compared("lte", _text(value))
+
+    def starts_with(self, beginning: str) -> Criterion:
+        """One of the values is a text that begins so."""
+        return self._compared("prefix", _text(beginning))
+
+    def exists(self) -> Criterion:
+        """There is a text, a number or a boolean at the name or below it."""
+        return self._compared("exists", "")
+
+    def __invert__(self) -> Key:
+        return Key(self._name, not self._is_negated)
+
+    def _compared(self, operator: str, value: str) -> Criterion:
+        return Criterion(((self._name, f"not {operator}" if self._is_negated else operator, value),))
+
+
+class _Alternatives:
+    __slots__ = ()
+
+    def __or__(self: Criterion | Query, other: Criterion | Query) -> Query:  # type: ignore[misc]
+        return any_of([self, other])
+
+    def __bool__(self) -> NoReturn:
+        # `a and b` would silently be `b`, and a condition would guard less than its author meant.
+        raise TypeError("join criteria with & and |, not with `and` and `or`")
+
+
+@dataclass(frozen=True, slots=True)
+class Criterion(_Alternatives):
+    """Comparisons that one event must all match. `a & b` joins two criteria, and `a | b` makes a `Query`."""
+
+    _tags: tuple[tuple[str, str, str], ...]
+
+    def __and__(self, other: Criterion) -> Criterion:
+        if not isinstance(other, Criterion):
+            raise TypeError("& joins only criteria: write a & (b | c) as (a & b) | (a & c), or as a query text")
+        return Criterion(self._tags + other._tags)
+
+
+@dataclass(frozen=True, slots=True)
+class Query(_Alternatives):
+    """Matches the events that match any of its criteria. `|` adds more."""
+
+    _criteria: tuple[Criterion, ...]
+
+
+QueryLike: TypeAlias = Query | Criterion | str
+"""A built query, or a text such as `@type=OrderPlaced and total>=10`. Never put values from outside into a text."""
+
+
+def tag(name: str) -> Key:
+    """Names a field of an event's data, or an attribute. Dots join the keys of nested objects: `items.sku`."""
+    return Key(name)
+
+
+def event_type(name: str) -> Criterion:
+    """The events of this type."""
+    return tag("__eventType").eq(name)
+
+
+def write_id(of_save: str) -> Criterion:
+    """The events that one save has written."""
+    return tag("__writeId").eq(of_save)
+
+
+def any_of(alternatives: Iterable[Criterion | Query]) -> Query:
+    """Whatever one of the alternatives matches. A node refuses a query without any."""
+    return Query(tuple(criterion for alternative in alternatives for criterion in _criteria(alternative)))
+
+
+def query_message(query: QueryLike) -> v1.Query:
+    if isinstance(query, str):
+        return v1.Query(text=query)
+    return v1.Query(criteria=[v1.Criterion(tags=[_tag(*one) for one in each._tags]) for each in _criteria(query)])
+
+
+def optional_query_message(query: QueryLike | None) -> v1.Query | None:
+    return None if query is None else query_message(query)
+
+
+def _criteria(query: Criterion | Query) -> tuple[Criterion, ...]:
+    if isinstance(query, Criterion):
+        return (query,)
+    if isinstance(query, Query):
+        return query._criteria
+    raise TypeError(f'{query!r} is no built query: write it like tag("seat").eq("4A")')
+
+
+def _tag(name: str, operator: str, value: str) -> v1.Tag:
+    if name.startswith(_STORE_PREFIX):
+        return v1.Tag(key=name, operator=operator, value=value)
+    return v1.Tag(field=name, operator=operator, value=value)
+
+
+def _text(value: Ordered | bool) -> str:
+    """As JSON writes it. A condition on a value that no event can have would guard nothing, so it is refused."""
+    # The methods of the base classes write the value of an enum, and not its name.
+    match value:
+        case str():
+            return str.__str__(value)
+        case bool():
+            return "true" if value else "false"
+        case int():
+            return int.__repr__(value)
+        case float() if math.isfinite(value):
+            return float.__repr__(value)
+        case Decimal() if value.is_finite():
+            return str(value)
+    raise TypeError(f"cannot compare with {value!r}: give a text, a finite number or a boolean")

@@ -1,0 +1,124 @@
+"""Saves events, with one idempotency key for all attempts."""
+
+import asyncio
+import os
+import time
+from collections.abc import Iterable
+from time import monotonic
+
+import grpc
+
+from tidemark_client import v1
+from tidemark_client._cluster import Attempts, Cluster
+from tidemark_client._errors import ApiError, ClosedError, OutcomeUnknownError, UnavailableError
+from tidemark_client._events import NewEvent, Observation, Tracking, Written, add_event, observation_message, written_of
+from tidemark_client._failure import Failure, Outcome
+from tidemark_client._node import Node
+from tidemark_client._topology import is_about_caller
+
+_SAVE = "/tidemark.v1.EventStore/SaveEvents"
+# Up to this size a node's refusal costs no more than asking for its limits.
+_UNCHECKED_BYTES_MAX = 16 << 10
+
+
+class Saver:
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self._room = asyncio.Semaphore(cluster.options.max_in_flight)
+
+    async def save(
+        self,
+        boundary: str,
+        events: NewEvent | Iterable[NewEvent],
+        observe: Observation | Iterable[Observation] | None,
+        tracking: Tracking | None,
+        key: str | None,
+        timeout: float | None,
+    ) -> Written:
+        save = v1.SaveEventsRequest(boundary=boundary, idempotency_key=key or new_key())
+        for event in (events,) if isinstance(events, NewEvent) else events:
+            add_event(save, event)
+        if observe is not None:
+            save.consistency.extend(
+                map(observation_message, [observe] if isinstance(observe, Observation) else observe)
+            )
+        if tracking is not None:
+            save.tracking.source, save.tracking.position = tracking.source, tracking.position
+        encoded = save.SerializeToString()
+
+        attempts = Attempts(self._cluster, timeout)
+        await (self._wait_for_room(attempts.deadline) if self._room.locked() else self._room.acquire())
+        try:
+            while True:
+                node, deadline = self._cluster.topology.preferred, attempts.next_deadline()
+                try:
+                    if len(encoded) > _UNCHECKED_BYTES_MAX:
+                        await _check_limits(node, save, deadline)
+                    written = await node.unary(_SAVE, v1.WriteResult, encoded, deadline)
+                except Failure as failure:
+                    await attempts.failed(node, failure)
+                else:
+                    node.succeeded()
+                    return written_of(written)
+        except (UnavailableError, ClosedError, ApiError) as error:
+            # A caller that is refused now cannot learn what became of an earlier attempt.
+            if attempts.may_be_written and (not isinstance(error, ApiError) or is_about_caller(error)):
+                raise OutcomeUnknownError(save.idempotency_key) from error
+            raise
+        finally:
+            self._room.release()
+
+    async def _wait_for_room(self, deadline: float) -> None:
+        try:
+            async with asyncio.timeout(deadline - monotonic()):
+                await self._room.acquire()
+        except TimeoutError:
+            raise UnavailableError(None) from None
+
+
+def new_key() -> str:
+    """A UUID of version 7 (RFC 9562): nodes find the keys of one time faster than others."""
+    # Not from `random`: programs seed that, and two processes would then make the same keys.
+    time_hex, rest = f"{time.time_ns() // 1_000_000:012x}", os.urandom(10).hex()
+    return f"{time_hex[:8]}-{time_hex[8:]}-7{rest[:3]}-{'89ab'[int(rest[3], 16) & 3]}{rest[4:7]}-{rest[7:19]}"
+
+
+async def _check_limits(node: Node, save: v1.SaveEventsRequest, deadline: float) -> None:
+    """Asks again before it refuses: the node may have been started with other limits."""
+    if node.limits is not None and _exceeded(save, node.limits) is None:
+        return
+    try:
+        info = await node.unary("/tidemark.v1.EventStore/GetServerInfo", v1.GetServerInfoResponse, b"", deadline)
+    except Failure as failure:
+        if failure.outcome is Outcome.REFUSED:
+            return
+        raise failure.before_sending() from None
+    node.limits = info.limits
+    if detail := _exceeded(save, info.limits):
+        message = f"{detail.limit} is {detail.maximum}, but the request has {detail.actual}"
+        code = grpc.StatusCode.INVALID_ARGUMENT.value[0]
+        error = v1.Error(code=code, message=message, reason=v1.LIMIT_EXCEEDED, limit_exceeded=detail)
+        raise Failure(Outcome.REFUSED, ApiError(error))
+
+
+def _exceeded(save: v1.SaveEventsRequest, limits: v1.Limits) -> v1.LimitExceeded | None:
+    """Never refuses what the node takes. A limit of 0 is one that the node did not tell."""
+    event_bytes = [
+        len(event.data) + len(event.metadata) + v1.EventToSave(attributes=event.attributes).ByteSize()
+        for event in save.events
+    ]
+    observations = [*save.consistency, *(observation for event in save.events for observation in event.fire_if)]
+    criteria = [criterion for observation in observations for criterion in observation.query.criteria]
+    # A node merges equal observations, so only the events count for certain, unless it would not read the message.
+    is_unread = save.ByteSize() > limits.max_save_bytes + limits.max_event_bytes
+    for limit, actual in {
+        "max_events_per_save": len(save.events),
+        "max_event_bytes": max(event_bytes, default=0),
+        "max_observations": len(observations),
+        "max_criteria": len(criteria),
+        "max_tags": sum(len(criterion.tags) for criterion in criteria),
+        "max_save_bytes": save.ByteSize() if is_unread else sum(event_bytes),
+    }.items():
+        if 0 < (maximum := getattr(limits, limit)) < actual:
+            return v1.LimitExceeded(limit=limit, maximum=maximum, actual=actual, kind=v1.LIMIT_KIND_SIZE)
+    return None

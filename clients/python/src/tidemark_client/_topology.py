@@ -1,0 +1,149 @@
+"""Tracks the members of the cluster, and chooses the node for the next call.
+
+The preferred node is the leader as far as known. Nodes forward, so a wrong guess costs time and never correctness.
+"""
+
+import asyncio
+import contextlib
+from time import monotonic
+
+import grpc
+
+from tidemark_client import v1
+from tidemark_client._channel import Connector
+from tidemark_client._errors import ApiError, local_error
+from tidemark_client._failure import Failure, Move, Outcome
+from tidemark_client._node import Node
+from tidemark_client._tasks import Tasks, logger
+
+_INFO_TIMEOUT = 1.0
+# However many calls fail, the nodes are asked at most this often.
+_REFRESH_PAUSE = 0.2
+_NODES_MAX = 64
+
+
+class Topology:
+    def __init__(self, connector: Connector, tasks: Tasks) -> None:
+        self._connector, self._tasks = connector, tasks
+        # They stay, in case the members cannot be reached at the addresses that they advertise.
+        self._seeds = [Node(endpoint, connector, tasks) for endpoint in connector.seeds]
+        self._nodes = list(self._seeds)
+        # Former members, whose streams may still be open.
+        self._retired: list[Node] = []
+        self.preferred = self._nodes[0]
+        self._is_settled = False
+        self._refresh_wanted = asyncio.Event()
+
+    def learn_from(self, node: Node, failure: Failure) -> None:
+        self._learn_of_credentials(failure.error)
+        move = failure.rule().move
+        if move is Move.STAY:
+            return
+        self._refresh_wanted.set()
+        if move is Move.AVOID:
+            node.failed()
+        hint = failure.error.detail
+        named = self._node_at(hint.address) if move is Move.FOLLOW_HINT and isinstance(hint, v1.LeaderHint) else None
+        if named is not None and named is not node and not named.is_avoided():
+            self._prefer(named)
+        elif move is not Move.STAY_AND_REFRESH and node is self.preferred:
+            index = self._nodes.index(node)
+            others = self._nodes[index + 1 :] + self._nodes[:index]
+            self._prefer(min(others, key=Node.is_avoided, default=node))
+
+    async def refresh(self) -> ApiError | None:
+        """Asks all nodes about the cluster. If none answers, it returns why."""
+        nodes = list(self._nodes)
+        infos, lost, is_caller_refused = {}, [], False
+        for node, answer in zip(nodes, await asyncio.gather(*map(_ask, nodes)), strict=True):
+            if not isinstance(answer, Failure):
+                node.succeeded()
+                infos[node] = answer
+            elif answer.outcome is Outcome.REFUSED:
+                self._learn_of_credentials(answer.error)
+                is_caller_refused |= is_about_caller(answer.error)
+            else:
+                node.failed()
+                lost.append(f"{node.address}: {answer.error}")
+        # A caller that is refused gains nothing by asking again soon.
+        self._is_settled = self._adopt(infos) if infos and self._connector.discovers else is_caller_refused
+        return local_error(grpc.StatusCode.UNAVAILABLE, "; ".join(lost)) if len(lost) == len(nodes) else None
+
+    async def keep_fresh(self) -> None:
+        while True:
+            began = monotonic()
+            await self.refresh()
+            await asyncio.sleep(began + _REFRESH_PAUSE - monotonic())
+            while self._is_settled and await self._stays_quiet() and await self._confirm():
+                pass
+            self._refresh_wanted.clear()
+
+    async def disconnect(self) -> None:
+        for node in self._nodes + self._retired:
+            await node.disconnect()
+
+    async def _stays_quiet(self) -> bool:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(self._connector.options.refresh_interval):
+                await self._refresh_wanted.wait()
+        return not self._refresh_wanted.is_set()
+
+    async def _confirm(self) -> bool:
+        """While nothing is wrong it is enough that the preferred node says that it leads."""
+        node = self.preferred
+        info = await _ask(node)
+        return not isinstance(info, Failure) and info.leader_id == info.node_id and self._adopt({node: info})
+
+    def _adopt(self, infos: dict[Node, v1.GetClusterInfoResponse]) -> bool:
+        """Takes over what the answers say, and tells whether the leader is preferred now."""
+        newest = max(infos.values(), key=lambda info: (info.term, info.leader_id, info.node_id == info.leader_id))
+        # Where a node has answered it can be reached, whatever address it goes by among the members.
+        members = {info.node_id: node for node, info in reversed(infos.items())}
+        for member in newest.members:
+            if member.node_id not in members and (node := self._node_at(member.client_address)):
+                members[member.node_id] = node
+        nodes = list(dict.fromkeys([members[node_id] for node_id in sorted(members)] + self._seeds))
+        self._retired = [node for node in self._retired + self._nodes if node not in nodes]
+        self._nodes = nodes
+        for node in self._retired[:-_NODES_MAX]:
+            self._retired.remove(node)
+            self._tasks.spawn(node.disconnect())
+        leader = members.get(newest.leader_id)
+        if leader is None or leader.is_avoided():
+            self._prefer(self.preferred if self.preferred in nodes else nodes[0])
+            return False
+        self._prefer(leader)
+        return True
+
+    def _node_at(self, address: str) -> Node | None:
+        """The known node with this address, or a new one if the client may learn it."""
+        known = next((node for node in self._nodes if node.address == address), None)
+        if known or not self._connector.discovers or len(self._nodes) >= _NODES_MAX:
+            return known
+        try:
+            endpoint = self._connector.endpoint(address)
+        except ValueError:
+            return None
+        self._nodes.append(Node(endpoint, self._connector, self._tasks))
+        return self._nodes[-1]
+
+    def _prefer(self, node: Node) -> None:
+        if node is not self.preferred:
+            logger.debug("turning from %s to %s", self.preferred.address, node.address)
+            self.preferred = node
+
+    def _learn_of_credentials(self, error: ApiError) -> None:
+        if error.reason == "UNAUTHENTICATED" and self._connector.authorizer:
+            self._connector.authorizer.refused()
+
+
+def is_about_caller(error: ApiError) -> bool:
+    return error.reason in ("UNAUTHENTICATED", "PERMISSION_DENIED")
+
+
+async def _ask(node: Node) -> v1.GetClusterInfoResponse | Failure:
+    path = "/tidemark.v1.Cluster/GetClusterInfo"
+    try:
+        return await node.unary(path, v1.GetClusterInfoResponse, b"", monotonic() + _INFO_TIMEOUT)
+    except Failure as failure:
+        return failure

@@ -1,0 +1,90 @@
+"""What the handlers of a worker get and raise, and what a worker is given and tells."""
+
+from dataclasses import dataclass
+
+from tidemark_client import v1
+from tidemark_client._events import Duration, Event, milliseconds
+from tidemark_client._position import Position, position_message
+from tidemark_client._query import QueryLike, optional_query_message
+
+CONCURRENCY = 16
+GRACE = 20.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Group:
+    """The definition of a consumer group. A group that exists must have the same one."""
+
+    query: QueryLike | None = None
+    """By default every event."""
+    after: Position | None = None
+    """Where a new group begins: `START` for all events. By default it gets only new ones."""
+    ack_timeout: Duration = 30
+    """An event is delivered again if its worker is silent for this long. A running handler may take longer."""
+    max_attempts: int = 10
+    """An event is parked after this number of failures."""
+    shortest_backoff: Duration = 1
+    """The delay after the first failure. It doubles after each further one."""
+    longest_backoff: Duration = 300
+    max_in_flight: int = 1000
+    """The events that all workers together have, or that wait for a retry."""
+    ordered_by: str = ""
+    """Events with the same value of this field are delivered one at a time, and in order."""
+
+
+@dataclass(frozen=True, slots=True)
+class Work:
+    """An event for a handler."""
+
+    event: Event
+    attempt: int = 1
+    """How often the event was delivered, this time included."""
+
+
+class RetryAfter(Exception):
+    """A handler raises it to get the event again after `delay`, instead of after the group's backoff."""
+
+    def __init__(self, delay: Duration, reason: str = "") -> None:
+        super().__init__(delay, reason)
+        self._delay_ms = milliseconds("delay", delay)
+
+    def __str__(self) -> str:
+        return str(self.args[1])
+
+
+class Park(Exception):
+    """A handler raises `Park(reason)` to give an event up. The group keeps it until somebody replays it."""
+
+
+@dataclass(slots=True)
+class Summary:
+    """What a worker has done."""
+
+    acked: int = 0
+    failed: int = 0
+    """Failures after which the event is delivered again."""
+    parked: int = 0
+    """By a handler, or after their last attempt."""
+    given_back: int = 0
+    """At the end, without using up an attempt."""
+    unconfirmed: int = 0
+    """Results that no node has confirmed. These events may have been delivered again."""
+
+
+def open_message(boundary: str, group: str, name: str, create: Group | None) -> v1.ConsumeOpen:
+    if not group:
+        raise ValueError("a worker needs the name of a group")
+    if create is None:
+        return v1.ConsumeOpen(boundary=boundary, group=group, consumer_name=name)
+    definition = v1.GroupDefinition(
+        name=group,
+        query=optional_query_message(create.query),
+        ack_timeout_ms=milliseconds("ack_timeout", create.ack_timeout),
+        max_attempts=create.max_attempts,
+        shortest_backoff_ms=milliseconds("shortest_backoff", create.shortest_backoff),
+        longest_backoff_ms=milliseconds("longest_backoff", create.longest_backoff),
+        max_in_flight=create.max_in_flight,
+        ordered_by=create.ordered_by,
+    )
+    after = position_message(create.after)
+    return v1.ConsumeOpen(boundary=boundary, group=group, consumer_name=name, create=definition, after_position=after)

@@ -1,0 +1,246 @@
+from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class NodeState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    NODE_STATE_UNSPECIFIED: _ClassVar[NodeState]
+    NODE_STATE_SERVING: _ClassVar[NodeState]
+    NODE_STATE_NO_LEADER: _ClassVar[NodeState]
+    NODE_STATE_RECOVERING: _ClassVar[NodeState]
+    NODE_STATE_STOPPING: _ClassVar[NodeState]
+
+class Role(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    ROLE_UNSPECIFIED: _ClassVar[Role]
+    ROLE_LEADER: _ClassVar[Role]
+    ROLE_FOLLOWER: _ClassVar[Role]
+    ROLE_CANDIDATE: _ClassVar[Role]
+    ROLE_LEARNER: _ClassVar[Role]
+NODE_STATE_UNSPECIFIED: NodeState
+NODE_STATE_SERVING: NodeState
+NODE_STATE_NO_LEADER: NodeState
+NODE_STATE_RECOVERING: NodeState
+NODE_STATE_STOPPING: NodeState
+ROLE_UNSPECIFIED: Role
+ROLE_LEADER: Role
+ROLE_FOLLOWER: Role
+ROLE_CANDIDATE: Role
+ROLE_LEARNER: Role
+
+class ChangeMembersRequest(_message.Message):
+    __slots__ = ("add", "promote", "remove", "replace", "transfer")
+    ADD_FIELD_NUMBER: _ClassVar[int]
+    PROMOTE_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_FIELD_NUMBER: _ClassVar[int]
+    REPLACE_FIELD_NUMBER: _ClassVar[int]
+    TRANSFER_FIELD_NUMBER: _ClassVar[int]
+    add: AddMember
+    promote: PromoteMember
+    remove: RemoveMember
+    replace: ReplaceMember
+    transfer: TransferLeadership
+    def __init__(self, add: _Optional[_Union[AddMember, _Mapping]] = ..., promote: _Optional[_Union[PromoteMember, _Mapping]] = ..., remove: _Optional[_Union[RemoveMember, _Mapping]] = ..., replace: _Optional[_Union[ReplaceMember, _Mapping]] = ..., transfer: _Optional[_Union[TransferLeadership, _Mapping]] = ...) -> None: ...
+
+class ChangeMembersResponse(_message.Message):
+    __slots__ = ("node_id",)
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    def __init__(self, node_id: _Optional[int] = ...) -> None: ...
+
+class AddMember(_message.Message):
+    __slots__ = ("peer_address", "store_id", "stays_learner")
+    PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    STAYS_LEARNER_FIELD_NUMBER: _ClassVar[int]
+    peer_address: str
+    store_id: bytes
+    stays_learner: bool
+    def __init__(self, peer_address: _Optional[str] = ..., store_id: _Optional[bytes] = ..., stays_learner: bool = ...) -> None: ...
+
+class PromoteMember(_message.Message):
+    __slots__ = ("node_id",)
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    def __init__(self, node_id: _Optional[int] = ...) -> None: ...
+
+class RemoveMember(_message.Message):
+    __slots__ = ("node_id",)
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    def __init__(self, node_id: _Optional[int] = ...) -> None: ...
+
+class ReplaceMember(_message.Message):
+    __slots__ = ("node_id", "successor_id")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    SUCCESSOR_ID_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    successor_id: int
+    def __init__(self, node_id: _Optional[int] = ..., successor_id: _Optional[int] = ...) -> None: ...
+
+class TransferLeadership(_message.Message):
+    __slots__ = ("node_id",)
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    def __init__(self, node_id: _Optional[int] = ...) -> None: ...
+
+class GetClusterInfoRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class GetClusterInfoResponse(_message.Message):
+    __slots__ = ("cluster_id", "group_id", "node_id", "leader_id", "term", "members", "max_clock_offset_ms", "feature_level")
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    LEADER_ID_FIELD_NUMBER: _ClassVar[int]
+    TERM_FIELD_NUMBER: _ClassVar[int]
+    MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    MAX_CLOCK_OFFSET_MS_FIELD_NUMBER: _ClassVar[int]
+    FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: bytes
+    group_id: int
+    node_id: int
+    leader_id: int
+    term: int
+    members: _containers.RepeatedCompositeFieldContainer[MemberInfo]
+    max_clock_offset_ms: int
+    feature_level: int
+    def __init__(self, cluster_id: _Optional[bytes] = ..., group_id: _Optional[int] = ..., node_id: _Optional[int] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberInfo, _Mapping]]] = ..., max_clock_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ...) -> None: ...
+
+class GetNodeStateRequest(_message.Message):
+    __slots__ = ("check_schedule",)
+    CHECK_SCHEDULE_FIELD_NUMBER: _ClassVar[int]
+    check_schedule: bool
+    def __init__(self, check_schedule: bool = ...) -> None: ...
+
+class GetNodeStateResponse(_message.Message):
+    __slots__ = ("node_id", "state", "quorum_contact_ms", "wall_clock_ms", "undecided_ms")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    QUORUM_CONTACT_MS_FIELD_NUMBER: _ClassVar[int]
+    WALL_CLOCK_MS_FIELD_NUMBER: _ClassVar[int]
+    UNDECIDED_MS_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    state: NodeState
+    quorum_contact_ms: int
+    wall_clock_ms: int
+    undecided_ms: int
+    def __init__(self, node_id: _Optional[int] = ..., state: _Optional[_Union[NodeState, str]] = ..., quorum_contact_ms: _Optional[int] = ..., wall_clock_ms: _Optional[int] = ..., undecided_ms: _Optional[int] = ...) -> None: ...
+
+class MemberInfo(_message.Message):
+    __slots__ = ("node_id", "peer_address", "client_address", "voter", "reachable", "problem", "role", "version", "engine", "term", "last_log_index", "committed_index", "applied_index", "durable_applied_index", "first_log_index", "log_bytes", "database_bytes", "last_event_id", "clock_ms", "uptime_ms", "lag_entries", "fsync_p50_us", "fsync_p99_us", "nats_problem", "becomes_voter", "store_id", "clock_offset_ms", "stamp_offset_ms", "feature_level", "free_bytes", "min_free_bytes", "costly_conditions", "disk_bytes", "certificate_expires_at_ms", "peer_certificate_expires_at_ms")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    VOTER_FIELD_NUMBER: _ClassVar[int]
+    REACHABLE_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    ROLE_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    ENGINE_FIELD_NUMBER: _ClassVar[int]
+    TERM_FIELD_NUMBER: _ClassVar[int]
+    LAST_LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
+    COMMITTED_INDEX_FIELD_NUMBER: _ClassVar[int]
+    APPLIED_INDEX_FIELD_NUMBER: _ClassVar[int]
+    DURABLE_APPLIED_INDEX_FIELD_NUMBER: _ClassVar[int]
+    FIRST_LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
+    LOG_BYTES_FIELD_NUMBER: _ClassVar[int]
+    DATABASE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    LAST_EVENT_ID_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_MS_FIELD_NUMBER: _ClassVar[int]
+    UPTIME_MS_FIELD_NUMBER: _ClassVar[int]
+    LAG_ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    FSYNC_P50_US_FIELD_NUMBER: _ClassVar[int]
+    FSYNC_P99_US_FIELD_NUMBER: _ClassVar[int]
+    NATS_PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    BECOMES_VOTER_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_OFFSET_MS_FIELD_NUMBER: _ClassVar[int]
+    STAMP_OFFSET_MS_FIELD_NUMBER: _ClassVar[int]
+    FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
+    FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MIN_FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    COSTLY_CONDITIONS_FIELD_NUMBER: _ClassVar[int]
+    DISK_BYTES_FIELD_NUMBER: _ClassVar[int]
+    CERTIFICATE_EXPIRES_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    PEER_CERTIFICATE_EXPIRES_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    peer_address: str
+    client_address: str
+    voter: bool
+    reachable: bool
+    problem: str
+    role: Role
+    version: str
+    engine: str
+    term: int
+    last_log_index: int
+    committed_index: int
+    applied_index: int
+    durable_applied_index: int
+    first_log_index: int
+    log_bytes: int
+    database_bytes: int
+    last_event_id: int
+    clock_ms: int
+    uptime_ms: int
+    lag_entries: int
+    fsync_p50_us: int
+    fsync_p99_us: int
+    nats_problem: str
+    becomes_voter: bool
+    store_id: bytes
+    clock_offset_ms: int
+    stamp_offset_ms: int
+    feature_level: int
+    free_bytes: int
+    min_free_bytes: int
+    costly_conditions: _containers.RepeatedCompositeFieldContainer[CostlyCondition]
+    disk_bytes: int
+    certificate_expires_at_ms: int
+    peer_certificate_expires_at_ms: int
+    def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., voter: bool = ..., reachable: bool = ..., problem: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., version: _Optional[str] = ..., engine: _Optional[str] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., durable_applied_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_bytes: _Optional[int] = ..., database_bytes: _Optional[int] = ..., last_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., uptime_ms: _Optional[int] = ..., lag_entries: _Optional[int] = ..., fsync_p50_us: _Optional[int] = ..., fsync_p99_us: _Optional[int] = ..., nats_problem: _Optional[str] = ..., becomes_voter: bool = ..., store_id: _Optional[bytes] = ..., clock_offset_ms: _Optional[int] = ..., stamp_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., free_bytes: _Optional[int] = ..., min_free_bytes: _Optional[int] = ..., costly_conditions: _Optional[_Iterable[_Union[CostlyCondition, _Mapping]]] = ..., disk_bytes: _Optional[int] = ..., certificate_expires_at_ms: _Optional[int] = ..., peer_certificate_expires_at_ms: _Optional[int] = ...) -> None: ...
+
+class CostlyCondition(_message.Message):
+    __slots__ = ("boundary", "fields", "budget_percent")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    FIELDS_FIELD_NUMBER: _ClassVar[int]
+    BUDGET_PERCENT_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    fields: _containers.RepeatedScalarFieldContainer[str]
+    budget_percent: int
+    def __init__(self, boundary: _Optional[str] = ..., fields: _Optional[_Iterable[str]] = ..., budget_percent: _Optional[int] = ...) -> None: ...
+
+class CompareReplicasRequest(_message.Message):
+    __slots__ = ("timeout_ms",)
+    TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    timeout_ms: int
+    def __init__(self, timeout_ms: _Optional[int] = ...) -> None: ...
+
+class CompareReplicasResponse(_message.Message):
+    __slots__ = ("equal", "replicas")
+    EQUAL_FIELD_NUMBER: _ClassVar[int]
+    REPLICAS_FIELD_NUMBER: _ClassVar[int]
+    equal: bool
+    replicas: _containers.RepeatedCompositeFieldContainer[ReplicaDigest]
+    def __init__(self, equal: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaDigest, _Mapping]]] = ...) -> None: ...
+
+class ReplicaDigest(_message.Message):
+    __slots__ = ("node_id", "digest", "applied_index", "row_count", "problem")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    APPLIED_INDEX_FIELD_NUMBER: _ClassVar[int]
+    ROW_COUNT_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    digest: bytes
+    applied_index: int
+    row_count: int
+    problem: str
+    def __init__(self, node_id: _Optional[int] = ..., digest: _Optional[bytes] = ..., applied_index: _Optional[int] = ..., row_count: _Optional[int] = ..., problem: _Optional[str] = ...) -> None: ...

@@ -1,0 +1,46 @@
+import os
+import uuid
+from pathlib import Path
+
+import pytest
+from mock_node import MockNode
+
+from tidemark_client import AsyncClient, Client
+
+
+@pytest.fixture(scope="session")
+def repository():
+    return Path(__file__).resolve().parents[3]
+
+
+@pytest.fixture(scope="session")
+def address():
+    if "TEST_ADDRESS" not in os.environ:
+        pytest.fail("this test needs nodes: run it by scripts/with-test-nodes.py PROGRAM clients/python/tasks check")
+    return os.environ["TEST_ADDRESS"]
+
+
+@pytest.fixture
+def client(address):
+    with Client(address) as client:
+        yield client
+
+
+@pytest.fixture
+def boundary(address):
+    name = f"b{uuid.uuid4().hex}"
+    with Client(address) as client:
+        client.create_boundary(name)
+    return name
+
+
+@pytest.fixture
+async def async_client(address):
+    async with AsyncClient(address) as client:
+        yield client
+
+
+@pytest.fixture
+async def mock():
+    async with MockNode() as node:
+        yield node

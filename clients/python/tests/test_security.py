@@ -1,0 +1,78 @@
+"""TLS and credentials, against a node that enforces access."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+import tidemark_client as tm
+from tidemark_client import START, Client, Credentials, NewEvent, Options, Tls, v1
+
+
+@pytest.fixture
+def secrets(address):
+    return Path(os.environ["TEST_SECRETS"])
+
+
+def connect(secrets, credentials=None, identity=None, **options):
+    tls = Tls(ca=secrets / "ca.pem", identity=identity)
+    return Client(Options(os.environ["TEST_SECURE_ADDRESS"], tls=tls, credentials=credentials, **options))
+
+
+WAYS = {
+    "token": lambda secrets: {"credentials": Credentials.token((secrets / "anna.token").read_text())},
+    "token file": lambda secrets: {"credentials": Credentials.token_file(secrets / "anna.token")},
+    "password": lambda secrets: {"credentials": Credentials.password("anna", (secrets / "anna.password").read_text())},
+    "certificate": lambda secrets: {"identity": (secrets / "client-anna.pem", secrets / "client-anna.key")},
+}
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_each_kind_of_credentials_serves_calls_and_streams(secrets, way):
+    with connect(secrets, **WAYS[way](secrets)) as client:
+        written = client.save("shop", NewEvent("Paid", {}))
+        assert [event.position for event in client.read("shop", tm.write_id(written.write_id))] == [written.position]
+        with pytest.raises(tm.ApiError) as raised:
+            client.worker("shop", "g", create=tm.Group(after=START)).run(print)
+    assert raised.value.reason == "PERMISSION_DENIED"
+
+
+@pytest.mark.parametrize(
+    ("credentials", "said"),
+    [
+        (None, "credentials"),
+        (Credentials.token("tmk_1_a"), "not valid"),
+        (Credentials.token("two words"), "one word"),
+        (Credentials.token_file("no such file"), "cannot read the token file"),
+        (Credentials.password("nobody", "a wrong password"), "not valid"),
+    ],
+)
+def test_wrong_credentials_are_final_and_say_why(secrets, credentials, said):
+    with connect(secrets, credentials) as client, pytest.raises(tm.ApiError, match=said) as raised:
+        client.save("shop", NewEvent("Paid", {}))
+    assert raised.value.reason == "UNAUTHENTICATED"
+
+
+def test_the_environment_gives_all_that_a_secured_node_needs(secrets, monkeypatch):
+    monkeypatch.setenv("TIDEMARK_URL", os.environ["TEST_SECURE_ADDRESS"].replace("127.0.0.1", "https://localhost"))
+    monkeypatch.setenv("TIDEMARK_CA", str(secrets / "ca.pem"))
+    monkeypatch.setenv("TIDEMARK_TOKEN_FILE", str(secrets / "admin.token"))
+    with Client(Options.from_environment()) as client:
+        assert client.call("Access.ListUsers", v1.ListUsersRequest()).users
+    monkeypatch.setenv("TIDEMARK_TOKEN", (secrets / "anna.token").read_text())
+    with Client(Options.from_environment()) as client, pytest.raises(tm.ApiError, match="ADMIN"):
+        client.call("Access.ListUsers", v1.ListUsersRequest())
+
+
+def test_a_node_of_another_authority_is_not_trusted(secrets):
+    with pytest.raises(tm.UnavailableError, match="CERTIFICATE_VERIFY_FAILED"):
+        Client.connect(Options(f"https://{os.environ['TEST_SECURE_ADDRESS']}", request_timeout=2))
+    with pytest.raises(ValueError, match=r"tls\.ca: cannot use .*: it is not in PEM"):
+        Client(Options(tls=Tls(ca=secrets / "anna.token")))
+
+
+def test_a_password_does_not_leave_the_machine_in_plain_text():
+    client = Client(Options("db.invalid:1", discovery=False))
+    with pytest.raises(ValueError, match="in plain text"):
+        client.call("Access.LogIn", v1.LogInRequest(user="anna", password="a secret"))
+    client.close()
