@@ -1,0 +1,145 @@
+// The client.
+
+import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
+import { call } from "./call.js";
+import { Cluster } from "./cluster.js";
+import {
+  type Decided,
+  type DecideOptions,
+  type Decision,
+  type DecisionContext,
+  decide,
+  type Facts,
+  type Found,
+  readLatest,
+} from "./decide.js";
+import { listOf, type NewEvent, type Written } from "./events.js";
+import { type CallOptions, type Cancellable, DEFAULT_ADDRESS, settingsOf, type Target } from "./options.js";
+import type { Position } from "./position.js";
+import type { QueryLike } from "./query.js";
+import { Reader, type ReadOptions } from "./reader.js";
+import { type SaveOptions, Saver } from "./save.js";
+import { commitPosition, type SubscribeOptions, Subscription } from "./subscription.js";
+import * as v1 from "./v1/index.js";
+import type { WorkerOptions } from "./work.js";
+import { Worker } from "./worker.js";
+
+/** A client of one cluster. One is enough for a whole process. */
+export class Client implements AsyncDisposable {
+  readonly #cluster: Cluster;
+  readonly #saver: Saver;
+
+  /** Makes a client that connects with its first call. */
+  constructor(target: Target = DEFAULT_ADDRESS) {
+    this.#cluster = new Cluster(settingsOf(target));
+    this.#saver = new Saver(this.#cluster);
+  }
+
+  /**
+   * Makes a client and waits until a node answers.
+   *
+   * @throws `UnavailableError` after `requestTimeoutMs`.
+   */
+  static async connect(target: Target = DEFAULT_ADDRESS, { signal }: Cancellable = {}): Promise<Client> {
+    const client = new Client(target);
+    try {
+      await client.#cluster.connect(signal);
+    } catch (error) {
+      await client.close();
+      throw error;
+    }
+    return client;
+  }
+
+  /** Ends all calls, streams and workers at once. It may be called twice. */
+  async close(): Promise<void> {
+    this.#cluster.close();
+  }
+
+  /** Closes it, at the end of `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** `host:port` of the node that the next call goes to: the leader, as far as known. */
+  get currentAddress(): string {
+    return this.#cluster.topology.preferred.address;
+  }
+
+  /** Creates a boundary, unless it exists with the same definition, and waits until it is active or has failed. */
+  async createBoundary(
+    boundary: string | MessageInitShape<typeof v1.BoundaryDefinitionSchema>,
+    options: CallOptions = {},
+  ): Promise<v1.Boundary> {
+    const definition = typeof boundary === "string" ? { name: boundary } : boundary;
+    const created = await this.call(v1.Boundaries.method.createBoundary, { definition }, options);
+    return created.boundary as v1.Boundary;
+  }
+
+  /**
+   * Appends events, all or none, if what `observe` names still holds.
+   *
+   * @throws `OutcomeUnknownError` if the events may have been written. After `ConflictError`, `ApiError` and
+   * `UnavailableError` they were not.
+   */
+  save(boundary: string, events: NewEvent | readonly NewEvent[], options: SaveOptions = {}): Promise<Written> {
+    return this.#saver.save(boundary, events, options);
+  }
+
+  /** Reads the events that match, or all, in order. */
+  read(boundary: string, query?: QueryLike, options: ReadOptions = {}): Reader {
+    return new Reader(this.#cluster, boundary, query, options);
+  }
+
+  /** Reads the latest match of each criterion, all from one view. */
+  latest(boundary: string, query: QueryLike, options: CallOptions = {}): Promise<Found> {
+    return readLatest(this.#cluster, boundary, query, options);
+  }
+
+  /**
+   * Reads the facts, calls `decideOn`, and saves the events that it returns if the facts still hold.
+   *
+   * After a conflict it reads and decides again, so `decideOn` must have no side effects. What `decideOn` throws comes
+   * out unchanged, and nothing is written.
+   *
+   * @throws `ContendedError` after `attemptsMax` conflicts, `TooManyEventsError` if more than `eventsMax` events match,
+   * and the errors of `save`.
+   */
+  decide(
+    boundary: string,
+    facts: Facts | readonly Facts[],
+    decideOn: (seen: DecisionContext) => Decision | Promise<Decision>,
+    options: DecideOptions = {},
+  ): Promise<Decided> {
+    return decide(this.#cluster, this.#saver, boundary, listOf(facts), decideOn, options);
+  }
+
+  /** Follows the events of a boundary: stored ones, and then new ones as they happen. */
+  subscribe(boundary: string, options: SubscribeOptions = {}): Subscription {
+    return new Subscription(this.#cluster, boundary, options);
+  }
+
+  /** Stores the position of a subscriber, unless a later one is stored. Returns the stored one. */
+  commitPosition(boundary: string, name: string, position: Position, options: CallOptions = {}): Promise<Position> {
+    return commitPosition(this.#cluster, boundary, name, position, options);
+  }
+
+  /** Makes a worker for a consumer group, which must exist unless `create` defines it. */
+  worker(boundary: string, group: string, options: WorkerOptions = {}): Worker {
+    return new Worker(this.#cluster, boundary, group, options);
+  }
+
+  /**
+   * Calls any unary method of the API but `SaveEvents`, with the usual retries. A list comes one page at a time.
+   *
+   * @example
+   * const { groups } = await client.call(v1.Groups.method.listGroups, { boundary: "orders" });
+   */
+  call<I extends DescMessage, O extends DescMessage>(
+    method: DescMethodUnary<I, O>,
+    request: MessageInitShape<I>,
+    options: CallOptions = {},
+  ): Promise<MessageShape<O>> {
+    return call(this.#cluster, method, request, options);
+  }
+}

@@ -1,0 +1,121 @@
+// The errors of the client.
+
+import { create } from "@bufbuild/protobuf";
+import type { status } from "@grpc/grpc-js";
+import { type Position, positionOf } from "./position.js";
+import * as v1 from "./v1/index.js";
+
+/** The base of all errors of a call. Trying again at once does not help: the client has already done that. */
+export class TidemarkError extends Error {
+  override readonly name: string = "TidemarkError";
+}
+
+/** A node has refused the request. For a save: nothing was written. */
+export class ApiError extends TidemarkError {
+  override readonly name: string = "ApiError";
+  /** Such as `BOUNDARY_UNKNOWN`. `REASON_UNSPECIFIED` if the error comes from the transport. */
+  readonly reason: keyof typeof v1.Reason;
+  /** The code of gRPC. */
+  readonly code: status;
+  /** The message that belongs to the reason, such as `{ case: "limitExceeded", value }`. */
+  readonly detail: v1.Error["detail"];
+
+  constructor(error: v1.Error) {
+    super(error.message);
+    this.reason = (v1.Reason[error.reason] ?? "REASON_UNSPECIFIED") as keyof typeof v1.Reason;
+    this.code = error.code;
+    this.detail = error.detail;
+  }
+}
+
+/** A fact that the save was based on has changed. Read again and decide again, or let `decide` do that. */
+export class ConflictError extends ApiError {
+  override readonly name: string = "ConflictError";
+  /** The index of the observation that no longer holds. */
+  readonly observation: number;
+  /** The position that was observed. */
+  readonly expected: Position;
+  /** The position of the latest match. */
+  readonly actual: Position;
+
+  constructor(error: v1.Error) {
+    super(error);
+    const conflict = error.detail.case === "contextConflict" ? error.detail.value : undefined;
+    this.observation = conflict?.observationIndex ?? 0;
+    this.expected = positionOf(conflict?.expected);
+    this.actual = positionOf(conflict?.actual);
+  }
+}
+
+/** The save may or may not have been written. */
+export class OutcomeUnknownError extends TidemarkError {
+  override readonly name: string = "OutcomeUnknownError";
+
+  constructor(
+    /** Save the same events again with this key: that returns the first result, or writes them if there was none. */
+    readonly key: string,
+    options?: { cause?: unknown },
+  ) {
+    super(`the outcome is unknown: save again with the key ${JSON.stringify(key)} to find out`, options);
+  }
+}
+
+/** No node could serve the call in time. For a save: nothing was written. */
+export class UnavailableError extends TidemarkError {
+  override readonly name: string = "UnavailableError";
+
+  constructor(
+    /** Why the last attempt failed; absent if there was no time for one. */
+    readonly last?: ApiError,
+  ) {
+    super(`no node could serve the call in time${last ? `: ${last.message}` : ""}`);
+  }
+}
+
+/** Other saves changed the facts during every attempt of `decide`. Nothing was written. */
+export class ContendedError extends TidemarkError {
+  override readonly name: string = "ContendedError";
+
+  constructor(
+    /** How often the decision was made. */
+    readonly attempts: number,
+    /** The last conflict. */
+    readonly last: ConflictError,
+  ) {
+    super(`the facts changed during each of ${attempts} attempts: ${last.message}`);
+  }
+}
+
+/** More events match the facts of `decide` than it may read. Nothing was written. */
+export class TooManyEventsError extends TidemarkError {
+  override readonly name: string = "TooManyEventsError";
+
+  constructor(
+    /** The limit. */
+    readonly eventsMax: number,
+  ) {
+    super(`more than ${eventsMax} events match: narrow the query, use latest(), or raise eventsMax`);
+  }
+}
+
+/** The client, the reader or the subscription was closed. */
+export class ClosedError extends TidemarkError {
+  override readonly name: string = "ClosedError";
+
+  constructor(what = "client") {
+    super(`the ${what} is closed`);
+  }
+}
+
+export function apiError(error: v1.Error): ApiError {
+  return error.reason === v1.Reason.CONTEXT_CONFLICT ? new ConflictError(error) : new ApiError(error);
+}
+
+/** An error that no node has sent. */
+export function localError(code: status, message: string, reason?: v1.Reason): ApiError {
+  return new ApiError(create(v1.ErrorSchema, { code, message, reason }));
+}
+
+export function isAboutCaller(error: ApiError): boolean {
+  return error.reason === "UNAUTHENTICATED" || error.reason === "PERMISSION_DENIED";
+}

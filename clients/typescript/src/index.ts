@@ -1,0 +1,40 @@
+/**
+ * The TypeScript client of Tidemark. Give a {@link Client} the address of any member: it finds the others and the
+ * leader, and retries whenever that is safe.
+ *
+ * @module
+ */
+
+/// <reference lib="esnext.disposable" preserve="true" />
+
+export { Client } from "./client.js";
+export { Credentials } from "./credentials.js";
+export type { Decided, DecideOptions, Decision, DecisionContext, Facts, Found, Latest } from "./decide.js";
+export { latest } from "./decide.js";
+export {
+  ApiError,
+  ClosedError,
+  ConflictError,
+  ContendedError,
+  OutcomeUnknownError,
+  TidemarkError,
+  TooManyEventsError,
+  UnavailableError,
+} from "./errors.js";
+export type { AttributeValue, NewEvent, Observation, Payload, Tracking, Written } from "./events.js";
+export { Event } from "./events.js";
+export type { Consistency } from "./feed.js";
+export type { CallOptions, Cancellable, Options, Target, Tls } from "./options.js";
+export { fromEnvironment } from "./options.js";
+export { NOTHING, Position, START } from "./position.js";
+export type { Criterion, Key, Ordered, Query, QueryLike } from "./query.js";
+export { anyOf, eventType, tag, writeId } from "./query.js";
+export type { Reader, ReadOptions } from "./reader.js";
+export type { SaveOptions } from "./save.js";
+export type { SubscribeOptions, Subscription } from "./subscription.js";
+export { CaughtUp } from "./subscription.js";
+export * as v1 from "./v1/index.js";
+export { VERSION } from "./version.js";
+export type { Group, Handler, Summary, Work, WorkerOptions } from "./work.js";
+export { Park, RetryAfter } from "./work.js";
+export type { Worker } from "./worker.js";

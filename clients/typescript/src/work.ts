@@ -1,0 +1,104 @@
+// What the handlers of a worker get and throw, and what a worker is given and tells.
+
+import { create } from "@bufbuild/protobuf";
+import { type Event, milliseconds } from "./events.js";
+import { type Position, positionMessage } from "./position.js";
+import { optionalQueryMessage, type QueryLike } from "./query.js";
+import * as v1 from "./v1/index.js";
+
+/** The definition of a consumer group. A group that exists must have the same one. */
+export interface Group {
+  /** By default every event. */
+  query?: QueryLike;
+  /** Where a new group begins: `START` for all events. By default it gets only new ones. */
+  after?: Position;
+  /** An event is delivered again if its worker is silent for this long. A handler may take longer. Default 30 s. */
+  ackTimeoutMs?: number;
+  /** An event is parked after this number of failures. Default 10. */
+  maxAttempts?: number;
+  /** The delay after the first failure. It doubles after each further one. Default 1 s. */
+  shortestBackoffMs?: number;
+  /** Default 5 minutes. */
+  longestBackoffMs?: number;
+  /** The events that all workers together have, or that wait for a retry. Default 1,000. */
+  maxInFlight?: number;
+  /** Events with the same value of this field are delivered one at a time, and in order. */
+  orderedBy?: string;
+}
+
+/** For one worker. */
+export interface WorkerOptions {
+  /** Creates the group if it does not exist. */
+  create?: Group;
+  /** The handlers that run at a time, at most 10,000. Default 16. */
+  concurrency?: number;
+  /** How long handlers have to finish at the end. Default 20 s. */
+  graceMs?: number;
+  /** Shown among the consumers of the group. */
+  name?: string;
+  /** Stops the worker in order, as `stop()` does. */
+  signal?: AbortSignal;
+  /** Gets what a handler has thrown, and without `work` why no node serves the worker. Default `console.warn`. */
+  onError?: (error: unknown, work?: Work) => void;
+}
+
+/** An event for a handler. */
+export interface Work {
+  event: Event;
+  /** How often the event was delivered, this time included. */
+  attempt: number;
+  /** Aborts when the worker gives the event up at its end. The handler's result is then ignored. */
+  signal: AbortSignal;
+}
+
+/** Handles one event, and may return a promise. */
+export type Handler = (work: Work) => unknown;
+
+/** A handler throws it to get the event again after `delayMs`, instead of after the group's backoff. */
+export class RetryAfter extends Error {
+  override readonly name: string = "RetryAfter";
+  readonly delayMs: number;
+
+  constructor(delayMs: number, reason = "") {
+    super(reason);
+    this.delayMs = Number(milliseconds("delayMs", delayMs));
+  }
+}
+
+/** A handler throws `new Park(reason)` to give an event up. The group keeps it until somebody replays it. */
+export class Park extends Error {
+  override readonly name: string = "Park";
+}
+
+/** What a worker has done. */
+export interface Summary {
+  acked: number;
+  /** Failures after which the event is delivered again. */
+  failed: number;
+  /** By a handler, or after their last attempt. */
+  parked: number;
+  /** At the end, without using up an attempt. */
+  givenBack: number;
+  /** Results that no node has confirmed. These events may have been delivered again. */
+  unconfirmed: number;
+}
+
+export function openMessage(boundary: string, group: string, { create: wanted, name }: WorkerOptions): v1.ConsumeOpen {
+  if (!group) throw new TypeError("a worker needs the name of a group");
+  return create(v1.ConsumeOpenSchema, {
+    boundary,
+    group,
+    consumerName: name,
+    afterPosition: positionMessage(wanted?.after),
+    create: wanted && {
+      name: group,
+      query: optionalQueryMessage(wanted.query),
+      ackTimeoutMs: milliseconds("ackTimeoutMs", wanted.ackTimeoutMs ?? 0),
+      maxAttempts: wanted.maxAttempts,
+      shortestBackoffMs: milliseconds("shortestBackoffMs", wanted.shortestBackoffMs ?? 0),
+      longestBackoffMs: milliseconds("longestBackoffMs", wanted.longestBackoffMs ?? 0),
+      maxInFlight: wanted.maxInFlight,
+      orderedBy: wanted.orderedBy,
+    },
+  });
+}
