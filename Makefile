@@ -2,7 +2,7 @@
 
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help demo test fix chaos leases kill-loop chaos-power chaos-syscalls racers catalog boundaries subscriptions relay schedules groups clients recovery nemeses worst-nemeses security fuzz bench bench-peers measure screenshots release upgrade rocksdb-lib fresh-machine
+.PHONY: help demo test fix chaos leases kill-loop chaos-power chaos-syscalls racers catalog boundaries subscriptions relay schedules groups clients recovery nemeses worst-nemeses security fuzz bench bench-peers measure screenshots release packages upgrade rocksdb-lib fresh-machine
 
 help: ## Shows this list
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | while IFS=$$'\t' read -r name text; do printf '  make %-14s %s\n' "$$name" "$$text"; done
@@ -23,6 +23,8 @@ fix: ## Formats the code and writes the generated files
 	cargo fmt --all
 	cargo run --locked -p tidemark-node -- server --config-reference > docs/configuration.md.new
 	mv docs/configuration.md.new docs/configuration.md
+	WRITE_ATTEMPTS=1 cargo test --locked -p tidemark-client --lib the_table_for_the_other_clients
+	scripts/clients.sh fix
 
 chaos: SEEDS ?= 0..10000
 chaos: NODES ?= 3
@@ -114,9 +116,11 @@ groups: ## Measures consumer groups and checks them under faults (ENGINE=rocksdb
 
 clients: ENGINE ?= sqlite
 clients: ## Plays the scenarios that every client must pass (ENGINE=sqlite or rocksdb, ARGS="--only answer_lost")
-	@scripts/system-packages.sh base
+	@scripts/system-packages.sh clients
+	scripts/clients.sh build
 	$(with_engine) cargo build --locked -p tidemark-node -p tidemark-chaos-tests -p tidemark-client --bins --examples --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
-	$${CARGO_TARGET_DIR:-target}/debug/chaos clients --engine $(ENGINE) $(ARGS)
+	$${CARGO_TARGET_DIR:-target}/debug/chaos clients --engine $(ENGINE) $(ARGS) \
+	  $(if $(findstring --language,$(ARGS)),,--language rust $$(scripts/clients.sh usable | sed 's/^/--language=/'))
 
 recovery: ENGINE ?= rocksdb
 recovery: ## Adds and replaces nodes, fills their disks, restores backups; needs root (ENGINE=rocksdb or sqlite, ARGS="--part snapshot …")
@@ -171,6 +175,13 @@ screenshots: ## Writes the pictures of the console in docs/images
 
 release: ## Builds the optimised binary with both engines: target/release/tidemark
 	scripts/with-rocksdb.sh cargo build --locked --release -p tidemark-node --features rocksdb
+
+packages: release ## Writes the wheels and npm packages of the clients and the server into target/packages
+	@scripts/system-packages.sh clients
+	scripts/clients.sh build
+	target=$${CARGO_TARGET_DIR:-target} && scripts/clients.sh package $$target/packages && \
+	  strip -o $$target/release/tidemark-stripped $$target/release/tidemark && \
+	  scripts/package-server.py $$target/release/tidemark-stripped $$target/packages
 
 fresh-machine: ## Runs make demo and make rocksdb-lib on a minimal Debian in a folder; needs root
 	scripts/fresh-machine.sh

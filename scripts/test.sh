@@ -22,6 +22,9 @@ scripts/system-packages.sh network
 scripts/system-packages.sh http
 TYPESCRIPT_EXAMPLE=$(scripts/typescript-example.sh)
 export TYPESCRIPT_EXAMPLE
+# The clients in other languages. One whose tools are missing is skipped, except in CI.
+scripts/system-packages.sh clients || [ "${CI:-}" != true ]
+mapfile -t languages < <(scripts/clients.sh usable)
 # Without a browser its tests are skipped, except in CI.
 scripts/system-packages.sh browser || [ "${CI:-}" != true ]
 # Copies of what was built: another cargo in this clone may meanwhile replace it by a build with other features.
@@ -110,15 +113,28 @@ relays() { "$built/chaos" relay --part interruptions --rounds 1 --engine "$1" --
 subscribers() { "$built/chaos" subscriptions --part failover --kills 2 --engine "$1"; }
 cancellations() { "$built/chaos" schedules --part races --races 1000 --engine "$1"; }
 consumers() { "$built/chaos" groups --part settle --events 5000 --kills 1 --engine "$1"; }
-clients() { RUST_DRIVER=$built/driver "$built/chaos" clients --engine "$@"; }
+suite() { RUST_DRIVER=$built/driver "$built/chaos" clients --engine "$@"; }
 client_faults() {
     local fault found
     for fault in repeats-event:subscription_before_first_event omits-event:subscribe_from_start new-key:answer_lost \
         unknown-is-unavailable:no_quorum; do
         found=0
-        clients sqlite --language rust --fault "${fault%:*}" --only "${fault#*:}" || found=$?
+        suite sqlite --language rust --fault "${fault%:*}" --only "${fault#*:}" || found=$?
         [ "$found" = 1 ] || return 1
     done
+}
+# Only CI installs the packages, because that asks the registries each time.
+readmes() {
+    if [ "${CI:-}" != true ]; then
+        scripts/check-clients.py "$built/tidemark" "${languages[@]}"
+    else
+        scripts/clients.sh package "$built/packages" &&
+            scripts/check-clients.py --packages "$built/packages" "$built/tidemark" "${languages[@]}"
+    fi
+}
+server_packages() {
+    strip -o "$built/stripped" "$built/tidemark" &&
+        scripts/package-server.py "$built/stripped" "$built/server" && scripts/check-server-packages.py "$built/server"
 }
 demo() { "$built/tidemark" demo --engine "$1"; }
 
@@ -157,11 +173,22 @@ step "relays on SQLite, to the first NATS, and on RocksDB, to the last one" \
 step "subscribers on SQLite" subscribers sqlite
 step "cancellations on SQLite" cancellations sqlite
 step "consumer groups on RocksDB" consumers rocksdb
-step "conformance of the clients" clients sqlite
+step "clients in other languages build" scripts/clients.sh build
+if [ ${#languages[@]} != 0 ]; then
+    step "clients: generated code, lints, types, tests" scripts/clients.sh check "$built/tidemark"
+    step "clients: the program of each README while leaders die, and the packages of the server" \
+        side_by_side readmes -- server_packages
+fi
+step "conformance of the clients" suite sqlite --language rust "${languages[@]/#/--language=}"
 step "seeded faults of a client are caught" client_faults
 step "demo on SQLite" demo sqlite
 step "demo on RocksDB" demo rocksdb
 
-printf '\n=== all checks hold\n'
+skipped=$(scripts/clients.sh skipped)
+if [ -z "$skipped" ]; then
+    printf '\n=== all checks hold\n'
+else
+    printf '\n=== all checks that ran hold\n%s\n' "$skipped"
+fi
 printf '%s\n' "${summary[@]}"
 printf '%5d s  in all\n' "$SECONDS"
