@@ -133,6 +133,8 @@ def test_an_interrupted_worker_finishes_its_event_first(client, boundary):
         while not worker._worker._is_stopped:
             os.sched_yield()
 
+    # A job in the background of a shell begins with SIGINT ignored.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     with pytest.raises(KeyboardInterrupt):
         worker.run(interrupt)
     assert worker.summary == tm.Summary(acked=1)

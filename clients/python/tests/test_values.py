@@ -65,7 +65,6 @@ def test_values_are_the_texts_of_json():
     [
         lambda: tag("a").eq(None),
         lambda: tag("a").gt(float("nan")),
-        lambda: tag("a").eq(1) and tag("b").eq(2),
         lambda: tag("a").eq(1) & (tag("b").eq(2) | tag("c").eq(3)),
         lambda: tag("a").eq(1) | "b=2",
         lambda: query_message(tag("a") == 1),
@@ -74,6 +73,11 @@ def test_values_are_the_texts_of_json():
 def test_a_query_that_would_not_mean_what_it_says_is_refused(mistake):
     with pytest.raises(TypeError):
         mistake()
+
+
+def test_the_keyword_and_is_refused_because_it_would_drop_a_criterion():
+    with pytest.raises(TypeError, match="&"):
+        _ = tag("a").eq(1) and tag("b").eq(2)
 
 
 @pytest.mark.parametrize(
