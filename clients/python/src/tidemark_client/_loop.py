@@ -17,6 +17,7 @@ class LoopThread:
     def __init__(self) -> None:
         self._pid = os.getpid()
         self._loop = asyncio.new_event_loop()
+        self._loop.set_exception_handler(_report)
         self._is_closed = False
         # Nothing is submitted after the loop was told to end.
         self._lock = threading.RLock()
@@ -71,6 +72,12 @@ class LoopThread:
             self._loop.call_soon_threadsafe(self._loop.stop)
             self._thread.join()
             self._loop.close()
+
+
+def _report(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    # gRPC wakes all loops of a process by one socket. With grpcio 1.74, those that come second fail to read it.
+    if not (isinstance(context.get("exception"), BlockingIOError) and "PollerCompletionQueue" in context["message"]):
+        loop.default_exception_handler(context)
 
 
 async def _wind_up(last: Coroutine[Any, Any, None]) -> None:
