@@ -203,3 +203,21 @@ async fn what_a_consumer_had_goes_to_another_when_it_leaves_or_takes_too_long() 
     // A late consumer does not disturb the other, whether or not the other one is late by now, too.
     assert_ne!(slow.ack(&late).await, Ok(SettleResult::UnknownTag));
 }
+
+/// A leader that had lost the others went on sending heartbeats to its idle consumers. They never turned to the majority, and
+/// got no event until the network was whole again.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_consumer_is_sent_away_by_a_leader_without_a_quorum() {
+    let (mut cluster, _client) = three_nodes().await;
+    let leader = cluster.leader().await;
+    let mut groups = groups(&cluster, leader).await;
+    create_group(&mut groups, billing()).await;
+    let mut consumer = Consumer::of_billing(&mut groups, 1).await;
+    // After its first heartbeat the group has nothing left to propose.
+    assert!(matches!(consumer.next().await, Ok(consume_response::Item::Heartbeat(_))));
+    for follower in [leader + 1, leader + 2] {
+        cluster.stop_node(follower % 3).await;
+    }
+    let ended = tokio::time::timeout(PATIENCE, consumer.delivery()).await.expect("its stream ends");
+    assert!(matches!(ended, Err(ApiError::NoQuorum | ApiError::NotLeader { .. })), "{ended:?}");
+}

@@ -1,9 +1,11 @@
-//! Ends subscriptions when this node is cut off from its cluster. Subscribers cannot tell such a node from an idle one,
-//! and should move to another.
+//! Ends subscriptions and consumers when this node is cut off from its cluster. They cannot tell such a node from an idle
+//! one, and should move to another.
 
 use std::{sync::Arc, time::Duration};
 
+use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
+use tidemark_proto::ApiError;
 use tidemark_raft::{Handle, environment::Executor, error::BarrierError};
 use tokio::{
     sync::watch,
@@ -60,7 +62,7 @@ async fn ask_regularly(raft: Handle, shared: Arc<Mutex<Option<watch::Sender<bool
             // The quorum has answered; this node is only slow to apply.
             Ok(()) | Err(BarrierError::NotApplied { .. }) => false,
             Err(error) => {
-                tracing::warn!(%error, "cut off from the cluster; subscriptions end");
+                tracing::warn!(%error, "cut off from the cluster; subscriptions and consumers end");
                 true
             }
         };
@@ -86,5 +88,20 @@ impl Connectivity {
             // The sender stays while there are receivers, unless the node stops.
             std::future::pending::<()>().await;
         }
+    }
+
+    /// The items of `stream`, and `NoQuorum` as the last one when the node is cut off.
+    pub(super) fn guard<T>(
+        self,
+        stream: impl Stream<Item = Result<T, ApiError>> + Unpin,
+    ) -> impl Stream<Item = Result<T, ApiError>> {
+        futures::stream::unfold(Some((self, stream)), |guarded| async {
+            let (mut connectivity, mut stream) = guarded?;
+            tokio::select! {
+                biased;
+                item = stream.next() => Some((item?, Some((connectivity, stream)))),
+                () = connectivity.cut_off() => Some((Err(ApiError::NoQuorum), None)),
+            }
+        })
     }
 }

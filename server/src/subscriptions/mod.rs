@@ -15,6 +15,7 @@ pub use request::ValidSubscription;
 
 use std::sync::Arc;
 
+use futures::{StreamExt, stream::BoxStream};
 use tidemark_proto::{ApiError, v1};
 use tidemark_raft::environment::Executor;
 use tidemark_state_machine::{
@@ -89,6 +90,14 @@ impl Subscriptions {
 
     pub(crate) fn registry(&self) -> &Registry {
         &self.registry
+    }
+
+    /// Ends another stream, which has begun with a quorum, when the subscriptions end because this node is cut off.
+    pub(crate) fn until_cut_off<T: Send + 'static>(
+        &self,
+        stream: BoxStream<'static, Result<T, ApiError>>,
+    ) -> BoxStream<'static, Result<T, ApiError>> {
+        self.connectivity.join(true).guard(stream).boxed()
     }
 
     /// Opens a subscription. `shown_query` is its query as the subscriber sent it, for listings.

@@ -118,7 +118,8 @@ impl Api {
             }
             error => error,
         });
-        Ok(explained.boxed())
+        // A leader that is cut off hears itself, and an idle group proposes nothing that could fail.
+        Ok(self.subscriptions.until_cut_off(explained.boxed()))
     }
 }
 
