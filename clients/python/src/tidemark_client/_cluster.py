@@ -10,7 +10,7 @@ from google.protobuf.message import Message
 from tidemark_client._channel import Connector
 from tidemark_client._credentials import Metadata
 from tidemark_client._errors import ApiError, ClosedError, UnavailableError
-from tidemark_client._failure import Again, Failure
+from tidemark_client._failure import Again, Failure, backoff
 from tidemark_client._node import Node
 from tidemark_client._options import Options, check_timeout
 from tidemark_client._stream import M
@@ -128,7 +128,3 @@ class Attempts:
         is_timeout = error.code in (grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED)
         if not (is_timeout and self._last and self.deadline < self._last_at + _TIME_TO_ANSWER):
             self._last, self._last_at = error, monotonic()
-
-
-def backoff(failures: int, first: float, longest: float) -> float:
-    return min(first * (1 << min(failures - 1, 10)), longest)

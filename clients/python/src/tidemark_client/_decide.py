@@ -7,9 +7,10 @@ from dataclasses import dataclass, field
 from typing import TypeAlias
 
 from tidemark_client import v1
-from tidemark_client._cluster import Attempts, Cluster, backoff
+from tidemark_client._cluster import Attempts, Cluster
 from tidemark_client._errors import ConflictError, ContendedError, TooManyEventsError
 from tidemark_client._events import Event, NewEvent, Observation, Tracking, Written, event_of
+from tidemark_client._failure import backoff
 from tidemark_client._position import NOTHING, Position, position_of
 from tidemark_client._query import QueryLike, query_message
 from tidemark_client._reader import AsyncReader

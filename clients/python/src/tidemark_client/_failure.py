@@ -126,3 +126,7 @@ def _typed_detail(status: grpc.aio.AioRpcError) -> ApiError | None:
     except DecodeError:
         return None
     return api_error(error) if is_found else None
+
+
+def backoff(failures: int, first: float, longest: float) -> float:
+    return min(first * (1 << min(failures - 1, 10)), longest)

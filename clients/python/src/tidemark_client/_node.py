@@ -10,7 +10,7 @@ from tidemark_client import v1
 from tidemark_client._channel import IN_PLAIN_TEXT, Connector, Endpoint
 from tidemark_client._credentials import Metadata
 from tidemark_client._errors import ClosedError
-from tidemark_client._failure import Failure, Outcome
+from tidemark_client._failure import Failure, Outcome, backoff
 from tidemark_client._link import Link
 from tidemark_client._stream import M, Stream
 from tidemark_client._tasks import Tasks
@@ -65,8 +65,8 @@ class Node:
     def failed(self) -> None:
         """Thousands of calls fail together when a connection breaks. While the node is avoided, that counts once."""
         if not self.is_avoided():
-            self._avoided_until = monotonic() + min(_AVOID_FIRST * 2 ** min(self._failures, 10), _AVOID_MAX)
             self._failures += 1
+            self._avoided_until = monotonic() + backoff(self._failures, _AVOID_FIRST, _AVOID_MAX)
 
     def is_avoided(self) -> bool:
         return monotonic() < self._avoided_until
