@@ -4,6 +4,7 @@ import os
 from pathlib import Path
 
 import pytest
+from waiting import wait_until
 
 import tidemark_client as tm
 from tidemark_client import START, Client, Credentials, NewEvent, Options, Tls, v1
@@ -19,6 +20,10 @@ def connect(secrets, credentials=None, identity=None, **options):
     return Client(Options(os.environ["TEST_SECURE_ADDRESS"], tls=tls, credentials=credentials, **options))
 
 
+def has_second_connection(client):
+    return any(link._is_ready for link in client._saver._links.values())
+
+
 WAYS = {
     "token": lambda secrets: {"credentials": Credentials.token((secrets / "anna.token").read_text())},
     "token file": lambda secrets: {"credentials": Credentials.token_file(secrets / "anna.token")},
@@ -32,6 +37,9 @@ def test_each_kind_of_credentials_serves_calls_and_streams(secrets, way):
     with connect(secrets, **WAYS[way](secrets)) as client:
         written = client.save("shop", NewEvent("Paid", {}))
         assert [event.position for event in client.read("shop", tm.write_id(written.write_id))] == [written.position]
+        # Frequent saves take a second connection.
+        wait_until(lambda: client.save("shop", NewEvent("Paid", {})) and has_second_connection(client))
+        assert client.save("shop", NewEvent("Paid", {})).position > written.position
         with pytest.raises(tm.ApiError) as raised:
             client.worker("shop", "g", create=tm.Group(after=START)).run(print)
     assert raised.value.reason == "PERMISSION_DENIED"

@@ -1,5 +1,6 @@
 """The client for asyncio."""
 
+import asyncio
 import inspect
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Self
@@ -18,16 +19,16 @@ from tidemark_client._decide import (
     DecisionContext,
     Facts,
     Found,
-    events_of,
     read_latest,
 )
+from tidemark_client._errors import ConflictError
 from tidemark_client._events import Duration, NewEvent, Observation, Tracking, Written
 from tidemark_client._feed import Consistency, consistency_message
 from tidemark_client._options import DEFAULT_ADDRESS, Options, Target
 from tidemark_client._position import Position, position_message
 from tidemark_client._query import QueryLike, optional_query_message
 from tidemark_client._reader import AsyncReader
-from tidemark_client._save import Saver
+from tidemark_client._save import Saver, save_message
 from tidemark_client._subscription import AsyncSubscription, commit_position
 from tidemark_client._work import CONCURRENCY, GRACE, Group, open_message
 from tidemark_client._worker import AsyncWorker
@@ -93,7 +94,8 @@ class AsyncClient(AsyncCalls):
         Raises `OutcomeUnknownError` if the events may have been written. After `ConflictError`, `ApiError` and
         `UnavailableError` they were not.
         """
-        return await self._saver.save(boundary, events, observe, tracking, key, timeout)
+        save = save_message(boundary, events, observe, tracking, key)
+        return await self._saver.save(save, self._cluster.deadline_after(timeout))
 
     def read(
         self,
@@ -138,12 +140,14 @@ class AsyncClient(AsyncCalls):
         out unchanged, and nothing is written. Raises `ContendedError` after `attempts_max` conflicts,
         `TooManyEventsError` if more than `events_max` events match, and the errors of `save`.
         """
-        decider = Decider(self._cluster, self._saver, boundary, facts, tracking, attempts_max, events_max)
+        decider = Decider(self._cluster, boundary, facts, tracking, attempts_max, events_max)
         while True:
             decision = decide(await decider.read())
-            events = events_of(await decision if inspect.isawaitable(decision) else decision)
-            if decided := await decider.save(events):
-                return decided
+            save = decider.save_of(await decision if inspect.isawaitable(decision) else decision)
+            try:
+                return decider.decided(None if save is None else await self._saver.save(save))
+            except ConflictError as conflict:
+                await asyncio.sleep(decider.pause_after(conflict))
 
     def subscribe(
         self,

@@ -26,6 +26,11 @@ class Endpoint:
     is_private: bool
     """It is encrypted, or goes to loopback."""
 
+    @property
+    def target(self) -> str:
+        # Without the scheme, a host named `unix` would be a path.
+        return f"dns:///{self.address}"
+
 
 class Connector:
     """What all channels of a client have in common."""
@@ -54,7 +59,17 @@ class Connector:
         return Endpoint(parts[2], tls, is_private)
 
     def channel(self, endpoint: Endpoint) -> grpc.aio.Channel:
-        settings = [
+        if endpoint.tls is None:
+            return grpc.aio.insecure_channel(endpoint.target, self._settings())
+        return grpc.aio.secure_channel(endpoint.target, endpoint.tls, self._settings())
+
+    def blocking_channel(self, endpoint: Endpoint) -> grpc.Channel:
+        if endpoint.tls is None:
+            return grpc.insecure_channel(endpoint.target, self._settings())
+        return grpc.secure_channel(endpoint.target, endpoint.tls, self._settings())
+
+    def _settings(self) -> list[tuple[str, str | int]]:
+        return [
             ("grpc.primary_user_agent", f"tidemark-python/{__version__}"),
             ("grpc.max_receive_message_length", self.options.max_message_bytes),
             # The client chooses the node and decides about retries.
@@ -67,11 +82,6 @@ class Connector:
             ("grpc.max_reconnect_backoff_ms", 1000),
             ("grpc.dns_min_time_between_resolutions_ms", 1000),
         ]
-        # Without the scheme, a host named `unix` would be a path.
-        target = f"dns:///{endpoint.address}"
-        if endpoint.tls is None:
-            return grpc.aio.insecure_channel(target, settings)
-        return grpc.aio.secure_channel(target, endpoint.tls, settings)
 
 
 def _tls_credentials(tls: Tls) -> grpc.ChannelCredentials:

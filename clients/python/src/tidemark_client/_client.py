@@ -3,13 +3,14 @@
 import asyncio
 import contextlib
 from collections.abc import Callable, Iterable, Sequence
-from time import monotonic
+from time import monotonic, sleep
 from typing import Any, Generic, Self, TypeVar
 
 from google.protobuf.message import Message
 
 from tidemark_client import v1
 from tidemark_client._async_client import AsyncClient
+from tidemark_client._blocking_save import BlockingSaver
 from tidemark_client._decide import (
     ATTEMPTS_MAX,
     EVENTS_MAX,
@@ -19,9 +20,8 @@ from tidemark_client._decide import (
     DecisionContext,
     Facts,
     Found,
-    events_of,
 )
-from tidemark_client._errors import ClosedError
+from tidemark_client._errors import ClosedError, ConflictError
 from tidemark_client._events import Duration, Event, NewEvent, Observation, Tracking, Written
 from tidemark_client._feed import Consistency, Feed
 from tidemark_client._loop import LoopThread
@@ -29,6 +29,7 @@ from tidemark_client._options import DEFAULT_ADDRESS, Target
 from tidemark_client._position import Position
 from tidemark_client._query import QueryLike
 from tidemark_client._reader import AsyncReader
+from tidemark_client._save import save_message
 from tidemark_client._subscription import AsyncSubscription, CaughtUp
 from tidemark_client._work import CONCURRENCY, GRACE, Group, Summary, Work
 from tidemark_client._worker import AsyncWorker
@@ -148,6 +149,7 @@ class Client(BlockingCalls):
     def __init__(self, target: Target = DEFAULT_ADDRESS) -> None:
         self._client = AsyncClient(target)
         self._loop = LoopThread()
+        self._saver = BlockingSaver(self._loop, self._client._cluster, self._client._saver)
 
     @classmethod
     def connect(cls, target: Target = DEFAULT_ADDRESS) -> Self:
@@ -155,8 +157,8 @@ class Client(BlockingCalls):
         return cls(target).__enter__()
 
     def close(self) -> None:
-        """Ends all calls, streams and workers at once, and the client's thread. It may be called twice."""
-        self._loop.close(self._client.close())
+        """Ends all calls, streams and workers at once, and the client's threads. It may be called twice."""
+        self._loop.close(self._client.close(), self._saver.close)
 
     def __enter__(self) -> Self:
         try:
@@ -192,11 +194,7 @@ class Client(BlockingCalls):
 
         Raises `OutcomeUnknownError` if the events may have been written; a second save with its `key` settles that.
         """
-        # Generators run here: they may use this client, or data of this thread.
-        events = events if isinstance(events, NewEvent) else list(events)
-        observe = observe if isinstance(observe, Observation | None) else list(observe)
-        save = self._client.save(boundary, events, observe=observe, tracking=tracking, key=key, timeout=timeout)
-        return self._loop.run(save)
+        return self._saver.save(save_message(boundary, events, observe, tracking, key), timeout)
 
     def read(
         self,
@@ -232,12 +230,13 @@ class Client(BlockingCalls):
 
         After a conflict it reads and decides again, so `decide` must have no side effects.
         """
-        client = self._client
-        decider = Decider(client._cluster, client._saver, boundary, facts, tracking, attempts_max, events_max)
+        decider = Decider(self._client._cluster, boundary, facts, tracking, attempts_max, events_max)
         while True:
-            events = events_of(decide(self._loop.run(decider.read())))
-            if decided := self._loop.run(decider.save(events)):
-                return decided
+            save = decider.save_of(decide(self._loop.run(decider.read())))
+            try:
+                return decider.decided(None if save is None else self._saver.save(save, None))
+            except ConflictError as conflict:
+                sleep(decider.pause_after(conflict))
 
     def subscribe(
         self,

@@ -46,6 +46,9 @@ class Cluster:
         if self.connector.discovers:
             self.tasks.spawn(self.topology.keep_fresh())
 
+    def deadline_after(self, timeout: float | None) -> float:
+        return monotonic() + (self.options.request_timeout if timeout is None else check_timeout("timeout", timeout))
+
     async def connect(self) -> None:
         self.enter()
         last = None
@@ -74,11 +77,10 @@ class Attempts:
     _last: ApiError | None = None
     _last_at = 0.0
 
-    def __init__(self, cluster: Cluster, timeout: float | None = None) -> None:
+    def __init__(self, cluster: Cluster, deadline: float | None = None) -> None:
         cluster.enter()
         self._cluster = cluster
-        seconds = cluster.options.request_timeout if timeout is None else check_timeout("timeout", timeout)
-        self.deadline = monotonic() + seconds
+        self.deadline = cluster.deadline_after(None) if deadline is None else deadline
 
     async def unary(self, path: str, response: type[M], request: Message, extra: Metadata = ()) -> M:
         """Calls one node after the other."""

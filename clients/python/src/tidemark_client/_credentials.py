@@ -74,6 +74,10 @@ class Authorizer:
         if self._wrong_password is None:
             self._good_until = self._known_since + (0 if self._credentials._user is None else _SHARED_FOR)
 
+    def fresh(self) -> Metadata | None:
+        """The header, if there is no need to renew it first. Any thread may ask."""
+        return self.latest if monotonic() < self._good_until and self._wrong_password is None else None
+
     async def metadata(self, log_in: LogIn, deadline: float) -> Metadata:
         if monotonic() >= self._good_until:
             try:

@@ -1,6 +1,5 @@
 """Read, decide, and save if the facts still hold. If they do not, read and decide again."""
 
-import asyncio
 import random
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
@@ -14,7 +13,7 @@ from tidemark_client._failure import backoff
 from tidemark_client._position import NOTHING, Position, position_of
 from tidemark_client._query import QueryLike, query_message
 from tidemark_client._reader import AsyncReader
-from tidemark_client._save import Saver
+from tidemark_client._save import save_message
 
 ATTEMPTS_MAX = 10
 EVENTS_MAX = 100_000
@@ -76,19 +75,18 @@ class Decided:
 
 
 class Decider:
-    """The steps of one decision. Between them, each kind of client calls the deciding function in its own way."""
+    """The steps of one decision. Between them, each kind of client decides, saves and waits in its own way."""
 
     def __init__(
         self,
         cluster: Cluster,
-        saver: Saver,
         boundary: str,
         facts: Facts | Sequence[Facts],
         tracking: Tracking | None,
         attempts_max: int,
         events_max: int,
     ) -> None:
-        self._cluster, self._saver, self._boundary, self._tracking = cluster, saver, boundary, tracking
+        self._cluster, self._boundary, self._tracking = cluster, boundary, tracking
         self._facts = list(facts) if isinstance(facts, Sequence) and not isinstance(facts, str) else [facts]
         if not self._facts:
             raise ValueError("a decision needs facts: give at least one query, or use save()")
@@ -112,18 +110,19 @@ class Decider:
             self._observations.append(Observation(query, found.position))
         return context
 
-    async def save(self, events: list[NewEvent]) -> Decided | None:
-        """`None` after a conflict, when it is time to read again."""
-        if not events:
-            return Decided(None, self._attempts)
-        try:
-            written = await self._saver.save(self._boundary, events, self._observations, self._tracking, None, None)
-        except ConflictError as conflict:
-            if self._attempts >= self._attempts_max:
-                raise ContendedError(self._attempts, conflict) from None
-            await asyncio.sleep(random.uniform(0, backoff(self._attempts, _PAUSE_FIRST, _PAUSE_MAX)))
-            return None
+    def save_of(self, decision: Decision) -> v1.SaveEventsRequest | None:
+        """`None` if there is nothing to save."""
+        events = [decision] if isinstance(decision, NewEvent) else [] if decision is None else list(decision)
+        return save_message(self._boundary, events, self._observations, self._tracking, None) if events else None
+
+    def decided(self, written: Written | None) -> Decided:
         return Decided(written, self._attempts)
+
+    def pause_after(self, conflict: ConflictError) -> float:
+        """The seconds until it is time to read again."""
+        if self._attempts >= self._attempts_max:
+            raise ContendedError(self._attempts, conflict) from None
+        return random.uniform(0, backoff(self._attempts, _PAUSE_FIRST, _PAUSE_MAX))
 
     async def _read_all(self, query: QueryLike, room: int) -> Found:
         request = v1.ReadEventsRequest(boundary=self._boundary, query=query_message(query))
@@ -134,12 +133,6 @@ class Decider:
                     raise TooManyEventsError(self._events_max)
                 events.append(event)
             return Found(events, reader.context_position)
-
-
-def events_of(decision: Decision) -> list[NewEvent]:
-    if decision is None:
-        return []
-    return [decision] if isinstance(decision, NewEvent) else list(decision)
 
 
 async def read_latest(cluster: Cluster, boundary: str, query: QueryLike) -> Found:

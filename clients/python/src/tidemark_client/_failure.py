@@ -1,7 +1,7 @@
 """Why one attempt failed, and what follows from that. `clients/conformance/attempts.json` has the whole table."""
 
 from enum import Enum, auto
-from typing import NamedTuple, Self
+from typing import Any, NamedTuple, Self
 
 import grpc
 from google.protobuf.message import DecodeError
@@ -68,7 +68,7 @@ class Failure(Exception):
         return cls(outcome, local_error(grpc.StatusCode.UNAVAILABLE, why))
 
     @classmethod
-    def of_status(cls, status: grpc.aio.AioRpcError) -> Self:
+    def of_status(cls, status: grpc.RpcError) -> Self:
         code, text = status.code(), status.details() or status.code().name
         # gRPC has no code of its own for this, and another attempt would get the same answer.
         if code is grpc.StatusCode.RESOURCE_EXHAUSTED and "message larger than max" in text:
@@ -118,8 +118,10 @@ def _rule_of_refusal(error: ApiError) -> Rule:
     return Rule(Again.NO)
 
 
-def _typed_detail(status: grpc.aio.AioRpcError) -> ApiError | None:
-    encoded = (status.trailing_metadata() or grpc.aio.Metadata()).get("grpc-status-details-bin")
+def _typed_detail(status: grpc.RpcError) -> ApiError | None:
+    # Both kinds of channel give pairs, whatever the type stubs say.
+    trailers: Any = status.trailing_metadata() or ()
+    encoded = next((value for name, value in trailers if name == "grpc-status-details-bin"), None)
     error = v1.Error()
     try:
         is_found = encoded and any(detail.Unpack(error) for detail in Status.FromString(encoded).details)

@@ -13,14 +13,13 @@ from tidemark_client._tasks import Tasks, logger
 
 T = TypeVar("T")
 
-_PING = "/tidemark.v1.EventStore/Ping"
+PING = "/tidemark.v1.EventStore/Ping"
 # gRPC's own keepalive notices a silent node too late.
-_SILENCE_MAX = 0.5
-_PING_TIMEOUT = 1.5
-# A timer that is late by this much shows that the process was busy, and may not have read the answer.
+SILENCE_MAX = 0.5
+PING_TIMEOUT = 1.5
 _LATENESS_MAX = 0.5
 # As long as a node waits for a handshake.
-_HANDSHAKE_TIMEOUT = 5.0
+HANDSHAKE_TIMEOUT = 5.0
 
 
 class Link:
@@ -43,7 +42,7 @@ class Link:
         """Only a call on a channel that is not ready could not tell whether it was sent."""
         if self._connecting is None or self._connecting.done():
             # Unlike the state of the channel, a failed call names its cause.
-            self._connecting = self._tasks.spawn(self._ping(_HANDSHAKE_TIMEOUT))
+            self._connecting = self._tasks.spawn(self._ping(HANDSHAKE_TIMEOUT))
         connecting = self._connecting
         await asyncio.wait([connecting], timeout=timeout)
         if self.is_ready():
@@ -102,7 +101,7 @@ class Link:
             return Failure.no_answer(Outcome.NOT_SENT)
         metadata = self._authorizer.latest if self._authorizer else None
         try:
-            await self.receive(self.unary(_PING, b"", metadata, monotonic() + timeout))
+            await self.receive(self.unary(PING, b"", metadata, monotonic() + timeout))
         except Failure as failure:
             return failure
         return None
@@ -111,16 +110,21 @@ class Link:
         is_second_try = False
         while self._open:
             asked_at = monotonic()
-            if asked_at < self._heard_at + _SILENCE_MAX:
+            if asked_at < self._heard_at + SILENCE_MAX:
                 is_second_try = False
-                await asyncio.sleep(self._heard_at + _SILENCE_MAX - asked_at)
+                await asyncio.sleep(self._heard_at + SILENCE_MAX - asked_at)
                 continue
-            await self._ping(_PING_TIMEOUT)
+            await self._ping(PING_TIMEOUT)
             if self._heard_at >= asked_at:
                 continue
-            if monotonic() > asked_at + _PING_TIMEOUT + _LATENESS_MAX and not is_second_try:
+            if was_busy(asked_at) and not is_second_try:
                 is_second_try = True
                 continue
             logger.debug("%s is silent: its connection is given up", self._address)
             await self.drop()
         self._is_watched = False
+
+
+def was_busy(asked_at: float) -> bool:
+    """A ping that has timed out late shows that the process was busy, and may not have read the answer."""
+    return monotonic() > asked_at + PING_TIMEOUT + _LATENESS_MAX

@@ -27,7 +27,7 @@ class LoopThread:
 
     def submit(self, work: Coroutine[Any, Any, T]) -> concurrent.futures.Future[T]:
         try:
-            self._check()
+            self.check_caller()
             with self._lock:
                 if self._is_closed:
                     raise ClosedError
@@ -50,24 +50,26 @@ class LoopThread:
         with contextlib.suppress(RuntimeError):
             self._loop.call_soon_threadsafe(function)
 
-    def _check(self) -> None:
+    def check_caller(self) -> None:
         if os.getpid() != self._pid:
             raise RuntimeError("this client was made before a fork: make it in the process that uses it")
-        if threading.current_thread() is self._thread:
+        if threading.get_ident() == self._thread.ident:
             raise RuntimeError("a coroutine cannot use the blocking client that runs it: use AsyncClient")
 
-    def close(self, last: Coroutine[Any, Any, None]) -> None:
-        """Runs `last`, which must make all other work end, and waits for that."""
+    def close(self, last: Coroutine[Any, Any, None], end_others: Callable[[], None]) -> None:
+        """Runs `last`, which must end all work in the loop, and waits for that. Meanwhile it calls `end_others`."""
         if os.getpid() != self._pid:
             # The parent has the thread, and closes the connections.
             return last.close()
-        self._check()
+        self.check_caller()
         with self._lock:
             was_closed, self._is_closed = self._is_closed, True
         if was_closed:
             return last.close()
         try:
-            asyncio.run_coroutine_threadsafe(_wind_up(last), self._loop).result()
+            winding_up = asyncio.run_coroutine_threadsafe(_wind_up(last), self._loop)
+            end_others()
+            winding_up.result()
         finally:
             self._loop.call_soon_threadsafe(self._loop.stop)
             self._thread.join()

@@ -36,8 +36,8 @@ class Node:
         if path == _LOG_IN:
             if not self._endpoint.is_private:
                 raise ValueError(IN_PLAIN_TEXT.format(self.address))
-        elif self._connector.authorizer is not None:
-            extra += await self._authorization(deadline)
+        elif (authorizer := self._connector.authorizer) is not None:
+            extra += authorizer.fresh() or await self._authorization(deadline)
         link = self._link
         if link is None or not link.is_ready():
             link = await self._connect(deadline)
@@ -58,6 +58,14 @@ class Node:
             return Stream(link, link.channel.stream_stream(path)(metadata=extra), response)
         method: grpc.aio.UnaryStreamMultiCallable[bytes, bytes] = link.channel.unary_stream(path)
         return Stream(link, method(request.SerializeToString(), metadata=extra), response)
+
+    def is_connected(self) -> bool:
+        """Any thread may ask."""
+        link = self._link
+        return link is not None and link.is_ready()
+
+    def blocking_channel(self) -> grpc.Channel:
+        return self._connector.blocking_channel(self._endpoint)
 
     def succeeded(self) -> None:
         self._failures, self._avoided_until = 0, 0.0

@@ -1,10 +1,8 @@
 """Saves events, with one idempotency key for all attempts."""
 
-import asyncio
 import os
 import time
 from collections.abc import Iterable
-from time import monotonic
 
 import grpc
 
@@ -14,47 +12,36 @@ from tidemark_client._errors import ApiError, ClosedError, OutcomeUnknownError, 
 from tidemark_client._events import NewEvent, Observation, Tracking, Written, add_event, observation_message, written_of
 from tidemark_client._failure import Failure, Outcome
 from tidemark_client._node import Node
+from tidemark_client._room import Room
 from tidemark_client._topology import is_about_caller
 
-_SAVE = "/tidemark.v1.EventStore/SaveEvents"
+SAVE = "/tidemark.v1.EventStore/SaveEvents"
 # Up to this size a node's refusal costs no more than asking for its limits.
-_UNCHECKED_BYTES_MAX = 16 << 10
+UNCHECKED_BYTES_MAX = 16 << 10
 
 
 class Saver:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._room = asyncio.Semaphore(cluster.options.max_in_flight)
+        self._room = Room(cluster.options.max_in_flight)
 
     async def save(
-        self,
-        boundary: str,
-        events: NewEvent | Iterable[NewEvent],
-        observe: Observation | Iterable[Observation] | None,
-        tracking: Tracking | None,
-        key: str | None,
-        timeout: float | None,
+        self, save: v1.SaveEventsRequest, deadline: float | None = None, failed: tuple[Node, Failure] | None = None
     ) -> Written:
-        save = v1.SaveEventsRequest(boundary=boundary, idempotency_key=key or new_key())
-        for event in (events,) if isinstance(events, NewEvent) else events:
-            add_event(save, event)
-        if observe is not None:
-            save.consistency.extend(
-                map(observation_message, [observe] if isinstance(observe, Observation) else observe)
-            )
-        if tracking is not None:
-            save.tracking.source, save.tracking.position = tracking.source, tracking.position
+        """`failed` is an attempt that the caller has made."""
         encoded = save.SerializeToString()
-
-        attempts = Attempts(self._cluster, timeout)
-        await (self._wait_for_room(attempts.deadline) if self._room.locked() else self._room.acquire())
+        attempts = Attempts(self._cluster, deadline)
+        if not self._room.try_enter():
+            await self._room.wait(attempts.deadline)
         try:
+            if failed is not None:
+                await attempts.failed(*failed)
             while True:
                 node, deadline = self._cluster.topology.preferred, attempts.next_deadline()
                 try:
-                    if len(encoded) > _UNCHECKED_BYTES_MAX:
+                    if len(encoded) > UNCHECKED_BYTES_MAX:
                         await _check_limits(node, save, deadline)
-                    written = await node.unary(_SAVE, v1.WriteResult, encoded, deadline)
+                    written = await node.unary(SAVE, v1.WriteResult, encoded, deadline)
                 except Failure as failure:
                     await attempts.failed(node, failure)
                 else:
@@ -66,14 +53,24 @@ class Saver:
                 raise OutcomeUnknownError(save.idempotency_key) from error
             raise
         finally:
-            self._room.release()
+            self._room.leave()
 
-    async def _wait_for_room(self, deadline: float) -> None:
-        try:
-            async with asyncio.timeout(deadline - monotonic()):
-                await self._room.acquire()
-        except TimeoutError:
-            raise UnavailableError(None) from None
+
+def save_message(
+    boundary: str,
+    events: NewEvent | Iterable[NewEvent],
+    observe: Observation | Iterable[Observation] | None,
+    tracking: Tracking | None,
+    key: str | None,
+) -> v1.SaveEventsRequest:
+    save = v1.SaveEventsRequest(boundary=boundary, idempotency_key=key or new_key())
+    for event in (events,) if isinstance(events, NewEvent) else events:
+        add_event(save, event)
+    if observe is not None:
+        save.consistency.extend(map(observation_message, [observe] if isinstance(observe, Observation) else observe))
+    if tracking is not None:
+        save.tracking.source, save.tracking.position = tracking.source, tracking.position
+    return save
 
 
 def new_key() -> str:

@@ -1,0 +1,90 @@
+"""Saves for the blocking client.
+
+To hand a save to the event loop and back would double its processor time. So while saves are frequent and nothing is
+wrong, the caller's thread makes the first attempt. `Saver` makes all others.
+"""
+
+import math
+import threading
+from time import monotonic
+from typing import TypeAlias
+
+from tidemark_client import v1
+from tidemark_client._blocking_link import IDLE_MAX, BlockingLink
+from tidemark_client._cluster import Cluster
+from tidemark_client._errors import ClosedError, OutcomeUnknownError, UnavailableError
+from tidemark_client._events import Written, written_of
+from tidemark_client._failure import Failure
+from tidemark_client._loop import LoopThread
+from tidemark_client._node import Node
+from tidemark_client._room import BlockingRoom
+from tidemark_client._save import UNCHECKED_BYTES_MAX, Saver
+
+_LinkKey: TypeAlias = tuple[Node, bool]
+"""The main thread shares its link with no other: signals interrupt it, and gRPC's locks do not survive that."""
+
+
+class BlockingSaver:
+    def __init__(self, loop: LoopThread, cluster: Cluster, saver: Saver) -> None:
+        self._loop, self._cluster, self._saver = loop, cluster, saver
+        self._room = BlockingRoom(cluster.options.max_in_flight)
+        self._links: dict[_LinkKey, BlockingLink] = {}
+        self._main_thread = threading.main_thread().ident
+        self._wanted_at = -math.inf
+        self._is_closed = False
+        self._changing_links = threading.RLock()
+
+    def save(self, save: v1.SaveEventsRequest, timeout: float | None) -> Written:
+        self._loop.check_caller()
+        deadline = self._cluster.deadline_after(timeout)
+        self._room.enter(deadline)
+        try:
+            node = self._cluster.topology.preferred
+            try:
+                answer = self._attempt(node, save.SerializeToString(), deadline)
+            except Failure as failure:
+                return self._go_on(save, deadline, node, failure)
+            if answer is None:
+                return self._loop.run(self._saver.save(save, deadline))
+            node.succeeded()
+            return written_of(v1.WriteResult.FromString(answer))
+        finally:
+            self._room.leave()
+
+    def close(self) -> None:
+        with self._changing_links:
+            self._is_closed = True
+        for link in self._links.values():
+            link.close()
+
+    def _attempt(self, node: Node, encoded: bytes, deadline: float) -> bytes | None:
+        """`None` if it is left to the event loop: to connect, to log in, or to ask for the limits."""
+        authorizer = self._cluster.connector.authorizer
+        metadata = () if authorizer is None else authorizer.fresh()
+        timeout = min(deadline - monotonic(), self._cluster.options.attempt_timeout)
+        if metadata is None or timeout <= 0 or len(encoded) > UNCHECKED_BYTES_MAX or not node.is_connected():
+            return None
+        key = node, threading.get_ident() == self._main_thread
+        link = self._links.get(key)
+        if link is None or link.is_closed:
+            self._open_if_busy(key)
+            return None
+        return link.save(encoded, metadata, timeout)
+
+    def _go_on(self, save: v1.SaveEventsRequest, deadline: float, node: Node, failure: Failure) -> Written:
+        try:
+            return self._loop.run(self._saver.save(save, deadline, (node, failure)))
+        except (ClosedError, UnavailableError) as error:
+            # It may have ended before it has learned of that attempt.
+            if failure.rule().may_be_written:
+                raise OutcomeUnknownError(save.idempotency_key) from error
+            raise
+
+    def _open_if_busy(self, key: _LinkKey) -> None:
+        with self._changing_links:
+            now, node, last = monotonic(), key[0], self._links.get(key)
+            is_busy, self._wanted_at = now < self._wanted_at + IDLE_MAX, now
+            is_due = last is None or (last.is_closed and now > last.opened_at + IDLE_MAX)
+            if is_busy and is_due and not self._is_closed:
+                link = BlockingLink(node.address, node.blocking_channel(), self._cluster.connector.authorizer)
+                self._links = {other: kept for other, kept in self._links.items() if not kept.is_closed} | {key: link}

@@ -1,0 +1,8 @@
+import time
+
+
+def wait_until(holds):
+    give_up = time.monotonic() + 20
+    while not holds():
+        assert time.monotonic() < give_up
+        time.sleep(0.01)
