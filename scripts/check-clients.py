@@ -16,7 +16,7 @@ import tempfile
 import threading
 from pathlib import Path
 
-from local_nodes import PATIENCE_SECONDS, ThreeNodes, wait_until
+from local_nodes import PATIENCE_SECONDS, Nodes, wait_until
 
 ROOT = Path(__file__).resolve().parents[1]
 SEATS = list(range(1, 31))
@@ -30,7 +30,7 @@ def program_of(language: str) -> str:
     return next(code for kind, code in blocks if kind != "sh")
 
 
-def play(program: subprocess.Popen[str], nodes: ThreeNodes) -> dict[str, list[int]]:
+def play(program: subprocess.Popen[str], nodes: Nodes) -> dict[str, list[int]]:
     """Returns the seats that the program has printed, by what it has said of them."""
     assert program.stdout
     seats: dict[str, list[int]] = {BOOKED: [], SHOWN: [], SENT: []}
@@ -51,8 +51,8 @@ def play(program: subprocess.Popen[str], nodes: ThreeNodes) -> dict[str, list[in
     return seats
 
 
-def are_all_settled(nodes: ThreeNodes) -> bool:
-    group = json.loads(nodes.tidemark.output("group", "show", "--boundary=flights", "tickets", "--json"))
+def are_all_settled(nodes: Nodes) -> bool:
+    group = json.loads(nodes.program.output("group", "show", "--boundary=flights", "tickets", "--json"))
     return not any(group[count] for count in ["backlog", "in_flight", "retrying", "parked"])
 
 
@@ -62,7 +62,8 @@ def check(tidemark: Path, language: str, install: list[str], directory: Path) ->
     (source := directory / "source").write_text(program_of(language))
     if install:
         subprocess.run([tasks, "install", *install], cwd=user, check=True)
-    with ThreeNodes(tidemark, directory) as nodes:
+    with Nodes(tidemark, directory, 3) as nodes:
+        nodes.start_missing()
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("TIDEMARK_")}
         variables = inherited | {"TIDEMARK_URL": nodes.url}
         with subprocess.Popen(
@@ -79,7 +80,7 @@ def check(tidemark: Path, language: str, install: list[str], directory: Path) ->
         if program.returncode != 0:
             sys.exit(f"{language}: the program has ended with {program.returncode}, after {seats}")
         seats[SENT].sort()
-        events = nodes.tidemark.output("read", "flights").splitlines()
+        events = nodes.program.output("read", "flights").splitlines()
         seats["stored"] = [json.loads(event)["data"]["seat"] for event in events]
     if wrong := {said: found for said, found in seats.items() if found != SEATS}:
         sys.exit(f"{language}: each seat must appear once, but there is {wrong}")

@@ -7,7 +7,6 @@ Ten clients get a token in step 4. No save may fail before step 5, and after it 
 """
 
 import argparse
-import subprocess
 import sys
 import tempfile
 import threading
@@ -16,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from local_nodes import Program, free_addresses, stop, wait_until
+from local_nodes import Nodes, Program, stop, wait_until
 
 CLIENTS = 20
 CA = "certificates/ca.pem"
@@ -34,27 +33,22 @@ class Save:
     is_acknowledged: bool
 
 
-class Securing:
+class Securing(Nodes):
     def __init__(self, old: Program, new: Program) -> None:
-        addresses = free_addresses(6)
-        self.addresses = addresses[:3]
-        self.members = ",".join(f"{number}={address}" for number, address in enumerate(addresses[3:], 1))
-        self.plain = {"TIDEMARK_URL": ",".join(self.addresses)}
+        super().__init__(new.path, new.directory, 3)
+        self.plain = self.program.variables
         self.old, self.new = old, new
-        self.operator = replace(new, variables=self.plain)
-        self.nodes: dict[int, subprocess.Popen[bytes]] = {}
+        self.operator = self.program
         self.step = 0
         self.tokens_given, self.ended = threading.Event(), threading.Event()
-
-    def start(self, program: Program, number: int, *flags: str) -> None:
-        place = [f"--node-id={number}", f"--listen={self.addresses[number - 1]}", f"--data-dir=n{number}"]
-        self.nodes[number] = program.start("server", f"--initial-members={self.members}", *place, *flags)
 
     def restart_in_turn(self, *flags: str) -> None:
         for number in self.nodes:
             stop([self.nodes[number]])
-            self.start(self.new, number, *flags)
-            wait_until("all nodes are up to date", lambda: "up to date" in self.operator.run("cluster", "status").stdout)
+            self.start_node(number, *flags, build=self.new)
+            wait_until(
+                "all nodes are up to date", lambda: "up to date" in self.operator.run("cluster", "status").stdout
+            )
             time.sleep(1)
 
     def client(self, number: int) -> list[Save]:
@@ -103,7 +97,7 @@ class Securing:
     def run(self) -> tuple[list[Save], int]:
         """All saves, and the number of stored events."""
         for number in (1, 2, 3):
-            self.start(self.old, number, "--insecure")
+            self.start_node(number, "--insecure", build=self.old)
         self.operator.output("boundary", "create", "orders")
         with ThreadPoolExecutor(CLIENTS) as threads:
             clients = [threads.submit(self.client, number) for number in range(CLIENTS)]
@@ -121,11 +115,9 @@ def main() -> None:
     parser.add_argument("new", type=Path)
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:
-        securing = Securing(Program(options.old, Path(directory)), Program(options.new, Path(directory)))
-        try:
+        old, new = Program(options.old, Path(directory)), Program(options.new, Path(directory))
+        with Securing(old, new) as securing:
             saves, stored = securing.run()
-        finally:
-            stop(securing.nodes.values())
     failed = [save for save in saves if not save.is_acknowledged]
     wrongly_failed = sum(save.has_token or save.last_step < 5 for save in failed)
     wrongly_passed = sum(save.is_acknowledged and not save.has_token and save.first_step == 6 for save in saves)

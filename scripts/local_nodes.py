@@ -81,46 +81,50 @@ def stop(processes: Iterable[subprocess.Popen[bytes]]) -> None:
         process.wait()
 
 
-class ThreeNodes:
-    """A cluster on loopback, for `with`."""
+class Nodes:
+    """The processes of a cluster on loopback, numbered from 1. Leaving its `with` block kills them."""
 
-    def __init__(self, path: Path, directory: Path) -> None:
-        addresses = free_addresses(6)
-        self._listen = dict(enumerate(addresses[:3], 1))
-        self._members = ",".join(f"{node}={peer}" for node, peer in enumerate(addresses[3:], 1))
-        self._running: dict[int, subprocess.Popen[bytes]] = {}
-        self.url = ",".join(self._listen.values())
-        self.tidemark = Program(path, directory, {"TIDEMARK_URL": self.url})
+    def __init__(self, path: Path, directory: Path, size: int) -> None:
+        addresses = free_addresses(2 * size)
+        self.addresses, self.peer_addresses = addresses[:size], addresses[size:]
+        self.advertised = self.peer_addresses
+        """Where the nodes reach each other."""
+        self.url = ",".join(self.addresses)
+        self.program = Program(path, directory, {"TIDEMARK_URL": self.url})
+        self.nodes: dict[int, subprocess.Popen[bytes]] = {}
 
     def __enter__(self) -> Self:
-        with ExitStack() as on_failure:
-            on_failure.push(self)
-            self.start_missing()
-            on_failure.pop_all()
         return self
 
     def __exit__(self, *_: object) -> None:
-        for node in list(self._running):
-            self.kill(node)
+        self.kill()
+
+    def address_of(self, number: int) -> str:
+        return self.addresses[number - 1]
+
+    def start_node(self, number: int, *flags: str, build: Program | None = None) -> None:
+        members = ",".join(f"{member}={address}" for member, address in enumerate(self.advertised, 1))
+        data = [f"--node-id={number}", f"--initial-members={members}", f"--data-dir=n{number}"]
+        listen = [f"--listen={self.address_of(number)}", f"--peer-listen={self.peer_addresses[number - 1]}"]
+        self.nodes[number] = (build or self.program).start("server", *data, *listen, *flags)
 
     def start_missing(self) -> None:
-        for node, address in self._listen.items():
-            if node not in self._running:
-                flags = [f"--node-id={node}", f"--listen={address}", f"--data-dir=node{node}"]
-                self._running[node] = self.tidemark.start("server", f"--initial-members={self._members}", *flags)
-        for address in self._listen.values():
+        """Waits until each node serves."""
+        for number in range(1, len(self.addresses) + 1):
+            if number not in self.nodes:
+                self.start_node(number)
+        for address in self.addresses:
             wait_until(f"{address} serves", partial(self._serves, address))
 
     def leader(self) -> int:
-        return int(json.loads(self.tidemark.output("cluster", "status", "--json"))["leader_id"])
+        return int(json.loads(self.program.output("cluster", "status", "--json"))["leader_id"])
 
-    def address_of(self, node: int) -> str:
-        return self._listen[node]
-
-    def kill(self, node: int) -> None:
-        process = self._running.pop(node)
-        process.kill()
-        process.wait()
+    def kill(self, *numbers: int) -> None:
+        """Without numbers it kills all."""
+        for number in numbers or list(self.nodes):
+            process = self.nodes.pop(number)
+            process.kill()
+            process.wait()
 
     def _serves(self, address: str) -> bool:
-        return self.tidemark.run("boundary", "list", "--url", address).returncode == 0
+        return self.program.run("boundary", "list", "--url", address).returncode == 0

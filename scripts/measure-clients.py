@@ -1,44 +1,72 @@
 #!/usr/bin/env python3
 """Compares the processor time that a save costs each client with that of its language's bare gRPC stubs.
 
-Both take turns against three nodes. Prints the medians, and the median and the range of the ratios within the turns.
+Each runs in a process of its own against three nodes. They take many short turns, so that both meet the same noise.
+Prints the medians, and the median and the quartiles of the ratios within the turns.
 """
 
 import argparse
 import subprocess
 import tempfile
+import time
+from contextlib import ExitStack
 from pathlib import Path
-from statistics import median
+from statistics import median, quantiles
 
-from local_nodes import ThreeNodes
+from local_nodes import Nodes
 
 CLIENTS = Path(__file__).resolve().parents[1] / "clients"
+# Until then, Node.js still compiles.
+WARM_UP_SAVES = 5000
+TURN_SAVES_MIN = 64
+TURN_SAVES_OF_A_CALLER = 5
 
 
-def bench(language: str, *words: str) -> str:
-    return subprocess.check_output([CLIENTS / language / "tasks", "bench", *words], text=True)
+def turn(bench: subprocess.Popen[str], saves: int) -> float:
+    assert bench.stdin and bench.stdout
+    print(saves, file=bench.stdin, flush=True)
+    return float(bench.stdout.readline())
+
+
+def take_turns(commands: list[list[str]], seconds: float, saves: int) -> list[list[float]]:
+    with ExitStack() as running:
+        benches = [
+            running.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
+            for command in commands
+        ]
+        for bench in benches:
+            turn(bench, WARM_UP_SAVES)
+        turns: list[list[float]] = []
+        end = time.monotonic() + seconds
+        while len(turns) < 2 or time.monotonic() < end:
+            turns.append([turn(bench, saves) for bench in benches])
+        return turns
+
+
+def figures(turns: list[list[float]]) -> str:
+    client, stubs = (median(column) for column in zip(*turns, strict=True))
+    lower, middle, upper = quantiles([one / other for one, other in turns])
+    return f"{client:.0f} | {stubs:.0f} | {middle:.2f} | {lower:.2f} to {upper:.2f} | {len(turns)}"
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("tidemark", type=Path)
     parser.add_argument("languages", nargs="+", metavar="language", help="a folder of clients/")
-    parser.add_argument("--runs", type=int, default=7)
-    parser.add_argument("--saves", type=int, default=6400, help="in each run")
+    parser.add_argument("--seconds", type=float, default=60, help="for each row")
     parser.add_argument("--at-once", type=int, nargs="+", default=[1, 64])
     options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as scratch, ThreeNodes(options.tidemark, Path(scratch)) as nodes:
-        nodes.tidemark.output("boundary", "create", "bench")
-        print("| client | saves at once | µs per save | stubs | ratio | range |\n" + "| --- " * 6 + "|")
-        pairs = [(language, line.split()) for language in options.languages for line in bench(language).splitlines()]
-        for language, ways in pairs:
-            for at_once in options.at_once:
-                address, load = nodes.address_of(nodes.leader()), [str(options.saves), str(at_once)]
-                turns = [[float(bench(language, address, way, *load)) for way in ways] for _ in range(options.runs)]
-                client, stubs = (median(column) for column in zip(*turns, strict=True))
-                ratios = [one / other for one, other in turns]
-                figures = f"{client:.0f} | {stubs:.0f} | {median(ratios):.2f} | {min(ratios):.2f} to {max(ratios):.2f}"
-                print(f"| {language} {ways[0]} | {at_once} | {figures} |", flush=True)
+    with tempfile.TemporaryDirectory() as scratch, Nodes(options.tidemark, Path(scratch), 3) as nodes:
+        nodes.start_missing()
+        nodes.program.output("boundary", "create", "bench")
+        print("| client | saves at once | µs per save | stubs | ratio | quartiles | turns |\n" + "| --- " * 7 + "|")
+        for language in options.languages:
+            bench = [str(CLIENTS / language / "tasks"), "bench"]
+            for ways in map(str.split, subprocess.check_output(bench, text=True).splitlines()):
+                for at_once in options.at_once:
+                    commands = [[*bench, nodes.address_of(nodes.leader()), way, str(at_once)] for way in ways]
+                    turns = take_turns(commands, options.seconds, max(TURN_SAVES_MIN, TURN_SAVES_OF_A_CALLER * at_once))
+                    print(f"| {language} {ways[0]} | {at_once} | {figures(turns)} |", flush=True)
 
 
 if __name__ == "__main__":

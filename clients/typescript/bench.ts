@@ -1,13 +1,14 @@
-// Prints the microseconds of CPU that one save costs this process: `bench.js ADDRESS WAY SAVES AT_ONCE`.
+// Measures the CPU that saves cost this process: `bench.js ADDRESS WAY AT_ONCE`.
 //
-// Without arguments it prints the pairs of ways. The stubs get the same event, and neither a key nor a deadline.
+// For each line of input it makes that many saves, and prints the microseconds of one. Without arguments it prints the
+// pairs of ways. The stubs get the same event, and neither a key nor a deadline.
 
+import { createInterface } from "node:readline";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { credentials, Client as GrpcClient } from "@grpc/grpc-js";
 import { Client, v1 } from "tidemark-client";
 
 const DATA = { account: "a-17", amount: 42, note: "x".repeat(213) };
-const WARM_UP = 5000;
 
 interface Way {
   save(): Promise<unknown>;
@@ -44,15 +45,16 @@ async function repeat(way: Way, saves: number, atOnce: number): Promise<void> {
   await Promise.all(Array.from({ length: atOnce }, loop));
 }
 
-const [address, name, saves, atOnce] = process.argv.slice(2);
+const [address, name, atOnce] = process.argv.slice(2);
 if (address === undefined) {
   console.log("client stubs");
 } else {
   const way = name === "client" ? client(address) : stubs(address);
-  await repeat(way, WARM_UP, 64);
-  const before = process.cpuUsage();
-  await repeat(way, Number(saves), Number(atOnce));
-  const { user, system } = process.cpuUsage(before);
-  console.log((user + system) / Number(saves));
+  for await (const saves of createInterface(process.stdin)) {
+    const before = process.cpuUsage();
+    await repeat(way, Number(saves), Number(atOnce));
+    const { user, system } = process.cpuUsage(before);
+    console.log((user + system) / Number(saves));
+  }
   await way.close();
 }

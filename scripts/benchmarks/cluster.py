@@ -7,9 +7,8 @@ import tempfile
 import time
 from dataclasses import replace
 from pathlib import Path
-from typing import Self
 
-from local_nodes import Program, free_addresses, stop, wait_until
+from local_nodes import Nodes, stop, wait_until
 
 from .figures import Run, Settings, observe, progress
 from .usage import wait_until_quiet
@@ -18,22 +17,14 @@ CA = "certificates/ca.pem"
 TLS = ["--tls-certificate=certificates/127.0.0.1.pem", "--tls-key=certificates/127.0.0.1.key"]
 
 
-class Cluster:
+class Cluster(Nodes):
     """Leaving its `with` block kills the nodes and removes their data."""
 
     def __init__(self, settings: Settings, size: int) -> None:
         self.settings, self.size = settings, size
         self.directory = Path(tempfile.mkdtemp(dir=settings.directory))
-        addresses = free_addresses(2 * size)
-        self.addresses, self.peer_addresses = addresses[:size], addresses[size:]
-        self.advertised = self.peer_addresses
-        """Where the nodes reach each other."""
         self.flags = [f"--engine={settings.engine}"]
-        self.program = Program(settings.tidemark, self.directory, {"TIDEMARK_URL": ",".join(self.addresses)})
-        self.nodes: dict[int, subprocess.Popen[bytes]] = {}
-
-    def __enter__(self) -> Self:
-        return self
+        super().__init__(settings.tidemark, self.directory, size)
 
     def __exit__(self, *_: object) -> None:
         self.kill()
@@ -42,23 +33,13 @@ class Cluster:
     def pids(self) -> list[int]:
         return [node.pid for node in self.nodes.values()]
 
-    def data_flags(self, number: int) -> list[str]:
-        members = ",".join(f"{member}={address}" for member, address in enumerate(self.advertised, 1))
-        return [f"--node-id={number}", f"--initial-members={members}", f"--data-dir=n{number}", *self.flags]
-
     def start(self) -> float:
         """Starts all nodes, and gives the seconds until they answer a linearizable read."""
         began = time.monotonic()
-        for number, (address, peer) in enumerate(zip(self.addresses, self.peer_addresses, strict=True), 1):
-            listen = [f"--listen={address}", f"--peer-listen={peer}"]
-            self.nodes[number] = self.program.start("server", *self.data_flags(number), *listen)
+        for number in range(1, self.size + 1):
+            self.start_node(number, *self.flags)
         wait_until("the nodes answer", lambda: self.program.run("boundary", "list").returncode == 0)
         return time.monotonic() - began
-
-    def kill(self) -> None:
-        for node in self.nodes.values():
-            node.kill()
-            node.wait()
 
     def members(self) -> list[dict[str, object]]:
         return list(json.loads(self.program.run("cluster", "status", "--json").stdout)["members"])
