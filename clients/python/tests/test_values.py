@@ -104,6 +104,8 @@ def test_keys_are_uuids_of_version_7_whatever_the_seed():
         random.seed(1)
         keys.append(new_key())
     assert len(set(keys)) == len(keys)
+    columns = {tuple(uuid.UUID(key).int >> bit & 1 for key in keys) for bit in range(80)}
+    assert sum(len(set(column)) == 2 for column in columns) == 74, "each random bit is one of its own"
     for key in keys:
         parsed = uuid.UUID(key)
         assert (str(parsed), parsed.version, parsed.variant) == (key, 7, uuid.RFC_4122)

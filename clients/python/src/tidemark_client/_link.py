@@ -20,6 +20,7 @@ PING_TIMEOUT = 1.5
 _LATENESS_MAX = 0.5
 # As long as a node waits for a handshake.
 HANDSHAKE_TIMEOUT = 5.0
+_READY = grpc.ChannelConnectivity.READY
 
 
 class Link:
@@ -29,6 +30,8 @@ class Link:
         self._address = address
         self._authorizer = authorizer
         self._tasks = tasks
+        # Python 3.11 makes a system call each time it looks for the running loop.
+        self._loop = asyncio.get_running_loop()
         self._methods: dict[str, grpc.aio.UnaryUnaryMultiCallable[bytes, bytes]] = {}
         self._open: set[grpc.aio.Call] = set()
         self._heard_at = 0.0
@@ -36,7 +39,7 @@ class Link:
         self._connecting: asyncio.Task[Failure | None] | None = None
 
     def is_ready(self) -> bool:
-        return not self.is_dropped and self.channel.get_state() is grpc.ChannelConnectivity.READY
+        return not self.is_dropped and self.channel.get_state() is _READY
 
     async def connect(self, timeout: float) -> None:
         """Only a call on a channel that is not ready could not tell whether it was sent."""
@@ -70,7 +73,7 @@ class Link:
 
     async def receive(self, answer: Awaitable[T]) -> T:
         """Waits for a message of an open call."""
-        task = asyncio.current_task()
+        task = asyncio.current_task(self._loop)
         assert task is not None
         cancellations = task.cancelling()
         try:

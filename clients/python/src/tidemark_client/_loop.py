@@ -24,6 +24,7 @@ class LoopThread:
         # A daemon, so that a program that forgets `close` can still end.
         self._thread = threading.Thread(target=self._loop.run_forever, name="tidemark", daemon=True)
         self._thread.start()
+        self._thread_id = self._thread.ident
 
     def submit(self, work: Coroutine[Any, Any, T]) -> concurrent.futures.Future[T]:
         try:
@@ -53,7 +54,7 @@ class LoopThread:
     def check_caller(self) -> None:
         if os.getpid() != self._pid:
             raise RuntimeError("this client was made before a fork: make it in the process that uses it")
-        if threading.get_ident() == self._thread.ident:
+        if threading.get_ident() == self._thread_id:
             raise RuntimeError("a coroutine cannot use the blocking client that runs it: use AsyncClient")
 
     def close(self, last: Coroutine[Any, Any, None], end_others: Callable[[], None]) -> None:

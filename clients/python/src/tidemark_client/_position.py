@@ -34,7 +34,8 @@ NOTHING = Position(-1, -1)
 
 
 def position_of(message: v1.Position) -> Position:
-    return Position(message.commit_position, message.prepare_position)
+    # The constructor of a named tuple is a function in Python, which each event would pay for.
+    return tuple.__new__(Position, (message.commit_position, message.prepare_position))
 
 
 def position_message(position: Position | None) -> v1.Position | None:

@@ -76,8 +76,9 @@ def save_message(
 def new_key() -> str:
     """A UUID of version 7 (RFC 9562): nodes find the keys of one time faster than others."""
     # Not from `random`: programs seed that, and two processes would then make the same keys.
-    time_hex, rest = f"{time.time_ns() // 1_000_000:012x}", os.urandom(10).hex()
-    return f"{time_hex[:8]}-{time_hex[8:]}-7{rest[:3]}-{'89ab'[int(rest[3], 16) & 3]}{rest[4:7]}-{rest[7:19]}"
+    time_hex, rest = (time.time_ns() // 1_000_000).to_bytes(6).hex("-", -4), os.urandom(10)
+    digits = rest.hex("-", 6)
+    return f"{time_hex}-7{digits[2:5]}-{'89ab'[rest[0] & 3]}{digits[5:]}"
 
 
 async def _check_limits(node: Node, save: v1.SaveEventsRequest, deadline: float) -> None:
