@@ -5,7 +5,6 @@ It empties one function after the other in a copy, and runs the tests beside new
 `scripts/clients.sh build` first.
 """
 
-import argparse
 import contextlib
 import os
 import re
@@ -20,11 +19,14 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
+from client_folders import FOLDERS, parser_of_languages
+
 SCRIPTS = Path(__file__).resolve().parent
 FAILED_TEST = re.compile(r"\s*(?:FAILED|ERROR|not ok \d+ -) (.*)")
 PASSING_SECONDS_MAX = 600
 # Tests that take this many times as long as with the whole client wait for something that never comes.
 SLOWDOWN_MAX = 2
+HANGING_SECONDS_MIN = 30
 
 
 def kill_group(leader: int) -> None:
@@ -36,8 +38,9 @@ def run_tests(tidemark: Path, tasks: Path, seconds: float, function: str) -> tup
     """What became of the tests without `function`, and which one failed."""
     with tempfile.TemporaryDirectory() as scratch:
         subprocess.run([tasks, "mutate", function, scratch], check=True)
+        command = ["sh", "-c", 'echo the nodes serve; exec "$0" test-mutant "$1"', str(tasks), scratch]
         with subprocess.Popen(
-            [sys.executable, "-B", SCRIPTS / "with-test-nodes.py", tidemark, tasks, "test-mutant", scratch],
+            [sys.executable, "-B", SCRIPTS / "with-test-nodes.py", tidemark, *command],
             env=os.environ | {"TMPDIR": scratch},
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -46,9 +49,10 @@ def run_tests(tidemark: Path, tasks: Path, seconds: float, function: str) -> tup
         ) as tests:
             assert tests.stdout
             timer = threading.Timer(seconds, kill_group, [tests.pid])
-            timer.start()
             try:
-                printed = []
+                # Nodes that do not start must not count as a test that hangs.
+                printed = [tests.stdout.readline()]
+                timer.start()
                 for line in tests.stdout:
                     if failed := FAILED_TEST.match(line):
                         return "fails", failed[1]
@@ -61,7 +65,7 @@ def run_tests(tidemark: Path, tasks: Path, seconds: float, function: str) -> tup
 
 
 def check(tidemark: Path, language: str, only: list[str], threads: ThreadPoolExecutor, jobs: int) -> bool:
-    tasks = SCRIPTS.parent / "clients" / language / "tasks"
+    tasks = FOLDERS[language] / "tasks"
     functions = subprocess.check_output([tasks, "functions"], text=True).splitlines()
     if unknown := set(only) - set(functions):
         sys.exit(f"{language} has no {', '.join(unknown)}: {tasks} functions lists them")
@@ -70,7 +74,8 @@ def check(tidemark: Path, language: str, only: list[str], threads: ThreadPoolExe
     for outcome, test in threads.map(partial(run_tests, tidemark, tasks, PASSING_SECONDS_MAX), [""] * jobs):
         if outcome != "PASSES":
             sys.exit(f"the tests of {language} do not pass with the whole client: {outcome} {test}")
-    without = partial(run_tests, tidemark, tasks, SLOWDOWN_MAX * (time.monotonic() - began))
+    seconds = max(SLOWDOWN_MAX * (time.monotonic() - began), HANGING_SECONDS_MIN)
+    without = partial(run_tests, tidemark, tasks, seconds)
     counts: Counter[str] = Counter()
     for function, (outcome, test) in zip(only or functions, threads.map(without, only or functions), strict=True):
         print(f"{outcome:6} {function}  {test}", flush=True)
@@ -80,9 +85,7 @@ def check(tidemark: Path, language: str, only: list[str], threads: ThreadPoolExe
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("tidemark", type=Path)
-    parser.add_argument("languages", nargs="+", metavar="language", help="a folder of clients/")
+    parser = parser_of_languages(__doc__)
     parser.add_argument("--only", nargs="+", default=[], metavar="FUNCTION")
     parser.add_argument("--jobs", type=int, default=3, help="functions at once")
     options = parser.parse_args()

@@ -5,7 +5,6 @@ The leader is killed while the program books its seats, and the next one while i
 booked, shown and sent once.
 """
 
-import argparse
 import json
 import os
 import re
@@ -16,16 +15,16 @@ import tempfile
 import threading
 from pathlib import Path
 
+from client_folders import FOLDERS, ROOT, parser_of_languages
 from local_nodes import PATIENCE_SECONDS, Nodes, wait_until
 
-ROOT = Path(__file__).resolve().parents[1]
 SEATS = list(range(1, 31))
 BOOKED, SHOWN, SENT = "booked", "board shows", "ticket for passenger"
 
 
 def program_of(language: str) -> str:
     """The first code that is not for a shell."""
-    readme = (ROOT / "clients" / language / "README.md").read_text()
+    readme = (FOLDERS[language] / "README.md").read_text()
     blocks: list[tuple[str, str]] = re.findall(r"^```(\w+)\n(.*?)^```", readme, re.MULTILINE | re.DOTALL)
     return next(code for kind, code in blocks if kind != "sh")
 
@@ -57,7 +56,7 @@ def are_all_settled(nodes: Nodes) -> bool:
 
 
 def check(tidemark: Path, language: str, install: list[str], directory: Path) -> None:
-    tasks = ROOT / "clients" / language / "tasks"
+    tasks = FOLDERS[language] / "tasks"
     (user := directory / "user").mkdir()
     (source := directory / "source").write_text(program_of(language))
     if install:
@@ -90,9 +89,7 @@ def check(tidemark: Path, language: str, install: list[str], directory: Path) ->
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("tidemark", type=Path)
-    parser.add_argument("languages", nargs="+", metavar="language", help="a folder of clients/")
+    parser = parser_of_languages(__doc__)
     source = parser.add_mutually_exclusive_group()
     source.add_argument("--packages", type=Path, help="install from this directory, instead of using the clone")
     source.add_argument("--git", metavar="URL", help="install from this repository")

@@ -5,7 +5,6 @@ Each runs in a process of its own against three nodes. They take many short turn
 Prints the medians, and the median and the quartiles of the ratios within the turns.
 """
 
-import argparse
 import subprocess
 import tempfile
 import time
@@ -13,9 +12,9 @@ from contextlib import ExitStack
 from pathlib import Path
 from statistics import median, quantiles
 
+from client_folders import FOLDERS, parser_of_languages
 from local_nodes import Nodes
 
-CLIENTS = Path(__file__).resolve().parents[1] / "clients"
 # Until then, Node.js still compiles.
 WARM_UP_SAVES = 5000
 TURN_SAVES_MIN = 64
@@ -50,9 +49,7 @@ def figures(turns: list[list[float]]) -> str:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("tidemark", type=Path)
-    parser.add_argument("languages", nargs="+", metavar="language", help="a folder of clients/")
+    parser = parser_of_languages(__doc__)
     parser.add_argument("--seconds", type=float, default=60, help="for each row")
     parser.add_argument("--at-once", type=int, nargs="+", default=[1, 64])
     options = parser.parse_args()
@@ -61,7 +58,7 @@ def main() -> None:
         nodes.program.output("boundary", "create", "bench")
         print("| client | saves at once | µs per save | stubs | ratio | quartiles | turns |\n" + "| --- " * 7 + "|")
         for language in options.languages:
-            bench = [str(CLIENTS / language / "tasks"), "bench"]
+            bench = [str(FOLDERS[language] / "tasks"), "bench"]
             for ways in map(str.split, subprocess.check_output(bench, text=True).splitlines()):
                 for at_once in options.at_once:
                     commands = [[*bench, nodes.address_of(nodes.leader()), way, str(at_once)] for way in ways]

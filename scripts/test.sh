@@ -65,7 +65,7 @@ lints() { cargo clippy --locked --workspace --all-targets --features "$both" -- 
 # With the tests, because their features of third parties would otherwise be compiled a second time.
 binaries() {
     cargo build --locked --workspace --bins --tests --examples --features "$both" &&
-        cp "$target/debug/tidemark" "$target/debug/chaos" "$target/debug/examples/driver" "$built"
+        cp "$target/debug/tidemark" "$target/debug/chaos" "$target"/debug/examples/{driver,flights} "$built"
 }
 generated() {
     diff -u docs/configuration.md <("$built/tidemark" server --config-reference) ||
@@ -132,6 +132,7 @@ readmes() {
             scripts/check-clients.py --packages "$built/packages" "$built/tidemark" "${languages[@]}"
     fi
 }
+rust_readme() { RUST_EXAMPLES=$built scripts/check-clients.py "$built/tidemark" rust; }
 server_packages() {
     strip -o "$built/stripped" "$built/tidemark" &&
         scripts/package-server.py "$built/stripped" "$built/server" && scripts/check-server-packages.py "$built/server"
@@ -178,6 +179,7 @@ if [ ${#languages[@]} != 0 ]; then
     step "clients: generated code, lints, types, tests" scripts/clients.sh check "$built/tidemark"
     step "clients: the program of each README while leaders die, and the packages of the server" \
         side_by_side readmes -- server_packages
+    step "the program of the README for Rust while leaders die" rust_readme
 fi
 step "conformance of the clients" suite sqlite --language rust "${languages[@]/#/--language=}"
 step "seeded faults of a client are caught" client_faults

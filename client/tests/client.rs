@@ -212,7 +212,9 @@ async fn a_node_that_hangs_is_left_for_another() {
 #[tokio::test]
 async fn a_save_that_reached_no_node_is_not_called_unknown() {
     let client = Client::connect_lazy(options(&dead_address())).unwrap();
-    let error = client.save(save().timeout(Duration::from_millis(200))).await.unwrap_err();
+    let saving = client.save(save().timeout(Duration::from_millis(200)));
+    let ended = tokio::time::timeout(mock::PATIENCE / 3, saving).await;
+    let error = ended.expect("its own timeout counts, not that of the client").unwrap_err();
     assert!(matches!(error, Error::Unavailable { .. }), "{error:?}");
 }
 

@@ -278,3 +278,15 @@ async fn a_consumer_that_no_node_takes_is_told_so_and_a_dropped_one_leaves() {
     drop(consumer);
     first.until_left().await;
 }
+
+#[tokio::test]
+async fn a_consumer_that_stops_releases_only_what_was_not_taken() {
+    let node = node();
+    let mut consumer = client(&node).consume(open(3));
+    let mut served = served(&node, &mut consumer).await;
+    served.start_with_releases();
+    served.deliver(1, [1, 2, 3]);
+    take(&mut consumer, 1).await;
+    let ((), settled) = tokio::join!(consumer.stop(), served.settle(2));
+    assert_eq!(settled, [2, 3].map(|number| (number, Verdict::Release(Default::default()))));
+}

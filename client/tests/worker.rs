@@ -301,3 +301,22 @@ async fn a_worker_creates_its_group_and_ends_when_it_is_refused() {
     served.fail(gone.clone());
     assert_eq!(running.await.unwrap(), Err(Error::Api(gone)));
 }
+
+#[tokio::test]
+async fn a_handler_that_stops_its_worker_releases_the_event() {
+    let node = node();
+    let running = tokio::spawn(
+        client(&node).worker("orders", "billing").run(|_| async { Err(NotDone::stop_worker()) }),
+    );
+    let mut served = node.consumer().await;
+    served.start_with_releases();
+    served.deliver(1, [1]);
+    assert_eq!(served.settle(1).await, [(1, Verdict::Release(Default::default()))]);
+    assert_eq!(running.await.unwrap(), Ok(Summary { given_back: 1, ..Default::default() }));
+}
+
+#[tokio::test]
+async fn a_worker_without_a_group_is_refused() {
+    let ended = client(&node()).worker("orders", "").run(|_| async { Ok(()) }).await;
+    assert_eq!(ended, Err(ApiError::invalid("group", "a worker needs the name of a group").into()));
+}

@@ -67,6 +67,12 @@ impl Served {
         self.send(Answer::Started(ConsumeStarted { node_id: 1, group }));
     }
 
+    /// As [`start`](Self::start), for a node that knows the verdict `release`: it names the incarnation.
+    pub fn start_with_releases(&self) {
+        let group = Some(Group { incarnation: 1, ..Default::default() });
+        self.send(Answer::Started(ConsumeStarted { node_id: 1, group }));
+    }
+
     /// Delivers the events with these numbers, all in one message.
     pub fn deliver(&self, attempt: u32, numbers: impl IntoIterator<Item = i64>) {
         let deliveries = numbers.into_iter().map(|number| Delivery {

@@ -3,6 +3,7 @@
 #![allow(dead_code, reason = "each test program uses some of it")]
 #![allow(clippy::unwrap_used, reason = "this is test code")]
 
+pub mod any_method;
 pub mod groups;
 mod scripted;
 
