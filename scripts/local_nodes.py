@@ -6,13 +6,14 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterable
-from contextlib import ExitStack
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Self
 
 PATIENCE_SECONDS = 60
+
+_reserved: list[socket.socket] = []
 
 
 @dataclass(frozen=True)
@@ -62,9 +63,13 @@ class Program:
 
 
 def free_addresses(count: int) -> list[str]:
-    with ExitStack() as held:
-        sockets = [held.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [f"127.0.0.1:{listening.getsockname()[1]}" for listening in sockets]
+    """They stay bound, so Linux gives them to nobody else. A server with SO_REUSEADDR can still listen there."""
+    sockets = [socket.socket() for _ in range(count)]
+    for held in sockets:
+        held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        held.bind(("127.0.0.1", 0))
+    _reserved.extend(sockets)
+    return [f"127.0.0.1:{held.getsockname()[1]}" for held in sockets]
 
 
 def wait_until(what: str, holds: Callable[[], bool]) -> None:

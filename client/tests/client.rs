@@ -33,12 +33,6 @@ fn hint(node: &Node) -> ApiError {
     ApiError::NotLeader { leader: Some(LeaderHint { node_id: node.id, address: node.address.clone() }) }
 }
 
-/// An address with no listener.
-fn dead_address() -> String {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.local_addr().unwrap().to_string()
-}
-
 #[tokio::test]
 async fn thousands_of_saves_share_one_stream_and_each_gets_its_own_answer() {
     let node = node();
@@ -211,7 +205,7 @@ async fn a_node_that_hangs_is_left_for_another() {
 
 #[tokio::test]
 async fn a_save_that_reached_no_node_is_not_called_unknown() {
-    let client = Client::connect_lazy(options(&dead_address())).unwrap();
+    let client = Client::connect_lazy(options(&mock::reserved_address())).unwrap();
     let saving = client.save(save().timeout(Duration::from_millis(200)));
     let ended = tokio::time::timeout(mock::PATIENCE / 3, saving).await;
     let error = ended.expect("its own timeout counts, not that of the client").unwrap_err();
@@ -220,7 +214,7 @@ async fn a_save_that_reached_no_node_is_not_called_unknown() {
 
 #[tokio::test]
 async fn connecting_to_no_node_fails() {
-    let address = dead_address();
+    let address = mock::reserved_address();
     let options = Options { request_timeout: Duration::from_secs(1), ..options(&address) };
     let error = Client::connect(options).await.unwrap_err().to_string();
     // The message must help a user who mistyped the address or whose server is not running.

@@ -11,4 +11,5 @@ mod scratch;
 
 pub use cluster::{Cluster, ClusterOptions, Host};
 pub use error::ProcessError;
+pub use ports::ReservedPort;
 pub use scratch::{Keep, Scratch};

@@ -325,9 +325,8 @@ async fn a_node_that_cannot_reach_nats_leaves_its_relays_to_others() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_else_needs_nats() {
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free");
-    let address = closed.local_addr().expect("it is bound");
-    drop(closed);
+    let closed = tidemark_local_cluster::ReservedPort::new().expect("a port is free");
+    let address = format!("127.0.0.1:{closed}");
     let cluster = Cluster::start(3, |config| {
         config.nats.url = Some(format!("nats://{address}"));
         config.nats.mode = RelayMode::Event;

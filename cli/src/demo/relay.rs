@@ -3,6 +3,7 @@
 use std::{path::Path, process::Stdio, time::Duration};
 
 use async_nats::jetstream;
+use tidemark_local_cluster::ReservedPort;
 use tokio::{
     process::{Child, Command},
     time::{Instant, sleep},
@@ -36,9 +37,7 @@ pub struct Relayed {
 impl Nats {
     /// Starts a server that keeps its files in `directory`; nothing if there is none here.
     pub async fn start(directory: &Path) -> Option<Self> {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").ok()?;
-        let port = listener.local_addr().ok()?.port();
-        drop(listener);
+        let port = ReservedPort::new().ok()?;
         let spawn = |program: &&str| {
             let mut command = Command::new(program);
             command.args(["--addr", "127.0.0.1", "--port", &port.to_string(), "--jetstream", "--store_dir"]);

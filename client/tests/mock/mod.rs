@@ -131,9 +131,9 @@ impl Node {
             info: Mutex::default(),
             on_save: Mutex::new(Box::new(|_, _| Reply::Write)),
         });
-        let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
+        let address = reserved_address();
+        let listener = TcpListener::bind(&address).unwrap();
         listener.set_nonblocking(true).unwrap();
-        let address = listener.local_addr().unwrap().to_string();
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let services = Services(state.clone());
@@ -192,6 +192,14 @@ impl Drop for Node {
     fn drop(&mut self) {
         self.kill();
     }
+}
+
+/// An address with no listener. It stays bound, so the node of another test never answers in the place of a dead one.
+pub fn reserved_address() -> String {
+    let socket = Box::leak(Box::new(tokio::net::TcpSocket::new_v4().unwrap()));
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
+    socket.local_addr().unwrap().to_string()
 }
 
 /// Tells all nodes who the members are and who leads in which term.

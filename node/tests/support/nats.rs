@@ -8,6 +8,7 @@ use std::{
 
 use async_nats::jetstream::context::GetStreamErrorKind;
 use tempfile::TempDir;
+use tidemark_local_cluster::ReservedPort;
 
 /// A server must be there by then.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -25,7 +26,7 @@ pub fn programs() -> Vec<PathBuf> {
 pub struct NatsServer {
     program: PathBuf,
     directory: TempDir,
-    port: u16,
+    port: ReservedPort,
     child: Option<Child>,
 }
 
@@ -33,10 +34,7 @@ impl NatsServer {
     /// Starts one.
     pub async fn start(program: &Path) -> Self {
         let directory = TempDir::new().expect("a temporary directory");
-        // Free a moment ago; who else takes ports here has addresses of its own.
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free");
-        let port = listener.local_addr().expect("it is bound").port();
-        drop(listener);
+        let port = ReservedPort::new().expect("a port is free");
         let mut server = Self { program: program.to_owned(), directory, port, child: None };
         server.start_again().await;
         server

@@ -7,6 +7,7 @@ use std::{
 };
 
 use async_nats::jetstream::{self, context::GetStreamErrorKind};
+use tidemark_local_cluster::ReservedPort;
 use tokio::{
     process::{Child, Command},
     time::{Instant, sleep},
@@ -21,7 +22,7 @@ const LOOK: Duration = Duration::from_millis(50);
 pub struct NatsServer {
     program: PathBuf,
     directory: PathBuf,
-    port: u16,
+    port: ReservedPort,
     child: Option<Child>,
 }
 
@@ -44,9 +45,7 @@ impl NatsServer {
     /// # Errors
     /// It does not answer.
     pub async fn start(program: &Path, directory: &Path) -> Result<Self, Error> {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").map_err(Error::Nats)?;
-        let port = listener.local_addr().map_err(Error::Nats)?.port();
-        drop(listener);
+        let port = ReservedPort::new().map_err(Error::Nats)?;
         let directory = directory.to_owned();
         std::fs::create_dir_all(&directory).map_err(Error::Nats)?;
         let mut server = Self { program: program.to_owned(), directory, port, child: None };
