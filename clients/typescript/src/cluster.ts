@@ -17,6 +17,8 @@ const PAUSE_FIRST_MS = 20;
 const PAUSE_MAX_MS = 250;
 /** An attempt that had less time than this says nothing about its node when it times out. */
 const TIME_TO_ANSWER_MS = 1000;
+/** Timers count whole milliseconds, so one that waits for the deadline may come this much before it. */
+const TIMER_EARLY_MS = 2;
 
 export class Cluster {
   readonly connector: Connector;
@@ -107,15 +109,16 @@ export class Attempts {
   nextDeadline(): number {
     this.signal?.throwIfAborted();
     this.cluster.enter();
-    if (now() >= this.deadline) throw new UnavailableError(this.last);
+    const marginMs = this.failures > 0 ? TIMER_EARLY_MS : 0;
+    if (now() + marginMs >= this.deadline) throw new UnavailableError(this.last);
     return Math.min(this.deadline, now() + this.cluster.settings.attemptTimeoutMs);
   }
 
   /** Waits before the next attempt, or throws a final answer. */
   async failed(node: Node, failure: Failure): Promise<void> {
     this.signal?.throwIfAborted();
-    // A short timeout of the caller does not count against the node. Timers may come a millisecond early.
-    if (now() + 2 < this.deadline) this.cluster.topology.learnFrom(node, failure);
+    // A short timeout of the caller does not count against the node.
+    if (now() + TIMER_EARLY_MS < this.deadline) this.cluster.topology.learnFrom(node, failure);
     const pauseMs = this.nextPause(failure);
     if (pauseMs > 0) await sleep(Math.min(pauseMs, this.deadline - now()), this.signal, this.cluster.closed);
   }

@@ -129,6 +129,18 @@ test("a slow node that answers pings is kept, even by a busy process", async (t)
   assert.deepEqual([(await saving).name, keys(node).length], ["OutcomeUnknownError", 1]);
 });
 
+// A timer that came early left a fraction of a millisecond. The save was then sent again, with no time for an answer.
+test("no attempt follows a timer that comes just before the deadline", async (t) => {
+  const cluster = new Cluster(settingsOf({ addresses: "127.0.0.1:1", discovery: false }));
+  t.after(() => cluster.close());
+  const attempts = new Attempts(cluster);
+  t.mock.method(performance, "now", () => attempts.deadline - 1);
+  const attempt = t.mock.fn(async () => {});
+  attempt.mock.mockImplementationOnce(() => Promise.reject(Failure.noAnswer("lost")));
+  await assert.rejects(attempts.repeat(attempt), tm.UnavailableError);
+  assert.equal(attempt.mock.callCount(), 1);
+});
+
 test("a save above the limits is not sent", async (t) => {
   const node = await mockNode(t, { GetServerInfo: [{ limits: { maxEventBytes: 20_000n } }] });
   const large = { type: "Large", data: new Uint8Array(20_001) };

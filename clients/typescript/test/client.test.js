@@ -147,6 +147,7 @@ test("close ends what waits, and may be called twice", async (t) => {
   const waits = [board.receive(), client.worker(boundary, "g", { create: {} }).run(assert.fail)].map(thrownBy);
   assert.equal((await client.createBoundary({ name: boundary })).state, v1.BoundaryState.ACTIVE);
   await client[Symbol.asyncDispose]();
+  await assert.rejects(client.latest(boundary, "a=1"), tm.ClosedError);
   for (const error of await Promise.all(waits)) assert.ok(error instanceof tm.ClosedError, error);
   await client.close();
   await assert.rejects(client.save(boundary, PAID), tm.ClosedError);
