@@ -23,6 +23,8 @@ from client_folders import FOLDERS, parser_of_languages
 
 SCRIPTS = Path(__file__).resolve().parent
 FAILED_TEST = re.compile(r"\s*(?:FAILED|ERROR|not ok \d+ -) (.*)")
+# On a busy machine, pytest's own limit for a test comes first.
+TIMED_OUT_TEST = re.compile(r"Timeout \([\d:]+\)!")
 PASSING_SECONDS_MAX = 600
 # Tests that take this many times as long as with the whole client wait for something that never comes.
 SLOWDOWN_MAX = 2
@@ -56,6 +58,8 @@ def run_tests(tidemark: Path, tasks: Path, seconds: float, function: str) -> tup
                 for line in tests.stdout:
                     if failed := FAILED_TEST.match(line):
                         return "fails", failed[1]
+                    if TIMED_OUT_TEST.search(line):
+                        return "hangs", ""
                     printed.append(line)
                 ends = {0: ("PASSES", ""), -signal.SIGKILL: ("hangs", "")}
                 return ends.get(tests.wait(), ("BREAKS", "".join(printed[-10:])))
