@@ -6,6 +6,7 @@
 #   sqlite.tar.gz, rocksdb.tar.gz        data directories: stopped in order, started again, and ended by SIGKILL
 #   sqlite.json, rocksdb.json            what commands print about them, by command line
 #   backup.tidemark, export.ndjson.gz    of the first engine, if the program makes them
+#   ENGINE-USER.token                    the valid token of shop and the revoked one of kiosk, if it has users
 #   metrics.txt                          names and kinds of metrics, if it has any
 #
 # `interfaces.txt` is written by the test of that name, in a checkout of the release.
@@ -62,6 +63,14 @@ events() { # label, count, more fields
     done
 }
 append() { "$program" append --boundary "$1" --source "$2" --batch 40 >/dev/null; }
+# Two conditional saves, with fields that the nested indexes cover.
+fill_cart() { # cart
+    local seen
+    "$program" put carts Opened "cart=$1" 'customer:={"address":{"city":"Oslo"}}' --expect "none: cart=$1"
+    seen=$("$program" read carts --query "cart=$1" --context)
+    "$program" put carts Filled "cart=$1" 'items:=[{"sku":"a","count":2},{"sku":"b","count":5}]' \
+        --expect "$seen: cart=$1" --expect "after $seen: items.sku in (a, b) and not @type=Opened"
+} >/dev/null
 print() { # a command line whose output later programs must repeat
     printf '%s"%s":[%s]' "$comma" "$*" "$("$program" "$@" | paste -sd,)"
     comma=,
@@ -69,6 +78,7 @@ print() { # a command line whose output later programs must repeat
 
 for engine in sqlite rocksdb; do
     rm -rf "$work/data"
+    unset TIDEMARK_TOKEN_FILE
     start "$engine"
     "$program" boundary create orders --description "of \"all\" shops" --idempotency-retention 1h >/dev/null
     "$program" boundary create wide --time-bucket-ms 1000 >/dev/null
@@ -95,12 +105,32 @@ for engine in sqlite rocksdb; do
         "$program" boundary create gone >/dev/null
         events Gone 400 | append gone first
     fi
+    if can user; then
+        export TIDEMARK_TOKEN_FILE=$work/data/admin.token
+        "$program" boundary create carts
+        "$program" boundary quota carts --events-per-second 1000
+        "$program" index create carts by_city --field customer.address.city:text --wait
+        "$program" index create carts by_item --field items.sku --field items.count:number --where @type=Filled --wait
+        fill_cart c-1
+        "$program" role create readers --grant 'READ:cart*'
+        "$program" user create operator --role admin --password <<<"the fixture's password"
+        "$program" user create shop --role readers --grant APPEND:carts --identity certificate:shop
+        "$program" user create kiosk --role readers
+        for user in shop kiosk; do "$program" token create "$user" --expires never >"$out/$engine-$user.token"; done
+        "$program" access enforce --yes
+    fi >/dev/null
     end TERM
 
     start "$engine"
     events Paid 25 | append orders second
+    credentials=()
+    if can user; then
+        fill_cart c-2
+        "$program" token revoke "$(cut -d_ -f2 "$out/$engine-kiosk.token")" >/dev/null
+        credentials=(--with-credentials)
+    fi
     if [ "$engine" = sqlite ] && can backup; then
-        "$program" backup --to "$out/backup.tidemark" >/dev/null
+        "$program" backup "${credentials[@]}" --to "$out/backup.tidemark" >/dev/null
         "$program" export --boundary orders --to "$out/export.ndjson.gz" >/dev/null
     fi
     {
@@ -112,6 +142,15 @@ for engine in sqlite rocksdb; do
             print group parked --boundary orders billing --json
         fi
         if can schedule; then print schedule list --boundary orders --json; fi
+        if can user; then
+            print read carts
+            print read carts --query customer.address.city=Oslo
+            print index list carts --json
+            for write in $("$program" read carts | jq -r .write_id); do print context carts "$write" --json; done
+            print user list --json
+            print role list --json
+            print token list shop --json
+        fi
         echo '}'
     } >>"$out/$engine.json"
     if has_metrics; then curl -sf "http://$metrics/metrics" | grep '^# TYPE' | sort >"$out/metrics.txt"; fi
