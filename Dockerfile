@@ -5,8 +5,8 @@
 #   docker run -v tidemark:/var/lib/tidemark -p 7400:7400 \
 #       -e TIDEMARK_LISTEN=0.0.0.0:7400 -e TIDEMARK_INSECURE=true tidemark
 #
-# Connections are neither encrypted nor authenticated yet: the two variables open the node to whoever can reach it, so
-# they are not set here.
+# These two variables open the node to anyone who can reach it, without TLS or authentication, so the image does not set
+# them. docs/security.md shows how to secure a node.
 
 FROM rust:1.95.0-bookworm AS build
 WORKDIR /src
