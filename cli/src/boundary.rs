@@ -37,7 +37,7 @@ pub enum BoundaryCommand {
     /// Deletes a boundary with everything in it and waits until its data is removed. This cannot be undone.
     #[command(visible_alias = "drop")]
     Delete(DeleteArgs),
-    /// Shows or limits what a boundary takes. Saves beyond a rate wait, and those beyond the size are refused.
+    /// Shows or sets a boundary's quota. The leader refuses saves beyond it; clients retry those that exceed a rate.
     Quota(quota::QuotaArgs),
     /// Provisions a failed boundary again and waits until it accepts events.
     Retry {

@@ -88,10 +88,10 @@ impl FromStr for Field {
             return Err(format!("each field is an argument of its own; write: {fields}"));
         }
         let (name, value) =
-            text.split_once('=').ok_or("write NAME=VALUE, in quotes if the value has blanks")?;
+            text.split_once('=').ok_or("write NAME=VALUE, in quotes if the value has spaces")?;
         let (name, is_json) = name.strip_suffix(':').map_or((name, false), |name| (name, true));
         if name.is_empty() {
-            return Err("the name before = is missing; no blank may stand around =".to_owned());
+            return Err("the name before = is missing; no spaces are allowed around =".to_owned());
         }
         if is_json && serde_json::from_str::<&RawValue>(value).is_err() {
             return Err(
@@ -236,7 +236,7 @@ mod tests {
     fn slips_are_refused_with_the_right_form() {
         for (words, expected) in [
             (&["a=1"][..], "the type come before the fields"),
-            (&["T", "name=Ada", "Lovelace"], "in quotes if the value has blanks"),
+            (&["T", "name=Ada", "Lovelace"], "in quotes if the value has spaces"),
             (&["T", "l:=[a]"], "single quotes"),
             (&["T", r#"{"id":"a=b","n":1.50}"#], r#"write: 'id:="a=b"' 'n:=1.50'"#),
             (&["T", "a=1", "a=2"], "'a:=[…]'"),

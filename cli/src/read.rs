@@ -79,7 +79,7 @@ pub struct ReadArgs {
 enum Format {
     /// One JSON object per line.
     Ndjson,
-    /// A table for people to read.
+    /// A human-readable table.
     Table,
 }
 

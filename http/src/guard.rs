@@ -42,7 +42,7 @@ impl Guard {
             None => Ok(()),
             Some(origin) => {
                 let what =
-                    format!("a call from the site {origin:?}, which http.allowed_origins does not name,");
+                    format!("a call from the origin {origin:?}, which http.allowed_origins does not name,");
                 Err(Refusal::new(StatusCode::FORBIDDEN, ApiError::PermissionDenied { what }))
             }
         }

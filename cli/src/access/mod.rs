@@ -59,7 +59,7 @@ pub enum Command {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows whose the credentials are, and what they allow.
+    /// Shows the current user and their permissions.
     Whoami {
         #[command(flatten)]
         connection: Connection,

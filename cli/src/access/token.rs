@@ -12,7 +12,7 @@ use crate::{
     output::{Form, Output, Table, note},
 };
 
-/// Manages tokens: what programs show instead of a password.
+/// Manages API tokens.
 #[derive(Subcommand, Debug)]
 pub enum TokenCommand {
     /// Creates a token and prints it, once: tidemark token create shop > shop.token
@@ -37,7 +37,7 @@ pub enum TokenCommand {
     /// Ends a token. Its open streams end within a second.
     #[command(visible_aliases = ["delete", "drop"])]
     Revoke {
-        /// Its id, as `tidemark token list` shows it. It also stands in the token, after tmk_.
+        /// Its id, as `tidemark token list` shows it. It also appears in the token, after tmk_.
         #[arg(value_parser = parse_id)]
         id: u64,
     },
@@ -75,7 +75,7 @@ pub async fn run(client: &Client, command: TokenCommand, output: Output) -> Resu
             output.result(&json, issued.secret)?;
             let until = token
                 .expires_at
-                .map_or_else(|| "without an end".to_owned(), |at| format!("until {}", timestamp(&at)));
+                .map_or_else(|| "with no expiry".to_owned(), |at| format!("until {}", timestamp(&at)));
             note(format!("token {:x} of {}, {until}; it is not shown again", token.id, token.user));
             Ok(())
         }

@@ -11,7 +11,7 @@ use crate::{
     output::{Form, Output, Table, note, or_dash},
 };
 
-/// Manages users: the people and programs that may call.
+/// Manages user accounts, for people and services.
 #[derive(Subcommand, Debug)]
 pub enum UserCommand {
     /// Creates a user. It calls with a password, a token (`tidemark token create`) or an identity.
@@ -46,7 +46,7 @@ pub enum UserCommand {
         /// Its name.
         name: String,
     },
-    /// Sets a password, and ends the user's sessions. Without the right ADMIN it asks for the old one first.
+    /// Sets a password, and revokes the user's sessions. Without the right ADMIN it asks for the old one first.
     Password {
         /// The user [default: the caller].
         name: Option<String>,
@@ -140,7 +140,7 @@ async fn set_password(client: &Client, name: Option<String>, output: Output) -> 
         if is_admin { String::new() } else { session::password(&format!("Old password for {user}"))? };
     let password = session::new_password(&user)?;
     client.set_password(SetPasswordRequest { user: user.clone(), password, old_password }).await?;
-    output.result(&json!({"user": user}), format!("{user} has a new password, and its sessions have ended"))
+    output.result(&json!({"user": user}), format!("{user} has a new password, and its sessions are revoked"))
 }
 
 fn list(users: &[User], output: Output) -> Result<(), CliError> {

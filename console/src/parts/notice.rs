@@ -35,7 +35,7 @@ changes! {
     Saved: "The change is saved.",
     Removed: "It is deleted.",
     Revoked: "The token is revoked.",
-    PasswordSet: "The password is set, and the user's sessions have ended.",
+    PasswordSet: "The password is set, and the user's sessions are revoked.",
 }
 
 impl Change {

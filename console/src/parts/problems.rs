@@ -157,20 +157,20 @@ fn nats(member: &MemberInfo) -> Option<Problem> {
 
 fn certificates(member: &MemberInfo, now_ms: u64) -> impl Iterator<Item = Problem> {
     let both = [
-        ("clients", "tls", member.certificate_expires_at_ms),
-        ("members", "peer_tls", member.peer_certificate_expires_at_ms),
+        ("server", "tls", member.certificate_expires_at_ms),
+        ("peer", "peer_tls", member.peer_certificate_expires_at_ms),
     ];
-    both.into_iter().filter_map(move |(whom, section, ends_ms)| {
+    both.into_iter().filter_map(move |(kind, section, ends_ms)| {
         let ends_ms = ends_ms.filter(|ends_ms| *ends_ms < now_ms.saturating_add(CERTIFICATE_WARNING_MS))?;
-        let subject = format!("The certificate of node {} for {whom}", member.node_id);
+        let subject = format!("Node {}'s {kind} certificate", member.node_id);
         let next = html! {
-            "Its end is " (time::of_ms(ends_ms)) ". Replace the files that "
+            "Its expiry date is " (time::of_ms(ends_ms)) ". Replace the files that "
             code { (section) } " names; the node reloads them. "
             code { "tidemark cert" } " makes new ones."
         };
         Some(match ends_ms.checked_sub(now_ms) {
-            Some(left_ms) => warning(format!("{subject} ends in {}.", duration_ms(left_ms)), next),
-            None => problem(format!("{subject} has ended."), next),
+            Some(left_ms) => warning(format!("{subject} expires in {}.", duration_ms(left_ms)), next),
+            None => problem(format!("{subject} has expired."), next),
         })
     })
 }
@@ -288,11 +288,11 @@ mod tests {
         );
         assert_eq!(
             cluster(|node| node.certificate_expires_at_ms = Some(NOW_MS + 86_400_000)),
-            ["Warning: The certificate of node 2 for clients ends in 1d 0h."]
+            ["Warning: Node 2's server certificate expires in 1d 0h."]
         );
         assert_eq!(
             cluster(|node| node.peer_certificate_expires_at_ms = Some(NOW_MS - 1)),
-            ["Problem: The certificate of node 2 for members has ended."]
+            ["Problem: Node 2's peer certificate has expired."]
         );
     }
 

@@ -126,7 +126,7 @@ impl Frames {
                 translate(message, move |packed| unpack(&packed, bytes_max)).await.map(Some)
             }
             COMPRESSED => {
-                Err(ApiError::invalid("body", "is packed, but Connect-Content-Encoding is not gzip"))
+                Err(ApiError::invalid("body", "is compressed, but Connect-Content-Encoding is not gzip"))
             }
             _ => Err(ApiError::invalid("body", "must consist of Connect's envelopes, with the flags 0 or 1")),
         }
@@ -181,7 +181,7 @@ fn unpack(packed: &[u8], bytes_max: usize) -> Result<Vec<u8>, ApiError> {
     let mut message = Vec::new();
     let read =
         MultiGzDecoder::new(packed).take((bytes_max as u64).saturating_add(1)).read_to_end(&mut message);
-    read.map_err(|error| ApiError::invalid("body", format!("cannot be unpacked: {error}")))?;
+    read.map_err(|error| ApiError::invalid("body", format!("cannot be decompressed: {error}")))?;
     check(message.len(), bytes_max)?;
     Ok(message)
 }

@@ -160,8 +160,7 @@ fn value(field: &FieldDescriptor, json: &str, path: &Path<'_>, out: &mut Vec<u8>
 }
 
 fn text(json: &str, path: &Path<'_>) -> Result<String, ApiError> {
-    let why =
-        if json.starts_with('"') { "has an escape that is no character" } else { "must be a text in quotes" };
+    let why = if json.starts_with('"') { "has an invalid escape sequence" } else { "must be a string" };
     serde_json::from_str(json).map_err(|_| path.invalid(why))
 }
 

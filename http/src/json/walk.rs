@@ -61,7 +61,7 @@ fn each(json: &str, visit: Visit<'_>) -> Result<(), ApiError> {
     let mut each = Each { visit, refusal: None };
     let walked = serde_json::Deserializer::from_str(json).deserialize_any(&mut each);
     // The syntax was checked before, but not the escapes in names.
-    let unreadable = || ApiError::invalid("body", "has a name with an escape that is no character");
+    let unreadable = || ApiError::invalid("body", "has a name with an invalid escape sequence");
     walked.map_err(|_| each.refusal.unwrap_or_else(unreadable))
 }
 

@@ -60,7 +60,7 @@ pub(super) fn in_value(word: &str, name: &str, operator: &str) -> Option<Mistake
     }
     if word.ends_with('*') || word.starts_with(['~', '^']) {
         return Mistake::new(
-            "there are no patterns, only ^= for a beginning; in quotes these are characters",
+            "there are no patterns, only ^= for a prefix; in quotes these are characters",
             None,
         );
     }

@@ -236,11 +236,8 @@ impl Certificates {
                 let caller = stream.borrow().peer_addr().ok();
                 let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, certificates.admit(stream)).await;
                 let admitted =
-                    admitted.unwrap_or_else(|_| Err("it showed no certificate in time".to_owned()));
-                admitted
-                    .map_err(|why| refusals.report(caller, "to the listener for members", &why))
-                    .ok()
-                    .map(Ok)
+                    admitted.unwrap_or_else(|_| Err("it presented no certificate in time".to_owned()));
+                admitted.map_err(|why| refusals.report(caller, "to the peer listener", &why)).ok().map(Ok)
             }
         });
         checked.buffer_unordered(HANDSHAKES_MAX).filter_map(std::future::ready)
@@ -254,7 +251,7 @@ impl Certificates {
         let mut first = [0];
         let socket: &TcpStream = stream.borrow();
         if socket.peek(&mut first).await.is_ok_and(|read| read > 0) && first != [TLS_HANDSHAKE] {
-            refuse_in_clear(&mut stream, "members show each other certificates here: set peer_tls").await;
+            refuse_in_clear(&mut stream, "this cluster requires peer certificates: set peer_tls").await;
             return Err("it does not encrypt; see peer_tls in its configuration".to_owned());
         }
         let acceptor = TlsAcceptor::from(Arc::clone(&self.loaded.load().server));

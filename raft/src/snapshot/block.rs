@@ -15,10 +15,10 @@ pub enum BlockError {
     #[error("the checksum of a block is wrong")]
     Checksum,
     /// No row is that large.
-    #[error("a block says that it unpacks to {0} bytes, more than allowed")]
+    #[error("a block says that it decompresses to {0} bytes, more than allowed")]
     TooLarge(u32),
     /// The bytes are no block of LZ4.
-    #[error("a block does not unpack")]
+    #[error("a block cannot be decompressed")]
     Compression,
     /// The last row is cut.
     #[error("a block ends inside a row")]

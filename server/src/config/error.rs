@@ -60,7 +60,7 @@ pub enum ConfigError {
     },
     /// The peer address is reachable from outside, and peers are not authenticated.
     #[error(
-        "peer_listen is {0}, which is reachable from outside this machine, but nodes show each other no certificates: set \
+        "peer_listen is {0}, which is reachable from outside this machine, but nodes use no peer certificates: set \
          peer_tls.ca, peer_tls.certificate and peer_tls.key (`tidemark cert` makes them), or insecure = true (--insecure) if \
          the network is trusted"
     )]
@@ -80,7 +80,7 @@ pub enum ConfigError {
     #[error("oidc.keys is {0:?}, but must be a file, an https URL, or an http URL of a loopback address")]
     KeysUrl(String),
     /// The prefix cannot begin a subject.
-    #[error("nats.prefix is {0:?}, but must be tokens of a subject: printable ASCII without blanks, * and >")]
+    #[error("nats.prefix is {0:?}, but must be tokens of a subject: printable ASCII without spaces, * and >")]
     NatsPrefix(String),
     /// A certificate without its key, or the other way round.
     #[error("nats.tls_certificate and nats.tls_key must be set together or not at all")]

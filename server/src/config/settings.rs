@@ -171,7 +171,7 @@ settings! {
         feature_level: Option<u64> as Optional<Count> = None, shown "all that the release supports";
     }
 
-    /// Certificates that the nodes show each other, in PEM; `tidemark cert` creates them. Set all three keys or none,
+    /// Certificates for mutual TLS between nodes, in PEM; `tidemark cert` creates them. Set all three keys or none,
     /// alike on all nodes: with certificates a node talks only to nodes that have one. A running node reloads files
     /// that change.
     peer_tls: PeerTlsConfig {
@@ -209,7 +209,7 @@ settings! {
         allowed_origins: Vec<String> as Origins = Vec::new(), shown "none";
     }
 
-    /// Pages for people; `docs/console.md` is the manual.
+    /// The web console; `docs/console.md` is the manual.
     console: ConsoleConfig {
         /// Serves the console at `/console/` on `listen`, if `http.enabled` is on and the program was built with it.
         enabled: bool as Flag = true;

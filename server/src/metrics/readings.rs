@@ -167,7 +167,7 @@ impl Readings {
         let expiry = access.certificate_expires_at_ms().map(|at_ms| at_ms as f64 / 1e3);
         page.optional(
             "tidemark_certificate_expiry_time_seconds",
-            "When the certificate for clients ends, seconds since 1970",
+            "When the server certificate expires, seconds since 1970",
             expiry,
         )
     }

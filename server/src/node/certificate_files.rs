@@ -124,7 +124,7 @@ pub(super) fn follow_for_clients(
             if days_left < DAYS_LEFT_MIN {
                 tracing::warn!(
                     days_left,
-                    "tls.certificate ends soon or has ended: replace its files, the node reads them by itself"
+                    "tls.certificate expires soon or has expired: replace its files, the node reads them by itself"
                 );
             }
             tokio::time::sleep(DAY).await;

@@ -82,7 +82,7 @@ pub(super) fn problem(grant: &Grant) -> Option<&'static str> {
         && grant.boundary != "*"
         && !boundary::is_valid_name(&beginning(&grant.boundary))
     {
-        Some("needs a boundary: its name, a beginning and *, or * alone")
+        Some("needs a boundary: its name, a prefix followed by *, or * alone")
     } else if !grant.names.is_empty() && !rights.iter().copied().any(has_names) {
         Some("has names, which only SUBSCRIBE and CONSUME take")
     } else if grant.names.len() > TEXT_BYTES_MAX || beginning(&grant.names).contains('*') {

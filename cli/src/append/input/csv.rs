@@ -41,7 +41,7 @@ pub struct CsvArgs {
     /// The order of day and month; needed for cells such as 01/02/2026.
     #[arg(long, value_name = "ORDER", requires = "csv")]
     pub dates: Option<DateOrder>,
-    /// Takes the cells of these columns as texts, exactly as they are written.
+    /// Takes the cells of these columns as strings, exactly as they are written.
     #[arg(long, value_name = "COLUMN,…", requires = "csv", value_delimiter = ',')]
     pub text: Vec<String>,
 }
