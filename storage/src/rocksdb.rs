@@ -5,11 +5,11 @@
 
 mod database;
 mod families;
-mod gather;
 mod levels;
 mod load;
 mod maintenance;
 mod manifest;
+mod migration;
 mod pace;
 mod reclaim;
 mod snapshot;

@@ -16,7 +16,7 @@ use crate::{
     parts::{
         form, history,
         layout::{Answer, Page},
-        same::Same,
+        shell_command::Same,
         table::{Table, cells, pager},
         time,
     },

@@ -18,7 +18,7 @@ use crate::{
         layout::{Answer, Page},
         notice::Change,
         problems,
-        same::Same,
+        shell_command::Same,
         table::{Table, cells, pager},
         time,
     },

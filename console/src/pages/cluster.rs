@@ -15,7 +15,7 @@ use crate::{
         layout::{Answer, Page},
         notice::Change,
         problems,
-        same::{Same, to_copy},
+        shell_command::{Same, to_copy},
         table::{Table, cells},
     },
     visit::{Visit, call},

@@ -17,7 +17,7 @@ use crate::{
         event_row::{self, mention},
         json,
         layout::{Answer, Page},
-        same::Same,
+        shell_command::Same,
         time,
     },
     visit::{Visit, call},

@@ -18,7 +18,7 @@ use crate::{
     parts::{
         event_row, form,
         layout::{Answer, Page},
-        same::Same,
+        shell_command::Same,
         table::pager,
         time,
     },

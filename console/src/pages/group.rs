@@ -15,7 +15,7 @@ use crate::{
     parts::{
         event_row, form,
         layout::{Answer, Page},
-        same::Same,
+        shell_command::Same,
         table::{Table, cells, pager},
         time,
     },

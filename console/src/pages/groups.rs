@@ -15,7 +15,7 @@ use crate::{
     parts::{
         form,
         layout::{Answer, Page},
-        same::Same,
+        shell_command::Same,
         table::{Table, cells, pager},
     },
     visit::{Visit, call},

@@ -16,7 +16,7 @@ use crate::{
     parts::{
         layout::{Answer, Page},
         problems,
-        same::Same,
+        shell_command::Same,
         table::{Table, cells, pager},
     },
     visit::{Visit, call},

@@ -14,7 +14,7 @@ use crate::{
         form,
         layout::{Answer, Page},
         notice::Change,
-        same::Same,
+        shell_command::Same,
     },
     visit::{Visit, call},
 };

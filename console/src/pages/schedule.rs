@@ -16,7 +16,7 @@ use crate::{
         event_row, form,
         layout::{Answer, Page},
         notice::Change,
-        same::Same,
+        shell_command::Same,
         table::{Table, cells, pager},
         time,
     },

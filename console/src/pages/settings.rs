@@ -20,7 +20,7 @@ use crate::{
         form, history,
         layout::{Answer, Page},
         notice::Change,
-        same::Same,
+        shell_command::Same,
         table::{Table, cells},
         time,
     },

@@ -14,7 +14,7 @@ use crate::{
         form,
         layout::{Answer, Page},
         notice::Change,
-        same::{Same, to_copy},
+        shell_command::{Same, to_copy},
         table::{Table, cells},
         time,
     },

@@ -16,7 +16,7 @@ use crate::{
         form, json,
         layout::{Answer, Page},
         notice::Change,
-        same::Same,
+        shell_command::Same,
     },
     visit::{Visit, call},
 };

@@ -7,7 +7,7 @@ use axum::{
 use maud::{DOCTYPE, Markup, html};
 use tidemark_proto::{text::figures::duration_ms, v1::NodeState};
 
-use super::{notice, same::Same, time};
+use super::{notice, shell_command::Same, time};
 use crate::{Credentials, assets, links, visit::Visit};
 
 const MENU: [(&str, &str); 5] = [

@@ -7,6 +7,6 @@ pub(crate) mod json;
 pub(crate) mod layout;
 pub(crate) mod notice;
 pub(crate) mod problems;
-pub(crate) mod same;
+pub(crate) mod shell_command;
 pub(crate) mod table;
 pub(crate) mod time;

@@ -7,7 +7,7 @@ use tidemark_raft::network::tls::CallerInfo;
 use tokio::time::Instant;
 use tonic::Request;
 
-use super::{AccessControl, Guarded, Pass, follower::Freshness};
+use super::{AccessControl, Guarded, Pass, refresh::Freshness};
 
 /// Holds an `A`, and gives it only to requests that are admitted.
 pub(crate) struct Gate<A> {

@@ -7,18 +7,18 @@
 //! that exists and for one that does not.
 
 mod audit;
+mod authorization;
 mod caller;
 pub(crate) mod credentials;
-mod follower;
 #[cfg(fuzzing)]
 pub mod fuzzing;
 mod gate;
 mod jwt;
-mod need;
-mod pass;
 mod passwords;
 mod permissions;
+mod refresh;
 mod refusals;
+mod requirement;
 mod state;
 
 use std::{path::PathBuf, sync::Arc};
@@ -38,14 +38,14 @@ use tokio::{
     time::Instant,
 };
 
-use self::{audit::Audit, follower::Freshness, jwt::Issuer, passwords::Passwords, refusals::Refusals};
+use self::{audit::Audit, jwt::Issuer, passwords::Passwords, refresh::Freshness, refusals::Refusals};
 use crate::{catalog::Catalog, reads::StateReader, telemetry::durations::Label, write_path::Router};
 
+pub(crate) use authorization::{Pass, author};
 pub use credentials::AdminToken;
 pub(crate) use gate::{Admitted, Gate};
-pub(crate) use need::{Guarded, Need};
-pub(crate) use pass::{Pass, author};
 pub(crate) use permissions::MetricsRequest;
+pub(crate) use requirement::{Guarded, Need};
 pub(crate) use state::{AccessState, Unknown};
 
 const REFUSAL_REASONS: [&str; 3] = ["unauthenticated", "permission_denied", "let_through"];

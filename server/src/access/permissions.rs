@@ -8,7 +8,7 @@ use tidemark_proto::{
 use tidemark_state_machine::access::grant::BOUNDARY_RIGHTS;
 use tonic::Streaming;
 
-use super::need::{Guarded, Need, Rule};
+use super::requirement::{Guarded, Need, Rule};
 
 /// A call of `GET /metrics`.
 pub(crate) struct MetricsRequest;

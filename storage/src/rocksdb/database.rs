@@ -24,11 +24,12 @@ use crate::{
 use super::{
     NAME,
     families::{self, Family, Tuning},
-    fault, gather,
+    fault,
     levels::Levels,
     load::Load,
     maintenance,
     manifest::TornManifest,
+    migration,
     pace::{AMPLE_BYTES, Pace},
     reclaim::Removals,
     snapshot::RocksDbSnapshot,
@@ -178,14 +179,14 @@ impl RocksDb {
     pub(super) fn inspect(dir: &Path, tuning: &Tuning, lock: DirectoryLock) -> Result<Self> {
         let open = |dir: &Path| tuning.open_for_read_only(dir).map_err(|error| fault("open", dir, error));
         let db = match open(dir) {
-            Ok(db) if !gather::has_begun(dir) => db,
+            Ok(db) if !migration::has_begun(dir) => db,
             Err(error) if !families::are_missing(dir) && !matches!(TornManifest::find(dir), Ok(Some(_))) => {
                 return Err(error);
             }
             // It has to be changed before it can be read.
             Ok(_) | Err(_) => {
                 let links = link_files(dir)?;
-                let changed = open_mended(&links, || gather::open(&links, tuning))?;
+                let changed = open_mended(&links, || migration::open(&links, tuning))?;
                 drop(changed);
                 open(&links)?
             }
@@ -198,16 +199,16 @@ impl RocksDb {
 
     fn start(dir: &Path, tuning: &Tuning, lock: Option<DirectoryLock>) -> Result<Self> {
         if lock.is_none() {
-            let shared = Shared::new(gather::open(dir, tuning)?, dir, tuning, None);
+            let shared = Shared::new(migration::open(dir, tuning)?, dir, tuning, None);
             return Ok(Self { worker: None, shared: Arc::new(shared) });
         }
         // Compactions begin while RocksDB opens, before the worker has seen whether they fit. Moving events needs them.
         let is_scarce = space::free_bytes(dir).is_ok_and(|free| free < AMPLE_BYTES)
-            && !gather::has_begun(dir)
+            && !migration::has_begun(dir)
             && !families::are_missing(dir);
         let (pace, opening) =
             if is_scarce { (Pace::Paused, &tuning.paused()) } else { (Pace::Normal, tuning) };
-        let db = open_mended(dir, || gather::open(dir, opening))?;
+        let db = open_mended(dir, || migration::open(dir, opening))?;
         let shared = Arc::new(Shared::new(db, dir, tuning, lock));
         Ok(Self { worker: Some(maintenance::start(&shared, pace)?), shared })
     }

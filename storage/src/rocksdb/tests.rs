@@ -153,12 +153,12 @@ fn events_that_lie_among_other_rows_get_files_of_their_own() {
         db.delete_cf(events, event(number)).expect("written");
     }
     drop(db);
-    fs::write(dir.path().join(gather::MOVING), "").expect("written");
+    fs::write(dir.path().join(migration::MOVING), "").expect("written");
     assert_eq!(rows(&*engine.inspect(dir.path()).expect("it can be read")), expected);
     let db = engine.open(dir.path()).expect("opened");
     assert_eq!(rows(&*db.snapshot().expect("open")), expected);
     drop(db);
-    assert!(!dir.path().join(gather::MOVING).exists());
+    assert!(!dir.path().join(migration::MOVING).exists());
     let db = rocksdb::DB::open_cf(&options, dir.path(), ["default", "events"]).expect("opened");
     assert_eq!(db.get(event(2_000)).expect("readable"), None, "nothing is left where it was");
 }

@@ -24,9 +24,9 @@ use super::{
     audit::Record,
     caller::Caller,
     credentials::Credential,
-    follower::Freshness,
-    need::{Lack, Rule},
+    refresh::Freshness,
     refusals::Refusal,
+    requirement::{Lack, Rule},
     state::Unknown,
 };
 
