@@ -16,7 +16,7 @@ if [ "${PEERS:-}" = install ]; then
     ln -sf "${servers##*:}" "$cached/bin/nats-server"
 fi
 if [ "$(protoc --version 2>/dev/null)" = "libprotoc 36.2" ]; then
-    (cd peers && cargo build --locked --release --target-dir target)
+    (cd scripts/benchmarks/competitors && cargo build --locked --release --target-dir target)
 else
     echo "the load generator for other stores needs protoc 36.2: make bench-peers PEERS=install installs it and them" >&2
 fi

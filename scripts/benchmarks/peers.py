@@ -43,7 +43,7 @@ COMPARED = [(CONDITIONAL_1, OF_TEPHRA), (CONDITIONAL_3, OF_ETCD), (PLAIN_3, OF_N
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    generator = Path("peers/target/release/tidemark-peers")
+    generator = Path("scripts/benchmarks/competitors/target/release/tidemark-peers")
     parser.add_argument("--generator", type=Path, default=generator, help="loads the other stores")
 
 
