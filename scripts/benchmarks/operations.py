@@ -2,6 +2,7 @@
 
 import argparse
 import json
+import os
 import shutil
 import subprocess
 import time
@@ -34,6 +35,10 @@ class Meanwhile:
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--events", type=event_count, default=2 * 10**6, help="in the cluster before the first run")
     parser.add_argument("--rate", type=int, default=2000, help="conditional saves per second")
+
+
+def idle(_: Cluster) -> None:
+    time.sleep(IDLE_SECONDS)
 
 
 def back_up(cluster: Cluster) -> None:
@@ -75,7 +80,6 @@ def clean_up(cluster: Cluster) -> None:
 
 
 OPERATIONS: dict[str, Callable[[Cluster], None]] = {
-    IDLE: lambda _: time.sleep(IDLE_SECONDS),
     "backup": back_up,
     "restore beside the cluster": restore,
     "`cluster verify`": verify,
@@ -97,22 +101,34 @@ def under_load(cluster: Cluster, operation: Callable[[Cluster], None], rate: int
     return Meanwhile(seconds, *(report[name] for name in names))
 
 
+def settle(cluster: Cluster, rate: int) -> None:
+    """Waits out the effects of a fill or a clean-up: cold caches, background work that pauses, and dirty pages."""
+    under_load(cluster, idle, rate)
+    wait_until_quiet(cluster.pids(), step=IDLE_SECONDS)
+    os.sync()
+
+
 def measure(settings: Settings, options: argparse.Namespace) -> None:
     runs: dict[str, list[Meanwhile]] = defaultdict(list)
     with Cluster(settings, 3) as cluster:
         cluster.start()
         cluster.fill(options.events)
-        for _ in range(settings.runs):
+        settle(cluster, options.rate)
+        runs[IDLE] = [under_load(cluster, idle, options.rate) for _ in range(settings.runs)]
+        progress(f"{IDLE}: {runs[IDLE]}")
+        for turn in range(settings.runs):
+            if turn > 0:
+                clean_up(cluster)
+                settle(cluster, options.rate)
             for name, operation in OPERATIONS.items():
                 runs[name].append(under_load(cluster, operation, options.rate))
                 progress(f"{name}: {runs[name][-1]}")
-            clean_up(cluster)
 
     def line(name: str) -> list[str]:
         def typical(figure: str) -> float:
             return float(median(getattr(run, figure) for run in runs[name]))
 
-        ratio = median(run.p99_ms / idle.p99_ms for run, idle in zip(runs[name], runs[IDLE], strict=True))
+        ratio = typical("p99_ms") / median(run.p99_ms for run in runs[IDLE])
         latencies = [f"{typical('p99_ms'):.1f} **{ratio:.1f}**", f"{max(run.max_ms for run in runs[name]):,.0f}"]
         rest = [str(sum(run.errors for run in runs[name])), f"{typical('fsync_ms'):.2f}"]
         return [name, f"{typical('seconds'):.1f}", f"{typical('saves_per_second'):,.0f}", *latencies, *rest]

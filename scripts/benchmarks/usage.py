@@ -33,9 +33,8 @@ def disk_bytes(directory: Path) -> int:
     return total
 
 
-def wait_until_quiet(pids: Sequence[int]) -> None:
+def wait_until_quiet(pids: Sequence[int], step: float = 0.25) -> None:
     """Waits for the end of flushes and compactions, which would disturb the next run."""
-    step = 0.25
     while True:
         before = cpu_seconds(pids)
         time.sleep(step)
