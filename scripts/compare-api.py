@@ -11,12 +11,12 @@ from typing import Any
 
 Item = dict[str, Any]
 
-GENERATED = r"/out/\w+/tidemark\.[\w.]+\.rs"
+GENERATED = r"/tidemark\.[\w.]+\.rs"
 # The exceptions of ADR 027, as patterns of "lint: finding". The tool's own settings can only allow a lint for a whole crate.
 ALLOWED = [
     rf"^(constructible_struct_adds_field|enum_variant_added): .*{GENERATED}",
     r"^constructible_struct_adds_field: field \w*Config\.\w+ in .*server/src/config/settings\.rs",
-    r"/out/\w+/tidemark\.(record|peer\.v1)\.rs",
+    r"/tidemark\.(record|peer\.v1)\.rs",
 ]
 EXIT_LINTS_FAILED = 100
 
