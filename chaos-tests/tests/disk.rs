@@ -1,6 +1,7 @@
 //! Tests the disk that loses power through a real mount.
 
-#![expect(clippy::print_stderr, reason = "why nothing was tested")]
+#[path = "../../node/tests/support/skip.rs"]
+mod skip;
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -16,7 +17,7 @@ fn mounted(seed: u64, on: &Path) -> Option<MountedDisk> {
     if MountedDisk::is_possible() {
         return Some(MountedDisk::mount(Disk::new(seed), on).expect("it can be mounted"));
     }
-    eprintln!("SKIPPED: this machine has no /dev/fuse");
+    skip::skip("this user cannot open /dev/fuse");
     None
 }
 

@@ -1,6 +1,6 @@
 //! A running Tidemark node. [`node::Node`] starts one, and programs can embed it.
 //!
-//! A module imports only modules that are listed before it here. `tests/rooms.rs` has the exact rule.
+//! A module imports only modules that are listed before it here. `tests/integration/layers.rs` has the exact rule.
 
 // Settings, their sources, and the limits of requests.
 pub mod config;

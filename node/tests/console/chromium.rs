@@ -48,7 +48,7 @@ impl Chromium {
             .stdout(Stdio::piped())
             .process_group(0);
         let Ok(mut driver) = driver.spawn().map(|child| Driver(child, home)) else {
-            http::skip("no chromedriver; scripts/system-packages.sh browser installs it");
+            crate::skip::skip("no chromedriver; scripts/system-packages.sh browser installs it");
             return None;
         };
         let mut lines = BufReader::new(driver.0.stdout.take().unwrap()).lines();

@@ -16,6 +16,8 @@ mod fixture;
 mod http;
 mod operations;
 mod page;
+#[path = "../support/skip.rs"]
+mod skip;
 #[allow(dead_code)]
 #[path = "../support/mod.rs"]
 mod support;

@@ -1,12 +1,14 @@
 //! Disks that fill and data that is damaged, on real processes: one node stops and says where, the others go on, and no
 //! client is ever served what was not written. `docs/operations.md` has the table of what happens.
 
-#![expect(clippy::print_stdout, reason = "what was measured, or why nothing was")]
+#![expect(clippy::print_stdout, reason = "what was measured")]
 
 mod connections;
 mod equal_disks;
 mod host_names;
 mod removed;
+#[path = "../support/skip.rs"]
+mod skip;
 
 use std::{
     collections::BTreeMap,
@@ -260,7 +262,7 @@ fn has_own_namespaces(name: &str, namespaces: &[&str]) -> bool {
         command
     };
     if !apart(Path::new("true")).status().is_ok_and(|status| status.success()) {
-        println!("not tested: this machine lets nobody but root mount a file system");
+        skip::skip("this machine does not let this user create namespaces");
         return false;
     }
     let this = std::env::current_exe().expect("this program has a path");

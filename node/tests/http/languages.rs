@@ -102,11 +102,10 @@ async fn the_standard_library_of_python_survives_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[allow(clippy::print_stderr, reason = "people must see that it is skipped")]
 async fn the_generated_typescript_client_survives_the_leader() {
     let Some(built) = std::env::var_os("TYPESCRIPT_EXAMPLE").filter(|built| !built.is_empty()) else {
-        return eprintln!(
-            "skipped: TYPESCRIPT_EXAMPLE is not set; `make test` sets it where Node.js is installed"
+        return crate::skip::skip(
+            "TYPESCRIPT_EXAMPLE is not set; `make test-rust` sets it where Node.js is installed",
         );
     };
     let mut node = command("node");

@@ -13,6 +13,8 @@ mod languages;
 mod lists;
 mod port;
 mod protocols;
+#[path = "../support/skip.rs"]
+mod skip;
 #[allow(dead_code)]
 #[path = "../support/mod.rs"]
 mod support;

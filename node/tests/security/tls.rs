@@ -109,8 +109,7 @@ async fn curl_gets_json_over_both_versions_of_http_and_its_certificate_counts() 
     if cfg!(feature = "console") {
         let page = curl("--cert anna.pem", format!("https://{address}/console/")).await;
         assert!(
-            page.contains("<span>anna</span>")
-                && page.contains("The certificate of node 1 for clients ends in"),
+            page.contains("<span>anna</span>") && page.contains("Node 1's server certificate expires in"),
             "{page}"
         );
         let token = fs::read_to_string(admin_token(&cluster, 0)).unwrap();

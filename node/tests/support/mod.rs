@@ -26,7 +26,7 @@ pub struct Cluster {
 
 /// A loopback address that no other test has, so that fixed ports can be used: a port that was merely free a moment
 /// ago may be taken by a neighbour, or by an outgoing connection, before the node or its restart listens on it.
-fn own_host() -> String {
+pub fn own_host() -> String {
     static CLUSTERS: AtomicU32 = AtomicU32::new(1);
     let (process, cluster) = (std::process::id(), CLUSTERS.fetch_add(1, Ordering::Relaxed));
     format!("127.{}.{}.{}", 1 + (process >> 8) % 250, process % 256, 1 + cluster % 250)

@@ -18,7 +18,7 @@ use crate::{
 };
 
 #[allow(dead_code)] // It is made for the tests of whole members, and this one uses a part of it.
-#[path = "../../../tests/breakable/mod.rs"]
+#[path = "../../../tests/integration/breakable/mod.rs"]
 mod breakable;
 use breakable::{Breakable, Trouble};
 

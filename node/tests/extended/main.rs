@@ -1,0 +1,20 @@
+//! More tests of real nodes, for `make test-rust`: slow ones, operations, relays to NATS, and compatibility with earlier releases.
+
+mod backup;
+mod conditional_appends;
+mod earlier_programs;
+mod fire_if;
+mod interfaces;
+mod leases;
+mod metrics;
+mod nats;
+mod paused;
+mod peer_tls;
+mod public_paths;
+mod relays;
+mod releases;
+#[allow(dead_code)] // Each test binary uses a part of it.
+#[path = "../support/mod.rs"]
+mod support;
+mod transfer;
+mod upgrade;

@@ -1,0 +1,15 @@
+//! The tests of real nodes that `make test` runs. They need no other program and no privileges.
+
+mod catalog;
+mod cli;
+mod cluster;
+mod errors;
+mod groups;
+mod membership;
+mod no_seeded_faults;
+mod queries;
+mod schedules;
+mod subscriptions;
+#[allow(dead_code)] // Each test binary uses a part of it.
+#[path = "../support/mod.rs"]
+mod support;

@@ -1,0 +1,3 @@
+//! Tests of the structure of the server.
+
+mod layers;

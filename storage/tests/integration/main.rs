@@ -1,0 +1,4 @@
+//! Tests of the engines, and of the layers of the workspace.
+
+mod engines_against_a_model;
+mod layers;
