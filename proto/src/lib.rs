@@ -35,17 +35,17 @@ pub use status::ERROR_DOMAIN;
 /// What is stored and logged (package `tidemark.record`).
 #[allow(missing_docs)]
 pub mod record {
-    include!(concat!(env!("OUT_DIR"), "/record/tidemark.record.rs"));
+    include!("generated/record/tidemark.record.rs");
 }
 
 /// What the members of a cluster send each other (package `tidemark.peer.v1`); with the feature `grpc` also the
 /// service, in `peer_client` and `peer_server`.
 #[allow(missing_docs)]
 pub mod peer {
-    include!(concat!(env!("OUT_DIR"), "/peer/tidemark.peer.v1.rs"));
+    include!("generated/peer/tidemark.peer.v1.rs");
 
     #[cfg(feature = "grpc")]
-    include!(concat!(env!("OUT_DIR"), "/peer_service/tidemark.peer.v1.rs"));
+    include!("generated/peer_service/tidemark.peer.v1.rs");
 }
 
 /// What clients see (package `tidemark.v1`): messages, clients and servers of the services `EventStore`,
@@ -56,7 +56,7 @@ pub mod peer {
 pub mod v1 {
     pub use crate::event_batch::EventBatch;
 
-    include!(concat!(env!("OUT_DIR"), "/api/tidemark.v1.rs"));
+    include!("generated/api/tidemark.v1.rs");
 }
 
 /// The key of the gRPC metadata that names the incarnation of a subscription's boundary, in decimal digits.
@@ -80,4 +80,4 @@ pub const READ_STREAM_IN_FLIGHT: usize = 256;
 
 /// The encoded `google.protobuf.FileDescriptorSet` of `tidemark.v1` and its imports, for server reflection.
 #[cfg(feature = "grpc")]
-pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
+pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("generated/descriptors.bin");

@@ -29,6 +29,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tidemark_proto::{peer::admission_server::AdmissionServer, record::AccessMode};
 use tidemark_raft::{
@@ -139,7 +140,18 @@ impl Node {
         Self::start_in(config, nats, Arc::new(SystemClock::default())).await
     }
 
-    async fn start_in(
+    /// The body of an `async fn` is compiled in each crate that awaits it, and this one reaches all of openraft and of the gRPC
+    /// server. Behind a box it is compiled once, here.
+    #[inline(never)]
+    fn start_in(
+        config: Config,
+        nats: Option<async_nats::Client>,
+        clock: Arc<dyn Clock>,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(Self::assemble(config, nats, clock))
+    }
+
+    async fn assemble(
         config: Config,
         nats: Option<async_nats::Client>,
         clock: Arc<dyn Clock>,

@@ -84,6 +84,14 @@ const LAYERS: &[Layer] = &[
         out_of_reach: &["rocksdb", "librocksdb-sys", "rusqlite", "libsqlite3-sys", "openraft"],
         not_named: &[],
     },
+    // It must build while the generated code is out of date.
+    Layer {
+        member: "tidemark-proto-generator",
+        feature_sets: &[""],
+        members: &[],
+        out_of_reach: &[],
+        not_named: &[],
+    },
     Layer {
         member: HTTP,
         feature_sets: &[""],

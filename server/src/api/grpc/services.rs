@@ -1,6 +1,6 @@
 //! Which function of the API serves which RPC.
 
-use futures::stream::BoxStream;
+use futures::{future::BoxFuture, stream::BoxStream};
 use tidemark_proto::{
     ApiError,
     v1::{
@@ -20,6 +20,8 @@ const PING_BYTES_MAX: usize = 64 * 1024;
 
 pub(super) type Answers<T> = BoxStream<'static, Result<T, Status>>;
 
+type Unary<'a, T> = BoxFuture<'a, Result<Response<T>, Status>>;
+
 /// Implements a service. Its unary calls are admitted here, and see the names in the first brackets; the items after them stand
 /// as they are.
 macro_rules! service {
@@ -30,10 +32,18 @@ macro_rules! service {
     ) => {
         #[tonic::async_trait]
         impl $service for Services {
-            $(async fn $method(&self, request: Request<v1::$in>) -> Result<Response<v1::$out>, Status> {
-                let Admitted { api: $api, request: $request, pass: $pass, deadline: $deadline } = self.admit(request).await?;
-                let need = $request.need().into_owned();
-                Ok(Response::new($pass.attend(need, $call).await?))
+            // Not an `async fn`: under the lifetime bounds of `async_trait`, the compiler would prove anew for each method that all
+            // of `Api` is `Send`. The inner function has no bounds, so the proof is cached.
+            $(fn $method<'s: 'f, 'f>(&'s self, request: Request<v1::$in>) -> Unary<'f, v1::$out> where Self: 'f {
+                fn serve(services: &Services, request: Request<v1::$in>) -> Unary<'_, v1::$out> {
+                    Box::pin(async move {
+                        let Admitted { api: $api, request: $request, pass: $pass, deadline: $deadline } =
+                            services.admit(request).await?;
+                        let need = $request.need().into_owned();
+                        Ok(Response::new($pass.attend(need, $call).await?))
+                    })
+                }
+                serve(self, request)
             })*
 
             $($item)*

@@ -1,4 +1,5 @@
-//! Generates the messages and services from `proto/`, without `protoc`.
+//! Generates the messages and services from `proto/proto`, without `protoc`, into the directory that its argument names.
+//! `make fix` writes them to `proto/src/generated`, so that no other build compiles a protobuf compiler.
 //!
 //! Stored and peer messages are generated without services, so that they are there without the feature `grpc`;
 //! the peer service refers to those same types.
@@ -27,7 +28,6 @@ const API: [&str; 12] = [
 ];
 
 /// Messages with a password or a token: their `Debug` shows nothing.
-#[cfg(feature = "grpc")]
 const SECRETS: [&str; 4] = [
     ".tidemark.v1.LogInRequest",
     ".tidemark.v1.LogInResponse",
@@ -36,12 +36,10 @@ const SECRETS: [&str; 4] = [
 ];
 
 /// Methods that services got after they were published.
-#[cfg(feature = "grpc")]
 const LATER_METHODS: [&str; 3] = ["count_events", "get_dependents", "get_node_state"];
 
 fn main() -> Result<(), Box<dyn Error>> {
-    println!("cargo:rerun-if-changed=proto");
-    let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
+    let out = PathBuf::from(env::args_os().nth(1).ok_or("usage: tidemark-proto-generator DIRECTORY")?);
     let files = compile()?;
 
     let record = directory(&out, "record")?;
@@ -51,13 +49,11 @@ fn main() -> Result<(), Box<dyn Error>> {
         .extern_path(".tidemark.record", "crate::record")
         .compile_fds(select(&files, &[RECORD, PEER]))?;
 
-    #[cfg(feature = "grpc")]
-    services(&out, &files)?;
-    Ok(())
+    services(&out, &files)
 }
 
 fn compile() -> Result<FileDescriptorSet, Box<dyn Error>> {
-    let mut compiler = protox::Compiler::new(["proto"])?;
+    let mut compiler = protox::Compiler::new([concat!(env!("CARGO_MANIFEST_DIR"), "/../proto")])?;
     compiler.include_imports(true).include_source_info(true);
     compiler.open_files([RECORD, PEER])?.open_files(API)?;
     Ok(compiler.file_descriptor_set())
@@ -115,7 +111,6 @@ fn with_json(mut config: prost_build::Config) -> prost_build::Config {
     config
 }
 
-#[cfg(feature = "grpc")]
 fn services(out: &Path, files: &FileDescriptorSet) -> Result<(), Box<dyn Error>> {
     tonic_prost_build::configure()
         .extern_path(".tidemark.record", "crate::record")
@@ -142,7 +137,6 @@ fn services(out: &Path, files: &FileDescriptorSet) -> Result<(), Box<dyn Error>>
 
 /// Gives these methods of the server traits a body that answers `UNIMPLEMENTED`, so that programs which implement a trait still
 /// compile. The generator's own option for this would change the types of all streams.
-#[cfg(feature = "grpc")]
 fn default_later_methods(generated: &Path) -> Result<(), Box<dyn Error>> {
     let mut code = fs::read_to_string(generated)?;
     for method in LATER_METHODS {
