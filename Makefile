@@ -2,29 +2,66 @@
 
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help demo test fix chaos leases kill-loop chaos-power chaos-syscalls racers catalog boundaries subscriptions relay schedules groups clients recovery nemeses worst-nemeses security fuzz bench bench-peers measure screenshots release packages upgrade rocksdb-lib fresh-machine
+.PHONY: $(shell grep -oE '^[a-z-]+:' $(MAKEFILE_LIST) | tr -d :)
+
+# Debian installs iptables outside the PATH of users.
+export PATH := $(PATH):/usr/sbin
+target_dir = $(or $(CARGO_TARGET_DIR),target)
+engine = $(or $(ENGINE),rocksdb)
+
+# $(call build,WHAT,ENGINE). An example turns on the features of the tests' dependencies, so that tests reuse a debug build.
+build = $(or $(prepare_$2),$(error ENGINE is $2, but must be sqlite or rocksdb)) cargo build --locked $(targets_$1) --features $2
+targets_program = --workspace --bin tidemark --example flights
+targets_debug = --workspace --bin tidemark --bin chaos --example driver
+targets_release = --release -p tidemark-node -p tidemark-chaos-tests --bins
+prepare_sqlite = scripts/system-packages.sh base &&
+prepare_rocksdb = scripts/with-rocksdb.sh
+
+##@ Start
 
 help: ## Shows this list
-	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | while IFS=$$'\t' read -r name text; do printf '  make %-14s %s\n' "$$name" "$$text"; done
+	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-# The engine's name is the feature's name. RocksDB is linked from a library that is compiled once per machine.
-with_engine = $(if $(filter rocksdb,$(ENGINE)),scripts/with-rocksdb.sh,$(if $(filter sqlite,$(ENGINE)),,$(error ENGINE is $(ENGINE), but must be sqlite or rocksdb)))
-
-demo: ENGINE ?= sqlite
+demo: engine = $(or $(ENGINE),sqlite)
 demo: ## Imports real flights into three nodes, kills the leader, checks the data (ENGINE=sqlite or rocksdb)
-	@scripts/system-packages.sh base
-	$(with_engine) cargo run --locked -p tidemark-node --features $(ENGINE) -- demo --engine $(ENGINE)
+	$(call build,program,$(engine))
+	$(target_dir)/debug/tidemark demo --engine $(engine)
 
-test: ## Runs everything that CI runs; changes nothing in the working copy
-	@scripts/with-rocksdb.sh scripts/test.sh
+rocksdb-lib: ## Compiles RocksDB once for this machine (about 10 CPU-minutes)
+	@scripts/rocksdb-lib.sh
+
+##@ Test
+
+test: ## Runs the integration tests on SQLite, with three-node clusters; needs only Rust and a C compiler
+lint: ## Checks formatting, lints, documentation, single-engine builds and dependencies
+test-rust: ## Runs all Rust tests on both engines
+test-faults: ## Runs short fault tests on real processes, and the demos; partitions need root
+test-clients: ## Tests the clients, their packages and the examples of the manual
+test lint test-rust test-faults test-clients:
+	@scripts/test.sh $@
+
+verify: test ## Runs all five tiers, as CI does
+	@scripts/test.sh test-rust lint test-faults test-clients
+
+clients: engine = $(or $(ENGINE),sqlite)
+clients: ## Plays the scenarios that every client must pass (ENGINE=sqlite or rocksdb, ARGS="--only answer_lost")
+	@scripts/system-packages.sh clients
+	scripts/clients.sh build
+	$(call build,debug,$(engine))
+	$(target_dir)/debug/chaos clients --engine $(engine) $(ARGS) \
+	  $(if $(findstring --language,$(ARGS)),,--language rust $$(scripts/clients.sh usable | sed 's/^/--language=/'))
 
 fix: ## Formats the code and writes the generated files
 	@scripts/system-packages.sh base
 	cargo fmt --all
-	cargo run --locked -p tidemark-node -- server --config-reference > docs/configuration.md.new
+	cargo run --locked -p tidemark-proto-generator --features generator -- proto/src/generated
+	$(call build,program,sqlite)
+	$(target_dir)/debug/tidemark server --config-reference > docs/configuration.md.new
 	mv docs/configuration.md.new docs/configuration.md
 	WRITE_ATTEMPTS=1 cargo test --locked -p tidemark-client --lib the_table_for_the_other_clients
 	scripts/clients.sh fix
+
+##@ Fault tests (ENGINE=rocksdb or sqlite)
 
 chaos: SEEDS ?= 0..10000
 chaos: NODES ?= 3
@@ -34,117 +71,72 @@ chaos: ## Simulates a cluster, once per seed; takes about an hour on two cores (
 
 leases: N ?= 100
 leases: ## Cuts off and pauses lease holders and skews clocks, in simulated time (N=100)
-	@scripts/system-packages.sh base
-	cargo build --locked -p tidemark-chaos-tests --bin chaos
-	for trouble in cut-off clock leader-clock pause; do $${CARGO_TARGET_DIR:-target}/debug/chaos leases --rounds $(N) --trouble $$trouble || exit 1; done
-
-racers: N ?= 200
-racers: ENGINE ?= rocksdb
-racers: ## Checks that exactly one of several conflicting saves commits (N=200 ENGINE=rocksdb or sqlite)
-	@scripts/system-packages.sh base
-	$(with_engine) cargo build --locked -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
-	$${CARGO_TARGET_DIR:-target}/debug/chaos racers --rounds $(N) --kills $(N) --engine $(ENGINE)
+	$(call build,debug,sqlite)
+	for trouble in cut-off clock leader-clock pause; do $(target_dir)/debug/chaos leases --rounds $(N) --trouble $$trouble || exit 1; done
 
 nemeses: TIME ?= 30
 nemeses: NEMESES ?= none kill kill-all pause storm halves one-way bridge flapping leader-alone clock membership disk-full all-disks-full power kill,pause,halves,clock,membership
 nemeses: REPORTS ?= target/nemeses
-nemeses: ## Runs all workloads against one kind of fault at a time; needs root (TIME=30 ENGINE=rocksdb or sqlite, ARGS=--secure)
+nemeses: ## Runs all workloads against one kind of fault at a time; needs root (TIME=30 ARGS=--secure)
 worst-nemeses: TIME ?= 180
 worst-nemeses: NEMESES ?= kill,clock kill,pause kill,halves kill,membership pause,clock pause,one-way storm,clock halves,membership flapping,clock leader-alone,pause disk-full,kill power,clock
 worst-nemeses: REPORTS ?= target/worst-nemeses
-worst-nemeses: ## Runs them against the twelve worst pairs of faults; takes 45 minutes (TIME=180 ENGINE=rocksdb or sqlite)
-nemeses worst-nemeses: ENGINE ?= rocksdb
+worst-nemeses: ## Runs them against the twelve worst pairs of faults; takes 45 minutes (TIME=180)
 nemeses worst-nemeses:
 	@scripts/system-packages.sh network
-	$(with_engine) cargo build --locked --release -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
+	$(call build,release,$(engine))
 	for nemesis in $(NEMESES); do \
-	  $${CARGO_TARGET_DIR:-target}/release/chaos run --nemesis $$nemesis --time $(TIME) --engine $(ENGINE) $(ARGS) --report $(REPORTS)/$(ENGINE)/$$nemesis || exit 1; done
+	  $(target_dir)/release/chaos run --nemesis $$nemesis --time $(TIME) --engine $(engine) $(ARGS) --report $(REPORTS)/$(engine)/$$nemesis || exit 1; done
 	scripts/nemeses-summary.py $(REPORTS) > $(REPORTS)/summary.md
 
 kill-loop: N ?= 50
-kill-loop: ENGINE ?= rocksdb
-kill-loop: ## Kills servers under load and checks their data (N=50 ENGINE=rocksdb or sqlite)
-	@scripts/system-packages.sh base
-	$(with_engine) cargo build --locked -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
-	$${CARGO_TARGET_DIR:-target}/debug/chaos kill-loop --rounds $(N) --engine $(ENGINE)
+kill-loop: ## Kills servers under load and checks their data (N=50)
+	$(call build,debug,$(engine))
+	$(target_dir)/debug/chaos kill-loop --rounds $(N) --engine $(engine)
 
 chaos-power: N ?= 100
-chaos-power: ENGINE ?= rocksdb
-chaos-power: ## Cuts the power of all servers at once, many times: unsynced writes are lost (N=100 ENGINE=rocksdb or sqlite)
+chaos-power: ## Cuts the power of all servers at once, many times: unsynced writes are lost (N=100)
 	@scripts/system-packages.sh disks
-	$(with_engine) cargo build --locked -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
-	$${CARGO_TARGET_DIR:-target}/debug/chaos power --rounds $(N) --engine $(ENGINE)
+	$(call build,debug,$(engine))
+	$(target_dir)/debug/chaos power --rounds $(N) --engine $(engine)
 
 chaos-syscalls: ENGINES ?= $(or $(ENGINE),sqlite rocksdb)
 chaos-syscalls: ## Makes each system call on a server's files fail once, then cuts the power (ENGINES="sqlite rocksdb", ARGS="--only Sync")
 	@scripts/system-packages.sh disks
-	scripts/with-rocksdb.sh cargo build --locked -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/rocksdb,tidemark-chaos-tests/rocksdb
-	for engine in $(ENGINES); do $${CARGO_TARGET_DIR:-target}/debug/chaos syscalls --engine $$engine $(ARGS) || exit 1; done
+	$(call build,debug,rocksdb)
+	for engine in $(ENGINES); do $(target_dir)/debug/chaos syscalls --engine $$engine $(ARGS) || exit 1; done
+
+racers: N ?= 200
+racers: ## Checks that exactly one of several conflicting saves commits (N=200)
+	$(call build,debug,$(engine))
+	$(target_dir)/debug/chaos racers --rounds $(N) --kills $(N) --engine $(engine)
 
 catalog: N ?= 100
-catalog: ENGINE ?= rocksdb
-catalog: ## Kills and pauses the node that provisions and removes boundaries (N=100 ENGINE=rocksdb or sqlite)
-	@scripts/system-packages.sh base
-	$(with_engine) cargo build --locked -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
-	$${CARGO_TARGET_DIR:-target}/debug/chaos catalog --rounds $(N) --interrupt kill --engine $(ENGINE)
-	$${CARGO_TARGET_DIR:-target}/debug/chaos catalog --rounds $(N) --interrupt pause --engine $(ENGINE)
+catalog: ## Kills and pauses the node that provisions and removes boundaries (N=100)
+	$(call build,debug,$(engine))
+	$(target_dir)/debug/chaos catalog --rounds $(N) --interrupt kill --engine $(engine)
+	$(target_dir)/debug/chaos catalog --rounds $(N) --interrupt pause --engine $(engine)
 
-subscriptions: ENGINE ?= rocksdb
-subscriptions: ## Measures subscriptions and kills the nodes that serve them (ENGINE=rocksdb or sqlite)
-	@scripts/system-packages.sh base
-	$(with_engine) cargo build --locked --release -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
-	$${CARGO_TARGET_DIR:-target}/release/chaos subscriptions --engine $(ENGINE)
+subscriptions: ## Measures subscriptions and kills the nodes that serve them
+	$(call build,release,$(engine))
+	$(target_dir)/release/chaos subscriptions --engine $(engine)
 
 relay: N ?= 20
-relay: ENGINE ?= rocksdb
-relay: ## Interrupts relays and NATS, with two releases of NATS (N=20 ENGINE=rocksdb or sqlite)
-	@scripts/system-packages.sh base
-	$(with_engine) cargo build --locked --release -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
-	servers=$$(scripts/nats-servers.sh) && for nats in $${servers//:/ }; do $${CARGO_TARGET_DIR:-target}/release/chaos relay --rounds $(N) --engine $(ENGINE) --nats $$nats || exit 1; done
+relay: ## Interrupts relays and NATS, with two releases of NATS (N=20)
+	$(call build,release,$(engine))
+	servers=$$(scripts/nats-servers.sh) && for nats in $${servers//:/ }; do $(target_dir)/release/chaos relay --rounds $(N) --engine $(engine) --nats $$nats || exit 1; done
 
-schedules: ENGINE ?= rocksdb
-schedules: ## Measures events that happen later or expire (ENGINE=rocksdb or sqlite, ARGS="--part flood …")
-	@scripts/system-packages.sh base
-	$(with_engine) cargo build --locked --release -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
-	$${CARGO_TARGET_DIR:-target}/release/chaos schedules --engine $(ENGINE) $(ARGS)
+schedules: ## Measures events that happen later or expire (ARGS="--part flood …")
+	$(call build,release,$(engine))
+	$(target_dir)/release/chaos schedules --engine $(engine) $(ARGS)
 
-groups: ENGINE ?= rocksdb
-groups: ## Measures consumer groups and checks them under faults (ENGINE=rocksdb or sqlite, ARGS="--part settle …")
-	@scripts/system-packages.sh base
-	$(with_engine) cargo build --locked --release -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
-	$${CARGO_TARGET_DIR:-target}/release/chaos groups --engine $(ENGINE) $(ARGS)
+groups: ## Measures consumer groups and checks them under faults (ARGS="--part settle …")
+	$(call build,release,$(engine))
+	$(target_dir)/release/chaos groups --engine $(engine) $(ARGS)
 
-clients: ENGINE ?= sqlite
-clients: ## Plays the scenarios that every client must pass (ENGINE=sqlite or rocksdb, ARGS="--only answer_lost")
-	@scripts/system-packages.sh clients
-	scripts/clients.sh build
-	$(with_engine) cargo build --locked -p tidemark-node -p tidemark-chaos-tests -p tidemark-client --bins --examples --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
-	$${CARGO_TARGET_DIR:-target}/debug/chaos clients --engine $(ENGINE) $(ARGS) \
-	  $(if $(findstring --language,$(ARGS)),,--language rust $$(scripts/clients.sh usable | sed 's/^/--language=/'))
-
-recovery: ENGINE ?= rocksdb
-recovery: ## Adds and replaces nodes, fills their disks, restores backups; needs root (ENGINE=rocksdb or sqlite, ARGS="--part snapshot …")
-	@scripts/system-packages.sh base
-	$(with_engine) cargo build --locked --release -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
-	$${CARGO_TARGET_DIR:-target}/release/chaos recovery --engine $(ENGINE) $(ARGS)
-
-upgrade: N ?= 1
-upgrade: ENGINES ?= sqlite rocksdb mixed
-upgrade: ## Upgrades from an older commit or tag and downgrades again, node by node, under load (FROM=50a98eb N=1)
-	$(if $(FROM),,$(error name the older program: make upgrade FROM=COMMIT))
-	program=$$(scripts/program-of.sh $(FROM)) && \
-	  scripts/with-rocksdb.sh cargo build --locked -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/rocksdb,tidemark-chaos-tests/rocksdb && \
-	  for engine in $(ENGINES); do $${CARGO_TARGET_DIR:-target}/debug/chaos upgrade --from $$program --rounds $(N) --engine $$engine || exit 1; done
-
-boundaries: N ?= 10000
-boundaries: ENGINE ?= rocksdb
-boundaries: ## Measures what thousands of boundaries cost (N=10000 ENGINE=rocksdb or sqlite)
-	@scripts/system-packages.sh base
-	$(with_engine) cargo build --locked --release -p tidemark-node -p tidemark-chaos-tests --bins --features tidemark-node/$(ENGINE),tidemark-chaos-tests/$(ENGINE)
-	$${CARGO_TARGET_DIR:-target}/release/chaos boundaries --count $(N) --engine $(ENGINE)
-
-security: ## Measures revocations, the time of refusals, and saves beside slow connections and wrong logins
-	scripts/with-rocksdb.sh cargo test --locked --release -p tidemark-node --features rocksdb --test security -- --ignored --nocapture --test-threads 1
+recovery: ## Adds and replaces nodes, fills their disks, restores backups; needs root (ARGS="--part snapshot …")
+	$(call build,release,$(engine))
+	$(target_dir)/release/chaos recovery --engine $(engine) $(ARGS)
 
 fuzz: SECONDS_EACH ?= 600
 fuzz: ## Feeds random input to what reads credentials, five targets at once; installs a nightly Rust (SECONDS_EACH=600)
@@ -155,23 +147,27 @@ fuzz: ## Feeds random input to what reads credentials, five targets at once; ins
 	printf '%s\n' header jwt jwks certificate grant | xargs -P 5 -I @ sh -c 'mkdir -p fuzz/corpus/@ && cargo +nightly fuzz run \
 	  --sanitizer none --codegen-units 16 @ fuzz/corpus/@ fuzz/seeds/@ -- -max_total_time=$(SECONDS_EACH) -rss_limit_mb=512'
 
-bench: ENGINE ?= rocksdb
-bench: release ## Measures saves per second and their latency on this machine (ENGINE=rocksdb or sqlite, ARGS="--nodes 1 …")
-	$${CARGO_TARGET_DIR:-target}/release/tidemark bench --engine $(ENGINE) $(ARGS)
+##@ Benchmarks (ENGINE=rocksdb or sqlite)
 
-bench-peers: ENGINE ?= rocksdb
+bench: release ## Measures saves per second and their latency on this machine (ARGS="--nodes 1 …")
+	$(target_dir)/release/tidemark bench --engine $(engine) $(ARGS)
+
 bench-peers: release ## Compares Tidemark with those of Tephra, UmaDB, etcd and NATS that are installed; takes 20 minutes (PEERS=install installs them)
-	scripts/bench-peers.sh $(ARGS) peers --engine $(ENGINE)
+	scripts/bench-peers.sh $(ARGS) peers --engine $(engine)
 
-measure: ENGINE ?= rocksdb
-measure: release ## Measures a table of docs/benchmarks.md (TABLE=conditions, growth, operations, console or soak; ENGINE=rocksdb or sqlite)
+measure: release ## Measures a table of docs/benchmarks.md (TABLE=conditions, growth, operations, console or soak)
 	$(if $(TABLE),,$(error name a table: make measure TABLE=conditions, growth, operations, console or soak))
-	scripts/measure.py --tidemark $${CARGO_TARGET_DIR:-target}/release/tidemark $(TABLE) --engine $(ENGINE) $(ARGS)
+	scripts/measure.py --tidemark $(target_dir)/release/tidemark $(TABLE) --engine $(engine) $(ARGS)
 
-screenshots: ## Writes the pictures of the console in docs/images
-	@scripts/system-packages.sh browser
-	cargo build --locked -p tidemark-node
-	scripts/screenshots.py --tidemark $${CARGO_TARGET_DIR:-target}/debug/tidemark
+boundaries: N ?= 10000
+boundaries: ## Measures what thousands of boundaries cost (N=10000)
+	$(call build,release,$(engine))
+	$(target_dir)/release/chaos boundaries --count $(N) --engine $(engine)
+
+security: ## Measures revocations, the time of refusals, and saves beside slow connections and wrong logins
+	scripts/with-rocksdb.sh cargo test --locked --release -p tidemark-node --features rocksdb --test security -- --ignored --nocapture --test-threads 1
+
+##@ Release
 
 release: ## Builds the optimised binary with both engines: target/release/tidemark
 	scripts/with-rocksdb.sh cargo build --locked --release -p tidemark-node --features rocksdb
@@ -179,12 +175,25 @@ release: ## Builds the optimised binary with both engines: target/release/tidema
 packages: release ## Writes the wheels and npm packages of the clients and the server into target/packages
 	@scripts/system-packages.sh clients
 	scripts/clients.sh build
-	target=$${CARGO_TARGET_DIR:-target} && scripts/clients.sh package $$target/packages && \
-	  strip -o $$target/release/tidemark-stripped $$target/release/tidemark && \
-	  scripts/package-server.py $$target/release/tidemark-stripped $$target/packages
+	scripts/clients.sh package $(target_dir)/packages
+	strip -o $(target_dir)/release/tidemark-stripped $(target_dir)/release/tidemark
+	scripts/package-server.py $(target_dir)/release/tidemark-stripped $(target_dir)/packages
+
+release-check: ## Checks source compatibility, a rolling upgrade and the installation
+	@scripts/test.sh $@
+
+upgrade: N ?= 1
+upgrade: ENGINES ?= sqlite rocksdb mixed
+upgrade: ## Upgrades from an older commit or tag and downgrades again, node by node, under load (FROM=8900afc N=1)
+	$(if $(FROM),,$(error name the older program: make upgrade FROM=COMMIT))
+	$(call build,debug,rocksdb)
+	program=$$(scripts/program-of.sh $(FROM)) && \
+	  for engine in $(ENGINES); do $(target_dir)/debug/chaos upgrade --from $$program --rounds $(N) --engine $$engine || exit 1; done
 
 fresh-machine: ## Runs make demo and make rocksdb-lib on a minimal Debian in a folder; needs root
 	scripts/fresh-machine.sh
 
-rocksdb-lib: ## Compiles RocksDB once for this machine (about 10 CPU-minutes)
-	@scripts/rocksdb-lib.sh
+screenshots: ## Writes the pictures of the console in docs/images
+	@scripts/system-packages.sh browser
+	$(call build,program,sqlite)
+	scripts/screenshots.py --tidemark $(target_dir)/debug/tidemark

@@ -7,6 +7,7 @@
 #   disks     tools that give each node its own disk without root
 #   http      curl, jq and Python, which the examples for HTTP use
 #   clients   Python with venv, and git, for the clients in other languages
+#   lint      Python with venv, and ShellCheck, for the checks of scripts
 #   browser   Chromium and its driver, for the tests of the console
 #   peers     etcd, and what the other stores and their clients need to be installed
 #
@@ -61,6 +62,8 @@ if [ "${1:-base}" = rocksdb ]; then
     has_libclang || missing+=(libclang-dev)
 fi
 if [ "${1:-base}" = network ]; then
+    # Debian installs them outside the PATH of users.
+    PATH=$PATH:${SYSTEM_ROOT:-}/usr/sbin
     command -v ip >/dev/null || missing+=(iproute2)
     command -v iptables >/dev/null || missing+=(iptables)
 fi
@@ -73,6 +76,10 @@ fi
 if [ "${1:-base}" = clients ]; then
     python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
     command -v git >/dev/null || missing+=(git)
+fi
+if [ "${1:-base}" = lint ]; then
+    python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+    command -v shellcheck >/dev/null || missing+=(shellcheck)
 fi
 if [ "${1:-base}" = browser ]; then
     command -v chromedriver >/dev/null || missing+=(chromium chromium-driver fonts-dejavu-core)

@@ -1,37 +1,27 @@
 #!/usr/bin/env bash
-# Everything that CI checks. Reads the working copy and changes nothing in it; ends at the first check that fails.
+# Runs tiers of checks: `test.sh TIER…`, with the names of their make targets. docs/testing.md describes them. It changes no source
+# file, and ends at the first step that fails.
 #
-# One set of features serves all steps, so that everything is compiled once; only the builds with a single engine
-# have sets of their own.
+# The workspace is compiled twice: with its default features for `test` and the demo, and with all features for the other tiers.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-both=tidemark-storage/rocksdb,tidemark-node/rocksdb,tidemark-chaos-tests/rocksdb
 target=${CARGO_TARGET_DIR:-target}
+# A seeded fault does nothing until a test plants it.
+everything=(--locked --workspace --features "rocksdb,seeded-faults")
+# Most tests of nodes wait half of their time.
+threads=$((2 * $(nproc)))
+last_release=8900afc
 # Flags from outside would replace those of .cargo/config.toml and compile everything anew.
 unset RUSTFLAGS RUSTDOCFLAGS
-export CARGO_TERM_PROGRESS_WHEN=never
-# Relays are tested against real servers.
-NATS_SERVERS=$(scripts/nats-servers.sh)
-export NATS_SERVERS
-# Nodes get disks that lose power.
-scripts/system-packages.sh disks
-# And a network of their own.
-scripts/system-packages.sh network
-# The examples for HTTP run.
-scripts/system-packages.sh http
-TYPESCRIPT_EXAMPLE=$(scripts/typescript-example.sh)
-export TYPESCRIPT_EXAMPLE
-# The clients in other languages. One whose tools are missing is skipped, except in CI.
-scripts/system-packages.sh clients || [ "${CI:-}" != true ]
-mapfile -t languages < <(scripts/clients.sh usable)
-# Without a browser its tests are skipped, except in CI.
-scripts/system-packages.sh browser || [ "${CI:-}" != true ]
+export CARGO_TERM_PROGRESS_WHEN=never PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1} PATH=$PATH:/usr/sbin
 # Copies of what was built: another cargo in this clone may meanwhile replace it by a build with other features.
 built=$(mktemp -d)
-trap 'jobs -p | xargs -r kill; rm -rf "$built"' EXIT
+linting=
+trap '[ -z "$linting" ] || kill -- "-$linting" 2>/dev/null || true; rm -rf "$built"' EXIT
 
 summary=()
+# `set -e` does not apply to the function that a step runs: join its parts with `&&`.
 step() {
     local title=$1 began=$SECONDS
     shift
@@ -41,6 +31,14 @@ step() {
         exit 1
     fi
     summary+=("$(printf '%5d s  %s' $((SECONDS - began)) "$title")")
+}
+
+skip() {
+    if [ "${CI:-}" = true ]; then
+        echo "=== FAILED: CI skips nothing, but $1" >&2
+        exit 1
+    fi
+    summary+=("SKIPPED  $1")
 }
 
 # Runs two functions that wait more than they compute: `side_by_side one with arguments -- another with arguments`.
@@ -59,50 +57,116 @@ side_by_side() {
     return "$failed"
 }
 
-# Functions that `step` runs as a condition are not left by `set -e`: their parts are joined with `&&`.
-format() { cargo fmt --all --check && cargo fmt --manifest-path peers/Cargo.toml --check; }
-lints() { cargo clippy --locked --workspace --all-targets --features "$both" -- -D warnings; }
-# With the tests, because their features of third parties would otherwise be compiled a second time.
-binaries() {
-    cargo build --locked --workspace --bins --tests --examples --features "$both" &&
-        cp "$target/debug/tidemark" "$target/debug/chaos" "$target"/debug/examples/{driver,flights} "$built"
+on_both_engines() { side_by_side "$1" sqlite -- "$1" rocksdb; }
+
+install_nats() {
+    NATS_SERVERS=$(scripts/nats-servers.sh)
+    export NATS_SERVERS
 }
+
+# The examples turn on the features of the tests' dependencies, which would otherwise be compiled a second time.
+build() { # more targets
+    [ ! -e "$built/tidemark" ] || return 0
+    step "RocksDB's library" scripts/rocksdb-lib.sh
+    step "build with all features" cargo build "${everything[@]}" --bin tidemark --bin chaos --examples "$@"
+    cp "$target"/debug/{tidemark,chaos} "$target"/debug/examples/{driver,flights,guides} "$built"
+}
+
+tier_test() {
+    # Without unit tests, for which each crate is compiled a second time.
+    local tests=(cargo test --locked --workspace --test suite --test integration)
+    scripts/system-packages.sh base
+    step "build with SQLite" "${tests[@]}" --no-run
+    step "integration tests (PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED)" "${tests[@]}" --no-fail-fast -- --test-threads "$threads"
+}
+
+script_tests() { scripts/tests/system-packages.sh && scripts/tests/rocksdb-lib.sh; }
+format() { cargo fmt --all --check && cargo fmt --manifest-path scripts/benchmarks/competitors/Cargo.toml --check; }
+clippy() { cargo clippy --locked --workspace --all-targets --features rocksdb,generator -- -D warnings; }
+# With an example, to reuse the dependencies that clippy has checked.
+docs() { RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps --features rocksdb,generator --lib --bins --example flights; }
+one_engine() {
+    cargo check --locked -p tidemark-storage -p tidemark-server -p tidemark-cli -p tidemark-node --no-default-features --features "$@"
+}
+dependencies() { cargo fetch --locked --quiet && cargo deny --offline check bans licenses sources; }
+
+install_linters() {
+    scripts/system-packages.sh lint
+    # Checks link nothing, so they need RocksDB's headers and not its library.
+    scripts/system-packages.sh rocksdb
+    PATH=$PATH:$(scripts/cargo-tool.sh deny)
+}
+
+tier_lint() {
+    install_linters
+    step "tests of scripts" script_tests
+    step "scripts: ruff, mypy, shellcheck" scripts/lint-scripts.sh
+    step "format" format
+    step "clippy" clippy
+    step "rustdoc" docs
+    step "SQLite alone" one_engine sqlite
+    step "RocksDB alone" one_engine rocksdb
+    step "dependencies: bans, licences, sources" dependencies
+}
+
+# Lints get the processor time that the later tiers leave while they wait. Those no longer need cargo, which the lints lock.
+start_linting() {
+    install_linters
+    build
+    # In a process group of its own, so that the trap ends its children too.
+    set -m
+    nice -n 19 scripts/test.sh lint </dev/null >"$built/lint" 2>&1 &
+    linting=$!
+    set +m
+}
+finish_linting() {
+    local status=0
+    wait "$linting" || status=$?
+    linting=
+    cat "$built/lint"
+    return "$status"
+}
+
+up_to_date() { diff -ru "$1" "$2" || { echo "$1 is out of date: run make fix" >&2; return 1; }; }
 generated() {
-    diff -u docs/configuration.md <("$built/tidemark" server --config-reference) ||
-        { echo "docs/configuration.md is out of date: run make fix" >&2; return 1; }
+    cargo run --locked -p tidemark-proto-generator --features generator -- "$built/generated" &&
+        up_to_date proto/src/generated "$built/generated" &&
+        up_to_date docs/configuration.md <("$built/tidemark" server --config-reference)
 }
-# Most tests of nodes wait half of their time: more of them at once than there are cores.
-tests() {
+rust_tests() {
     if cargo nextest --version >/dev/null 2>&1; then
-        cargo nextest run --locked --workspace --features "$both" --test-threads $((2 * $(nproc)))
+        cargo nextest run "${everything[@]}" --tests --test-threads "$threads"
     else
-        cargo test --locked --workspace --features "$both" --lib --bins --tests -- --test-threads $((2 * $(nproc)))
+        cargo test "${everything[@]}" --tests --no-fail-fast -- --test-threads "$threads"
     fi
 }
-# One build serves all seeded faults. It replaces the ordinary binaries, which were copied before.
-seeded=(--locked --workspace --features "$both,tidemark-chaos-tests/seeded-faults")
-seeded_faults() {
-    cargo test "${seeded[@]}" --test seeded_faults --test relay_faults &&
-        cargo test "${seeded[@]}" --test suite --test faults --test security seeded_fault
+
+tier_test-rust() {
+    install_nats
+    scripts/system-packages.sh http
+    scripts/system-packages.sh network
+    scripts/system-packages.sh disks
+    scripts/system-packages.sh browser || skip "the console's browser tests need Chromium"
+    TYPESCRIPT_EXAMPLE=$(scripts/typescript-example.sh)
+    export TYPESCRIPT_EXAMPLE
+    [ -n "$TYPESCRIPT_EXAMPLE" ] || skip "examples/typescript needs Node.js"
+    [ -w /dev/fuse ] || skip "the tests of the simulated disk need /dev/fuse"
+    unshare --map-root-user --mount true || skip "the tests of full disks and host names need namespaces"
+    PATH=$PATH:$(scripts/cargo-tool.sh nextest)
+    build --tests
+    step "generated files are up to date" generated
+    step "all Rust tests, with seeded faults (PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED)" rust_tests
+    step "doc tests" cargo test "${everything[@]}" --doc
 }
+
 # A run that finds problems ends with 1, one that could not work with something else.
 finds_problems() {
     local found=0
-    "$target/debug/chaos" "$@" || found=$?
+    "$built/chaos" "$@" || found=$?
     [ "$found" = 1 ]
 }
 power_fault() { finds_problems power --rounds 20 --seed 1 --engine sqlite --fault counts-unsynced; }
 sync_fault() { finds_problems syscalls --short --engine sqlite --only "Load Sync" --fault failed-sync-ignored; }
-doc_tests() { cargo test --locked --workspace --features "$both" --doc; }
-docs() { RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps --features "$both"; }
-one_engine() {
-    local features=tidemark-storage/$1,tidemark-node/$1
-    cargo check --locked -p tidemark-storage -p tidemark-server -p tidemark-cli -p tidemark-node \
-        --all-targets --no-default-features --features "$features"
-}
-dependencies() {
-    scripts/cargo-deny.sh && cargo fetch --locked && cargo deny --offline check bans licenses sources
-}
 # Times are enforced by `make kill-loop`, on a machine that does nothing else.
 kills() { "$built/chaos" kill-loop --rounds 3 --engine "$1" --time-limits report; }
 power_cuts() { "$built/chaos" power --rounds 3 --engine "$1"; }
@@ -113,6 +177,36 @@ relays() { "$built/chaos" relay --part interruptions --rounds 1 --engine "$1" --
 subscribers() { "$built/chaos" subscriptions --part failover --kills 2 --engine "$1"; }
 cancellations() { "$built/chaos" schedules --part races --races 1000 --engine "$1"; }
 consumers() { "$built/chaos" groups --part settle --events 5000 --kills 1 --engine "$1"; }
+demo() { "$built/tidemark" demo --engine "$1"; }
+
+tier_test-faults() {
+    install_nats
+    build
+    step "three kills" on_both_engines kills
+    if [ -w /dev/fuse ] && scripts/system-packages.sh disks; then
+        step "seeded faults: an unsynced log and an ignored failed sync are caught" side_by_side power_fault -- sync_fault
+        step "three power cuts" on_both_engines power_cuts
+        step "system calls that fail" on_both_engines failed_calls
+    else
+        skip "power cuts and failing system calls need /dev/fuse"
+    fi
+    step "workloads on SQLite, secured, nodes paused and killed, and on RocksDB, all nodes killed" \
+        side_by_side workloads sqlite pause,kill --secure -- workloads rocksdb kill-all
+    if [ "$(id -u)" = 0 ]; then
+        scripts/system-packages.sh network
+        step "workloads on RocksDB, network partitioned" workloads rocksdb halves
+    else
+        skip "network partitions need root"
+    fi
+    step "racers" on_both_engines races
+    step "relays on SQLite, to the first NATS, and on RocksDB, to the last one" \
+        side_by_side relays sqlite "${NATS_SERVERS%%:*}" -- relays rocksdb "${NATS_SERVERS##*:}"
+    step "subscribers on SQLite" subscribers sqlite
+    step "cancellations on SQLite" cancellations sqlite
+    step "consumer groups on RocksDB" consumers rocksdb
+    step "demos" on_both_engines demo
+}
+
 suite() { RUST_DRIVER=$built/driver "$built/chaos" clients --engine "$@"; }
 client_faults() {
     local fault found
@@ -137,60 +231,47 @@ server_packages() {
     strip -o "$built/stripped" "$built/tidemark" &&
         scripts/package-server.py "$built/stripped" "$built/server" && scripts/check-server-packages.py "$built/server"
 }
-demo() { "$built/tidemark" demo --engine "$1"; }
+manual() { RUST_EXAMPLES=$built scripts/check-docs.py "$built/tidemark"; }
 
-step "scripts: what is missing is found" scripts/tests/system-packages.sh
-step "scripts: one version of RocksDB" scripts/tests/rocksdb-lib.sh
-step "format" format
-step "lints: clippy with warnings as errors" lints
-step "binaries and tests compile" binaries
-step "generated files are up to date" generated
-step "tests: units, contracts, layers, simulation seeds" tests
-step "seeded faults are caught" seeded_faults
-if [ -w /dev/fuse ]; then
-    step "a log that is not synced is caught by power cuts" power_fault
-    step "a failed sync that is ignored is caught" sync_fault
-else
-    echo "no /dev/fuse: power cuts are not tested" >&2
-fi
-step "doc tests" doc_tests
-step "documentation without warnings" docs
-step "SQLite alone" one_engine sqlite
-step "RocksDB alone" one_engine rocksdb
-step "dependencies: bans, licences, sources" dependencies
-step "three kills on SQLite" kills sqlite
-step "three kills on RocksDB" kills rocksdb
-if [ -w /dev/fuse ]; then
-    step "three power cuts on SQLite" power_cuts sqlite
-    step "three power cuts on RocksDB" power_cuts rocksdb
-    step "system calls that fail, on both engines" side_by_side failed_calls sqlite -- failed_calls rocksdb
-fi
-step "workloads on SQLite, secured, nodes paused and killed, and on RocksDB, all nodes killed" \
-    side_by_side workloads sqlite pause,kill --secure -- workloads rocksdb kill-all
-step "racers on SQLite" races sqlite
-step "racers on RocksDB" races rocksdb
-step "relays on SQLite, to the first NATS, and on RocksDB, to the last one" \
-    side_by_side relays sqlite "${NATS_SERVERS%%:*}" -- relays rocksdb "${NATS_SERVERS##*:}"
-step "subscribers on SQLite" subscribers sqlite
-step "cancellations on SQLite" cancellations sqlite
-step "consumer groups on RocksDB" consumers rocksdb
-step "clients in other languages build" scripts/clients.sh build
-if [ ${#languages[@]} != 0 ]; then
-    step "clients: generated code, lints, types, tests" scripts/clients.sh check "$built/tidemark"
-    step "clients: the program of each README while leaders die, and the packages of the server" \
-        side_by_side readmes -- server_packages
-    step "the program of the README for Rust while leaders die" rust_readme
-fi
-step "conformance of the clients" suite sqlite --language rust "${languages[@]/#/--language=}"
-step "seeded faults of a client are caught" client_faults
-step "demo on SQLite" demo sqlite
-step "demo on RocksDB" demo rocksdb
+tier_test-clients() {
+    local languages line
+    install_nats
+    scripts/system-packages.sh http
+    scripts/system-packages.sh clients || skip "the clients need Python with venv, and git"
+    mapfile -t languages < <(scripts/clients.sh usable)
+    while read -r line; do skip "${line#SKIPPED }"; done < <(scripts/clients.sh skipped)
+    build
+    step "clients in other languages build" scripts/clients.sh build
+    if [ ${#languages[@]} != 0 ]; then
+        step "clients: generated code, lints, types, tests" scripts/clients.sh check "$built/tidemark"
+        step "clients: the program of each README while leaders die, and the packages of the server" \
+            side_by_side readmes -- server_packages
+        step "the program of the README for Rust while leaders die" rust_readme
+        step "the commands and programs of the README and the guides" manual
+    fi
+    step "conformance of the clients" suite sqlite --language rust "${languages[@]/#/--language=}"
+    step "seeded faults of a client are caught" client_faults
+}
 
-skipped=$(scripts/clients.sh skipped)
-if [ -z "$skipped" ]; then
-    printf '\n=== all checks hold\n'
-else
-    printf '\n=== all checks that ran hold\n%s\n' "$skipped"
-fi
+installation() { CARGO_INSTALL_ROOT=$built cargo install --locked --path node && "$built/bin/tidemark" demo; }
+
+tier_release-check() {
+    scripts/system-packages.sh base
+    step "source compatibility with $last_release" scripts/check-compatibility.sh "$last_release"
+    step "rolling upgrade from $last_release" make upgrade FROM="$last_release"
+    step "the README's installation runs the demo" installation
+}
+
+for tier in "${@:-}"; do
+    declare -F "tier_$tier" >/dev/null ||
+        { echo "usage: scripts/test.sh test | lint | test-rust | test-faults | test-clients | release-check ..." >&2; exit 2; }
+done
+for tier in "$@"; do
+    if [ "$tier" = lint ] && [ "$tier" != "${*: -1}" ]; then start_linting; else "tier_$tier"; fi
+done
+[ -z "$linting" ] || step "lint, which ran beside the tiers after it" finish_linting
+
+printf '\n=== passed: %s\n' "$*"
 printf '%s\n' "${summary[@]}"
 printf '%5d s  in all\n' "$SECONDS"
+[ "$*" != test ] || echo "Not run: make lint, make test-rust, make test-faults, make test-clients. make verify runs all tiers."

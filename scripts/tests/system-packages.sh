@@ -48,6 +48,7 @@ chmod +x "$work/unlinked/cc"
 tools "$work/llvm" cc c++ make
 printf '#!/bin/sh\necho %s\n' "$work/prefix" >"$work/llvm/llvm-config"
 chmod +x "$work/llvm/llvm-config"
+tools "$work/debian/usr/sbin" ip iptables
 
 root bare
 root cpp usr/lib/llvm-14/lib/libclang-cpp.so.14 usr/lib/llvm-14/lib/libclang-cpp.so usr/lib/x86_64-linux-gnu/libclang-cpp.so.14
@@ -75,4 +76,6 @@ expect "a compiler that cannot link" "$work/unlinked" "$work/both" base "gcc lib
 expect "disks for a user" "$work/user" "$work/bare" disks "fuse3"
 expect "disks for a user who can mount them" "$work/mounting" "$work/bare" disks ""
 expect "disks for root" "$work/root" "$work/bare" disks ""
+expect "no network tools" "$work/all" "$work/bare" network "iproute2 iptables"
+expect "network tools outside the PATH" "$work/all" "$work/debian" network ""
 [ "$failures" -eq 0 ]
