@@ -3,6 +3,7 @@
 #
 #   base      a C compiler (SQLite)
 #   rocksdb   also a C++ compiler and libclang (bindgen)
+#   addresses `ip`, for tests that have a network namespace of their own
 #   network   tools that give each node its own host and cut it off
 #   disks     tools that give each node its own disk without root
 #   http      curl, jq and Python, which the examples for HTTP use
@@ -61,10 +62,12 @@ if [ "${1:-base}" = rocksdb ]; then
     compiles c++ c++ string || missing+=(g++)
     has_libclang || missing+=(libclang-dev)
 fi
-if [ "${1:-base}" = network ]; then
-    # Debian installs them outside the PATH of users.
-    PATH=$PATH:${SYSTEM_ROOT:-}/usr/sbin
+# Debian installs them outside the PATH of users.
+PATH=$PATH:${SYSTEM_ROOT:-}/usr/sbin
+if [ "${1:-base}" = network ] || [ "${1:-base}" = addresses ]; then
     command -v ip >/dev/null || missing+=(iproute2)
+fi
+if [ "${1:-base}" = network ]; then
     command -v iptables >/dev/null || missing+=(iptables)
 fi
 if [ "${1:-base}" = disks ] && [ "$(id -u)" != 0 ]; then

@@ -18,7 +18,7 @@ export CARGO_TERM_PROGRESS_WHEN=never PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1} 
 # Copies of what was built: another cargo in this clone may meanwhile replace it by a build with other features.
 built=$(mktemp -d)
 linting=
-trap '[ -z "$linting" ] || kill -- "-$linting" 2>/dev/null || true; rm -rf "$built"' EXIT
+trap 'kill -- ${linting:+"-$linting"} $(jobs -p) 2>/dev/null || true; rm -rf "$built"' EXIT
 
 summary=()
 # `set -e` does not apply to the function that a step runs: join its parts with `&&`.
@@ -144,7 +144,7 @@ rust_tests() {
 tier_test-rust() {
     install_nats
     scripts/system-packages.sh http
-    scripts/system-packages.sh network
+    scripts/system-packages.sh addresses
     scripts/system-packages.sh disks
     scripts/system-packages.sh browser || skip "the console's browser tests need Chromium"
     TYPESCRIPT_EXAMPLE=$(scripts/typescript-example.sh)
@@ -259,6 +259,8 @@ tier_release-check() {
     scripts/system-packages.sh base
     step "source compatibility with $last_release" scripts/check-compatibility.sh "$last_release"
     step "rolling upgrade from $last_release" make upgrade FROM="$last_release"
+    step "tests compile with SQLite alone" one_engine sqlite --all-targets
+    step "tests compile with RocksDB alone" one_engine rocksdb --all-targets
     step "the README's installation runs the demo" installation
 }
 
