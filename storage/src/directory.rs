@@ -16,7 +16,7 @@ const LOCK_FILE: &str = "tidemark.lock";
 #[derive(Debug)]
 pub(crate) struct DirectoryLock {
     // The operating system drops the lock with the file.
-    _file: File,
+    file: File,
 }
 
 impl DirectoryLock {
@@ -52,10 +52,17 @@ impl DirectoryLock {
             .open(&path)
             .map_err(|error| Error::io("open", &path, error))?;
         match file.try_lock() {
-            Ok(()) => Ok(Self { _file: file }),
+            Ok(()) => Ok(Self { file }),
             Err(TryLockError::WouldBlock) => Err(Usage::InUse(dir.to_path_buf()).into()),
             Err(TryLockError::Error(error)) => Err(Error::io("lock", &path, error)),
         }
+    }
+}
+
+impl Drop for DirectoryLock {
+    fn drop(&mut self) {
+        // Closing is not enough: a child process that another thread is starting shares the lock until its `exec`.
+        let _ = self.file.unlock();
     }
 }
 
@@ -196,5 +203,21 @@ mod private {
     fn root() -> PathBuf {
         let shared = Path::new("/dev/shm");
         if shared.is_dir() { shared.to_path_buf() } else { std::env::temp_dir() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Reopening failed as "in use" while another thread started a process, which had a copy of the descriptor.
+    #[test]
+    fn a_dropped_lock_is_free_although_its_descriptor_has_a_copy() {
+        let dir = tempfile::tempdir().unwrap();
+        let lock = DirectoryLock::acquire(dir.path()).unwrap();
+        let _inherited = lock.file.try_clone().unwrap();
+        assert!(DirectoryLock::acquire(dir.path()).is_err());
+        drop(lock);
+        assert!(DirectoryLock::acquire(dir.path()).is_ok());
     }
 }

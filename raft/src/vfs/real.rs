@@ -72,7 +72,7 @@ impl Vfs for RealVfs {
     fn lock(&self, path: &Path) -> io::Result<Box<dyn VfsLock>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         retry_on_intr(|| rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive))?;
-        Ok(Box::new(RealLock { _file: file }))
+        Ok(Box::new(RealLock { file }))
     }
 
     fn free_bytes(&self, path: &Path) -> io::Result<u64> {
@@ -84,10 +84,16 @@ impl Vfs for RealVfs {
     }
 }
 
-/// The lock goes with the descriptor.
 #[derive(Debug)]
 struct RealLock {
-    _file: File,
+    file: File,
+}
+
+impl Drop for RealLock {
+    fn drop(&mut self) {
+        // Closing is not enough: a child process that another thread is starting shares the lock until its `exec`.
+        let _ = self.file.unlock();
+    }
 }
 
 impl VfsLock for RealLock {}
@@ -180,5 +186,18 @@ mod tests {
         assert_eq!(RealVfs.lock(&path).unwrap_err().kind(), io::ErrorKind::WouldBlock);
         drop(held);
         RealVfs.lock(&path).unwrap();
+    }
+
+    /// Reopening failed as "in use" while another thread started a process, which had a copy of the descriptor.
+    #[test]
+    fn a_dropped_lock_is_free_although_its_descriptor_has_a_copy() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("lock");
+        let inherited = File::create(&path).unwrap();
+        inherited.lock().unwrap();
+        let lock = RealLock { file: inherited.try_clone().unwrap() };
+        assert!(RealVfs.lock(&path).is_err());
+        drop(lock);
+        assert!(RealVfs.lock(&path).is_ok());
     }
 }
