@@ -19,6 +19,7 @@ from translation import (
     query,
     shown_error,
     shown_event,
+    shown_written,
 )
 
 import tidemark_client as tm
@@ -33,6 +34,7 @@ class Driver:
         self.clients: dict[int, tm.AsyncClient] = {}
         self.subscriptions: dict[int, tm.AsyncSubscription] = {}
         self.workers: dict[int, tm.AsyncWorker] = {}
+        self.unknown: dict[int, tm.OutcomeUnknownError] = {}
         self.running: dict[int, asyncio.Task[None]] = {}
         self.replies: dict[int, asyncio.Future[Json]] = {}
         self.call_ids = itertools.count(1)
@@ -57,6 +59,8 @@ class Driver:
             result = {"error": {"kind": "cancelled", "message": "the task was cancelled"}}
         except Exception as error:
             result = {"error": shown_error(error)}
+            if isinstance(error, tm.OutcomeUnknownError):
+                self.unknown[command["id"]] = error
         del self.running[command["id"]]
         say({"id": command["id"], **result})
 
@@ -72,14 +76,17 @@ class Driver:
             raise
 
     async def do_connect(self, command: Json) -> None:
-        options = tm.Options(command["addresses"], **in_seconds(command.get("options", {})))
+        given = in_seconds(command.get("options", {}))
+        tls = tm.Tls(ca=given.pop("tls_ca")) if "tls_ca" in given else None
+        options = tm.Options(command["addresses"], tls=tls, **given)
         self.clients[command["id"]] = await tm.AsyncClient.connect(options)
 
     async def do_close(self, command: Json) -> None:
         await self.clients[command["client"]].close()
 
     async def do_node(self, command: Json) -> Json:
-        return {"address": self.clients[command["client"]].current_address}
+        client = self.clients[command["client"]]
+        return {"address": client.current_address, "cluster_identity": client.cluster_identity}
 
     async def do_save(self, command: Json) -> Json:
         tracking = command.get("tracking")
@@ -94,7 +101,10 @@ class Driver:
             key=command.get("key"),
             timeout=in_seconds(command).get("timeout"),
         )
-        return asdict(written) | {"position": str(written.position), "handles": list(map(str, written.handles))}
+        return shown_written(written)
+
+    async def do_retry(self, command: Json) -> Json:
+        return shown_written(await self.unknown[command["of"]].retry())
 
     async def do_read(self, command: Json) -> Json:
         consistency: Any = command.get("consistency", "linearizable")
@@ -115,8 +125,11 @@ class Driver:
 
     async def do_decide(self, command: Json) -> Json:
         async def decide(context: tm.DecisionContext) -> list[tm.NewEvent]:
+            if "events" in command:
+                return list(map(new_event, command["events"]))
             seen = [list(map(shown_event, found.events)) for found in context.found]
-            reply = await self.ask(command, {"attempt": context.attempt, "seen": seen})
+            events = list(map(shown_event, context.events))
+            reply = await self.ask(command, {"attempt": context.attempt, "seen": seen, "events": events})
             if "refuse" in reply:
                 raise Refusal(reply["refuse"])
             return list(map(new_event, reply["events"]))
@@ -124,9 +137,9 @@ class Driver:
         facts = [
             tm.latest(query(one["query"])) if one.get("latest") else query(one["query"]) for one in command["facts"]
         ]
-        limits = {name: command[name] for name in ["attempts_max", "events_max"] if name in command}
-        decided = await self.clients[command["client"]].decide(command["boundary"], facts, decide, **limits)
-        return {"position": decided.written and str(decided.written.position), "attempts": decided.attempts}
+        options = {name: command[name] for name in ["attempts_max", "events_max", "key"] if name in command}
+        decided = await self.clients[command["client"]].decide(command["boundary"], facts, decide, **options)
+        return {"attempts": decided.attempts} | (shown_written(decided.written) if decided.written else {})
 
     async def do_subscribe(self, command: Json) -> None:
         self.subscriptions[command["id"]] = self.clients[command["client"]].subscribe(

@@ -1,6 +1,7 @@
 """Turns the arguments of the driver's protocol into those of the client, and its results back."""
 
 import base64
+from dataclasses import asdict
 from datetime import UTC, datetime, timedelta
 from functools import reduce
 from operator import and_
@@ -37,10 +38,13 @@ def optional_query(written: str | list[list[list[str]]] | None) -> str | tm.Quer
     return None if written is None else query(written)
 
 
-def comparison(name: str, operator: str, value: str) -> tm.Criterion:
-    key = ~tm.tag(name) if operator.startswith("not ") else tm.tag(name)
-    operator = operator.removeprefix("not ")
-    return key.exists() if operator == "exists" else getattr(key, operator.replace("prefix", "starts_with"))(value)
+def comparison(name: str, operator: str, value: str, literal: str = "") -> tm.Criterion:
+    try:
+        key = tm.field(name) if literal else tm.tag(name)
+        key, operator = ~key if operator.startswith("not ") else key, operator.removeprefix("not ")
+        return key.exists() if operator == "exists" else getattr(key, operator.replace("prefix", "starts_with"))(value)
+    except ValueError as error:
+        raise tm.ApiError(tm.v1.Error(code=3, reason=tm.v1.INVALID_REQUEST, message=str(error))) from None
 
 
 def new_event(written: Json) -> tm.NewEvent:
@@ -59,6 +63,10 @@ def shown_event(event: tm.Event) -> Json:
         return shown | {"data": event.data.decode()}
     except UnicodeDecodeError:
         return shown | {"data_base64": base64.b64encode(event.data).decode()}
+
+
+def shown_written(written: tm.Written) -> Json:
+    return asdict(written) | {"position": str(written.position), "handles": list(map(str, written.handles))}
 
 
 def shown_error(error: Exception) -> Json:

@@ -21,22 +21,43 @@ def trailers(error):
 
 
 class MockNode(grpc.GenericRpcHandler):
-    """`script[method]` has what each call gets: a message, a code, a `v1.Error` or SILENT, or for a stream a list."""
+    """`script[method]` has what each call gets: a message, a code, a `v1.Error` or SILENT.
 
-    def __init__(self):
+    A stream gets a list of them, in which a number is a pause.
+    """
+
+    def __init__(self, identity=None, calls_max=None):
         self.script = defaultdict(list, Ping=[v1.PingResponse()])
         self.requests = defaultdict(list)
         self.headers = defaultdict(list)
+        self.peers = defaultdict(list)
         self.ended = asyncio.Event()
+        self.options = [("grpc.max_concurrent_streams", calls_max)] if calls_max else []
+        if identity:
+            self.become(identity)
 
-    async def __aenter__(self):
-        self.server = grpc.aio.server(handlers=[self])
-        self.address = f"127.0.0.1:{self.server.add_insecure_port('127.0.0.1:0')}"
+    def become(self, identity, members=(), leader=1):
+        """Like a node of an older release, it ignores the identity that a call has."""
+        cluster = {"cluster_id": bytes.fromhex(identity[:32]), "cluster_identity": identity if "-" in identity else ""}
+        members = [{"node_id": number, "client_address": node.address} for number, node in enumerate(members, 1)]
+        node_id = next((member["node_id"] for member in members if member["client_address"] == self.address), 1)
+        self.script["GetServerInfo"][:] = [v1.GetServerInfoResponse(**cluster)]
+        self.script["GetClusterInfo"][:] = [
+            v1.GetClusterInfoResponse(**cluster, members=members, node_id=node_id, leader_id=leader)
+        ]
+
+    async def __aenter__(self, address="127.0.0.1:0"):
+        self.server = grpc.aio.server(handlers=[self], options=self.options)
+        self.address = f"127.0.0.1:{self.server.add_insecure_port(address)}"
         await self.server.start()
         return self
 
     async def __aexit__(self, *_):
         await self.server.stop(None)
+
+    async def restart(self):
+        await self.__aexit__()
+        await self.__aenter__(self.address)
 
     def client(self, **options):
         return AsyncClient(Options(self.address, discovery=False, **options))
@@ -48,10 +69,14 @@ class MockNode(grpc.GenericRpcHandler):
         async def play(encoded, context):
             self.requests[method.name].append(message_factory.GetMessageClass(method.input_type).FromString(encoded))
             self.headers[method.name].append(dict(details.invocation_metadata))
+            self.peers[method.name].append(context.peer())
             await context.send_initial_metadata([("tidemark-incarnation", "7")])
             # The last entry serves all further calls.
             steps = script.pop(0) if len(script) > 1 else script[0] if script else grpc.StatusCode.UNIMPLEMENTED
             for step in steps if isinstance(steps, list) else [steps]:
+                if isinstance(step, float):
+                    await asyncio.sleep(step)
+                    continue
                 if step is SILENT:
                     try:
                         await asyncio.Future()

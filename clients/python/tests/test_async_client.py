@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 import tidemark_client as tm
-from tidemark_client import START, AsyncClient, Group, NewEvent, v1
+from tidemark_client import START, AsyncClient, Group, NewEvent, _consume, v1
 
 PAID = NewEvent("Paid", {})
 
@@ -106,6 +106,32 @@ async def test_a_stopping_worker_gets_no_more_events(async_client, boundary):
 
     assert await asyncio.wait_for(worker.run(stop_and_save), 30) == tm.Summary(acked=1)
     assert (await group(async_client, boundary)).delivered == 1
+
+
+async def test_a_worker_replaces_a_stream_that_has_sent_much_and_repeats_no_event(async_client, boundary, monkeypatch):
+    monkeypatch.setattr(_consume, "SENT_BYTES_MAX", 500)
+    await async_client.save(boundary, [PAID] * 100)
+    worker = async_client.worker(boundary, "g", create=Group(after=START, max_attempts=1), concurrency=4)
+    sessions, all_begun = [], asyncio.Event()
+
+    async def handle(_):
+        sessions.append(worker._run._session)
+        if len(sessions) == 1:
+            await all_begun.wait()
+            worker.stop()
+        elif len(sessions) == 100:
+            all_begun.set()
+
+    assert await asyncio.wait_for(worker.run(handle), 30) == tm.Summary(acked=100)
+    assert len(sessions) == 100 and len(set(sessions)) > 3
+
+
+async def test_a_handler_that_would_never_run_is_refused(async_client):
+    def handle(_):
+        yield
+
+    with pytest.raises(TypeError, match="must not yield"):
+        await async_client.worker("b", "g").run(handle)
 
 
 async def test_close_leaves_no_task(address, boundary):

@@ -178,7 +178,7 @@ async def test_a_reader_that_is_left_by_break_ends_its_stream(mock):
 
 async def test_a_subscription_resumes_after_its_heartbeat_in_the_same_boundary(mock):
     message = v1.CatchUpSubscribeToEventsResponse
-    started = message(started={"after_position": at(1)})
+    started = message(started={"after_position": at(1), "epoch": 9})
     mock.script["CatchUpSubscribeToEvents"] += [
         [started, message(heartbeat={"position": at(5)})],
         v1.Error(reason=v1.SUBSCRIBER_BUSY),
@@ -187,8 +187,21 @@ async def test_a_subscription_resumes_after_its_heartbeat_in_the_same_boundary(m
     async with mock.client() as client, client.subscribe("b", name="n", resume=True) as subscription:
         assert (await anext(subscription)).position == subscription.position == Position(1, 6)
     last = mock.requests["CatchUpSubscribeToEvents"][-1]
-    assert (last.after_position, last.resume) == (at(5), False)
+    assert (last.after_position, last.resume, last.previous_epoch) == (at(5), False, 9)
     assert mock.headers["CatchUpSubscribeToEvents"][-1]["tidemark-incarnation"] == "7"
+
+
+async def test_streams_that_have_worked_renew_their_credentials_again_although_they_were_idle(mock, tmp_path):
+    (file := tmp_path / "token").write_text("token")
+    for method, started in [
+        ("CatchUpSubscribeToEvents", v1.CatchUpSubscribeToEventsResponse(started={})),
+        ("Consume", v1.ConsumeResponse(started={"group": {"definition": {"ack_timeout_ms": 30_000}}})),
+    ]:
+        mock.script[method] += [UNKNOWN_CALLER, [started, 1.5, UNKNOWN_CALLER], v1.Error(reason=v1.NOT_FOUND)]
+    async with mock.client(credentials=Credentials.token_file(file)) as client:
+        streams = client.subscribe("b").receive(), client.worker("b", "g").run(print)
+        errors = await asyncio.gather(*streams, return_exceptions=True)
+    assert [error.reason for error in errors] == ["NOT_FOUND"] * 2
 
 
 async def test_the_latest_matches_are_joined_from_pages_of_one_view(mock):

@@ -13,6 +13,7 @@ from waiting import wait_until
 
 import tidemark_client as tm
 from tidemark_client import Client, Credentials, NewEvent, Options, _blocking_link, v1
+from tidemark_client._identity import Pin
 
 PAID = NewEvent("Paid", {})
 WRITTEN = v1.WriteResult(write_id="w")
@@ -81,7 +82,27 @@ def test_a_lost_attempt_stays_unknown_after_later_refusals(node):
     with busy_client(node) as client, pytest.raises(tm.OutcomeUnknownError) as raised:
         node.script["SaveEvents"][:] = [LOST, v1.Error(reason=v1.NO_QUORUM)]
         client.save("b", PAID, timeout=1)
-    assert raised.value.key == node.requests["SaveEvents"][0].idempotency_key
+    assert raised.value.request == node.requests["SaveEvents"][0]
+    node.script["SaveEvents"][:] = [WRITTEN]
+    with pytest.raises(tm.ClosedError):
+        raised.value.retry()
+    with Client(node.address) as other:
+        assert raised.value.retry(other).write_id == "w"
+    assert node.requests["SaveEvents"][-1] == raised.value.request
+
+
+def test_the_second_connection_is_not_used_if_it_leads_to_another_cluster(node):
+    node.become("a" * 32)
+    with busy_client(node) as client:
+        client.save("b", PAID)
+        assert node.headers["SaveEvents"][0]["tidemark-cluster-identity"] == "a" * 32
+    with Client(Options(node.address, discovery=False)) as client:
+        node.become("b" * 32)
+        node.headers.clear()
+        wait_until(lambda: client.save("b", PAID) and node.headers["GetServerInfo"])
+        for _ in range(20):
+            client.save("b", PAID)
+    assert not any(are_direct(node))
 
 
 def test_a_save_for_a_node_that_has_gone_is_known_to_be_unwritten(node):
@@ -108,9 +129,9 @@ def test_a_slow_node_that_answers_pings_is_kept_even_if_it_refuses_them(node):
 
 def test_saves_go_on_where_the_node_has_no_place_for_a_second_connection(node):
     with Client(Options(node.address, discovery=False)) as client:
-        node.script["Ping"][:] = [v1.Error(reason=v1.LIMIT_EXCEEDED, limit_exceeded={"limit": "connections"})]
+        node.script["GetServerInfo"][:] = [v1.Error(reason=v1.LIMIT_EXCEEDED, limit_exceeded={"limit": "connections"})]
         node.headers.clear()
-        wait_until(lambda: client.save("b", PAID) and node.headers["Ping"])
+        wait_until(lambda: client.save("b", PAID) and node.headers["GetServerInfo"])
         for _ in range(20):
             client.save("b", PAID)
     assert not any(are_direct(node))
@@ -201,7 +222,7 @@ def test_an_interrupt_that_leaves_a_lock_of_grpc_held_disturbs_no_other_thread(n
 
 
 def test_a_closed_link_sends_nothing(node):
-    link = _blocking_link.BlockingLink(node.address, grpc.insecure_channel(node.address), None)
+    link = _blocking_link.BlockingLink(node.address, grpc.insecure_channel(node.address), None, Pin(""))
     wait_until(lambda: link._is_ready)
     link.close()
     # As a thread sees it that has looked just before.

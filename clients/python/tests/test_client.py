@@ -93,7 +93,7 @@ def test_a_decision_runs_in_the_callers_thread_and_again_after_a_conflict(client
         yield NewEvent("Decided", {"n": 9})
 
     decided = client.decide(boundary, ["n=0", tm.latest("n>0")], decide)
-    assert calls == [(threading.current_thread(), 1, [0, 2]), (threading.current_thread(), 2, [0, 0, 2])]
+    assert calls == [(threading.current_thread(), 1, [0, 2]), (threading.current_thread(), 2, [0, 2, 0])]
     assert (decided.attempts, decided.written.position) == (2, client.latest(boundary, "n=9").position)
     assert client.decide(boundary, "n=0", lambda _: None) == tm.Decided(None, 1)
     with pytest.raises(tm.TooManyEventsError):
@@ -176,12 +176,6 @@ def test_with_connects_and_closes(address):
         client.create_boundary("b")
 
 
-def test_a_client_refuses_to_work_in_another_process(client, monkeypatch):
-    with monkeypatch.context() as forked, pytest.raises(RuntimeError, match="before a fork"):
-        forked.setattr(os, "getpid", lambda: -1)
-        client.create_boundary("b")
-
-
 def run(address, *arguments):
     environment = os.environ | {"TIDEMARK_URL": address}
     ended = subprocess.run([sys.executable, *arguments], env=environment, capture_output=True, text=True, timeout=60)
@@ -199,6 +193,82 @@ def test_several_clients_work_at_once_and_a_program_ends_without_closing_them(ad
         print(len(list(clients[0].read("{boundary}"))))
     """
     assert run(address, "-c", program) == "200\n"
+
+
+FORKING = """if True:
+    import asyncio, os, signal, sys, threading
+    from tidemark_client import *
+    options, boundary, paid = Options.from_environment(), sys.argv[1], NewEvent("Paid", {})
+
+    def in_child(work):
+        if (pid := os.fork()) == 0:
+            signal.alarm(30)
+            work()
+            sys.exit()
+        assert os.waitpid(pid, 0)[1] == 0
+
+    def save():
+        with Client(options) as client:
+            client.save(boundary, paid)
+"""
+
+
+def test_a_child_can_connect_after_close_whatever_is_still_referenced(address, boundary):
+    program = f"""{FORKING}
+    with Client(options) as client:
+        for _ in range(50):
+            client.save(boundary, paid)
+        board = client.subscribe(boundary, after=START)
+        board.receive()
+        try:
+            client.latest("missing", "a=1")
+        except ApiError as error:
+            kept = [error]
+    in_child(save)
+
+    async def main():
+        async with AsyncClient(options) as client:
+            board = client.subscribe(boundary, "a=1", after=START)
+            for call in [board.receive(), anext(board), anext(client.read("missing"))]:
+                try:
+                    await asyncio.wait_for(call, 0.2)
+                except (ApiError, TimeoutError) as error:
+                    kept.append(error)
+        kept.extend([client, board])
+        print(len(threading.enumerate()))
+
+    asyncio.run(main())
+    in_child(save)
+    """
+    assert run(address, "-c", program, boundary) == "1\n"
+
+
+def test_a_child_is_told_that_it_cannot_use_an_open_client_and_does_it_no_harm(address, boundary, monkeypatch):
+    # gRPC remarks on such a fork.
+    monkeypatch.setenv("GRPC_VERBOSITY", "ERROR")
+    program = f"""{FORKING}
+    loop = asyncio.new_event_loop()
+    client, other = Client.connect(options), loop.run_until_complete(AsyncClient.connect(options))
+    board = client.subscribe(boundary, after=START, name="board")
+    board.receive()
+
+    def misuse():
+        for call in [lambda: client.save(boundary, paid), lambda: asyncio.run(other.save(boundary, paid)), save]:
+            try:
+                call()
+            except RuntimeError as error:
+                print("fork" in str(error))
+        board.close()
+        client.close()
+        asyncio.run(other.close())
+
+    link = client._client._cluster.topology.preferred.links.ready()
+    in_child(misuse)
+    written = loop.run_until_complete(other.save(boundary, paid))
+    print(next(board).position == written.position, link.is_connected())
+    loop.run_until_complete(other.close())
+    """
+    assert run(address, "-W", "ignore::DeprecationWarning", "-c", program, boundary).split() == ["True"] * 5
 
 
 def test_the_examples_run(address, repository, client, boundary, tmp_path):

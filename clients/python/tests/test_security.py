@@ -1,6 +1,7 @@
 """TLS and credentials, against a node that enforces access."""
 
 import os
+import shutil
 from pathlib import Path
 
 import pytest
@@ -8,6 +9,7 @@ from waiting import wait_until
 
 import tidemark_client as tm
 from tidemark_client import START, Client, Credentials, NewEvent, Options, Tls, v1
+from tidemark_client._tls import TlsFiles
 
 
 @pytest.fixture
@@ -21,7 +23,7 @@ def connect(secrets, credentials=None, identity=None, **options):
 
 
 def has_second_connection(client):
-    return any(link._is_ready for link in client._saver._links.values())
+    return any(link._is_ready for link, _ in client._saver._links.values())
 
 
 WAYS = {
@@ -70,6 +72,40 @@ def test_the_environment_gives_all_that_a_secured_node_needs(secrets, monkeypatc
     monkeypatch.setenv("TIDEMARK_TOKEN", (secrets / "anna.token").read_text())
     with Client(Options.from_environment()) as client, pytest.raises(tm.ApiError, match="ADMIN"):
         client.call("Access.ListUsers", v1.ListUsersRequest())
+
+
+def test_renewed_files_are_used_and_half_a_renewal_is_not(secrets, tmp_path):
+    def renew(name, *kinds):
+        for kind in kinds:
+            shutil.copy(secrets / f"{name}.{kind}", tmp_path / f"own.{kind}")
+
+    shutil.copy(secrets / "ca.pem", tmp_path)
+    renew("client-anna", "pem", "key")
+    files = TlsFiles(Tls(ca=tmp_path / "ca.pem", identity=(tmp_path / "own.pem", tmp_path / "own.key")))
+    first = files.current()
+    for damage in [lambda: renew("localhost", "pem"), (tmp_path / "own.key").unlink]:
+        damage()
+        files.refused()
+        assert files.current() is first
+    renew("localhost", "key")
+    wait_until(lambda: files.current() is not first)
+
+
+def test_a_client_goes_on_with_a_renewed_authority(secrets, tmp_path):
+    shutil.copy(secrets / "clients-ca.pem", ca := tmp_path / "ca.pem")
+    credentials = Credentials.token_file(secrets / "anna.token")
+    client = Client(Options(os.environ["TEST_SECURE_ADDRESS"], tls=Tls(ca=ca), credentials=credentials))
+    with pytest.raises(tm.UnavailableError):
+        client.save("shop", NewEvent("Paid", {}), timeout=0.3)
+    shutil.copy(secrets / "ca.pem", ca)
+    with client:
+        assert client.save("shop", NewEvent("Paid", {}))
+
+
+def test_a_client_without_credentials_can_log_in(secrets):
+    request = v1.LogInRequest(user="anna", password=(secrets / "anna.password").read_text())
+    with connect(secrets) as client:
+        assert client.call("Access.LogIn", request).secret
 
 
 def test_a_node_of_another_authority_is_not_trusted(secrets):

@@ -4,7 +4,7 @@ import random
 import time
 import tomllib
 import uuid
-from datetime import datetime
+from datetime import UTC, datetime
 from decimal import Decimal
 
 import pytest
@@ -13,7 +13,7 @@ import tidemark_client as tm
 from tidemark_client import NOTHING, START, Credentials, NewEvent, Options, Position, Tls, any_of, event_type, tag, v1
 from tidemark_client._consume import verdict_of
 from tidemark_client._query import query_message
-from tidemark_client._save import new_key
+from tidemark_client._save import new_key, save_message
 
 
 def shown(query):
@@ -75,6 +75,54 @@ def test_a_query_that_would_not_mean_what_it_says_is_refused(mistake):
         mistake()
 
 
+def test_the_builder_knows_the_fields_of_an_event_and_takes_other_names_literally_on_request():
+    query = tag("@type").eq("A") & tag("@id").ne("i") & tag("@write_id").eq("w") & tag("first name").exists()
+    assert shown(query) == [["__eventType  A", "__eventId ne i", "__writeId  w", ".first name exists "]]
+    assert shown(tm.field("@type").eq("A") & tm.field("data.a").eq(1)) == [[".@type  A", ".data.a  1"]]
+
+
+@pytest.mark.parametrize(
+    ("name", "advice"),
+    [
+        ("@typ", "only @type"),
+        ("event_type", "tag('@type')"),
+        ("event_id", "tag('@id')"),
+        ("write_id", "tag('@write_id')"),
+        ("metadata.by", "not searched"),
+        *[(root + "a.b", "tag('a.b')") for root in ["data.", "attributes.", "$.", "."]],
+        *[(f"a{slip}.b", "tag('a.b')") for slip in ["[]", "[*]", "[12]", "\n", "\x7f", "\u200b", "\ufeff"]],
+    ],
+)
+def test_a_name_that_would_match_nothing_is_refused_with_advice(name, advice):
+    with pytest.raises(ValueError) as raised:
+        tag(name)
+    assert advice in str(raised.value) and f"field({name!r})" in str(raised.value)
+
+
+def test_times_are_compared_as_the_store_writes_them():
+    time, between = tag("@time"), datetime(2026, 1, 31, 0, 0, 0, 500, UTC)
+    query = time.gt("2026-01-31") & (~time).lt("2026-01-31T12:00:00.5+01:00") & time.lte(between) & time.gte(between)
+    assert [one.removeprefix("__dateCreated ") for one in shown(query)[0]] == [
+        "gt 2026-01-31T00:00:00.000Z",
+        "not lt 2026-01-31T11:00:00.500Z",
+        "lte 2026-01-31T00:00:00.000Z",
+        "gte 2026-01-31T00:00:00.001Z",
+    ]
+    for wrong in ["2026-01-31T12:00:00", "2026-02-30", "20260131", "0001-01-01T00:00:00+01:00", datetime.now(), 5]:
+        with pytest.raises(ValueError, match="with a zone"):
+            time.gt(wrong)
+    with pytest.raises(ValueError, match="lte only"):
+        time.eq("2026-01-31")
+
+
+def test_an_event_keeps_conditions_that_came_from_a_generator_and_keys_that_are_numbers():
+    event = NewEvent("A", {1: 1, "2": 2}, id=None, delay=1, fire_if=(tm.Observation("a=1", NOTHING) for _ in "a"))
+    first, second = save_message("b", [event, event], None, None, None).events
+    assert (first, len(first.fire_if), first.data) == (second, 1, b'{"1":1,"2":2}')
+    with pytest.raises(TypeError, match="must be an Observation"):
+        save_message("b", event, "", None, None)
+
+
 def test_the_keyword_and_is_refused_because_it_would_drop_a_criterion():
     with pytest.raises(TypeError, match="&"):
         _ = tag("a").eq(1) and tag("b").eq(2)
@@ -86,6 +134,7 @@ def test_the_keyword_and_is_refused_because_it_would_drop_a_criterion():
         ({"type": "A"}, "takes NewEvent"),
         ([NewEvent("A", [1])], "must be a mapping"),
         (NewEvent("A", {"n": float("inf")}), "not JSON compliant"),
+        (NewEvent("A", {"n": [{1: "a", "1": "b"}]}), "both written as '1'"),
         (NewEvent("A", {}, attributes={"ok": True}), "texts or integers"),
         (NewEvent("A", {}, deliver_at=datetime(2030, 1, 1)), "needs a time zone"),
         (NewEvent("A", {}, ttl=-1), "ttl is -1"),
@@ -116,7 +165,7 @@ def test_errors_say_what_to_do_and_cross_processes():
     conflict = tm.ConflictError(v1.Error(message="it has changed", reason=v1.CONTEXT_CONFLICT))
     for error, said in [
         (conflict, "it has changed"),
-        (tm.OutcomeUnknownError("k"), "save again with key='k'"),
+        (tm.OutcomeUnknownError("k"), "call retry()"),
         (tm.UnavailableError(conflict), "in time: it has changed"),
         (tm.ContendedError(3, conflict), "each of 3 attempts"),
         (tm.TooManyEventsError(5), "more than 5 events"),
@@ -143,7 +192,10 @@ def test_addresses_may_have_a_scheme_and_commas():
     assert tm.AsyncClient(" http://[::1]:7400/ , node-1:7400").current_address == "[::1]:7400"
 
 
-@pytest.mark.parametrize("option", [{"request_timeout": 0}, {"connect_timeout": float("nan")}, {"max_in_flight": 0}])
+@pytest.mark.parametrize(
+    "option",
+    [{"request_timeout": 0}, {"connect_timeout": float("nan")}, {"max_in_flight": 0}, {"cluster_identity": "a"}],
+)
 def test_options_out_of_range_are_named(option):
     with pytest.raises(ValueError, match=next(iter(option))):
         Options(**option)
@@ -158,6 +210,8 @@ def test_options_come_from_the_variables_of_the_command(monkeypatch):
         Options.from_environment()
     monkeypatch.setenv("TIDEMARK_CLIENT_KEY", "c.key")
     assert Options.from_environment() == Options("a:1,b:2", tls=Tls(identity=("c.pem", "c.key")))
+    monkeypatch.setenv("TIDEMARK_CLUSTER_IDENTITY", " " + "A" * 32 + "\n")
+    assert Options.from_environment().cluster_identity == "a" * 32
 
 
 def test_credentials_are_never_shown_and_leave_the_machine_only_encrypted():

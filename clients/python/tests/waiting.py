@@ -1,3 +1,4 @@
+import asyncio
 import time
 
 
@@ -6,3 +7,9 @@ def wait_until(holds):
     while not holds():
         assert time.monotonic() < give_up
         time.sleep(0.01)
+
+
+async def until(holds):
+    async with asyncio.timeout(20):
+        while not holds():  # noqa: ASYNC110
+            await asyncio.sleep(0.01)

@@ -8,7 +8,7 @@ from tidemark_client import v1
 from tidemark_client._async_client import AsyncClient
 from tidemark_client._client import Client, Reader, Subscription, Worker
 from tidemark_client._credentials import Credentials
-from tidemark_client._decide import Decided, DecisionContext, Found, Latest, latest
+from tidemark_client._decide import Decided, DecisionContext
 from tidemark_client._errors import (
     ApiError,
     ClosedError,
@@ -20,9 +20,10 @@ from tidemark_client._errors import (
     UnavailableError,
 )
 from tidemark_client._events import Event, NewEvent, Observation, Tracking, Written
+from tidemark_client._facts import Found, Latest, latest
 from tidemark_client._options import Options, Tls
 from tidemark_client._position import NOTHING, START, Position
-from tidemark_client._query import Criterion, Key, Query, any_of, event_type, tag, write_id
+from tidemark_client._query import Criterion, Key, Query, any_of, event_type, field, tag, write_id
 from tidemark_client._reader import AsyncReader
 from tidemark_client._subscription import AsyncSubscription, CaughtUp
 from tidemark_client._version import __version__
@@ -73,6 +74,7 @@ __all__ = [
     "__version__",
     "any_of",
     "event_type",
+    "field",
     "latest",
     "tag",
     "v1",

@@ -1,6 +1,5 @@
 """The client for asyncio."""
 
-import asyncio
 import inspect
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Self
@@ -10,19 +9,10 @@ from google.protobuf.message import Message
 from tidemark_client import v1
 from tidemark_client._call import call
 from tidemark_client._cluster import Cluster
-from tidemark_client._decide import (
-    ATTEMPTS_MAX,
-    EVENTS_MAX,
-    Decided,
-    Decider,
-    Decision,
-    DecisionContext,
-    Facts,
-    Found,
-    read_latest,
-)
-from tidemark_client._errors import ConflictError
+from tidemark_client._decide import EVENTS_MAX, Decided, Decider, Decision, DecisionContext
+from tidemark_client._errors import ApiError
 from tidemark_client._events import Duration, NewEvent, Observation, Tracking, Written
+from tidemark_client._facts import Facts, Found, read_latest
 from tidemark_client._feed import Consistency, consistency_message
 from tidemark_client._options import DEFAULT_ADDRESS, Options, Target
 from tidemark_client._position import Position, position_message
@@ -71,6 +61,11 @@ class AsyncClient(AsyncCalls):
         """`host:port` of the node that the next call goes to: the leader, as far as known."""
         return self._cluster.topology.preferred.address
 
+    @property
+    def cluster_identity(self) -> str | None:
+        """The identity of the cluster that the client keeps to; `None` until a node has told it."""
+        return self._cluster.topology.pin.identity or None
+
     async def create_boundary(self, boundary: str | v1.BoundaryDefinition) -> v1.Boundary:
         """Creates a boundary, unless it exists with the same definition, and waits until it is active or has failed."""
         definition = v1.BoundaryDefinition(name=boundary) if isinstance(boundary, str) else boundary
@@ -91,8 +86,8 @@ class AsyncClient(AsyncCalls):
         A second save with the same `key` and content returns the result of the first. By default the client makes a
         key, which covers its own retries. `timeout` replaces `Options.request_timeout`.
 
-        Raises `OutcomeUnknownError` if the events may have been written. After `ConflictError`, `ApiError` and
-        `UnavailableError` they were not.
+        Raises `OutcomeUnknownError` if the events may have been written; its `retry()` settles that. After
+        `ConflictError`, `ApiError` and `UnavailableError` they were not.
         """
         save = save_message(boundary, events, observe, tracking, key)
         return await self._saver.save(save, self._cluster.deadline_after(timeout))
@@ -122,7 +117,8 @@ class AsyncClient(AsyncCalls):
 
     async def latest(self, boundary: str, query: QueryLike) -> Found:
         """Reads the latest match of each criterion, all from one view."""
-        return await read_latest(self._cluster, boundary, query)
+        found, _ = await read_latest(self._cluster, boundary, query)
+        return found
 
     async def decide(
         self,
@@ -131,23 +127,33 @@ class AsyncClient(AsyncCalls):
         decide: Callable[[DecisionContext], Decision | Awaitable[Decision]],
         *,
         tracking: Tracking | None = None,
-        attempts_max: int = ATTEMPTS_MAX,
+        key: str | None = None,
+        attempts_max: int | None = None,
         events_max: int = EVENTS_MAX,
     ) -> Decided:
         """Reads the facts, calls `decide`, and saves the events that it returns if the facts still hold.
 
-        After a conflict it reads and decides again, so `decide` must have no side effects. What `decide` raises comes
-        out unchanged, and nothing is written. Raises `ContendedError` after `attempts_max` conflicts,
-        `TooManyEventsError` if more than `events_max` events match, and the errors of `save`.
+        All facts are read as of one position. After a conflict it reads and decides again, so `decide` must have no
+        side effects. What `decide` raises comes out unchanged, and nothing is written.
+
+        `key` names the request: if a decision with it has saved before, that result is returned, and `decide` is not
+        called. Raises `ContendedError` after `attempts_max` conflicts, or by default if they go on for
+        `request_timeout`; `TooManyEventsError` if more than `events_max` events match; and the errors of `save`.
         """
-        decider = Decider(self._cluster, boundary, facts, tracking, attempts_max, events_max)
-        while True:
-            decision = decide(await decider.read())
-            save = decider.save_of(await decision if inspect.isawaitable(decision) else decision)
-            try:
-                return decider.decided(None if save is None else await self._saver.save(save))
-            except ConflictError as conflict:
-                await asyncio.sleep(decider.pause_after(conflict))
+        decider = Decider(self._cluster, boundary, facts, tracking, key, attempts_max, events_max)
+        try:
+            step = await decider.begin()
+            while isinstance(step, DecisionContext):
+                decision = decide(step)
+                save = decider.save_of(await decision if inspect.isawaitable(decision) else decision)
+                try:
+                    return decider.decided(None if save is None else await self._saver.save(save))
+                except ApiError as error:
+                    refusal = error
+                step = await decider.go_on(refusal)
+            return step
+        finally:
+            decider.end()
 
     def subscribe(
         self,

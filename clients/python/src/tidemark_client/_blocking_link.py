@@ -6,8 +6,10 @@ from typing import TypeAlias
 
 import grpc
 
+from tidemark_client import _fork, v1
 from tidemark_client._credentials import Authorizer, Metadata
 from tidemark_client._failure import Failure, Move, Outcome
+from tidemark_client._identity import SERVER_INFO, Pin, identity_in
 from tidemark_client._link import HANDSHAKE_TIMEOUT, PING, PING_TIMEOUT, SILENCE_MAX, was_busy
 from tidemark_client._save import SAVE
 from tidemark_client._tasks import logger
@@ -18,6 +20,7 @@ _Method: TypeAlias = "grpc.UnaryUnaryMultiCallable[bytes, bytes]"
 IDLE_MAX = 5.0
 # If `close` runs in a signal handler, the watcher may wait for a lock of gRPC that the interrupted save holds.
 _JOIN_TIMEOUT = 1.0
+_READY = grpc.ChannelConnectivity.READY.value[0]
 
 # The finalizer of a channel takes its lock, in whichever thread collects the garbage.
 _never_collected: list[grpc.Channel] = []
@@ -30,18 +33,20 @@ class BlockingLink:
     looks at the open saves.
     """
 
-    def __init__(self, address: str, channel: grpc.Channel, authorizer: Authorizer | None) -> None:
+    def __init__(self, address: str, channel: grpc.Channel, authorizer: Authorizer | None, pin: Pin) -> None:
         self.is_closed = False
-        self.opened_at = self._heard_at = monotonic()
-        self._address, self._channel, self._authorizer = address, channel, authorizer
+        self._heard_at = monotonic()
+        self.successor_at = self._heard_at + IDLE_MAX
+        """No other link replaces it before this time."""
+        self._address, self._channel, self._authorizer, self._pin = address, channel, authorizer, pin
         # As in generated stubs: gRPC then encodes the path only once.
         self._save_method: _Method = channel.unary_unary(SAVE, _registered_method=True)  # type: ignore[call-arg]
-        self._ping_method: _Method = channel.unary_unary(PING)
         self._is_ready = False
         self._open: list[None] = []
         self._closing = threading.Event()
         self._watcher = threading.Thread(target=self._run, name="tidemark", daemon=True)
         self._watcher.start()
+        _fork.protect(self)
 
     def save(self, request: bytes, metadata: Metadata, timeout: float) -> bytes | None:
         """`None` if the link has not sent it. Raises `Failure`."""
@@ -49,8 +54,12 @@ class BlockingLink:
             self._heard_at = monotonic()
         self._open.append(None)
         try:
-            return self._call(self._save_method, request, timeout, metadata) if self._is_ready else None
+            if not self._is_still_ready():
+                return None
+            return self._call(self._save_method, request, timeout, metadata + self._pin.metadata)
         except Failure as failure:
+            if failure.outcome is Outcome.NO_ROOM:
+                return None
             if not _is_connection_usable(failure):
                 self._is_ready = False
             raise
@@ -61,6 +70,11 @@ class BlockingLink:
             raise
         finally:
             self._open.pop()
+
+    def retire(self) -> None:
+        """It takes no more saves, and is closed after the last one."""
+        if self._is_ready:
+            self._is_ready, self.successor_at = False, 0
 
     def close(self) -> None:
         """Everything that is open is lost."""
@@ -75,11 +89,29 @@ class BlockingLink:
 
     def _run(self) -> None:
         try:
-            failure = self._ping(HANDSHAKE_TIMEOUT)
-            self._is_ready = failure is None or _is_connection_usable(failure)
+            self._is_ready = self._shake_hands()
             self._watch()
         finally:
             self._drop()
+
+    def _shake_hands(self) -> bool:
+        try:
+            answer = self._ask(SERVER_INFO, HANDSHAKE_TIMEOUT)
+        except Failure as failure:
+            return failure.error.code is grpc.StatusCode.UNIMPLEMENTED
+        return answer is not None and self._pin.matches(identity_in(v1.GetServerInfoResponse.FromString(answer)))
+
+    def _is_still_ready(self) -> bool:
+        """After a break gRPC would connect again without a word, perhaps to another cluster."""
+        try:
+            # The public way to the state takes a thread, and tells of a change too late.
+            if self._is_ready and self._channel._channel.check_connectivity_state(False) != _READY:  # type: ignore[attr-defined]
+                self.retire()
+        except ValueError:
+            if not self.is_closed:
+                raise
+            return False
+        return self._is_ready
 
     def _watch(self) -> None:
         while not self.is_closed and (self._is_ready or self._open):
@@ -97,17 +129,23 @@ class BlockingLink:
 
     def _is_silent(self) -> bool:
         asked_at = monotonic()
-        self._ping(PING_TIMEOUT)
+        self._ping()
         if self._heard_at < asked_at and was_busy(asked_at):
-            self._ping(PING_TIMEOUT)
+            self._ping()
         return self._heard_at < asked_at and not self.is_closed
 
-    def _ping(self, timeout: float) -> Failure | None:
+    def _ping(self) -> None:
+        self._is_still_ready()
         try:
-            self._call(self._ping_method, b"", timeout, self._authorizer.latest if self._authorizer else ())
+            self._ask(PING, PING_TIMEOUT)
         except Failure as failure:
-            return failure
-        return None
+            # A connection that is full tells nothing about its node. Each save has a time limit.
+            if failure.outcome is Outcome.NO_ROOM:
+                self._heard_at = monotonic()
+
+    def _ask(self, path: str, timeout: float) -> bytes | None:
+        authorization = self._authorizer.latest if self._authorizer else ()
+        return self._call(self._channel.unary_unary(path), b"", timeout, authorization + self._pin.metadata)
 
     def _call(self, method: _Method, request: bytes, timeout: float, metadata: Metadata) -> bytes | None:
         """`None` if the channel is closed."""

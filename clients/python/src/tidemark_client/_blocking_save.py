@@ -12,9 +12,10 @@ from typing import TypeAlias
 from tidemark_client import v1
 from tidemark_client._blocking_link import IDLE_MAX, BlockingLink
 from tidemark_client._cluster import Cluster
-from tidemark_client._errors import ClosedError, OutcomeUnknownError, UnavailableError
+from tidemark_client._errors import ClosedError
 from tidemark_client._events import Written, written_of
 from tidemark_client._failure import Failure
+from tidemark_client._link import Link
 from tidemark_client._loop import LoopThread
 from tidemark_client._node import Node
 from tidemark_client._room import BlockingRoom
@@ -27,8 +28,10 @@ _LinkKey: TypeAlias = tuple[Node, bool]
 class BlockingSaver:
     def __init__(self, loop: LoopThread, cluster: Cluster, saver: Saver) -> None:
         self._loop, self._cluster, self._saver = loop, cluster, saver
+        saver.retrier = self
         self._room = BlockingRoom(cluster.options.max_in_flight)
-        self._links: dict[_LinkKey, BlockingLink] = {}
+        # Each serves as long as the link of the event loop beside it, which notices new TLS files and a silent node.
+        self._links: dict[_LinkKey, tuple[BlockingLink, Link]] = {}
         self._main_thread = threading.main_thread().ident
         self._wanted_at = -math.inf
         self._is_closed = False
@@ -51,10 +54,13 @@ class BlockingSaver:
         finally:
             self._room.leave()
 
+    def retry(self, save: v1.SaveEventsRequest, cluster_identity: str, timeout: float | None) -> Written:
+        return self._loop.run(self._saver.retry(save, cluster_identity, timeout))
+
     def close(self) -> None:
         with self._changing_links:
             self._is_closed = True
-        for link in self._links.values():
+        for link, _ in self._links.values():
             link.close()
 
     def _attempt(self, node: Node, encoded: bytes, deadline: float) -> bytes | None:
@@ -62,29 +68,34 @@ class BlockingSaver:
         authorizer = self._cluster.connector.authorizer
         metadata = () if authorizer is None else authorizer.fresh()
         timeout = min(deadline - monotonic(), self._cluster.options.attempt_timeout)
-        if metadata is None or timeout <= 0 or len(encoded) > UNCHECKED_BYTES_MAX or not node.is_connected():
+        if metadata is None or timeout <= 0 or len(encoded) > UNCHECKED_BYTES_MAX:
+            return None
+        if (current := node.links.ready(needs_room=False)) is None:
             return None
         key = node, threading.get_ident() == self._main_thread
-        link = self._links.get(key)
+        link, beside = self._links.get(key, (None, None))
         if link is None or link.is_closed:
-            self._open_if_busy(key)
+            self._open_if_busy(key, current)
             return None
+        if beside is not current:
+            link.retire()
         return link.save(encoded, metadata, timeout)
 
     def _go_on(self, save: v1.SaveEventsRequest, deadline: float, node: Node, failure: Failure) -> Written:
         try:
             return self._loop.run(self._saver.save(save, deadline, (node, failure)))
-        except (ClosedError, UnavailableError) as error:
+        except ClosedError as error:
             # It may have ended before it has learned of that attempt.
             if failure.rule().may_be_written:
-                raise OutcomeUnknownError(save.idempotency_key) from error
+                raise self._saver.unknown(save, node.pin.identity) from error
             raise
 
-    def _open_if_busy(self, key: _LinkKey) -> None:
+    def _open_if_busy(self, key: _LinkKey, beside: Link) -> None:
         with self._changing_links:
-            now, node, last = monotonic(), key[0], self._links.get(key)
+            now, node, (last, _) = monotonic(), key[0], self._links.get(key, (None, None))
             is_busy, self._wanted_at = now < self._wanted_at + IDLE_MAX, now
-            is_due = last is None or (last.is_closed and now > last.opened_at + IDLE_MAX)
+            is_due = last is None or (last.is_closed and now > last.successor_at)
             if is_busy and is_due and not self._is_closed:
-                link = BlockingLink(node.address, node.blocking_channel(), self._cluster.connector.authorizer)
-                self._links = {other: kept for other, kept in self._links.items() if not kept.is_closed} | {key: link}
+                link = BlockingLink(node.address, node.blocking_channel(), self._cluster.connector.authorizer, node.pin)
+                kept = {other: pair for other, pair in self._links.items() if not pair[0].is_closed}
+                self._links = kept | {key: (link, beside)}

@@ -1,16 +1,15 @@
 """Makes the channels of one client, encrypted or not."""
 
 import ipaddress
-import os
 import re
-import ssl
 from dataclasses import dataclass
-from pathlib import Path
 
 import grpc
 
+from tidemark_client import _fork
 from tidemark_client._credentials import Authorizer
 from tidemark_client._options import Options, Tls
+from tidemark_client._tls import TlsFiles
 from tidemark_client._version import __version__
 
 IN_PLAIN_TEXT = "credentials would go to {} in plain text: put https:// before its address"
@@ -22,7 +21,7 @@ _ADDRESS = re.compile(r"(?:(https?)://)?(([\w.-]+|\[[0-9A-Fa-f:.]+\]):([0-9]{1,5
 class Endpoint:
     address: str
     """`host:port`."""
-    tls: grpc.ChannelCredentials | None
+    tls: TlsFiles | None
     is_private: bool
     """It is encrypted, or goes to loopback."""
 
@@ -30,6 +29,9 @@ class Endpoint:
     def target(self) -> str:
         # Without the scheme, a host named `unix` would be a path.
         return f"dns:///{self.address}"
+
+    def credentials(self) -> grpc.ChannelCredentials | None:
+        return None if self.tls is None else self.tls.current()
 
 
 class Connector:
@@ -43,10 +45,11 @@ class Connector:
             raise ValueError("no address to connect to: give at least one")
         is_wanted = options.tls is not None or any(address.startswith("https://") for address in addresses)
         are_all_plain = all(address.startswith("http://") for address in addresses)
-        self._tls = _tls_credentials(options.tls or Tls()) if is_wanted and not are_all_plain else None
+        self._tls = TlsFiles(options.tls or Tls()) if is_wanted and not are_all_plain else None
         self.authorizer = Authorizer(options.credentials) if options.credentials else None
         self.discovers = options.discovery and not (self.authorizer and self.authorizer.is_of_one_node())
         self.seeds = [self.endpoint(address) for address in addresses]
+        self._latest: grpc.aio.Channel | None = None
 
     def endpoint(self, address: str) -> Endpoint:
         parts = _ADDRESS.fullmatch(address)
@@ -58,15 +61,29 @@ class Connector:
             raise ValueError(IN_PLAIN_TEXT.format(address))
         return Endpoint(parts[2], tls, is_private)
 
-    def channel(self, endpoint: Endpoint) -> grpc.aio.Channel:
-        if endpoint.tls is None:
-            return grpc.aio.insecure_channel(endpoint.target, self._settings())
-        return grpc.aio.secure_channel(endpoint.target, endpoint.tls, self._settings())
+    def channel(self, endpoint: Endpoint, tls: grpc.ChannelCredentials | None) -> grpc.aio.Channel:
+        # While one channel exists, gRPC does not end and start its threads between two connections.
+        if tls is None:
+            self._latest = grpc.aio.insecure_channel(endpoint.target, self._settings())
+        else:
+            self._latest = grpc.aio.secure_channel(endpoint.target, tls, self._settings())
+        return self._latest
 
     def blocking_channel(self, endpoint: Endpoint) -> grpc.Channel:
         if endpoint.tls is None:
             return grpc.insecure_channel(endpoint.target, self._settings())
-        return grpc.secure_channel(endpoint.target, endpoint.tls, self._settings())
+        return grpc.secure_channel(endpoint.target, endpoint.tls.current(), self._settings())
+
+    def credentials_can_change(self) -> bool:
+        return bool((self.authorizer and self.authorizer.can_change) or (self._tls and self._tls.has_identity))
+
+    def credentials_refused(self) -> None:
+        for source in filter(None, [self.authorizer, self._tls]):
+            source.refused()
+
+    def release(self) -> None:
+        self._latest = None
+        _fork.released(self)
 
     def _settings(self) -> list[tuple[str, str | int]]:
         return [
@@ -76,29 +93,14 @@ class Connector:
             ("grpc.enable_retries", 0),
             ("grpc.enable_http_proxy", 0),
             ("grpc.service_config_disable_resolution", 1),
+            # A call beyond the limit of a connection would wait unseen, and a ping with it.
+            ("grpc.http.max_concurrent_streams_reject_on_client", 1),
             # A channel that replaces a silent one must not get the same connection.
             ("grpc.use_local_subchannel_pool", 1),
             ("grpc.initial_reconnect_backoff_ms", 100),
             ("grpc.max_reconnect_backoff_ms", 1000),
             ("grpc.dns_min_time_between_resolutions_ms", 1000),
         ]
-
-
-def _tls_credentials(tls: Tls) -> grpc.ChannelCredentials:
-    # Where the system has no such file, gRPC takes the authorities that it comes with.
-    ca = tls.ca or ssl.get_default_verify_paths().cafile
-    certificate, key = (_read_pem("tls.identity", path) for path in tls.identity) if tls.identity else (None, None)
-    return grpc.ssl_channel_credentials(_read_pem("tls.ca", ca) if ca else None, key, certificate)
-
-
-def _read_pem(option: str, path: str | os.PathLike[str]) -> bytes:
-    try:
-        pem = Path(path).read_bytes()
-    except OSError as error:
-        raise ValueError(f"{option}: cannot use {path}: {error.strerror}") from None
-    if b"-----BEGIN " not in pem:
-        raise ValueError(f"{option}: cannot use {path}: it is not in PEM")
-    return pem.removeprefix("\ufeff".encode())
 
 
 def _is_loopback(host: str) -> bool:

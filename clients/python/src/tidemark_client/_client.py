@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Callable, Iterable, Sequence
-from time import monotonic, sleep
+from time import monotonic
 from typing import Any, Generic, Self, TypeVar
 
 from google.protobuf.message import Message
@@ -11,18 +11,10 @@ from google.protobuf.message import Message
 from tidemark_client import v1
 from tidemark_client._async_client import AsyncClient
 from tidemark_client._blocking_save import BlockingSaver
-from tidemark_client._decide import (
-    ATTEMPTS_MAX,
-    EVENTS_MAX,
-    Decided,
-    Decider,
-    Decision,
-    DecisionContext,
-    Facts,
-    Found,
-)
-from tidemark_client._errors import ClosedError, ConflictError
+from tidemark_client._decide import EVENTS_MAX, Decided, Decider, Decision, DecisionContext
+from tidemark_client._errors import ApiError, ClosedError
 from tidemark_client._events import Duration, Event, NewEvent, Observation, Tracking, Written
+from tidemark_client._facts import Facts, Found
 from tidemark_client._feed import Consistency, Feed
 from tidemark_client._loop import LoopThread
 from tidemark_client._options import DEFAULT_ADDRESS, Target
@@ -46,6 +38,8 @@ class _BlockingFeed(Generic[F]):
 
     def close(self) -> None:
         """Ends the stream. It may be called twice, and from any thread."""
+        if self._loop.is_inherited():
+            return
         with contextlib.suppress(ClosedError):
             self._loop.run(self._feed.close())
 
@@ -176,6 +170,11 @@ class Client(BlockingCalls):
         """`host:port` of the node that the next call goes to: the leader, as far as known."""
         return self._client.current_address
 
+    @property
+    def cluster_identity(self) -> str | None:
+        """The identity of the cluster that the client keeps to; `None` until a node has told it."""
+        return self._client.cluster_identity
+
     def create_boundary(self, boundary: str | v1.BoundaryDefinition) -> v1.Boundary:
         """Creates a boundary, unless it exists with the same definition, and waits until it is active or has failed."""
         return self._loop.run(self._client.create_boundary(boundary))
@@ -192,7 +191,7 @@ class Client(BlockingCalls):
     ) -> Written:
         """Appends events, all or none, if what `observe` names still holds.
 
-        Raises `OutcomeUnknownError` if the events may have been written; a second save with its `key` settles that.
+        Raises `OutcomeUnknownError` if the events may have been written; its `retry()` settles that.
         """
         return self._saver.save(save_message(boundary, events, observe, tracking, key), timeout)
 
@@ -223,20 +222,27 @@ class Client(BlockingCalls):
         decide: Callable[[DecisionContext], Decision],
         *,
         tracking: Tracking | None = None,
-        attempts_max: int = ATTEMPTS_MAX,
+        key: str | None = None,
+        attempts_max: int | None = None,
         events_max: int = EVENTS_MAX,
     ) -> Decided:
         """Reads the facts, calls `decide` in this thread, and saves the events that it returns if the facts still hold.
 
         After a conflict it reads and decides again, so `decide` must have no side effects.
         """
-        decider = Decider(self._client._cluster, boundary, facts, tracking, attempts_max, events_max)
-        while True:
-            save = decider.save_of(decide(self._loop.run(decider.read())))
-            try:
-                return decider.decided(None if save is None else self._saver.save(save, None))
-            except ConflictError as conflict:
-                sleep(decider.pause_after(conflict))
+        decider = Decider(self._client._cluster, boundary, facts, tracking, key, attempts_max, events_max)
+        try:
+            step = self._loop.run(decider.begin())
+            while isinstance(step, DecisionContext):
+                save = decider.save_of(decide(step))
+                try:
+                    return decider.decided(None if save is None else self._saver.save(save, None))
+                except ApiError as error:
+                    refusal = error
+                step = self._loop.run(decider.go_on(refusal))
+            return step
+        finally:
+            self._loop.call_soon(decider.end)
 
     def subscribe(
         self,

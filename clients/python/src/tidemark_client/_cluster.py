@@ -1,21 +1,24 @@
 """What all calls of one client share, and the attempts of one call."""
 
 import asyncio
+import os
 import random
 from time import monotonic
 
 import grpc
 from google.protobuf.message import Message
 
+from tidemark_client import _fork
 from tidemark_client._channel import Connector
 from tidemark_client._credentials import Metadata
 from tidemark_client._errors import ApiError, ClosedError, UnavailableError
-from tidemark_client._failure import Again, Failure, backoff
+from tidemark_client._failure import Again, Failure, Outcome, backoff
 from tidemark_client._node import Node
 from tidemark_client._options import Options, check_timeout
 from tidemark_client._stream import M
 from tidemark_client._tasks import Tasks
 from tidemark_client._topology import Topology
+from tidemark_client._turns import Turns
 
 _CONNECT_PAUSE = 0.1
 _PAUSE_FIRST = 0.02
@@ -23,6 +26,8 @@ _PAUSE_FIRST = 0.02
 _PAUSE_MAX = 0.25
 # An attempt that had less time than this says nothing about its node when it times out.
 _TIME_TO_ANSWER = 1.0
+# A stream that has lasted this long has worked, even if it had nothing to tell.
+_WORKED_AFTER = 1.0
 
 
 class Cluster:
@@ -31,20 +36,30 @@ class Cluster:
         self.connector = Connector(options)
         self.tasks = Tasks()
         self.topology = Topology(self.connector, self.tasks)
+        self.turns = Turns()
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._pid = 0
 
     def enter(self) -> None:
-        """Begins each call. The first one ties the client to its event loop."""
+        """Begins each call. The first one ties the client to its process and its event loop."""
         if self.tasks.is_closed:
             raise ClosedError
+        if self._pid:
+            _fork.check_process(self._pid)
         loop = asyncio.get_running_loop()
         if loop is self._loop:
             return
         if self._loop is not None:
             raise RuntimeError("this client belongs to another event loop: make one for each loop")
-        self._loop = loop
+        _fork.connecting(self.connector)
+        _fork.protect(self)
+        self._loop, self._pid = loop, os.getpid()
         if self.connector.discovers:
             self.tasks.spawn(self.topology.keep_fresh())
+
+    def is_inherited(self) -> bool:
+        """Then its tasks and connections are those of the parent process."""
+        return self._pid not in (0, os.getpid())
 
     def deadline_after(self, timeout: float | None) -> float:
         return monotonic() + (self.options.request_timeout if timeout is None else check_timeout("timeout", timeout))
@@ -55,16 +70,27 @@ class Cluster:
         try:
             async with asyncio.timeout(self.options.request_timeout):
                 while last := await self.topology.refresh():
+                    if last.reason == "OTHER_CLUSTER":
+                        raise last
                     await asyncio.sleep(_CONNECT_PAUSE)
                     self.enter()
         except TimeoutError:
             raise UnavailableError(last) from None
 
     async def close(self) -> None:
+        if self.is_inherited():
+            return
+        self.turns.close()
         try:
             await self.tasks.close()
         finally:
             await self.topology.disconnect()
+            self.connector.release()
+
+
+def has_worked(started_at: float | None) -> bool:
+    """Then the attempts of a stream begin afresh. One that fails as soon as it has started must not spin."""
+    return started_at is not None and monotonic() >= started_at + _WORKED_AFTER
 
 
 class Attempts:
@@ -112,9 +138,11 @@ class Attempts:
         await asyncio.sleep(min(self.next_pause(failure), self.deadline - monotonic()))
 
     def next_pause(self, failure: Failure) -> float:
+        if failure.outcome is Outcome.NO_ROOM:
+            return 0
         again, _, may_be_written = failure.rule()
-        authorizer = self._cluster.connector.authorizer
-        if failure.error.reason == "UNAUTHENTICATED" and authorizer and authorizer.can_change and not self._has_renewed:
+        can_renew = self._cluster.connector.credentials_can_change() and not self._has_renewed
+        if failure.error.reason == "UNAUTHENTICATED" and can_renew:
             again, self._has_renewed = Again.AT_ONCE, True
         if again is Again.NO or (again is Again.IF_MAYBE_WRITTEN and not self.may_be_written):
             raise failure.error from None

@@ -17,6 +17,8 @@ ACK = v1.SettleRequest(ack=v1.Ack())
 EXTEND = v1.SettleRequest(extend=v1.Extend())
 RELEASE = v1.SettleRequest(release=v1.Release())
 
+# To a proxy all requests of a stream are one body, which nginx cuts at 1 MiB. The rest is for handlers that still run.
+SENT_BYTES_MAX = 512 << 10
 _SETTLED_AT_ONCE_MAX = 256
 # A node stores no more of a reason.
 _REASON_BYTES_MAX = 512
@@ -34,6 +36,7 @@ class Session:
         self.credit = credit
         """The events that the node may still send."""
         self.is_over = False
+        self.is_leaving = False
         self._stream = stream
         self._unsent_credit = 0
         self._queued: list[_Settlement] = []
@@ -60,8 +63,14 @@ class Session:
 
     def leave(self, on_result: Callable[[int], None]) -> None:
         """Any release takes the credit away, and spares the events in transit an attempt. No delivery has this tag."""
-        self._unsent_credit = 0
+        self.is_leaving, self._unsent_credit = True, 0
         self.settle(v1.DeliveryTag(), self.release_verdict(), on_result)
+
+    def is_worn(self) -> bool:
+        return self._stream.sent_bytes >= SENT_BYTES_MAX
+
+    def awaits_answers(self) -> bool:
+        return bool(self._queued or self._sent)
 
     def answer(self, response: v1.SettleResponse) -> None:
         results = iter(response.results)

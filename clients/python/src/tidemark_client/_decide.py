@@ -1,58 +1,35 @@
 """Read, decide, and save if the facts still hold. If they do not, read and decide again."""
 
+import asyncio
+import inspect
 import random
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Hashable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from time import monotonic
 from typing import TypeAlias
+
+import grpc
 
 from tidemark_client import v1
 from tidemark_client._cluster import Attempts, Cluster
-from tidemark_client._errors import ConflictError, ContendedError, TooManyEventsError
-from tidemark_client._events import Event, NewEvent, Observation, Tracking, Written, event_of
-from tidemark_client._failure import backoff
-from tidemark_client._position import NOTHING, Position, position_of
-from tidemark_client._query import QueryLike, query_message
-from tidemark_client._reader import AsyncReader
+from tidemark_client._errors import ApiError, ConflictError, ContendedError
+from tidemark_client._events import Event, NewEvent, Observation, Tracking, Written, written_of
+from tidemark_client._facts import Facts, Found, query_of, read_facts
+from tidemark_client._position import NOTHING, START
+from tidemark_client._query import query_message
 from tidemark_client._save import save_message
+from tidemark_client._turns import Queue
 
-ATTEMPTS_MAX = 10
 EVENTS_MAX = 100_000
-_PAUSE_FIRST = 0.01
+_PAUSE_DOUBLINGS_MAX = 5
 _PAUSE_MAX = 0.5
-_FULL_PAGE = 2**32 - 1
 
-
-@dataclass(frozen=True, slots=True)
-class Latest:
-    """Facts of which only the latest match of each criterion is read; `latest` makes them."""
-
-    query: QueryLike
-
-
-def latest(query: QueryLike) -> Latest:
-    """For `decide`: read only the latest match of each criterion, as for a balance. The whole query is observed."""
-    return Latest(query)
-
-
-Facts: TypeAlias = QueryLike | Latest
 Decision: TypeAlias = NewEvent | Iterable[NewEvent] | None
 
 
 @dataclass(slots=True)
-class Found:
-    """What was read for one query."""
-
-    events: list[Event]
-    """All matches in order. For `latest`: the match of each criterion that has one."""
-    position: Position = NOTHING
-    """The position of the latest match, which a save observes."""
-    by_criterion: list[Event | None] = field(default_factory=list)
-    """For `latest`: the match of each criterion, or `None`."""
-
-
-@dataclass(slots=True)
 class DecisionContext:
-    """The events that one attempt at a decision has read."""
+    """The events that one attempt at a decision has read. They show one state of the boundary."""
 
     found: list[Found]
     """One for each of the facts."""
@@ -61,8 +38,14 @@ class DecisionContext:
 
     @property
     def events(self) -> list[Event]:
-        """The events of all facts. One that matches several facts appears once for each."""
-        return [event for found in self.found for event in found.events]
+        """The events of all facts, each once, in the order of the log."""
+        # The events that a test has made may have no position.
+        events = {
+            id(event) if event.position == START else event.position: event
+            for found in self.found
+            for event in found.events
+        }
+        return sorted(events.values(), key=lambda event: event.position)
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +58,10 @@ class Decided:
 
 
 class Decider:
-    """The steps of one decision. Between them, each kind of client decides, saves and waits in its own way."""
+    """The steps of one decision. Between them, each kind of client decides and saves in its own way.
+
+    `end` and the coroutines belong to the client's event loop.
+    """
 
     def __init__(
         self,
@@ -83,77 +69,101 @@ class Decider:
         boundary: str,
         facts: Facts | Sequence[Facts],
         tracking: Tracking | None,
-        attempts_max: int,
+        key: str | None,
+        attempts_max: int | None,
         events_max: int,
     ) -> None:
-        self._cluster, self._boundary, self._tracking = cluster, boundary, tracking
+        self._cluster, self._boundary, self._tracking, self._key = cluster, boundary, tracking, key
         self._facts = list(facts) if isinstance(facts, Sequence) and not isinstance(facts, str) else [facts]
         if not self._facts:
             raise ValueError("a decision needs facts: give at least one query, or use save()")
+        if key == "":
+            raise ValueError("the key is empty: give one that names the request, or None")
         self._attempts_max, self._events_max = attempts_max, events_max
-        self._attempts = 0
+        self._attempts = self._conflicts_in_turn = 0
         self._observations: list[Observation] = []
+        self._began_at = 0.0
+        self._deadline: float | None = None
+        self._place: tuple[Queue, asyncio.Future[None]] | None = None
 
-    async def read(self) -> DecisionContext:
-        self._attempts += 1
-        self._observations = []
-        context = DecisionContext([], self._attempts)
-        room = self._events_max
-        for facts in self._facts:
-            query = facts.query if isinstance(facts, Latest) else facts
-            if isinstance(facts, Latest):
-                found = await read_latest(self._cluster, self._boundary, query)
-            else:
-                found = await self._read_all(query, room)
-            room -= len(found.events)
-            context.found.append(found)
-            self._observations.append(Observation(query, found.position))
-        return context
+    async def begin(self) -> DecisionContext | Decided:
+        """The first attempt, or the result that the key already has."""
+        self._cluster.enter()
+        if queue := self._cluster.turns.find(map(self._name_of, self._facts)):
+            await self._wait_in(queue)
+        return await self._read()
+
+    async def go_on(self, refusal: ApiError) -> DecisionContext | Decided:
+        """What follows a save that was refused."""
+        if refusal.reason == "IDEMPOTENCY_KEY_REUSED" and (decided := await self._look_up()):
+            return decided
+        if not isinstance(refusal, ConflictError):
+            raise refusal
+        now = monotonic()
+        if self._attempts_max is None:
+            self._deadline = self._deadline or self._cluster.deadline_after(None)
+        if now >= self._deadline if self._deadline else self._attempts >= (self._attempts_max or 0):
+            raise ContendedError(self._attempts, refusal) from None
+        if self._place and self._place[0].is_turn_of(self._place[1]):
+            # The rival is another client.
+            longest = 2 * (now - self._began_at) * 2 ** min(self._conflicts_in_turn, _PAUSE_DOUBLINGS_MAX)
+            self._conflicts_in_turn += 1
+            await asyncio.sleep(random.uniform(0, min(longest, _PAUSE_MAX)))
+        else:
+            names = [self._name_of(self._facts[refusal.observation])]
+            if refusal.actual != NOTHING:
+                names.append((self._boundary, refusal.actual))
+            await self._wait_in(self._cluster.turns.find_or_open(names))
+        return await self._read()
 
     def save_of(self, decision: Decision) -> v1.SaveEventsRequest | None:
         """`None` if there is nothing to save."""
+        if inspect.iscoroutine(decision):
+            decision.close()
+            raise TypeError("the deciding function has returned a coroutine: await it, with AsyncClient")
+        if isinstance(decision, str | bytes | Mapping):
+            raise TypeError(f"a deciding function returns NewEvent, several or None, not {type(decision).__name__}")
         events = [decision] if isinstance(decision, NewEvent) else [] if decision is None else list(decision)
-        return save_message(self._boundary, events, self._observations, self._tracking, None) if events else None
+        return save_message(self._boundary, events, self._observations, self._tracking, self._key) if events else None
 
     def decided(self, written: Written | None) -> Decided:
         return Decided(written, self._attempts)
 
-    def pause_after(self, conflict: ConflictError) -> float:
-        """The seconds until it is time to read again."""
-        if self._attempts >= self._attempts_max:
-            raise ContendedError(self._attempts, conflict) from None
-        return random.uniform(0, backoff(self._attempts, _PAUSE_FIRST, _PAUSE_MAX))
+    def end(self) -> None:
+        if self._place is not None:
+            self._place[0].leave(self._place[1])
 
-    async def _read_all(self, query: QueryLike, room: int) -> Found:
-        request = v1.ReadEventsRequest(boundary=self._boundary, query=query_message(query))
-        events: list[Event] = []
-        async with AsyncReader(self._cluster, request) as reader:
-            async for event in reader:
-                if len(events) >= room:
-                    raise TooManyEventsError(self._events_max)
-                events.append(event)
-            return Found(events, reader.context_position)
+    def _name_of(self, facts: Facts) -> Hashable:
+        return self._boundary, query_message(query_of(facts)).SerializeToString()
 
+    async def _wait_in(self, queue: Queue) -> None:
+        place = queue.join()
+        self._place = queue, place
+        if not place.done():
+            await asyncio.wait([place], timeout=(self._deadline or self._cluster.deadline_after(None)) - monotonic())
+            place.cancel()
 
-async def read_latest(cluster: Cluster, boundary: str, query: QueryLike) -> Found:
-    wanted = query_message(query)
-    request = v1.GetLatestByCriteriaRequest(
-        boundary=boundary, criteria=wanted.criteria, text=wanted.text, count=_FULL_PAGE
-    )
+    async def _read(self) -> DecisionContext | Decided:
+        self._attempts += 1
+        self._began_at = monotonic()
+        found = await read_facts(self._cluster, self._boundary, self._facts, self._events_max)
+        self._observations = [
+            Observation(query_of(facts), one.position) for facts, one in zip(self._facts, found, strict=True)
+        ]
+        # In this order the function never sees the events of an earlier call with its key.
+        return await self._look_up() or DecisionContext(found, self._attempts)
 
-    async def ask() -> v1.GetLatestByCriteriaResponse:
-        path = "/tidemark.v1.EventStore/GetLatestByCriteria"
-        return await Attempts(cluster).unary(path, v1.GetLatestByCriteriaResponse, request)
-
-    answer = page = await ask()
-    while page.next_index:
-        request.from_index = page.next_index
-        page = await ask()
-        if page.context_position == answer.context_position:
-            answer.results.extend(page.results)
-        else:
-            # A fact has changed between two pages, and may do so each time. One answer is of one view.
-            request.from_index = request.count = 0
-            answer = page = await ask()
-    matches = [event_of(result.event) if result.HasField("event") else None for result in answer.results]
-    return Found([event for event in matches if event], position_of(answer.context_position), matches)
+    async def _look_up(self) -> Decided | None:
+        if self._key is None:
+            return None
+        path = "/tidemark.v1.EventStore/GetWriteResult"
+        request = v1.GetWriteResultRequest(boundary=self._boundary, idempotency_key=self._key)
+        try:
+            answer = await Attempts(self._cluster).unary(path, v1.GetWriteResultResponse, request)
+        except ApiError as error:
+            if error.code is grpc.StatusCode.UNIMPLEMENTED:
+                return None
+            raise
+        if not answer.HasField("written"):
+            return None
+        return self.decided(replace(written_of(answer.written), already_applied=True))

@@ -1,10 +1,16 @@
 """The errors of the client. Each passes its arguments to `Exception`, so that it can be pickled."""
 
+from collections.abc import Coroutine
+from typing import TYPE_CHECKING, Any, overload
+
 import grpc
 from google.protobuf.message import Message
 
 from tidemark_client import v1
 from tidemark_client._position import Position, position_of
+
+if TYPE_CHECKING:
+    from tidemark_client import AsyncClient, Client, Written
 
 _CODES = {code.value[0]: code for code in grpc.StatusCode}
 
@@ -56,17 +62,44 @@ class ConflictError(ApiError):
 
 
 class OutcomeUnknownError(TidemarkError):
-    """The save may or may not have been written."""
+    """The save may or may not have been written. `retry()` settles that."""
 
     key: str
-    """Save the same events again with this key: that returns the first result, or writes them if there was none."""
+    """The idempotency key of the save."""
+    request: v1.SaveEventsRequest | None
+    """The whole save, with its conditions."""
 
-    def __init__(self, key: str) -> None:
+    _saver: Any = None
+
+    def __init__(self, key: str, request: v1.SaveEventsRequest | None = None, cluster_identity: str = "") -> None:
         super().__init__(key)
-        self.key = key
+        self.key, self.request, self._cluster_identity = key, request, cluster_identity
+
+    @overload
+    def retry(self, client: "Client", *, timeout: float | None = None) -> "Written": ...
+    @overload
+    def retry(self, client: "AsyncClient", *, timeout: float | None = None) -> "Coroutine[Any, Any, Written]": ...
+    @overload
+    def retry(self, client: None = None, *, timeout: float | None = None) -> Any: ...
+    def retry(self, client: "Client | AsyncClient | None" = None, *, timeout: float | None = None) -> Any:
+        """Sends the same save again: that returns the first result, or writes it now if its conditions still hold.
+
+        With an `AsyncClient` it must be awaited. Give a `client` if that of the save is closed, or the error was
+        pickled. After `ConflictError` nothing was written. After another `OutcomeUnknownError`, try later. At another
+        cluster nothing is sent, and `ApiError` has the reason `OTHER_CLUSTER`.
+        """
+        saver = self._saver if client is None else client._saver
+        if self.request is None:
+            raise ValueError("this error has no request to send again")
+        if saver is None:
+            raise ValueError("this error has lost its client: call retry(client)")
+        return saver.retry(self.request, self._cluster_identity, timeout)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), self.args, {name: value for name, value in vars(self).items() if name != "_saver"}
 
     def __str__(self) -> str:
-        return f"the outcome is unknown: save again with key={self.key!r} to find out"
+        return f"the outcome of the save with key={self.key!r} is unknown: call retry() of this error to find out"
 
 
 class UnavailableError(TidemarkError):

@@ -1,7 +1,9 @@
 """What a save takes and gives, and the events that come back."""
 
 import json
-from collections.abc import Mapping, Sequence
+import re
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any, TypeAlias
@@ -21,6 +23,8 @@ Payload: TypeAlias = Mapping[str, Any] | str | bytes
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
 _to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+# JSON writes the keys 1 and "1" alike. Only a key that looks like this can have been no text.
+_CONVERTED_KEY = re.compile(r'"(?:-?[0-9][-+.e0-9]*|true|false|null)":')
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,13 +72,21 @@ class NewEvent:
     fire_if: Sequence[Observation] = ()
     """With `delay` or `deliver_at`: the event happens only if these facts hold then."""
 
+    def __post_init__(self) -> None:
+        # A second save of this event would find a generator empty, and have no condition.
+        if self.fire_if and isinstance(self.fire_if, Iterator):
+            self.fire_if = tuple(self.fire_if)
+
 
 @dataclass(slots=True)
 class Written:
     """The result of a save."""
 
     position: Position
-    """That of the last event."""
+    """That of the last event. If that is scheduled, it lies in the future: a node refuses to start after it.
+
+    If the last event has `fire_if`, no event is at this position. It is always good as the `consistency` of a read.
+    """
     write_id: str
     """Names the save; each of its events has it."""
     already_applied: bool = False
@@ -118,6 +130,8 @@ def milliseconds(name: str, duration: Duration) -> int:
 
 
 def observation_message(observation: Observation) -> v1.Observation:
+    if not isinstance(observation, Observation):
+        raise TypeError(f"a condition must be an Observation, not {type(observation).__name__}")
     return v1.Observation(
         query=query_message(observation.query),
         position=position_message(observation.position),
@@ -129,7 +143,7 @@ def add_event(save: v1.SaveEventsRequest, event: NewEvent) -> None:
     if not isinstance(event, NewEvent):
         raise TypeError(f"a save takes NewEvent, not {type(event).__name__}")
     message = save.events.add(event_type=event.type, data=_payload(event.data))
-    if event.id:
+    if event.id not in ("", None):
         message.event_id = event.id
     if event.content_type:
         message.content_type = event.content_type
@@ -180,7 +194,10 @@ def event_of(message: v1.Event) -> Event:
 
 def _payload(payload: Payload) -> bytes:
     if isinstance(payload, dict):
-        return _to_json(payload).encode()
+        text = _to_json(payload)
+        if _CONVERTED_KEY.search(text):
+            json.loads(text, object_pairs_hook=_check_keys)
+        return text.encode()
     if isinstance(payload, str):
         return payload.encode()
     if isinstance(payload, bytes | bytearray | memoryview):
@@ -190,12 +207,22 @@ def _payload(payload: Payload) -> bytes:
     raise TypeError(f"data and metadata must be a mapping, a text or bytes, not {type(payload).__name__}")
 
 
+def _check_keys(pairs: list[tuple[str, object]]) -> None:
+    if len(dict(pairs)) < len(pairs):
+        [(key, _)] = Counter(key for key, _ in pairs).most_common(1)
+        raise ValueError(f"two keys of one mapping are both written as {key!r} in JSON: use texts as keys")
+
+
 def _attribute(key: str, value: object) -> v1.Attribute:
     if isinstance(value, str):
         return v1.Attribute(key=key, text=value)
     if isinstance(value, int) and not isinstance(value, bool):
         return v1.Attribute(key=key, integer=value)
     raise TypeError(f"the attribute {key!r} must have texts or integers, not {type(value).__name__}")
+
+
+def time_at(clock_ms: int) -> datetime:
+    return _EPOCH + clock_ms * _MILLISECOND
 
 
 def _time(time: Timestamp) -> datetime:

@@ -19,10 +19,14 @@ _LOST_CODES = {
     grpc.StatusCode.INTERNAL,
     grpc.StatusCode.UNAVAILABLE,
 }
+# What gRPC says, depending on its version, of a call that it has kept back.
+_NO_ROOM_TEXTS = ("Too many streams", "no quota to send RPC")
 
 
 class Outcome(Enum):
     NOT_SENT = auto()
+    NO_ROOM = auto()
+    """Not sent, because the connection has as many calls as the other side allows."""
     LOST = auto()
     """The request went out, and no answer came back."""
     REFUSED = auto()
@@ -74,6 +78,8 @@ class Failure(Exception):
         if code is grpc.StatusCode.RESOURCE_EXHAUSTED and "message larger than max" in text:
             advice = "; to receive larger answers, raise max_message_bytes in the options of the client"
             return cls(Outcome.REFUSED, local_error(grpc.StatusCode.OUT_OF_RANGE, text + advice))
+        if code is grpc.StatusCode.RESOURCE_EXHAUSTED and any(known in text for known in _NO_ROOM_TEXTS):
+            return cls(Outcome.NO_ROOM, local_error(code, "the connection has as many calls as the node allows"))
         error = _typed_detail(status) or local_error(code, text)
         is_lost = error.reason == "REASON_UNSPECIFIED" and error.code in _LOST_CODES
         return cls(Outcome.LOST if is_lost else Outcome.REFUSED, error)
@@ -85,6 +91,8 @@ class Failure(Exception):
     def rule(self) -> Rule:
         if self.outcome is Outcome.NOT_SENT:
             return Rule(Again.AT_ONCE, Move.AVOID)
+        if self.outcome is Outcome.NO_ROOM:
+            return Rule(Again.AT_ONCE)
         if self.outcome is Outcome.REFUSED:
             return _rule_of_refusal(self.error)
         if self.error.code is grpc.StatusCode.RESOURCE_EXHAUSTED:
@@ -96,7 +104,7 @@ def _rule_of_refusal(error: ApiError) -> Rule:
     match error.reason, error.detail:
         case "NOT_LEADER", _:
             return Rule(Again.AT_ONCE, Move.FOLLOW_HINT)
-        case "STOPPING", _:
+        case "STOPPING" | "OTHER_CLUSTER", _:
             return Rule(Again.AT_ONCE, Move.AVOID)
         case ("RECOVERING", _) | ("LIMIT_EXCEEDED", v1.LimitExceeded(limit="connections")):
             return Rule(Again.AFTER_A_PAUSE, Move.AVOID)

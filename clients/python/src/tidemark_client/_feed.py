@@ -30,10 +30,14 @@ class Feed(ABC, Generic[M, Item]):
     async def close(self) -> None:
         """Ends the stream. It may be called twice."""
         self._is_closed = True
-        if self._filling is not None:
-            self._filling.cancel()
-            await asyncio.wait([self._filling])
-        self._close_stream()
+        if self._cluster.is_inherited():
+            return
+        try:
+            if self._filling is not None:
+                self._filling.cancel()
+                await asyncio.wait([self._filling])
+        finally:
+            self._close_stream()
 
     async def __aenter__(self) -> Self:
         return self
@@ -55,10 +59,10 @@ class Feed(ABC, Generic[M, Item]):
 
     async def _wait(self) -> None:
         """Fills in a task of its own, so that a caller who gives up loses neither an event nor the stream."""
+        if not self._is_empty():
+            return
+        self._cluster.enter()
         if self._filling is None:
-            if not self._is_empty():
-                return
-            self._cluster.enter()
             self._filling = may_be_abandoned(self._cluster.tasks.spawn(self._fill()))
         filling = self._filling
         # Otherwise a caller who always gives up at once would never get past a task that has ended.

@@ -1,13 +1,20 @@
-"""One channel to a node, from its first call until the node falls silent or the client is closed."""
+"""One connection to a node, from its first call until it breaks, the node falls silent or the client is closed.
+
+Only a link refers to objects of gRPC, and only until it is dropped: each of them keeps gRPC's threads alive. That goes
+for the local variables in a traceback, too.
+"""
 
 import asyncio
-from collections.abc import Awaitable
+import contextlib
+import math
+from collections.abc import Awaitable, Callable
 from time import monotonic
 from typing import Any, TypeVar
 
 import grpc
 
-from tidemark_client._credentials import Authorizer, Metadata
+from tidemark_client import _fork
+from tidemark_client._credentials import Metadata
 from tidemark_client._failure import Failure, Outcome
 from tidemark_client._tasks import Tasks, logger
 
@@ -20,112 +27,191 @@ PING_TIMEOUT = 1.5
 _LATENESS_MAX = 0.5
 # As long as a node waits for a handshake.
 HANDSHAKE_TIMEOUT = 5.0
+SPARE_IDLE_MAX = 5.0
+_RELEASE_TIMEOUT = 1.0
 _READY = grpc.ChannelConnectivity.READY
+_GIVEN_UP = "the connection was given up"
 
 
 class Link:
-    def __init__(self, address: str, channel: grpc.aio.Channel, authorizer: Authorizer | None, tasks: Tasks) -> None:
-        self.channel = channel
-        self.is_dropped = False
-        self._address = address
-        self._authorizer = authorizer
-        self._tasks = tasks
+    def __init__(
+        self,
+        address: str,
+        channel: grpc.aio.Channel,
+        tasks: Tasks,
+        ping: Callable[["Link"], Awaitable[bool]],
+        is_spare: bool,
+    ) -> None:
+        """`ping` tells whether the node answers. A spare link is dropped when it is idle."""
+        self.opened_at = self._heard_at = monotonic()
+        self.is_retired = False
+        """It takes no new calls, and is dropped after its last one."""
+        self.capacity = math.inf
+        """The calls that the other side takes at once, as far as known."""
+        self._address, self._tasks, self._ping, self._is_spare = address, tasks, ping, is_spare
+        self._channel: grpc.aio.Channel | None = channel
         # Python 3.11 makes a system call each time it looks for the running loop.
         self._loop = asyncio.get_running_loop()
         self._methods: dict[str, grpc.aio.UnaryUnaryMultiCallable[bytes, bytes]] = {}
-        self._open: set[grpc.aio.Call] = set()
-        self._heard_at = 0.0
+        self._open: dict[int, Any] = {}
+        self._last_id = 0
         self._is_watched = False
-        self._connecting: asyncio.Task[Failure | None] | None = None
+        self._breaking: asyncio.Task[None] | None = None
+        _fork.protect(self)
+        if is_spare:
+            self._begin_watching()
 
-    def is_ready(self) -> bool:
-        return not self.is_dropped and self.channel.get_state() is _READY
+    def is_connected(self) -> bool:
+        """Any thread may ask. A call on a link that is not could not tell whether it was sent."""
+        channel = self._channel
+        return channel is not None and channel.get_state() is _READY
 
-    async def connect(self, timeout: float) -> None:
-        """Only a call on a channel that is not ready could not tell whether it was sent."""
-        if self._connecting is None or self._connecting.done():
-            # Unlike the state of the channel, a failed call names its cause.
-            self._connecting = self._tasks.spawn(self._ping(HANDSHAKE_TIMEOUT))
-        connecting = self._connecting
-        await asyncio.wait([connecting], timeout=timeout)
-        if self.is_ready():
-            return
-        failure = connecting.result() if connecting.done() and not connecting.cancelled() else None
-        if failure is None:
-            raise Failure.no_answer(Outcome.NOT_SENT)
-        raise Failure(Outcome.NOT_SENT, failure.error)
+    def has_room(self) -> bool:
+        return len(self._open) < self.capacity
 
-    def unary(self, path: str, request: bytes, metadata: Metadata | None, deadline: float) -> Any:
+    def has_broken(self) -> bool:
+        return self._breaking is not None and not self.is_connected()
+
+    def keep_to_this_connection(self) -> None:
+        """gRPC would connect again without a word, perhaps to another cluster."""
+        if self._breaking is None:
+            self._breaking = self._loop.create_task(self._retire_when_broken(), name="tidemark")
+
+    def retire(self) -> None:
+        self.is_retired = True
+        if self._channel is not None and not self._is_watched and not self._tasks.is_closed:
+            self._begin_watching()
+
+    async def call(self, path: str, request: bytes, metadata: Metadata, deadline: float) -> bytes:
+        call = self._opened(self._unary(path, request, metadata, deadline))
+        try:
+            answer: bytes = await self._receive(self._open[call], call)
+        finally:
+            self._open.pop(call, None)
+        return answer
+
+    async def probe(self, path: str, metadata: Metadata, timeout: float) -> bytes:
+        """A call that is not watched."""
+        answer: bytes = await self._receive(self._unary(path, b"", metadata, monotonic() + timeout))
+        return answer
+
+    def open_stream(self, path: str, request: bytes | None, metadata: Metadata) -> int:
+        """Without a `request` the stream goes both ways."""
+        assert self._channel is not None
+        if request is None:
+            return self._opened(self._channel.stream_stream(path)(metadata=metadata))
+        method: grpc.aio.UnaryStreamMultiCallable[bytes, bytes] = self._channel.unary_stream(path)
+        return self._opened(method(request, metadata=metadata))
+
+    async def read(self, stream: int) -> bytes:
+        if stream not in self._open:
+            raise Failure.broken(_GIVEN_UP)
+        encoded = await self._receive(self._open[stream].read(), stream)
+        if not isinstance(encoded, bytes):
+            raise Failure.broken("the node has ended the stream without giving a reason")
+        return encoded
+
+    async def write(self, stream: int, message: bytes) -> None:
+        """If that fails, `read` says why."""
+        if stream in self._open:
+            with contextlib.suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):
+                await self._open[stream].write(message)
+
+    async def header(self, stream: int, name: str) -> str | None:
+        return (await self._open[stream].initial_metadata()).get(name) if stream in self._open else None
+
+    def end(self, stream: int) -> None:
+        if stream in self._open:
+            self._open.pop(stream).cancel()
+
+    @property
+    def is_dropped(self) -> bool:
+        return self._channel is None
+
+    async def drop(self) -> None:
+        """Everything that is open is lost."""
+        channel, self._channel, self.is_retired = self._channel, None, True
+        for call in list(self._open):
+            self.end(call)
+        self._methods.clear()
+        if channel is not None:
+            await channel.close(None)
+
+    async def released(self) -> None:
+        """Waits after `drop` until gRPC has closed the connection."""
+        if self._breaking is not None and not self._breaking.done():
+            await asyncio.wait([self._breaking], timeout=_RELEASE_TIMEOUT)
+            self._breaking.cancel()
+
+    def _unary(self, path: str, request: bytes, metadata: Metadata, deadline: float) -> Any:
         method = self._methods.get(path)
         if method is None:
+            if self._channel is None:
+                raise Failure.broken(_GIVEN_UP, Outcome.NOT_SENT)
             # As in generated stubs: gRPC then encodes the path only once.
-            method = self._methods[path] = self.channel.unary_unary(path, _registered_method=True)  # type: ignore[call-arg]
-        return method(request, timeout=deadline - monotonic(), metadata=metadata)
+            method = self._methods[path] = self._channel.unary_unary(path, _registered_method=True)  # type: ignore[call-arg]
+        return method(request, timeout=deadline - monotonic(), metadata=metadata or None)
 
-    def opened(self, call: grpc.aio.Call) -> None:
-        self._open.add(call)
+    def _opened(self, call: grpc.aio.Call) -> int:
+        self._last_id += 1
+        self._open[self._last_id] = call
         if not self._is_watched:
-            self._is_watched, self._heard_at = True, monotonic()
-            self._tasks.spawn(self._watch())
+            self._begin_watching()
+        return self._last_id
 
-    def ended(self, call: grpc.aio.Call) -> None:
-        self._open.discard(call)
-
-    async def receive(self, answer: Awaitable[T]) -> T:
-        """Waits for a message of an open call."""
+    async def _receive(self, answer: Awaitable[T], call: int = 0) -> T:
         task = asyncio.current_task(self._loop)
         assert task is not None
         cancellations = task.cancelling()
         try:
             message = await answer
         except (grpc.aio.AioRpcError, asyncio.CancelledError) as error:
-            # gRPC raises either of them, both for a cancelled task and for a call that `drop` has ended.
-            if task.cancelling() > cancellations:
-                raise asyncio.CancelledError from None
-            if isinstance(error, asyncio.CancelledError):
-                raise Failure.broken("the connection was given up") from None
-            failure = Failure.of_status(error)
-            if failure.outcome is Outcome.REFUSED:
-                self._heard_at = monotonic()
-            raise failure from None
-        self._heard_at = monotonic()
-        return message
+            failure = Failure.of_status(error) if isinstance(error, grpc.RpcError) else Failure.broken(_GIVEN_UP)
+        else:
+            self._heard_at = monotonic()
+            return message
+        finally:
+            del answer
+        # gRPC raises either of them, both for a cancelled task and for a call that `drop` has ended.
+        if task.cancelling() > cancellations:
+            raise asyncio.CancelledError
+        if failure.outcome is Outcome.REFUSED:
+            self._heard_at = monotonic()
+        elif failure.outcome is Outcome.NO_ROOM:
+            self.end(call)
+            self.capacity = max(len(self._open), 1)
+        raise failure
 
-    async def drop(self) -> None:
-        """Everything that is open is lost."""
-        self.is_dropped = True
-        for call in list(self._open):
-            call.cancel()
-        self._open.clear()
-        await self.channel.close(None)
+    async def _retire_when_broken(self) -> None:
+        with contextlib.suppress(asyncio.CancelledError, grpc.aio.UsageError):
+            if self._channel is not None:
+                await self._channel.wait_for_state_change(_READY)
+            return self.retire()
+        # The loop ends, and nobody has closed the client. gRPC must not find it closed when it answers the wait.
+        await self.drop()
+        await asyncio.sleep(0.01)
 
-    async def _ping(self, timeout: float) -> Failure | None:
-        if self.is_dropped:
-            return Failure.no_answer(Outcome.NOT_SENT)
-        metadata = self._authorizer.latest if self._authorizer else None
-        try:
-            await self.receive(self.unary(PING, b"", metadata, monotonic() + timeout))
-        except Failure as failure:
-            return failure
-        return None
+    def _begin_watching(self) -> None:
+        self._is_watched, self._heard_at = True, monotonic()
+        self._tasks.spawn(self._watch())
 
     async def _watch(self) -> None:
         is_second_try = False
-        while self._open:
+        while self._open or (self._is_spare and not self.is_retired and monotonic() < self._heard_at + SPARE_IDLE_MAX):
             asked_at = monotonic()
-            if asked_at < self._heard_at + SILENCE_MAX:
+            if not self._open or asked_at < self._heard_at + SILENCE_MAX:
                 is_second_try = False
-                await asyncio.sleep(self._heard_at + SILENCE_MAX - asked_at)
-                continue
-            await self._ping(PING_TIMEOUT)
-            if self._heard_at >= asked_at:
-                continue
-            if was_busy(asked_at) and not is_second_try:
+                await asyncio.sleep(self._heard_at + SILENCE_MAX - asked_at if self._open else SILENCE_MAX)
+            elif await self._ping(self) or self._heard_at >= asked_at:
+                self._heard_at = monotonic()
+            elif was_busy(asked_at) and not is_second_try:
                 is_second_try = True
-                continue
-            logger.debug("%s is silent: its connection is given up", self._address)
-            await self.drop()
+            elif not self.is_dropped:
+                logger.debug("%s is silent: its connection is given up", self._address)
+                await self.drop()
         self._is_watched = False
+        if self.is_retired or self._is_spare:
+            await self.drop()
 
 
 def was_busy(asked_at: float) -> bool:

@@ -8,6 +8,7 @@ import threading
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
+from tidemark_client import _fork
 from tidemark_client._errors import ClosedError
 
 T = TypeVar("T")
@@ -25,6 +26,7 @@ class LoopThread:
         self._thread = threading.Thread(target=self._loop.run_forever, name="tidemark", daemon=True)
         self._thread.start()
         self._thread_id = self._thread.ident
+        _fork.protect(self)
 
     def submit(self, work: Coroutine[Any, Any, T]) -> concurrent.futures.Future[T]:
         try:
@@ -51,16 +53,18 @@ class LoopThread:
         with contextlib.suppress(RuntimeError):
             self._loop.call_soon_threadsafe(function)
 
+    def is_inherited(self) -> bool:
+        """Then the parent process has the thread, and closes the connections."""
+        return os.getpid() != self._pid
+
     def check_caller(self) -> None:
-        if os.getpid() != self._pid:
-            raise RuntimeError("this client was made before a fork: make it in the process that uses it")
+        _fork.check_process(self._pid)
         if threading.get_ident() == self._thread_id:
             raise RuntimeError("a coroutine cannot use the blocking client that runs it: use AsyncClient")
 
     def close(self, last: Coroutine[Any, Any, None], end_others: Callable[[], None]) -> None:
         """Runs `last`, which must end all work in the loop, and waits for that. Meanwhile it calls `end_others`."""
-        if os.getpid() != self._pid:
-            # The parent has the thread, and closes the connections.
+        if self.is_inherited():
             return last.close()
         self.check_caller()
         with self._lock:

@@ -1,4 +1,4 @@
-"""One node as a client sees it: its link, and whether it is worth trying."""
+"""One node as a client sees it: its calls, and whether it is worth trying."""
 
 from functools import partial
 from time import monotonic
@@ -9,60 +9,73 @@ from google.protobuf.message import Message
 from tidemark_client import v1
 from tidemark_client._channel import IN_PLAIN_TEXT, Connector, Endpoint
 from tidemark_client._credentials import Metadata
-from tidemark_client._errors import ClosedError
+from tidemark_client._errors import UnavailableError
 from tidemark_client._failure import Failure, Outcome, backoff
-from tidemark_client._link import Link
+from tidemark_client._identity import Pin
+from tidemark_client._links import Links
+from tidemark_client._room import Room
 from tidemark_client._stream import M, Stream
-from tidemark_client._tasks import Tasks
+from tidemark_client._tasks import Tasks, logger
 
 _LOG_IN = "/tidemark.v1.Access/LogIn"
 # After a failure a node is left alone for this long, and twice as long after each further one.
 _AVOID_FIRST = 0.25
 _AVOID_MAX = 10.0
+# Where connections have a limit, a burst of calls would otherwise open hundreds of them.
+_LIMITED_CALLS_MAX = 128
 
 
 class Node:
-    """Each method makes one attempt, and raises `Failure`."""
+    """Each method makes one attempt, and raises `Failure`. None reaches another cluster than that of `pin`."""
 
-    def __init__(self, endpoint: Endpoint, connector: Connector, tasks: Tasks) -> None:
-        self.address = endpoint.address
+    def __init__(self, endpoint: Endpoint, connector: Connector, tasks: Tasks, pin: Pin, is_configured: bool) -> None:
+        self.address, self.pin, self.is_configured = endpoint.address, pin, is_configured
         self.limits: v1.Limits | None = None
-        self._endpoint, self._connector, self._tasks = endpoint, connector, tasks
-        self._link: Link | None = None
+        self.links = Links(endpoint, connector, tasks, pin, is_configured)
+        self._endpoint, self._connector = endpoint, connector
+        self._room: Room | None = None
         self._failures = 0
         self._avoided_until = 0.0
+        self._warned_of: str | None = None
 
     async def unary(self, path: str, response: type[M], request: bytes, deadline: float, extra: Metadata = ()) -> M:
+        authorization: Metadata = ()
         if path == _LOG_IN:
             if not self._endpoint.is_private:
                 raise ValueError(IN_PLAIN_TEXT.format(self.address))
         elif (authorizer := self._connector.authorizer) is not None:
-            extra += authorizer.fresh() or await self._authorization(deadline)
-        link = self._link
-        if link is None or not link.is_ready():
-            link = await self._connect(deadline)
-        call = link.unary(path, request, extra or None, deadline)
-        link.opened(call)
+            authorization = authorizer.fresh() or await self._authorization(deadline)
+        room = None
         try:
-            return response.FromString(await link.receive(call))
+            while True:
+                if room is not self._room:
+                    room = await self._enter_room(deadline)
+                try:
+                    link = self.links.ready() or await self.links.connect(authorization, deadline)
+                    metadata = extra + authorization + self.pin.metadata
+                    return response.FromString(await link.call(path, request, metadata, deadline))
+                except Failure as failure:
+                    if failure.outcome is not Outcome.NO_ROOM or monotonic() >= deadline:
+                        raise
+                    self._room = self._room or Room(_LIMITED_CALLS_MAX)
         finally:
-            link.ended(call)
+            if room is not None:
+                room.leave()
 
     async def stream(
         self, path: str, response: type[M], request: Message | None, deadline: float, extra: Metadata = ()
     ) -> Stream[M]:
         """Without a `request` the stream goes both ways."""
-        extra += await self._authorization(deadline)
-        link = await self._connect(deadline)
-        if request is None:
-            return Stream(link, link.channel.stream_stream(path)(metadata=extra), response)
-        method: grpc.aio.UnaryStreamMultiCallable[bytes, bytes] = link.channel.unary_stream(path)
-        return Stream(link, method(request.SerializeToString(), metadata=extra), response)
+        authorization = await self._authorization(deadline)
+        link = await self.links.connect(authorization, deadline)
+        encoded = None if request is None else request.SerializeToString()
+        return Stream(link, link.open_stream(path, encoded, extra + authorization + self.pin.metadata), response)
+
+    async def connect(self, deadline: float) -> None:
+        await self.links.connect(await self._authorization(deadline), deadline)
 
     def is_connected(self) -> bool:
-        """Any thread may ask."""
-        link = self._link
-        return link is not None and link.is_ready()
+        return self.links.ready(needs_room=False) is not None
 
     def blocking_channel(self) -> grpc.Channel:
         return self._connector.blocking_channel(self._endpoint)
@@ -76,12 +89,22 @@ class Node:
             self._failures += 1
             self._avoided_until = monotonic() + backoff(self._failures, _AVOID_FIRST, _AVOID_MAX)
 
+    def belongs_to(self, other: str) -> None:
+        self.links.distrust()
+        if other != self._warned_of:
+            self._warned_of = other
+            logger.warning("%s is avoided: it leads to the cluster %s, not %s", self.address, other, self.pin.identity)
+
     def is_avoided(self) -> bool:
         return monotonic() < self._avoided_until
 
-    async def disconnect(self) -> None:
-        if self._link is not None:
-            await self._link.drop()
+    async def _enter_room(self, deadline: float) -> Room | None:
+        try:
+            if self._room and not self._room.try_enter():
+                await self._room.wait(deadline)
+        except UnavailableError:
+            raise Failure.no_answer(Outcome.NOT_SENT) from None
+        return self._room
 
     async def _authorization(self, deadline: float) -> Metadata:
         authorizer = self._connector.authorizer
@@ -89,18 +112,3 @@ class Node:
 
     async def _log_in(self, deadline: float, request: v1.LogInRequest) -> v1.LogInResponse:
         return await self.unary(_LOG_IN, v1.LogInResponse, request.SerializeToString(), deadline)
-
-    async def _connect(self, deadline: float) -> Link:
-        link = self._link
-        try:
-            if self._tasks.is_closed:
-                raise ClosedError
-            if link is None or link.is_dropped:
-                channel = self._connector.channel(self._endpoint)
-                link = self._link = Link(self.address, channel, self._connector.authorizer, self._tasks)
-            if not link.is_ready():
-                await link.connect(min(self._connector.options.connect_timeout, deadline - monotonic()))
-        except ClosedError as error:
-            # The attempts know whether an earlier one may have been written.
-            raise Failure.broken(str(error), Outcome.NOT_SENT) from None
-        return link

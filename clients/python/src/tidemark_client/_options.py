@@ -6,6 +6,7 @@ from dataclasses import KW_ONLY, dataclass
 from typing import Self, TypeAlias
 
 from tidemark_client._credentials import Credentials
+from tidemark_client._identity import parse_identity
 
 DEFAULT_ADDRESS = "127.0.0.1:7400"
 # gRPC takes 32 bits for a size, and nodes take as many for milliseconds.
@@ -15,7 +16,7 @@ _SECONDS_MAX = 2_000_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Tls:
-    """Files in PEM, which are read when the client is made."""
+    """Files in PEM. The client reads them again and again, so you can replace them while a program runs."""
 
     ca: str | os.PathLike[str] | None = None
     """The authority that has signed the certificates of the nodes. By default those of the system."""
@@ -51,6 +52,11 @@ class Options:
     """The saves that are under way at once. Further ones wait, within their time."""
     max_message_bytes: int = 32 << 20
     """The largest answer that the client takes."""
+    cluster_identity: str | None = None
+    """The only cluster to talk to, as `Client.cluster_identity` names it.
+
+    By default the client keeps to the cluster at `addresses`, and moves on if that is restored or created again.
+    """
 
     def __post_init__(self) -> None:
         for name in ["request_timeout", "attempt_timeout", "connect_timeout", "refresh_interval"]:
@@ -58,17 +64,19 @@ class Options:
         for name in ["max_in_flight", "max_message_bytes"]:
             if not 1 <= getattr(self, name) <= _BYTES_MAX:
                 raise ValueError(f"{name} is {getattr(self, name)!r}, but must be from 1 to {_BYTES_MAX}")
+        if self.cluster_identity is not None:
+            object.__setattr__(self, "cluster_identity", parse_identity(self.cluster_identity))
 
     @classmethod
     def from_environment(cls) -> Self:
         """The defaults with what the variables of the `tidemark` command say. An empty variable counts as none.
 
-        These are `TIDEMARK_URL`, `TIDEMARK_CA`, `TIDEMARK_CLIENT_CERTIFICATE`, `TIDEMARK_CLIENT_KEY`, and
-        `TIDEMARK_TOKEN` or else `TIDEMARK_TOKEN_FILE`.
+        These are `TIDEMARK_URL`, `TIDEMARK_CA`, `TIDEMARK_CLIENT_CERTIFICATE`, `TIDEMARK_CLIENT_KEY`,
+        `TIDEMARK_CLUSTER_IDENTITY`, and `TIDEMARK_TOKEN` or else `TIDEMARK_TOKEN_FILE`.
         """
-        url, ca, certificate, key, token, token_file = (
+        url, ca, certificate, key, token, token_file, cluster = (
             os.environ.get(f"TIDEMARK_{name}") or None
-            for name in ["URL", "CA", "CLIENT_CERTIFICATE", "CLIENT_KEY", "TOKEN", "TOKEN_FILE"]
+            for name in ["URL", "CA", "CLIENT_CERTIFICATE", "CLIENT_KEY", "TOKEN", "TOKEN_FILE", "CLUSTER_IDENTITY"]
         )
         if (certificate is None) != (key is None):
             raise ValueError("TIDEMARK_CLIENT_CERTIFICATE must be set together with TIDEMARK_CLIENT_KEY")
@@ -78,6 +86,7 @@ class Options:
             url or DEFAULT_ADDRESS,
             tls=Tls(ca=ca, identity=identity) if ca or identity else None,
             credentials=Credentials.token(token) if token else credentials,
+            cluster_identity=cluster,
         )
 
 

@@ -5,10 +5,12 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable
 from dataclasses import dataclass
+from datetime import datetime
 from decimal import Decimal
 from typing import NoReturn, TypeAlias
 
 from tidemark_client import v1
+from tidemark_client._names import STORE_FIELDS, TIME, mistake_in, stored_time
 
 Ordered: TypeAlias = str | int | float | Decimal
 """A value that has an order."""
@@ -22,45 +24,50 @@ class Key:
 
     _name: str
     _is_negated: bool = False
+    _is_time: bool = False
 
     def eq(self, value: Ordered | bool) -> Criterion:
         """One of the field's values is equal. Numbers are compared as exact decimals."""
         # The Rust client spells it so, and a save that is repeated with its key must have the same bytes.
-        return self._compared("eq" if self._is_negated else "", _text(value))
+        return self._compared("eq" if self._is_negated else "", value)
 
     def ne(self, value: Ordered | bool) -> Criterion:
         """The field has a value, and none is equal."""
-        return self._compared("ne", _text(value))
+        return self._compared("ne", value)
 
-    def gt(self, value: Ordered) -> Criterion:
+    def gt(self, value: Ordered | datetime) -> Criterion:
         """One of the values is greater. Texts are compared by their bytes, so `"10"` is less than `"2"`."""
-        return self._compared("gt", _text(value))
+        return self._compared("gt", value)
 
-    def gte(self, value: Ordered) -> Criterion:
+    def gte(self, value: Ordered | datetime) -> Criterion:
         """One of the values is greater or equal."""
-        return self._compared("gte", _text(value))
+        return self._compared("gte", value)
 
-    def lt(self, value: Ordered) -> Criterion:
+    def lt(self, value: Ordered | datetime) -> Criterion:
         """One of the values is less."""
-        return self._compared("lt", _text(value))
+        return self._compared("lt", value)
 
-    def lte(self, value: Ordered) -> Criterion:
+    def lte(self, value: Ordered | datetime) -> Criterion:
         """One of the values is less or equal."""
-        return self._compared("lte", _text(value))
+        return self._compared("lte", value)
 
     def starts_with(self, beginning: str) -> Criterion:
         """One of the values is a text that begins so."""
-        return self._compared("prefix", _text(beginning))
+        return self._compared("prefix", beginning)
 
     def exists(self) -> Criterion:
         """There is a text, a number or a boolean at the name or below it."""
         return self._compared("exists", "")
 
     def __invert__(self) -> Key:
-        return Key(self._name, not self._is_negated)
+        return Key(self._name, not self._is_negated, self._is_time)
 
-    def _compared(self, operator: str, value: str) -> Criterion:
-        return Criterion(((self._name, f"not {operator}" if self._is_negated else operator, value),))
+    def _compared(self, operator: str, value: Ordered | bool | datetime) -> Criterion:
+        if self._is_time and operator not in ("gt", "gte", "lt", "lte"):
+            raise ValueError("@time has gt, gte, lt and lte only")
+        # An event is at or after 0.5 ms if it is at or after 1 ms, and after it if it is after 0 ms.
+        text = stored_time(value, rounds_up=operator in ("gte", "lt")) if self._is_time else _text(value)
+        return Criterion(((self._name, f"not {operator}" if self._is_negated else operator, text),))
 
 
 class _Alternatives:
@@ -98,18 +105,31 @@ QueryLike: TypeAlias = Query | Criterion | str
 
 
 def tag(name: str) -> Key:
-    """Names a field of an event's data, or an attribute. Dots join the keys of nested objects: `items.sku`."""
+    """Names a field of an event's data, or an attribute. Dots join the keys of nested objects: `items.sku`.
+
+    `@type`, `@id`, `@write_id` and `@time` are those of the event itself. A name that is most likely a mistake, such as
+    `event_type` or `data.seat`, raises `ValueError`.
+    """
+    if name in STORE_FIELDS:
+        return Key(STORE_FIELDS[name], _is_time=name == TIME)
+    if mistake := mistake_in(name):
+        raise ValueError(f"tag({name!r}): {mistake}. If the data has a field of this name, write field({name!r})")
+    return Key(name)
+
+
+def field(name: str) -> Key:
+    """Like `tag`, but takes any name as it is: `field("@type")` is the key `@type` in the data."""
     return Key(name)
 
 
 def event_type(name: str) -> Criterion:
     """The events of this type."""
-    return tag("__eventType").eq(name)
+    return tag("@type").eq(name)
 
 
 def write_id(of_save: str) -> Criterion:
     """The events that one save has written."""
-    return tag("__writeId").eq(of_save)
+    return tag("@write_id").eq(of_save)
 
 
 def any_of(alternatives: Iterable[Criterion | Query]) -> Query:
@@ -141,7 +161,7 @@ def _tag(name: str, operator: str, value: str) -> v1.Tag:
     return v1.Tag(field=name, operator=operator, value=value)
 
 
-def _text(value: Ordered | bool) -> str:
+def _text(value: object) -> str:
     """As JSON writes it. A condition on a value that no event can have would guard nothing, so it is refused."""
     # The methods of the base classes write the value of an enum, and not its name.
     match value:

@@ -1,5 +1,6 @@
 """Reads many events over a stream, and goes on at another node when it breaks."""
 
+from copy import copy
 from itertools import takewhile
 from time import monotonic
 
@@ -11,6 +12,7 @@ from tidemark_client._errors import local_error
 from tidemark_client._events import Event, event_of
 from tidemark_client._failure import Failure, Outcome
 from tidemark_client._feed import Feed
+from tidemark_client._identity import Pin, other_cluster
 from tidemark_client._position import NOTHING, Position
 
 _READ = "/tidemark.v1.EventStore/ReadEvents"
@@ -28,6 +30,7 @@ class AsyncReader(Feed[v1.ReadEventsResponse, Event]):
         # For the next stream: its start advances and its count shrinks.
         self._request = request
         self._first_view: v1.ReadState | None = None
+        self._began_at: Pin | None = None
         self._is_resumed = False
         self._context = NOTHING
         self._is_finished = False
@@ -50,6 +53,8 @@ class AsyncReader(Feed[v1.ReadEventsResponse, Event]):
         attempts = Attempts(self._cluster)
         while not (self._arrived or self._is_finished):
             node, deadline = self._next_node(), attempts.next_deadline()
+            if self._began_at is not None and self._began_at is not node.pin:
+                raise other_cluster(node.pin.identity, self._began_at.identity)
             try:
                 if self._open is None:
                     self._is_resumed = self._first_view is not None
@@ -60,6 +65,7 @@ class AsyncReader(Feed[v1.ReadEventsResponse, Event]):
                 await attempts.failed(node, failure)
             else:
                 node.succeeded()
+                self._began_at = node.pin
                 if has_moved:
                     attempts = Attempts(self._cluster)
 
@@ -93,7 +99,7 @@ class AsyncReader(Feed[v1.ReadEventsResponse, Event]):
         """Remembers the first view, and checks that any other has at least as much."""
         first, consistency = self._first_view, self._request.consistency
         if first is None:
-            self._first_view = v1.ReadState(applied_event_id=view.applied_event_id, clock_ms=view.clock_ms)
+            self._first_view = copy(view)
             if consistency.WhichOneof("level") in ("local", "at_least"):
                 consistency.at_least.CopyFrom(v1.Position(prepare_position=view.applied_event_id))
         # A view with an earlier clock hides events that had already happened.

@@ -11,6 +11,7 @@ from tidemark_client._cluster import Attempts, Cluster
 from tidemark_client._errors import ApiError, ClosedError, OutcomeUnknownError, UnavailableError
 from tidemark_client._events import NewEvent, Observation, Tracking, Written, add_event, observation_message, written_of
 from tidemark_client._failure import Failure, Outcome
+from tidemark_client._identity import SERVER_INFO, Pin, other_cluster
 from tidemark_client._node import Node
 from tidemark_client._room import Room
 from tidemark_client._topology import is_about_caller
@@ -22,38 +23,73 @@ UNCHECKED_BYTES_MAX = 16 << 10
 
 class Saver:
     def __init__(self, cluster: Cluster) -> None:
+        self.retrier: object = self
+        """Its `retry` serves that of an error."""
         self._cluster = cluster
         self._room = Room(cluster.options.max_in_flight)
 
     async def save(
-        self, save: v1.SaveEventsRequest, deadline: float | None = None, failed: tuple[Node, Failure] | None = None
+        self,
+        save: v1.SaveEventsRequest,
+        deadline: float | None = None,
+        failed: tuple[Node, Failure] | None = None,
+        sent_to: Pin | None = None,
     ) -> Written:
-        """`failed` is an attempt that the caller has made."""
+        """`failed` is an attempt that the caller has made. `sent_to` is the cluster that may have the save already."""
         encoded = save.SerializeToString()
         attempts = Attempts(self._cluster, deadline)
-        if not self._room.try_enter():
-            await self._room.wait(attempts.deadline)
+        is_retry = attempts.may_be_written = sent_to is not None
+        has_place = False
         try:
             if failed is not None:
+                sent_to = failed[0].pin if failed[1].rule().may_be_written else None
                 await attempts.failed(*failed)
+            if not self._room.try_enter():
+                await self._room.wait(attempts.deadline)
+            has_place = True
             while True:
                 node, deadline = self._cluster.topology.preferred, attempts.next_deadline()
                 try:
+                    if sent_to is not None and sent_to is not node.pin:
+                        await _check_cluster(node, sent_to, deadline)
                     if len(encoded) > UNCHECKED_BYTES_MAX:
                         await _check_limits(node, save, deadline)
                     written = await node.unary(SAVE, v1.WriteResult, encoded, deadline)
                 except Failure as failure:
+                    if failure.rule().may_be_written:
+                        sent_to, is_retry = node.pin, False
                     await attempts.failed(node, failure)
                 else:
                     node.succeeded()
                     return written_of(written)
         except (UnavailableError, ClosedError, ApiError) as error:
-            # A caller that is refused now cannot learn what became of an earlier attempt.
-            if attempts.may_be_written and (not isinstance(error, ApiError) or is_about_caller(error)):
-                raise OutcomeUnknownError(save.idempotency_key) from error
+            if sent_to is not None and not _is_final(error, is_retry):
+                raise self.unknown(save, sent_to.identity) from error
             raise
         finally:
-            self._room.leave()
+            if has_place:
+                self._room.leave()
+
+    async def retry(self, save: v1.SaveEventsRequest, cluster_identity: str, timeout: float | None) -> Written:
+        return await self.save(save, self._cluster.deadline_after(timeout), sent_to=Pin(cluster_identity))
+
+    def unknown(self, save: v1.SaveEventsRequest, cluster_identity: str) -> OutcomeUnknownError:
+        error = OutcomeUnknownError(save.idempotency_key, save, cluster_identity)
+        error._saver = self.retrier
+        return error
+
+
+def _is_final(error: Exception, is_retry: bool) -> bool:
+    """A caller that is refused now cannot learn what became of an earlier attempt, nor can one at another cluster."""
+    return isinstance(error, ApiError) and not is_about_caller(error) and (is_retry or error.reason != "OTHER_CLUSTER")
+
+
+async def _check_cluster(node: Node, wanted: Pin, deadline: float) -> None:
+    # A new client knows its cluster only after the first handshake.
+    if not node.pin.identity.startswith(wanted.identity) and wanted.identity.startswith(node.pin.identity):
+        await node.connect(deadline)
+    if not wanted.matches(node.pin.identity):
+        raise other_cluster(node.pin.identity, wanted.identity)
 
 
 def save_message(
@@ -63,11 +99,12 @@ def save_message(
     tracking: Tracking | None,
     key: str | None,
 ) -> v1.SaveEventsRequest:
-    save = v1.SaveEventsRequest(boundary=boundary, idempotency_key=key or new_key())
+    save = v1.SaveEventsRequest(boundary=boundary, idempotency_key=new_key() if key in (None, "") else key)
     for event in (events,) if isinstance(events, NewEvent) else events:
         add_event(save, event)
     if observe is not None:
-        save.consistency.extend(map(observation_message, [observe] if isinstance(observe, Observation) else observe))
+        is_one = isinstance(observe, Observation | str)
+        save.consistency.extend(map(observation_message, [observe] if is_one else observe))  # type: ignore[arg-type]
     if tracking is not None:
         save.tracking.source, save.tracking.position = tracking.source, tracking.position
     return save
@@ -86,7 +123,7 @@ async def _check_limits(node: Node, save: v1.SaveEventsRequest, deadline: float)
     if node.limits is not None and _exceeded(save, node.limits) is None:
         return
     try:
-        info = await node.unary("/tidemark.v1.EventStore/GetServerInfo", v1.GetServerInfoResponse, b"", deadline)
+        info = await node.unary(SERVER_INFO, v1.GetServerInfoResponse, b"", deadline)
     except Failure as failure:
         if failure.outcome is Outcome.REFUSED:
             return

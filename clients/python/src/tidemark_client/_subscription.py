@@ -4,11 +4,12 @@ from dataclasses import dataclass
 from time import monotonic
 
 from tidemark_client import v1
-from tidemark_client._cluster import Attempts, Cluster
+from tidemark_client._cluster import Attempts, Cluster, has_worked
 from tidemark_client._credentials import Metadata
 from tidemark_client._events import Event, event_of
 from tidemark_client._failure import Failure, Outcome
 from tidemark_client._feed import Feed
+from tidemark_client._identity import Pin
 from tidemark_client._node import Node
 from tidemark_client._position import Position, position_message, position_of
 
@@ -37,7 +38,7 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
         request.heartbeat_ms = _HEARTBEAT_MS
         self._request = request
         self._position: Position | None = None
-        self._was_started = False
+        self._started_in: Pin | None = None
         # Ends the subscription if the boundary is deleted and created again during a break.
         self._incarnation: Metadata = ()
 
@@ -71,7 +72,7 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
 
     async def _fill(self) -> None:
         # A healthy subscription has no time limit: the attempts count from the first failure.
-        attempts = None
+        attempts = started_at = None
         while not self._arrived:
             node = self._next_node()
             try:
@@ -79,13 +80,18 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
             except Failure as failure:
                 self._close_stream()
                 # After a break, the name is free when the lease of the former node has ended.
-                is_ours = self._was_started and failure.error.reason in ("SUBSCRIBER_BUSY", "LEASE_LOST")
-                attempts = attempts or Attempts(self._cluster)
+                is_ours = self._started_in and failure.error.reason in ("SUBSCRIBER_BUSY", "LEASE_LOST")
+                if attempts is None or has_worked(started_at):
+                    attempts = Attempts(self._cluster)
+                started_at = None
                 await attempts.failed(node, Failure(Outcome.LOST, failure.error) if is_ours else failure)
             else:
                 node.succeeded()
                 self._take(message)
-                attempts = attempts if message.HasField("started") else None
+                if message.HasField("started"):
+                    started_at, self._started_in = monotonic(), node.pin
+                else:
+                    attempts = None
 
     async def _receive(self, node: Node, attempts: Attempts | None) -> v1.CatchUpSubscribeToEventsResponse:
         if self._open is not None:
@@ -94,6 +100,9 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
         if self._position is not None:
             self._request.after_position.commit_position, self._request.after_position.prepare_position = self._position
             self._request.resume = False
+        if self._started_in is not node.pin:
+            # In another cluster, that epoch may be somebody else's.
+            self._request.previous_epoch = 0
         response = v1.CatchUpSubscribeToEventsResponse
         stream = await node.stream(_SUBSCRIBE, response, self._request, deadline, self._incarnation)
         self._open = node, stream
@@ -105,7 +114,7 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
     def _take(self, message: v1.CatchUpSubscribeToEventsResponse) -> None:
         match message.WhichOneof("item"):
             case "started":
-                self._was_started = True
+                self._request.previous_epoch = message.started.epoch
                 # The start holds, even if the stored position or the latest event changes before a break.
                 if self._position is None and message.started.HasField("after_position"):
                     self._position = position_of(message.started.after_position)

@@ -5,6 +5,7 @@ The preferred node is the leader as far as known. Nodes forward, so a wrong gues
 
 import asyncio
 import contextlib
+from functools import partial
 from time import monotonic
 
 import grpc
@@ -13,6 +14,7 @@ from tidemark_client import v1
 from tidemark_client._channel import Connector
 from tidemark_client._errors import ApiError, local_error
 from tidemark_client._failure import Failure, Move, Outcome
+from tidemark_client._identity import Pin, foreign_identity, identity_in, other_cluster
 from tidemark_client._node import Node
 from tidemark_client._tasks import Tasks, logger
 
@@ -25,21 +27,30 @@ _NODES_MAX = 64
 class Topology:
     def __init__(self, connector: Connector, tasks: Tasks) -> None:
         self._connector, self._tasks = connector, tasks
-        # They stay, in case the members cannot be reached at the addresses that they advertise.
-        self._seeds = [Node(endpoint, connector, tasks) for endpoint in connector.seeds]
-        self._nodes = list(self._seeds)
+        self._begin_with(connector.options.cluster_identity or "")
         # Former members, whose streams may still be open.
         self._retired: list[Node] = []
+        self._refresh_wanted = asyncio.Event()
+        self._checking: asyncio.Task[None] | None = None
+
+    def _begin_with(self, identity: str) -> None:
+        self.pin = Pin(identity)
+        # They stay, in case the members cannot be reached at the addresses that they advertise.
+        self._seeds = [Node(seed, self._connector, self._tasks, self.pin, True) for seed in self._connector.seeds]
+        self._nodes = list(self._seeds)
         self.preferred = self._nodes[0]
         self._is_settled = False
-        self._refresh_wanted = asyncio.Event()
 
     def learn_from(self, node: Node, failure: Failure) -> None:
         self._learn_of_credentials(failure.error)
         move = failure.rule().move
-        if move is Move.STAY:
+        if move is Move.STAY or node.pin is not self.pin:
             return
         self._refresh_wanted.set()
+        if (other := foreign_identity(failure.error)) is not None:
+            node.belongs_to(other)
+            if not (self._connector.discovers or self._checking or self._tasks.is_closed):
+                self._checking = self._tasks.spawn(self._check_once())
         if move is Move.AVOID:
             node.failed()
         hint = failure.error.detail
@@ -52,22 +63,38 @@ class Topology:
             self._prefer(min(others, key=Node.is_avoided, default=node))
 
     async def refresh(self) -> ApiError | None:
-        """Asks all nodes about the cluster. If none answers, it returns why."""
-        nodes = list(self._nodes)
-        infos, lost, is_caller_refused = {}, [], False
-        for node, answer in zip(nodes, await asyncio.gather(*map(_ask, nodes)), strict=True):
+        """Asks all nodes about the cluster. If none of the client's own answers, it returns why."""
+        pin, nodes = self.pin, list(self._nodes)
+        answers = await asyncio.gather(*map(_ask, nodes))
+        if pin is not self.pin:
+            return None
+        infos, foreign, lost, is_caller_refused = {}, {}, [], False
+        for node, answer in zip(nodes, answers, strict=True):
             if not isinstance(answer, Failure):
                 node.succeeded()
                 infos[node] = answer
-            elif answer.outcome is Outcome.REFUSED:
+            elif answer.outcome is Outcome.REFUSED and foreign_identity(answer.error) is None:
                 self._learn_of_credentials(answer.error)
                 is_caller_refused |= is_about_caller(answer.error)
             else:
                 node.failed()
                 lost.append(f"{node.address}: {answer.error}")
+                if (other := foreign_identity(answer.error)) is not None:
+                    node.belongs_to(other)
+                    foreign[node] = other
         # A caller that is refused gains nothing by asking again soon.
         self._is_settled = self._adopt(infos) if infos and self._connector.discovers else is_caller_refused
-        return local_error(grpc.StatusCode.UNAVAILABLE, "; ".join(lost)) if len(lost) == len(nodes) else None
+        if len(lost) < len(nodes):
+            return None
+        others = [foreign[seed] for seed in self._seeds if seed in foreign]
+        if self._connector.options.cluster_identity:
+            if len(others) == len(self._seeds):
+                return other_cluster(others[0], pin.identity)
+        # A node that has shown its identity on a connection that still stands is only slow.
+        elif (other := _agreed(others)) and not any(node.is_connected() for node in nodes):
+            await self._move(other)
+            return None
+        return local_error(grpc.StatusCode.UNAVAILABLE, "; ".join(lost))
 
     async def keep_fresh(self) -> None:
         while True:
@@ -80,7 +107,20 @@ class Topology:
 
     async def disconnect(self) -> None:
         for node in self._nodes + self._retired:
-            await node.disconnect()
+            await node.links.close()
+
+    async def _check_once(self) -> None:
+        """Without discovery, only a foreign node makes the client ask around."""
+        await self.refresh()
+        await asyncio.sleep(_REFRESH_PAUSE)
+        self._checking = None
+
+    async def _move(self, identity: str) -> None:
+        logger.warning("the cluster %s was replaced: the client moves to %s", self.pin.identity, identity)
+        former = self._retired = self._retired + self._nodes
+        self._begin_with(identity)
+        for node in former:
+            await node.links.close()
 
     async def _stays_quiet(self) -> bool:
         with contextlib.suppress(TimeoutError):
@@ -92,7 +132,10 @@ class Topology:
         """While nothing is wrong it is enough that the preferred node says that it leads."""
         node = self.preferred
         info = await _ask(node)
-        return not isinstance(info, Failure) and info.leader_id == info.node_id and self._adopt({node: info})
+        # Only a configured address can complete the pin.
+        if isinstance(info, Failure) or node.pin is not self.pin or len(identity_in(info)) > len(self.pin.identity):
+            return False
+        return info.leader_id == info.node_id and self._adopt({node: info})
 
     def _adopt(self, infos: dict[Node, v1.GetClusterInfoResponse]) -> bool:
         """Takes over what the answers say, and tells whether the leader is preferred now."""
@@ -107,7 +150,7 @@ class Topology:
         self._nodes = nodes
         for node in self._retired[:-_NODES_MAX]:
             self._retired.remove(node)
-            self._tasks.spawn(node.disconnect())
+            self._tasks.spawn(node.links.close())
         leader = members.get(newest.leader_id)
         if leader is None or leader.is_avoided():
             self._prefer(self.preferred if self.preferred in nodes else nodes[0])
@@ -124,7 +167,7 @@ class Topology:
             endpoint = self._connector.endpoint(address)
         except ValueError:
             return None
-        self._nodes.append(Node(endpoint, self._connector, self._tasks))
+        self._nodes.append(Node(endpoint, self._connector, self._tasks, self.pin, False))
         return self._nodes[-1]
 
     def _prefer(self, node: Node) -> None:
@@ -133,17 +176,24 @@ class Topology:
             self.preferred = node
 
     def _learn_of_credentials(self, error: ApiError) -> None:
-        if error.reason == "UNAUTHENTICATED" and self._connector.authorizer:
-            self._connector.authorizer.refused()
+        if error.reason == "UNAUTHENTICATED":
+            self._connector.credentials_refused()
 
 
 def is_about_caller(error: ApiError) -> bool:
     return error.reason in ("UNAUTHENTICATED", "PERMISSION_DENIED")
 
 
+def _agreed(identities: list[str]) -> str | None:
+    """The cluster that all of them name. Some may lack its nonce."""
+    longest = max(identities, key=len, default="")
+    return longest if all(longest.startswith(identity) for identity in identities) else None
+
+
 async def _ask(node: Node) -> v1.GetClusterInfoResponse | Failure:
     path = "/tidemark.v1.Cluster/GetClusterInfo"
+    ask = partial(node.unary, path, v1.GetClusterInfoResponse, b"", monotonic() + _INFO_TIMEOUT)
     try:
-        return await node.unary(path, v1.GetClusterInfoResponse, b"", monotonic() + _INFO_TIMEOUT)
+        return await node.pin.check(ask, node.is_configured)
     except Failure as failure:
         return failure

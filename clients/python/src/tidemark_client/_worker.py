@@ -46,6 +46,8 @@ class AsyncWorker:
         """
         if self._run is not None:
             raise RuntimeError("this worker runs already: make another one, or raise its concurrency")
+        if inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler):
+            raise TypeError("a handler must not yield: its events would be acknowledged before it has run")
         self._cluster.enter()
         if self._is_stopped:
             return self.summary
@@ -69,7 +71,7 @@ class AsyncWorker:
         A handler in a thread cannot be cancelled: it runs on, and its result is ignored.
         """
         self._is_stopped = True
-        if self._run is not None:
+        if self._run is not None and not self._cluster.is_inherited():
             self._run.stop()
 
 

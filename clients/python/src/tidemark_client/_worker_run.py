@@ -9,13 +9,14 @@ from time import monotonic
 from typing import Literal, TypeAlias
 
 from tidemark_client import v1
-from tidemark_client._cluster import Attempts, Cluster
+from tidemark_client._cluster import Attempts, Cluster, has_worked
 from tidemark_client._consume import ACK, EXTEND, Session, verdict_of
 from tidemark_client._errors import ClosedError, UnavailableError
 from tidemark_client._events import event_of
 from tidemark_client._failure import Failure, Outcome
 from tidemark_client._node import Node
 from tidemark_client._position import Position, position_of
+from tidemark_client._stream import Stream
 from tidemark_client._tasks import logger, may_be_abandoned
 from tidemark_client._work import Park, RetryAfter, Summary, Work
 
@@ -53,6 +54,8 @@ class Run:
         self._concurrency, self._summary = concurrency, summary
         self._session: Session | None = None
         self._attempts: Attempts | None = None
+        self._started_at: float | None = None
+        self._draining: set[asyncio.Task[None]] = set()
         self._is_stopping = False
         # The latest delivery of each event whose handler runs.
         self._in_progress: dict[_Key, _Delivery] = {}
@@ -88,8 +91,9 @@ class Run:
     async def end(self) -> None:
         """The end of the stream returns whatever is not settled."""
         self._abandon()
-        self._consuming.cancel()
-        await asyncio.wait([self._consuming, *self._handlers], timeout=_CONFIRM_TIMEOUT)
+        for receiving in [self._consuming, *self._draining]:
+            receiving.cancel()
+        await asyncio.wait([self._consuming, *self._draining, *self._handlers], timeout=_CONFIRM_TIMEOUT)
 
     async def _until(self, holds: Callable[[], bool], timeout: float | None = None) -> None:
         with contextlib.suppress(TimeoutError):
@@ -118,11 +122,13 @@ class Run:
             except Failure as failure:
                 # A lease is lost with its leader, and the next leader has another.
                 is_lost = failure.error.reason == "LEASE_LOST"
-                self._attempts = self._attempts or Attempts(self._cluster)
+                if self._attempts is None or has_worked(self._started_at):
+                    self._attempts = Attempts(self._cluster)
+                self._started_at = None
                 await self._attempts.failed(node, Failure(Outcome.LOST, failure.error) if is_lost else failure)
 
     async def _serve(self, node: Node, deadline: float) -> None:
-        """Receives from one node until that fails."""
+        """Receives from one node until that fails, or it is time for a new stream."""
         stream = await node.stream("/tidemark.v1.Groups/Consume", v1.ConsumeResponse, None, deadline)
         with contextlib.ExitStack() as at_end:
             at_end.callback(stream.close)
@@ -134,18 +140,36 @@ class Run:
             at_end.callback(self._cluster.tasks.spawn(stream.send(opening)).cancel)
             started = (await stream.receive(deadline - monotonic())).started
             node.succeeded()
+            self._started_at = monotonic()
             session = self._session = Session(stream, started.group, opening.open.credit)
             at_end.callback(session.end)
             at_end.callback(self._cluster.tasks.spawn(session.keep_sending()).cancel)
             at_end.callback(self._cluster.tasks.spawn(self._keep_extending(session)).cancel)
-            while True:
+            # After the answer to `leave` no event is in transit, so the next stream can ask for all that is wanted.
+            left: list[int] = []
+            while not left:
+                if session.is_worn() and not session.is_leaving:
+                    session.leave(left.append)
                 self._ask_for_more()
-                message = await stream.receive(_SILENCE_MAX)
+                await self._receive(stream, session)
                 self._attempts = None
-                for delivery in message.deliveries.deliveries:
-                    self._take(session, delivery)
-                if message.HasField("settled"):
-                    session.answer(message.settled)
+            draining, rest = self._cluster.tasks.spawn(self._drain(stream, session)), at_end.pop_all()
+            self._draining.add(draining)
+            draining.add_done_callback(self._draining.discard)
+            draining.add_done_callback(lambda _: rest.close())
+
+    async def _drain(self, stream: Stream[v1.ConsumeResponse], session: Session) -> None:
+        """Keeps a replaced stream open until its events are settled."""
+        with contextlib.suppress(Failure):
+            while session.awaits_answers() or any(each.session is session for each in self._in_progress.values()):
+                await self._receive(stream, session)
+
+    async def _receive(self, stream: Stream[v1.ConsumeResponse], session: Session) -> None:
+        message = await stream.receive(_SILENCE_MAX)
+        for delivery in message.deliveries.deliveries:
+            self._take(session, delivery)
+        if message.HasField("settled"):
+            session.answer(message.settled)
 
     def _wanted(self) -> int:
         """As many events as there are idle handlers, so that none waits here while another worker is idle."""
@@ -154,8 +178,9 @@ class Run:
         return self._concurrency - len(self._in_progress)
 
     def _ask_for_more(self) -> None:
-        if self._session is not None and self._wanted() > self._session.credit:
-            self._session.add_credit(self._wanted() - self._session.credit)
+        session = self._session
+        if session is not None and not session.is_leaving and self._wanted() > session.credit:
+            session.add_credit(self._wanted() - session.credit)
 
     def _take(self, session: Session, message: v1.Delivery) -> None:
         session.credit -= 1

@@ -94,7 +94,7 @@ class GetClusterInfoRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class GetClusterInfoResponse(_message.Message):
-    __slots__ = ("cluster_id", "group_id", "node_id", "leader_id", "term", "members", "max_clock_offset_ms", "feature_level")
+    __slots__ = ("cluster_id", "group_id", "node_id", "leader_id", "term", "members", "max_clock_offset_ms", "feature_level", "cluster_identity")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -103,6 +103,7 @@ class GetClusterInfoResponse(_message.Message):
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     MAX_CLOCK_OFFSET_MS_FIELD_NUMBER: _ClassVar[int]
     FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_IDENTITY_FIELD_NUMBER: _ClassVar[int]
     cluster_id: bytes
     group_id: int
     node_id: int
@@ -111,7 +112,8 @@ class GetClusterInfoResponse(_message.Message):
     members: _containers.RepeatedCompositeFieldContainer[MemberInfo]
     max_clock_offset_ms: int
     feature_level: int
-    def __init__(self, cluster_id: _Optional[bytes] = ..., group_id: _Optional[int] = ..., node_id: _Optional[int] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberInfo, _Mapping]]] = ..., max_clock_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ...) -> None: ...
+    cluster_identity: str
+    def __init__(self, cluster_id: _Optional[bytes] = ..., group_id: _Optional[int] = ..., node_id: _Optional[int] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberInfo, _Mapping]]] = ..., max_clock_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., cluster_identity: _Optional[str] = ...) -> None: ...
 
 class GetNodeStateRequest(_message.Message):
     __slots__ = ("check_schedule",)

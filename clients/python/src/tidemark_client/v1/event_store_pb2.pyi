@@ -211,20 +211,22 @@ class CountEventsResponse(_message.Message):
     def __init__(self, count: _Optional[int] = ..., next_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., head_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ...) -> None: ...
 
 class GetLatestByCriteriaRequest(_message.Message):
-    __slots__ = ("boundary", "criteria", "consistency", "from_index", "count", "text")
+    __slots__ = ("boundary", "criteria", "consistency", "from_index", "count", "text", "until_position")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     CRITERIA_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     FROM_INDEX_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_POSITION_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     criteria: _containers.RepeatedCompositeFieldContainer[_types_pb2.Criterion]
     consistency: _types_pb2.ReadConsistency
     from_index: int
     count: int
     text: str
-    def __init__(self, boundary: _Optional[str] = ..., criteria: _Optional[_Iterable[_Union[_types_pb2.Criterion, _Mapping]]] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., from_index: _Optional[int] = ..., count: _Optional[int] = ..., text: _Optional[str] = ...) -> None: ...
+    until_position: _types_pb2.Position
+    def __init__(self, boundary: _Optional[str] = ..., criteria: _Optional[_Iterable[_Union[_types_pb2.Criterion, _Mapping]]] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., from_index: _Optional[int] = ..., count: _Optional[int] = ..., text: _Optional[str] = ..., until_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class GetLatestByCriteriaResponse(_message.Message):
     __slots__ = ("results", "context_position", "read_state", "next_index")
@@ -269,6 +271,24 @@ class GetWriteContextResponse(_message.Message):
     read_state: ReadState
     next_index: int
     def __init__(self, observations: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., next_index: _Optional[int] = ...) -> None: ...
+
+class GetWriteResultRequest(_message.Message):
+    __slots__ = ("boundary", "idempotency_key", "consistency")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    IDEMPOTENCY_KEY_FIELD_NUMBER: _ClassVar[int]
+    CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    idempotency_key: str
+    consistency: _types_pb2.ReadConsistency
+    def __init__(self, boundary: _Optional[str] = ..., idempotency_key: _Optional[str] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ...) -> None: ...
+
+class GetWriteResultResponse(_message.Message):
+    __slots__ = ("written", "read_state")
+    WRITTEN_FIELD_NUMBER: _ClassVar[int]
+    READ_STATE_FIELD_NUMBER: _ClassVar[int]
+    written: WriteResult
+    read_state: ReadState
+    def __init__(self, written: _Optional[_Union[WriteResult, _Mapping]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ...) -> None: ...
 
 class GetDependentsRequest(_message.Message):
     __slots__ = ("boundary", "position", "from_position", "count", "consistency")
@@ -405,20 +425,22 @@ class GetServerInfoRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class GetServerInfoResponse(_message.Message):
-    __slots__ = ("version", "node_id", "cluster_id", "engine", "uptime_ms", "limits")
+    __slots__ = ("version", "node_id", "cluster_id", "engine", "uptime_ms", "limits", "cluster_identity")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     ENGINE_FIELD_NUMBER: _ClassVar[int]
     UPTIME_MS_FIELD_NUMBER: _ClassVar[int]
     LIMITS_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_IDENTITY_FIELD_NUMBER: _ClassVar[int]
     version: str
     node_id: int
     cluster_id: bytes
     engine: str
     uptime_ms: int
     limits: Limits
-    def __init__(self, version: _Optional[str] = ..., node_id: _Optional[int] = ..., cluster_id: _Optional[bytes] = ..., engine: _Optional[str] = ..., uptime_ms: _Optional[int] = ..., limits: _Optional[_Union[Limits, _Mapping]] = ...) -> None: ...
+    cluster_identity: str
+    def __init__(self, version: _Optional[str] = ..., node_id: _Optional[int] = ..., cluster_id: _Optional[bytes] = ..., engine: _Optional[str] = ..., uptime_ms: _Optional[int] = ..., limits: _Optional[_Union[Limits, _Mapping]] = ..., cluster_identity: _Optional[str] = ...) -> None: ...
 
 class Limits(_message.Message):
     __slots__ = ("max_event_bytes", "max_save_bytes", "max_events_per_save", "max_page_bytes", "max_count", "max_observations", "max_criteria", "max_tags", "max_answer_bytes")

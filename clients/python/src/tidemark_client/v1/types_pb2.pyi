@@ -49,6 +49,7 @@ class Reason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     MEMBERS_UNCHANGED: _ClassVar[Reason]
     MEMBER_OUTDATED: _ClassVar[Reason]
     UNAUTHENTICATED: _ClassVar[Reason]
+    OTHER_CLUSTER: _ClassVar[Reason]
 
 class LimitKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -99,6 +100,7 @@ GROUP_EXISTS: Reason
 MEMBERS_UNCHANGED: Reason
 MEMBER_OUTDATED: Reason
 UNAUTHENTICATED: Reason
+OTHER_CLUSTER: Reason
 LIMIT_KIND_UNSPECIFIED: LimitKind
 LIMIT_KIND_SIZE: LimitKind
 LIMIT_KIND_QUEUE: LimitKind
