@@ -167,6 +167,11 @@ impl Cluster {
         flags
     }
 
+    /// `host:port` at which the other members call a node.
+    pub fn peer_address(&self, id: u64) -> String {
+        self.node(id).peer_address()
+    }
+
     /// Gives a node another `tidemark` binary than the others, from its next start on.
     pub fn set_program(&mut self, id: u64, program: PathBuf) {
         self.node_mut(id).program = Some(program);

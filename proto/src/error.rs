@@ -343,6 +343,7 @@ impl ApiError {
                 LimitKind::Queue => Retry::AfterBackoff,
             },
             Self::OutcomeUnknown { .. } => Retry::WithIdempotencyKey,
+            Self::Transport { .. } if self.found_cluster().is_some() => Retry::AtOnce,
             Self::Transport { code, .. } => retry_of_code(*code),
         }
     }
@@ -367,7 +368,7 @@ impl ApiError {
         matches!(self, Self::LimitExceeded { limit, .. } if limit == CONNECTIONS_LIMIT)
     }
 
-    /// The reason that is sent on the wire; [`Reason::Unspecified`] for [`ApiError::Transport`].
+    /// The reason that is sent on the wire; [`Reason::Unspecified`] for a failure of the transport.
     pub fn reason(&self) -> Reason {
         match self {
             Self::InvalidRequest { .. } => Reason::InvalidRequest,
@@ -403,6 +404,7 @@ impl ApiError {
             Self::LeaseLost => Reason::LeaseLost,
             Self::BoundaryDeleted { .. } => Reason::BoundaryDeleted,
             Self::SubscriberBusy { .. } => Reason::SubscriberBusy,
+            Self::Transport { .. } if self.found_cluster().is_some() => Reason::OtherCluster,
             Self::Transport { .. } => Reason::Unspecified,
         }
     }

@@ -7,6 +7,8 @@
 #[cfg(feature = "grpc")]
 mod causes;
 #[cfg(feature = "grpc")]
+mod cluster_identity;
+#[cfg(feature = "grpc")]
 mod error;
 #[cfg(feature = "grpc")]
 mod event_batch;
@@ -22,15 +24,21 @@ mod secrets;
 mod status;
 #[cfg(feature = "grpc")]
 pub mod text;
+#[cfg(feature = "grpc")]
+mod timeout;
 
 #[cfg(feature = "grpc")]
 pub use causes::with_causes;
+#[cfg(feature = "grpc")]
+pub use cluster_identity::ClusterIdentity;
 #[cfg(feature = "grpc")]
 pub use error::{
     ApiError, LeaderHint, LimitKind, MIN_FREE_BYTES_LIMIT, QUOTA_STORED_BYTES_LIMIT, Retry, UnknownCause,
 };
 #[cfg(feature = "grpc")]
 pub use status::ERROR_DOMAIN;
+#[cfg(feature = "grpc")]
+pub use timeout::grpc_timeout;
 
 /// What is stored and logged (package `tidemark.record`).
 #[allow(missing_docs)]
@@ -62,6 +70,14 @@ pub mod v1 {
 /// The key of the gRPC metadata that names the incarnation of a subscription's boundary, in decimal digits.
 #[cfg(feature = "grpc")]
 pub const INCARNATION_KEY: &str = "tidemark-incarnation";
+
+/// The key of the gRPC metadata with which a subscriber takes its name back: the `epoch` of its broken stream, in decimal digits.
+#[cfg(feature = "grpc")]
+pub const PREVIOUS_EPOCH_KEY: &str = "tidemark-previous-epoch";
+
+/// The key of the gRPC metadata that names the cluster which a call is meant for.
+#[cfg(feature = "grpc")]
+pub const CLUSTER_IDENTITY_KEY: &str = "tidemark-cluster-identity";
 
 /// Whether an event with this `content_type` has JSON as data. Case and parameters do not matter (RFC 9110, section 8.3.1), and
 /// JSON defines none (RFC 8259, section 11).

@@ -18,6 +18,7 @@
 //! A mistyped condition would silently match nothing, and so protect nothing. The parser therefore also refuses valid
 //! syntax that is almost certainly a mistake, and reports its place and a correction (`mistakes`).
 
+mod built;
 mod criteria;
 mod error;
 mod habits;

@@ -93,6 +93,9 @@ impl From<ApiError> for v1::Error {
 }
 
 fn detail_of(error: ApiError) -> Option<Detail> {
+    if let Some(found) = error.found_cluster() {
+        return Some(Detail::Subject(v1::Subject { what: found.to_string() }));
+    }
     let mistake = QueryTextError::of_refusal(&error);
     match error {
         ApiError::InvalidRequest { field, why } => {
@@ -229,6 +232,7 @@ fn typed(reason: Reason, detail: Option<Detail>) -> Option<ApiError> {
         Reason::PermissionDenied => ApiError::PermissionDenied { what: subject(detail)? },
         Reason::EventHappened => ApiError::EventHappened { what: subject(detail)? },
         Reason::LeaseLost => ApiError::LeaseLost,
+        Reason::OtherCluster => ApiError::other_cluster(subject(detail)?.parse().ok()?),
         Reason::BoundaryDeleted => ApiError::BoundaryDeleted { boundary: boundary(detail)?.boundary },
         Reason::SubscriberBusy => {
             let Detail::SubscriberBusy(busy) = detail? else { return None };

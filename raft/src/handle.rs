@@ -3,7 +3,7 @@
 use std::{
     cmp::Reverse,
     future::Future,
-    pin::Pin,
+    pin::{Pin, pin},
     sync::{Arc, OnceLock},
     task::{Context, Poll},
     time::Duration,
@@ -187,6 +187,12 @@ pub struct Handle {
 /// A failed read index is asked for again after this long.
 const BARRIER_RETRY: Duration = Duration::from_millis(25);
 
+/// A leader that has heard no quorum for this long takes itself to be cut off: the others may have elected another.
+const QUORUM_SILENCE_MAX: Duration = Duration::from_millis(1_500);
+
+/// How often a read that waits looks whether that is so.
+const QUORUM_LOOK_EVERY: Duration = Duration::from_millis(250);
+
 impl Handle {
     /// Who this member is.
     pub fn identity(&self) -> Identity {
@@ -280,16 +286,17 @@ impl Handle {
     /// # Errors
     ///
     /// [`BarrierError`] if that cannot be shown before `deadline`: on a partitioned or removed member it never
-    /// can.
+    /// can. A leader that is cut off does not wait for the deadline.
     pub async fn read_barrier(&self, deadline: Instant) -> Result<(), BarrierError> {
+        let mut asking = pin!(self.read_index(deadline));
         let log_id = loop {
-            match tokio::time::timeout_at(deadline, self.inner.barrier.local()).await {
-                Ok(Ok(log_id)) => break log_id,
-                Ok(Err(error)) if !error.retryable() || Instant::now() + BARRIER_RETRY >= deadline => {
-                    return Err(error);
+            let look_at = deadline.min(Instant::now() + QUORUM_LOOK_EVERY);
+            match tokio::time::timeout_at(look_at, &mut asking).await {
+                Ok(answer) => break answer?,
+                Err(_) if look_at == deadline || self.leads_without_quorum() => {
+                    return Err(BarrierError::NoQuorum);
                 }
-                Ok(Err(_)) => tokio::time::sleep(BARRIER_RETRY).await,
-                Err(_) => return Err(BarrierError::NoQuorum),
+                Err(_) => {}
             }
         };
         let mut progress = self.progress();
@@ -303,6 +310,22 @@ impl Handle {
                 applied: self.inner.replica.progress.borrow().index(),
             }),
         }
+    }
+
+    async fn read_index(&self, deadline: Instant) -> Result<LogId, BarrierError> {
+        loop {
+            match self.inner.barrier.local().await {
+                Err(error) if error.retryable() && Instant::now() + BARRIER_RETRY < deadline => {
+                    tokio::time::sleep(BARRIER_RETRY).await;
+                }
+                answer => return answer,
+            }
+        }
+    }
+
+    fn leads_without_quorum(&self) -> bool {
+        let leads = matches!(*self.inner.leadership.borrow(), Leadership::Ready { .. });
+        leads && self.since_quorum_contact().is_some_and(|silence| silence > QUORUM_SILENCE_MAX)
     }
 
     /// Whether a leader with a quorum answers within `patience`, be it this member or another one. Unlike

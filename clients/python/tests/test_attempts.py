@@ -187,8 +187,9 @@ async def test_a_subscription_resumes_after_its_heartbeat_in_the_same_boundary(m
     async with mock.client() as client, client.subscribe("b", name="n", resume=True) as subscription:
         assert (await anext(subscription)).position == subscription.position == Position(1, 6)
     last = mock.requests["CatchUpSubscribeToEvents"][-1]
-    assert (last.after_position, last.resume, last.previous_epoch) == (at(5), False, 9)
-    assert mock.headers["CatchUpSubscribeToEvents"][-1]["tidemark-incarnation"] == "7"
+    assert (last.after_position, last.resume) == (at(5), False)
+    headers = mock.headers["CatchUpSubscribeToEvents"][-1]
+    assert (headers["tidemark-incarnation"], headers["tidemark-previous-epoch"]) == ("7", "9")
 
 
 async def test_streams_that_have_worked_renew_their_credentials_again_although_they_were_idle(mock, tmp_path):

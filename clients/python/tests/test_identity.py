@@ -81,6 +81,20 @@ async def test_the_client_stays_while_a_member_of_its_cluster_answers(mock, othe
         assert (client.cluster_identity, mock.requests["SaveEvents"]) == (OURS, [])
 
 
+async def test_a_known_neighbour_does_not_replace_a_cluster_that_is_down(mock, other, caplog):
+    mock.become(OURS, [mock])
+    other.script["GetServerInfo"][:] = [LOST]
+    async with AsyncClient(Options([mock.address, other.address], refresh_interval=0.05)) as client:
+        other.become(THEIRS)
+        # Without a leader the client keeps asking all addresses.
+        mock.become(OURS, [mock], leader=0)
+        await until(lambda: f"leads to the cluster {THEIRS}" in caplog.text)
+        await mock.server.stop(None)
+        with pytest.raises((tm.UnavailableError, tm.OutcomeUnknownError)):
+            await client.save("b", PAID, timeout=1.5)
+        assert (client.cluster_identity, other.requests["SaveEvents"]) == (OURS, [])
+
+
 async def test_a_client_that_is_given_an_identity_never_moves(mock, other):
     with pytest.raises(tm.ApiError) as raised:
         await AsyncClient.connect(Options(other.address, cluster_identity=OURS))

@@ -20,7 +20,7 @@ use http::{
 };
 use http_body_util::Full;
 use prost_reflect::MethodDescriptor;
-use tidemark_proto::{ApiError, INCARNATION_KEY};
+use tidemark_proto::{ApiError, CLUSTER_IDENTITY_KEY, INCARNATION_KEY, PREVIOUS_EPOCH_KEY};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Status, Streaming, body::Body, metadata::MetadataMap};
 
@@ -105,8 +105,9 @@ impl Call {
         requests: BoxStream<'static, Bytes>,
     ) -> Result<tonic::Response<Streaming<Bytes>>, Status> {
         let mut headers = HeaderMap::new();
-        copy(&parts.headers, AUTHORIZATION.as_str(), &mut headers);
-        copy(&parts.headers, INCARNATION_KEY, &mut headers);
+        for key in [AUTHORIZATION.as_str(), INCARNATION_KEY, PREVIOUS_EPOCH_KEY, CLUSTER_IDENTITY_KEY] {
+            copy(&parts.headers, key, &mut headers);
+        }
         let mut request =
             tonic::Request::from_parts(MetadataMap::from_headers(headers), parts.extensions, requests);
         if let Some(deadline) = self.deadline {

@@ -259,6 +259,10 @@ async fn a_member_that_was_not_restored_takes_no_part() {
     let client = source.client(0).await;
     create(&client, boundary("orders")).await;
     client.save(SaveRequest::new("orders").event(order(0))).await.expect("saved");
+    let nonce = async |client: &Client| {
+        client.server_info().await.unwrap().cluster_identity.get(32..).unwrap().to_owned()
+    };
+    wait_until("the source has a nonce", async || !nonce(&client).await.is_empty()).await;
     let file = take(&client, None).await;
     let cluster = Cluster::start(3, |config| {
         if config.node_id() != 3 {
@@ -278,6 +282,7 @@ async fn a_member_that_was_not_restored_takes_no_part() {
     assert_eq!(ids[0], ids[1]);
     assert_ne!(ids[0], ids[2], "an empty member of the same cluster would vote without having the state");
     assert_ne!(ids[0], source.nodes[0].as_ref().expect("it runs").api().server_info().cluster_id);
+    assert_ne!(nonce(&restored).await, nonce(&client).await);
     let info = restored.cluster_info().await.expect("the node answers");
     assert_eq!(info.members.iter().map(|member| member.reachable).collect::<Vec<_>>(), [true, true, false]);
 }

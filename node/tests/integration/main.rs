@@ -3,8 +3,10 @@
 mod catalog;
 mod cli;
 mod cluster;
+mod decisions;
 mod errors;
 mod groups;
+mod identity;
 mod membership;
 mod no_seeded_faults;
 mod queries;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidemark_client::{
     ApiError, Client, Error, EventToSave, Options, Received, SaveRequest, Subscription, event_type,
 };
-use tidemark_proto::v1;
+use tidemark_proto::{PREVIOUS_EPOCH_KEY, v1, v1::subscriptions_client::SubscriptionsClient};
 
 use crate::support::{Cluster, PATIENCE, boundary, create, wait_until};
 
@@ -358,4 +358,24 @@ async fn a_subscription_neither_goes_on_nor_commits_in_a_boundary_that_was_creat
     let deleted = || Error::Api(ApiError::BoundaryDeleted { boundary: "orders".to_owned() });
     assert_eq!(subscription.commit().await, Err(deleted()));
     assert_eq!(received(&mut subscription).await, Err(deleted()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_name_is_taken_over_with_its_epoch_only() {
+    let cluster = Cluster::start(3, |_| {}).await;
+    let client = cluster.client(0).await;
+    create(&client, boundary("orders")).await;
+    let named = v1::CatchUpSubscribeToEventsRequest { subscriber_name: "board".to_owned(), ..from_start() };
+    let mut first = client.subscribe(named.clone());
+    until_caught_up(&mut first).await;
+    let epoch = client.list_subscriptions("orders").await.unwrap().subscriptions[0].epoch;
+    let mut other = SubscriptionsClient::connect(format!("http://{}", cluster.address(1))).await.unwrap();
+    let mut take_over = async |previous_epoch: u64| {
+        let mut request = tonic::Request::new(named.clone());
+        request.metadata_mut().insert(PREVIOUS_EPOCH_KEY, previous_epoch.into());
+        other.catch_up_subscribe_to_events(request).await.map(drop).map_err(ApiError::from)
+    };
+    let refused = take_over(epoch - 1).await;
+    assert!(matches!(refused, Err(ApiError::SubscriberBusy { .. })), "{refused:?}");
+    assert_eq!(take_over(epoch).await, Ok(()));
 }

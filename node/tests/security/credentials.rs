@@ -210,7 +210,7 @@ async fn changes_of_access_wait_for_the_oldest_member_and_reach_a_new_one_by_sna
     cluster.stop_node(2).await;
     cluster.config(2).cluster.feature_level = None;
     cluster.start_node(2).await;
-    support::wait_until("the level", async || admin.cluster_info().await.unwrap().feature_level == 12).await;
+    support::wait_until("the level", async || admin.cluster_info().await.unwrap().feature_level >= 12).await;
     let mut secured = Secured { cluster, admin };
     create(&secured.admin, boundary("orders")).await;
     let token = secured.user("shop", &["APPEND:orders"]).await.secret;

@@ -36,7 +36,7 @@ const SECRETS: [&str; 4] = [
 ];
 
 /// Methods that services got after they were published.
-const LATER_METHODS: [&str; 3] = ["count_events", "get_dependents", "get_node_state"];
+const LATER_METHODS: [&str; 4] = ["count_events", "get_dependents", "get_node_state", "get_write_result"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out = PathBuf::from(env::args_os().nth(1).ok_or("usage: tidemark-proto-generator DIRECTORY")?);

@@ -24,22 +24,27 @@ pub(super) fn compares_order(operator: &str) -> bool {
     matches!(operator, "gt" | "gte" | "lt" | "lte")
 }
 
-pub(super) fn in_name(word: &str) -> Option<Mistake> {
-    if let Some((_, right)) = RENAMED.iter().find(|(wrong, _)| *wrong == word) {
+/// A name that is taken for something else than a field of the event.
+pub(super) fn in_meaning(name: &str) -> Option<Mistake> {
+    if let Some((_, right)) = RENAMED.iter().find(|(wrong, _)| *wrong == name) {
         return Mistake::new(
             format!("the store calls this {right}; in quotes it is a field of the event"),
             Some(right),
         );
     }
-    if let Some(mistake) = in_any(word) {
+    if let Some(mistake) = in_any(name) {
         return Some(mistake);
     }
-    if word.starts_with("metadata.") {
+    if name.starts_with("metadata.") {
         return Mistake::new("metadata is not searched; in quotes it is a field of the event", None);
     }
-    let roots = ["data.", "attributes.", "$.", "."];
-    if let Some(inner) = roots.iter().find_map(|root| word.strip_prefix(root)) {
-        return Mistake::new("names begin at the root of data, and attributes are among them", Some(inner));
+    let inner = ["data.", "attributes.", "$.", "."].iter().find_map(|root| name.strip_prefix(root))?;
+    Mistake::new("names begin at the root of data, and attributes are among them", Some(inner))
+}
+
+pub(super) fn in_name(word: &str) -> Option<Mistake> {
+    if let Some(mistake) = in_meaning(word) {
+        return Some(mistake);
     }
     let at_ends = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '$') || !c.is_ascii();
     let within = |c: char| at_ends(c) || "-.:/@#%+?".contains(c);

@@ -175,6 +175,7 @@ fn survives(key: &[u8]) -> bool {
                 tables::raft_applied_key(),
                 tables::raft_membership_key(),
                 tables::last_id_key(),
+                tables::cluster_nonce_key(),
             ];
             !anew.iter().any(|own| own == key)
         }

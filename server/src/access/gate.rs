@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemark_proto::ApiError;
+use tidemark_proto::{ApiError, CLUSTER_IDENTITY_KEY};
 use tidemark_raft::network::tls::CallerInfo;
 use tokio::time::Instant;
 use tonic::Request;
@@ -30,7 +30,7 @@ impl<A> Gate<A> {
         Self { guarded, access, timeout }
     }
 
-    /// Finds the caller by the header `authorization` and the [`CallerInfo`] among the extensions, and checks it.
+    /// Refuses a request for another cluster. Then finds the caller by the header `authorization` and the [`CallerInfo`] among the extensions, and checks it.
     pub(crate) async fn admit<T: Guarded>(
         &self,
         request: Request<T>,
@@ -38,6 +38,9 @@ impl<A> Gate<A> {
     ) -> Result<Admitted<'_, A, T>, ApiError> {
         let deadline = Instant::now() + timeout.unwrap_or(self.timeout);
         let (metadata, mut extensions, request) = request.into_parts();
+        if let Some(meant) = metadata.get(CLUSTER_IDENTITY_KEY) {
+            self.access.reads.check_cluster(meant.to_str().unwrap_or_default().parse()?, deadline).await?;
+        }
         let CallerInfo { host, certificate, .. } = extensions.remove().unwrap_or_default();
         let header = metadata.get("authorization").map(|header| header.as_bytes());
         let credential = self.access.credential(header, certificate).await;

@@ -40,6 +40,7 @@ needs! {
     "EventStore.GetDependents", v1::GetDependentsRequest, |r| all(&[Read], &r.boundary);
     "EventStore.ExplainQuery", v1::ExplainQueryRequest, |r| all(&[Read], &r.boundary);
     "EventStore.GetTracking", v1::GetTrackingRequest, |r| one_of(&[Read, Append], &r.boundary);
+    "EventStore.GetWriteResult", v1::GetWriteResultRequest, |r| one_of(&[Read, Append], &r.boundary);
     "EventStore.Ping", v1::PingRequest, |_| any();
     "EventStore.GetServerInfo", v1::GetServerInfoRequest, |_| any();
 

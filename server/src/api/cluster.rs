@@ -133,6 +133,7 @@ impl Api {
         }
         v1::GetClusterInfoResponse {
             cluster_id: identity.cluster_id.to_vec().into(),
+            cluster_identity: self.reads.cluster_identity().to_string(),
             group_id: self.raft.group_id(),
             node_id: identity.node_id,
             leader_id: status.leader.unwrap_or(0),

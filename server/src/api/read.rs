@@ -8,5 +8,6 @@ mod latest;
 mod page;
 mod small_page;
 mod stream;
+mod write_result;
 
 pub use stream::EventStream;

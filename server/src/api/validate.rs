@@ -29,7 +29,7 @@ pub use read::{
     ValidLatest, ValidRead, ValidStream, explain_query, get_events, get_latest, get_tracking,
     get_write_context, read_events,
 };
-pub(crate) use read::{count_events, get_dependents, level};
+pub(crate) use read::{count_events, get_dependents, get_write_result, level, until_position};
 pub use save::{ValidSave, save};
 pub(crate) use schedule::pending_context;
 pub use schedule::{ValidSchedulePage, list_scheduled, scheduled_event, scheduled_outcome};

@@ -29,10 +29,11 @@ pub use settings::{
 pub use value::{Address, AddressError, Engine, LogFormat, UnknownEngine, parse_size};
 
 /// Variables with the prefix that are no keys: they belong to the command and not to the node.
-const OTHER_VARIABLES: [&str; 8] = [
+const OTHER_VARIABLES: [&str; 9] = [
     "TIDEMARK_CONFIG",
     "TIDEMARK_URL",
     "TIDEMARK_PROFILE",
+    "TIDEMARK_CLUSTER_IDENTITY",
     "TIDEMARK_CA",
     "TIDEMARK_CLIENT_CERTIFICATE",
     "TIDEMARK_CLIENT_KEY",

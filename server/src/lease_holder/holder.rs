@@ -156,6 +156,18 @@ impl LeaseHolder {
         Ok(held)
     }
 
+    /// As [`acquire`](Self::acquire), but first ends another node's grant if it has this `epoch`. That node may not know
+    /// of it until its next renewal, so only whoever used the grant, and has stopped, may name its epoch.
+    pub(crate) async fn take_over(&self, name: LeaseName, epoch: u64) -> Result<HeldLease, AcquireError> {
+        match self.acquire(name.clone()).await {
+            Err(AcquireError::Held { lease, .. }) if lease.epoch.get() == epoch => {
+                self.end_grant(lease.holder, lease::Fence { lease: name.clone(), epoch: lease.epoch }).await;
+                self.acquire(name).await
+            }
+            acquired => acquired,
+        }
+    }
+
     /// Gives `held` back, so that another node can have it at once.
     pub async fn release(&self, held: &HeldLease) {
         let inner = &self.inner;
@@ -168,13 +180,14 @@ impl LeaseHolder {
                 all.remove(held.name());
             }
         }
-        let request = WriteRequest::Single(UnstampedCommand::ReleaseLease(ReleaseLease {
-            time_ms: 0,
-            holder: inner.holder,
-            lease: held.fence(),
-        }));
-        if let Err(error) = inner.router.submit(request, self.patience()).await {
-            tracing::debug!(lease = ?held.name(), %error, "could not release a lease; it will expire");
+        self.end_grant(inner.holder, held.fence()).await;
+    }
+
+    async fn end_grant(&self, holder: Holder, lease: lease::Fence) {
+        let release =
+            UnstampedCommand::ReleaseLease(ReleaseLease { time_ms: 0, holder, lease: lease.clone() });
+        if let Err(error) = self.inner.router.submit(WriteRequest::Single(release), self.patience()).await {
+            tracing::debug!(lease = ?lease.lease, %error, "could not release a lease; it will expire");
         }
     }
 

@@ -3,6 +3,8 @@
 //! A read waits for a barrier, for a position or for nothing (`level`). Then it gets its answer from one snapshot.
 
 mod boundary;
+mod future;
+mod identity;
 mod level;
 mod readiness;
 mod short_lane;
@@ -11,7 +13,7 @@ mod stats;
 pub use level::ReadLevel;
 pub use readiness::Readiness;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_raft::{
@@ -61,6 +63,8 @@ pub(crate) struct StateReader {
     first_visible: Arc<FirstVisiblePositions>,
     short_lane: Arc<ShortLane>,
     stats: ReadStats,
+    /// The cluster's nonce, which never changes.
+    nonce: OnceLock<u64>,
 }
 
 impl StateReader {
@@ -80,6 +84,7 @@ impl StateReader {
             readiness,
             first_visible: Arc::default(),
             stats: ReadStats::default(),
+            nonce: OnceLock::new(),
         }
     }
 
@@ -135,6 +140,9 @@ impl StateReader {
     ) -> Result<(T, v1::ReadState), ApiError> {
         let began = Instant::now();
         self.fresh_enough(level, deadline).await?;
+        if let ReadLevel::AtLeast(position) = level {
+            self.await_tick(name, position, deadline).await?;
+        }
         let job = Arc::new(job);
         let mut view = self.view(lane, name, Arc::clone(&job)).await?;
         if view.found.is_err() && level != ReadLevel::Local {

@@ -13,7 +13,7 @@ use tokio::{
 };
 
 /// The interval between two quorum checks while the node has subscribers.
-const ASK_EVERY: Duration = Duration::from_secs(2);
+const ASK_EVERY: Duration = Duration::from_millis(500);
 
 /// An answer that takes longer than this, or an election, means that the node is cut off.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);

@@ -20,9 +20,10 @@ pub(super) struct ExclusiveName {
 }
 
 impl ExclusiveName {
-    /// Takes the name, unless another subscriber has it.
+    /// Takes the name, unless another subscriber has it. A grant under `previous_epoch` is this subscriber's own.
     pub(super) async fn take(
         lease: LeaseName,
+        previous_epoch: u64,
         registry: &Arc<Registry>,
         leases: LeaseHolder,
         executor: Arc<dyn Executor>,
@@ -38,7 +39,7 @@ impl ExclusiveName {
         let (sender, taken) = oneshot::channel();
         let (holder, spawner) = (leases.clone(), Arc::clone(&executor));
         executor.spawn(Box::pin(async move {
-            let acquired = holder.acquire(lease).await;
+            let acquired = holder.take_over(lease, previous_epoch).await;
             let name =
                 acquired.map(|held| Self { held, leases: holder, executor: spawner, here: Some(here) });
             // If the caller is gone this is dropped, which releases the lease.

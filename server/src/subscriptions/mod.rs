@@ -13,7 +13,7 @@ mod request;
 pub use reader::SubscriptionStream;
 pub use request::ValidSubscription;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream::BoxStream};
 use tidemark_proto::{ApiError, v1};
@@ -42,7 +42,11 @@ use crate::{
 };
 
 /// A duty needs no heartbeats.
-const FOLLOW_HEARTBEAT: std::time::Duration = std::time::Duration::from_secs(60);
+const FOLLOW_HEARTBEAT: Duration = Duration::from_secs(60);
+
+/// A name is released a moment after its subscriber has closed its stream. So a busy one is tried again for about a second.
+const BUSY_PAUSE_FIRST: Duration = Duration::from_millis(8);
+const BUSY_PAUSE_LAST: Duration = Duration::from_millis(512);
 
 /// What all subscriptions of a node share.
 pub(crate) struct Subscriptions {
@@ -100,17 +104,18 @@ impl Subscriptions {
         self.connectivity.join(true).guard(stream).boxed()
     }
 
-    /// Opens a subscription. `shown_query` is its query as the subscriber sent it, for listings.
+    /// Opens a subscription. `wanted` is `request` after its checks.
     pub(crate) async fn subscribe(
         &self,
         incarnation: EventId,
-        shown_query: Option<v1::Query>,
+        request: &v1::CatchUpSubscribeToEventsRequest,
         wanted: &ValidSubscription,
+        previous_epoch: u64,
         deadline: Instant,
     ) -> Result<SubscriptionStream, ApiError> {
         let subject = SubscribedBoundary { boundary: wanted.boundary.clone(), incarnation };
         let name = match &wanted.subscriber {
-            Some(name) => match self.take_name(&subject, name, deadline).await {
+            Some(name) => match self.take_name(&subject, name, previous_epoch, deadline).await {
                 Ok(name) => Some(name),
                 Err(error) => {
                     // The name may be refused in an earlier incarnation only.
@@ -133,7 +138,7 @@ impl Subscriptions {
                 subscriber: wanted.subscriber.clone().unwrap_or_default(),
                 epoch: name.as_ref().map_or(0, |name| name.lease().epoch().get()),
                 started_at_ms: self.reads.clock().wall_ms(),
-                query: shown_query,
+                query: request.query.clone(),
             },
             after,
         );
@@ -232,10 +237,31 @@ impl Subscriptions {
         &self,
         subject: &SubscribedBoundary,
         name: &str,
+        previous_epoch: u64,
         deadline: Instant,
     ) -> Result<ExclusiveName, ApiError> {
         let lease = LeaseName::subscriber(subject.hash(), subject.incarnation, name);
-        let executor = Arc::clone(&self.background);
-        ExclusiveName::take(lease, &self.registry, self.leases.clone(), executor, deadline).await
+        let mut pause = BUSY_PAUSE_FIRST;
+        loop {
+            let (leases, executor) = (self.leases.clone(), Arc::clone(&self.background));
+            match ExclusiveName::take(
+                lease.clone(),
+                previous_epoch,
+                &self.registry,
+                leases,
+                executor,
+                deadline,
+            )
+            .await
+            {
+                Err(ApiError::SubscriberBusy { .. })
+                    if pause <= BUSY_PAUSE_LAST && Instant::now() + 2 * pause < deadline =>
+                {
+                    tokio::time::sleep(pause).await;
+                    pause *= 2;
+                }
+                taken => return taken,
+            }
+        }
     }
 }

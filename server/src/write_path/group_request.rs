@@ -152,6 +152,7 @@ impl GroupAnswer {
             | Outcome::ResolveConditional(_)
             | Outcome::GaveNodeIds { .. }
             | Outcome::RaisedFeatureLevel { .. }
+            | Outcome::ClusterNonceSet
             | Outcome::Import(_)
             | Outcome::Digest { .. } => return None,
         })

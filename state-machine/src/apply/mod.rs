@@ -19,6 +19,7 @@ mod raise_feature_level;
 mod release_lease;
 mod renew_leases;
 mod resolve_conditional;
+mod set_cluster_nonce;
 mod sweep;
 mod tail_check;
 mod tick;
@@ -73,6 +74,7 @@ pub(crate) fn apply(state: &mut State<'_>, command: &Command) -> Result<Outcome,
         Command::RaiseFeatureLevel(raise) => Ok(raise_feature_level::apply(state, raise)),
         Command::ImportRows(import) => import_rows::apply(state, import),
         Command::ChangeGroups(change) => change_groups::apply(state, change),
+        Command::SetClusterNonce(nonce) => set_cluster_nonce::apply(state, *nonce),
     }
 }
 

@@ -73,8 +73,11 @@ pub const FEATURE_LEVEL_NAMES: u32 = 11;
 /// The feature level of users, roles, tokens, the mode of access, and quotas.
 pub const FEATURE_LEVEL_ACCESS: u32 = 12;
 
+/// The feature level of the random part of a cluster's identity.
+pub const FEATURE_LEVEL_NONCE: u32 = 13;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_ACCESS;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_NONCE;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.
@@ -139,6 +142,8 @@ pub enum Command {
     ImportRows(ImportRows),
     /// Changes consumer groups, in the named incarnations of their boundaries only.
     ChangeGroups(ChangeGroups),
+    /// Stores the random part of the cluster's identity, unless there is one.
+    SetClusterNonce(u64),
 }
 
 /// Moves the replicated clock when something waits for it.
@@ -294,6 +299,7 @@ impl Command {
             Self::CreateGroup(create) => create.feature_level(),
             Self::CreateIndex(create) => create.feature_level(),
             Self::RaiseFeatureLevel(_) => FEATURE_LEVEL_AGREED,
+            Self::SetClusterNonce(_) => FEATURE_LEVEL_NONCE,
             Self::ChangeGroups(_) => FEATURE_LEVEL_INCARNATIONS,
             Self::GiveNodeIds(_) => FEATURE_LEVEL_MEMBERS,
             Self::ResolveConditional(_)
@@ -359,6 +365,9 @@ impl Command {
             }
             Self::ImportRows(import) => record::command::Kind::ImportRows(import.to_record()),
             Self::ChangeGroups(change) => record::command::Kind::ChangeGroups(change.to_record()),
+            Self::SetClusterNonce(nonce) => {
+                record::command::Kind::SetClusterNonce(record::SetClusterNonce { nonce: *nonce })
+            }
         };
         encode(kind, self.feature_level(), group_id)
     }
@@ -446,6 +455,7 @@ impl Command {
             record::command::Kind::ChangeGroups(change) => {
                 Self::ChangeGroups(ChangeGroups::from_record(change)?)
             }
+            record::command::Kind::SetClusterNonce(set) => Self::SetClusterNonce(set.nonce),
         })
     }
 }

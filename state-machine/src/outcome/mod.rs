@@ -90,6 +90,8 @@ pub enum Outcome {
         /// Chosen by the proposer.
         digest_id: u64,
     },
+    /// The cluster has a nonce: this one, or an earlier one.
+    ClusterNonceSet,
 }
 
 impl Outcome {
@@ -120,6 +122,7 @@ impl Outcome {
             | Self::ResolveConditional(_)
             | Self::GaveNodeIds { .. }
             | Self::RaisedFeatureLevel { .. }
+            | Self::ClusterNonceSet
             | Self::Import(_) => false,
         }
     }

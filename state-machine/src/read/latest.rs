@@ -29,6 +29,8 @@ pub struct PreparedQuery {
     /// The same, for events that are expected to match.
     confirmer: OnceLock<Matcher>,
     times: Times,
+    /// Later events are not looked for.
+    until: Option<Position>,
 }
 
 #[derive(Clone, Debug)]
@@ -58,7 +60,19 @@ impl PreparedQuery {
     }
 
     fn of(query: HeldQuery) -> Self {
-        Self { matcher: OnceLock::new(), confirmer: OnceLock::new(), times: Times::of(query.get()), query }
+        Self {
+            matcher: OnceLock::new(),
+            confirmer: OnceLock::new(),
+            times: Times::of(query.get()),
+            until: None,
+            query,
+        }
+    }
+
+    /// Searches end at `until`, inclusive, if there is one.
+    #[must_use]
+    pub fn until(self, until: Option<Position>) -> Self {
+        Self { until, ..self }
     }
 
     /// The query.
@@ -78,7 +92,8 @@ impl PreparedQuery {
 
     /// The first and the last position that a match can have in `boundary`.
     pub(super) fn positions(&self, boundary: &Boundary) -> (Position, Position) {
-        self.times.positions(boundary.definition.time_bucket_ms)
+        let (first, last) = self.times.positions(boundary.definition.time_bucket_ms);
+        (first, self.until.map_or(last, |until| until.min(last)))
     }
 }
 

@@ -74,6 +74,12 @@ pub fn feature_level(source: &(impl Read + ?Sized)) -> Result<u32, Fault> {
     Ok(level.map_or(FEATURE_LEVEL_COMMON, |level| u32::try_from(level).unwrap_or(u32::MAX)))
 }
 
+/// The random part of the cluster's identity, once a leader has drawn it.
+pub fn cluster_nonce(source: &(impl Read + ?Sized)) -> Result<Option<u64>, Fault> {
+    let row = source.get(&tables::cluster_nonce_key())?;
+    Ok(row.map(|row| metadata::decode_u64("metadata", &row)).transpose()?)
+}
+
 /// The encoded log id of the last applied entry.
 pub fn applied(source: &(impl Read + ?Sized)) -> Result<Option<Bytes>, Fault> {
     Ok(source.get(&tables::raft_applied_key())?)

@@ -171,6 +171,7 @@ fn commands() -> Vec<Command> {
         Command::Sweep(Sweep { time_ms: 3 }),
         Command::GiveNodeIds(GiveNodeIds { above: 3, count: 1 }),
         Command::RaiseFeatureLevel(RaiseFeatureLevel { level: 9 }),
+        Command::SetClusterNonce(u64::MAX),
         Command::ImportRows(ImportRows {
             time_ms: 5,
             boundary: BoundaryHash(7),

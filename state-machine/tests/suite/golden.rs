@@ -264,6 +264,7 @@ fn outcome(outcome: &Outcome) -> String {
         Outcome::Swept { more } => format!("swept, more={more}\n"),
         Outcome::GaveNodeIds { last_id } => format!("node ids up to {last_id}\n"),
         Outcome::RaisedFeatureLevel { level } => format!("feature level {level}\n"),
+        Outcome::ClusterNonceSet => "nonce set\n".to_owned(),
         Outcome::Import(outcome) => format!("import {outcome:?}\n"),
         Outcome::ResolveConditional(outcomes) => outcomes.iter().map(|one| format!("{one:?}\n")).collect(),
         Outcome::CreateGroup(_)

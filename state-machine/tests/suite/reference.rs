@@ -104,6 +104,7 @@ impl Reference {
             | Command::ResolveConditional(_)
             | Command::GiveNodeIds(_)
             | Command::RaiseFeatureLevel(_)
+            | Command::SetClusterNonce(_)
             | Command::ImportRows(_) => panic!("not in these histories"),
             Command::AppendBatch(batch) => {
                 self.clock_ms = self.clock_ms.max(batch.time_ms);

@@ -27,6 +27,7 @@ const EXPIRY_REMOVED: &str = "expiry/removed";
 const LEASE_TIME: &str = "lease/time";
 const LAST_NODE_ID: &str = "members/last-id";
 const FEATURE_LEVEL: &str = "members/feature-level";
+const CLUSTER_NONCE: &str = "members/nonce";
 const LOCAL: &str = "local/";
 
 /// The physical key of the metadata row `name`.
@@ -72,6 +73,11 @@ pub fn last_node_id_key() -> Bytes {
 /// The row of the feature level that every member supports.
 pub fn feature_level_key() -> Bytes {
     metadata_key(FEATURE_LEVEL)
+}
+
+/// The row of the random part of the cluster's identity.
+pub fn cluster_nonce_key() -> Bytes {
+    metadata_key(CLUSTER_NONCE)
 }
 
 /// The row of the format version.

@@ -15,6 +15,7 @@ from tidemark_client._position import Position, position_message, position_of
 
 _SUBSCRIBE = "/tidemark.v1.Subscriptions/CatchUpSubscribeToEvents"
 _INCARNATION = "tidemark-incarnation"
+_PREVIOUS_EPOCH = "tidemark-previous-epoch"
 _HEARTBEAT_MS = 5000
 _SILENCE_MAX = 3 * _HEARTBEAT_MS / 1000
 
@@ -39,6 +40,7 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
         self._request = request
         self._position: Position | None = None
         self._started_in: Pin | None = None
+        self._epoch = 0
         # Ends the subscription if the boundary is deleted and created again during a break.
         self._incarnation: Metadata = ()
 
@@ -100,11 +102,10 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
         if self._position is not None:
             self._request.after_position.commit_position, self._request.after_position.prepare_position = self._position
             self._request.resume = False
-        if self._started_in is not node.pin:
-            # In another cluster, that epoch may be somebody else's.
-            self._request.previous_epoch = 0
+        # In another cluster, that epoch may be another subscriber's.
+        epoch = ((_PREVIOUS_EPOCH, str(self._epoch)),) if self._started_in is node.pin else ()
         response = v1.CatchUpSubscribeToEventsResponse
-        stream = await node.stream(_SUBSCRIBE, response, self._request, deadline, self._incarnation)
+        stream = await node.stream(_SUBSCRIBE, response, self._request, deadline, self._incarnation + epoch)
         self._open = node, stream
         first = await stream.receive(deadline - monotonic())
         if not self._incarnation and (incarnation := await stream.header(_INCARNATION)):
@@ -114,7 +115,7 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
     def _take(self, message: v1.CatchUpSubscribeToEventsResponse) -> None:
         match message.WhichOneof("item"):
             case "started":
-                self._request.previous_epoch = message.started.epoch
+                self._epoch = message.started.epoch
                 # The start holds, even if the stored position or the latest event changes before a break.
                 if self._position is None and message.started.HasField("after_position"):
                     self._position = position_of(message.started.after_position)

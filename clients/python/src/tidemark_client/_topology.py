@@ -39,6 +39,8 @@ class Topology:
         self._seeds = [Node(seed, self._connector, self._tasks, self.pin, True) for seed in self._connector.seeds]
         self._nodes = list(self._seeds)
         self.preferred = self._nodes[0]
+        # The seeds that led to another cluster while the pinned one was answering.
+        self._neighbours: set[Node] = set()
         self._is_settled = False
 
     def learn_from(self, node: Node, failure: Failure) -> None:
@@ -82,16 +84,20 @@ class Topology:
                 if (other := foreign_identity(answer.error)) is not None:
                     node.belongs_to(other)
                     foreign[node] = other
+        if infos:
+            self._neighbours = (self._neighbours | foreign.keys()).intersection(self._seeds) - infos.keys()
         # A caller that is refused gains nothing by asking again soon.
         self._is_settled = self._adopt(infos) if infos and self._connector.discovers else is_caller_refused
         if len(lost) < len(nodes):
             return None
         others = [foreign[seed] for seed in self._seeds if seed in foreign]
+        are_all_foreign = len(others) == len(self._seeds)
+        is_plausible = are_all_foreign or self._neighbours.isdisjoint(foreign)
         if self._connector.options.cluster_identity:
-            if len(others) == len(self._seeds):
+            if are_all_foreign:
                 return other_cluster(others[0], pin.identity)
         # A node that has shown its identity on a connection that still stands is only slow.
-        elif (other := _agreed(others)) and not any(node.is_connected() for node in nodes):
+        elif (other := _agreed(others)) and is_plausible and not any(node.is_connected() for node in nodes):
             await self._move(other)
             return None
         return local_error(grpc.StatusCode.UNAVAILABLE, "; ".join(lost))

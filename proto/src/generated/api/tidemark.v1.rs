@@ -357,6 +357,8 @@ pub enum Reason {
     MemberOutdated = 32,
     /// Credentials are missing, have expired or are not valid; detail Subject.
     Unauthenticated = 33,
+    /// The call was meant for another cluster; detail Subject has the identity of this node's cluster.
+    OtherCluster = 34,
 }
 impl Reason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -399,6 +401,7 @@ impl Reason {
             Self::MembersUnchanged => "MEMBERS_UNCHANGED",
             Self::MemberOutdated => "MEMBER_OUTDATED",
             Self::Unauthenticated => "UNAUTHENTICATED",
+            Self::OtherCluster => "OTHER_CLUSTER",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -438,6 +441,7 @@ impl Reason {
             "MEMBERS_UNCHANGED" => Some(Self::MembersUnchanged),
             "MEMBER_OUTDATED" => Some(Self::MemberOutdated),
             "UNAUTHENTICATED" => Some(Self::Unauthenticated),
+            "OTHER_CLUSTER" => Some(Self::OtherCluster),
             _ => None,
         }
     }
@@ -580,8 +584,8 @@ pub struct Tracking {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WriteResult {
-    /// Position of the last event. If that event has a `fire_if`, no event is at this position; use it only for at-least
-    /// reads.
+    /// Position of the last event. If that event is scheduled, the position lies in the future: do not start a subscription
+    /// or a group after it. If that event has a `fire_if`, no event is at this position; use it only for at-least reads.
     #[prost(message, optional, tag = "1")]
     pub log_position: ::core::option::Option<Position>,
     #[prost(string, tag = "2")]
@@ -781,6 +785,9 @@ pub struct GetLatestByCriteriaRequest {
     /// A query text instead of `criteria`. Its criteria are its alternatives, multiplied out from left to right.
     #[prost(string, tag = "6")]
     pub text: ::prost::alloc::string::String,
+    /// Inclusive: later events are ignored. With the `head_position` of an earlier read, both reads show one state.
+    #[prost(message, optional, tag = "7")]
+    pub until_position: ::core::option::Option<Position>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetLatestByCriteriaResponse {
@@ -831,6 +838,23 @@ pub struct GetWriteContextResponse {
     /// Where the next page begins; 0 on the last page.
     #[prost(uint32, tag = "3")]
     pub next_index: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetWriteResultRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub idempotency_key: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub consistency: ::core::option::Option<ReadConsistency>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetWriteResultResponse {
+    /// What a repeat of that save returns. Absent: no save has committed with this key, or the key has expired.
+    #[prost(message, optional, tag = "1")]
+    pub written: ::core::option::Option<WriteResult>,
+    #[prost(message, optional, tag = "2")]
+    pub read_state: ::core::option::Option<ReadState>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetDependentsRequest {
@@ -996,6 +1020,9 @@ pub struct GetServerInfoResponse {
     pub uptime_ms: u64,
     #[prost(message, optional, tag = "6")]
     pub limits: ::core::option::Option<Limits>,
+    /// Send it as the metadata `tidemark-cluster-identity`, and nodes of other clusters refuse the call.
+    #[prost(string, tag = "7")]
+    pub cluster_identity: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Limits {
@@ -1286,6 +1313,31 @@ pub mod event_store_client {
                 .insert(GrpcMethod::new("tidemark.v1.EventStore", "GetWriteContext"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the result of the save that had an idempotency key.
+        pub async fn get_write_result(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetWriteResultRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetWriteResultResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.EventStore/GetWriteResult",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.EventStore", "GetWriteResult"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Returns the saves that depended on an event, as far as one page of a read may search.
         pub async fn get_dependents(
             &mut self,
@@ -1486,6 +1538,14 @@ pub mod event_store_server {
             tonic::Response<super::GetWriteContextResponse>,
             tonic::Status,
         >;
+        /// Returns the result of the save that had an idempotency key.
+        async fn get_write_result(
+            &self,
+            request: tonic::Request<super::GetWriteResultRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetWriteResultResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
         /// Returns the saves that depended on an event, as far as one page of a read may search.
         async fn get_dependents(
             &self,
@@ -1903,6 +1963,51 @@ pub mod event_store_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetWriteContextSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.EventStore/GetWriteResult" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetWriteResultSvc<T: EventStore>(pub Arc<T>);
+                    impl<
+                        T: EventStore,
+                    > tonic::server::UnaryService<super::GetWriteResultRequest>
+                    for GetWriteResultSvc<T> {
+                        type Response = super::GetWriteResultResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetWriteResultRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as EventStore>::get_write_result(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetWriteResultSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -5818,6 +5923,9 @@ pub struct GetClusterInfoResponse {
     /// The level that all members have agreed on. Commands of a higher level are refused until all members are upgraded.
     #[prost(uint32, tag = "8")]
     pub feature_level: u32,
+    /// As in `GetServerInfoResponse`.
+    #[prost(string, tag = "9")]
+    pub cluster_identity: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetNodeStateRequest {

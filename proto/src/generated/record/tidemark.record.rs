@@ -75,7 +75,7 @@ pub struct Command {
     pub group_id: u32,
     #[prost(
         oneof = "command::Kind",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -136,6 +136,8 @@ pub mod command {
         ImportRows(super::ImportRows),
         #[prost(message, tag = "41")]
         ChangeGroups(super::ChangeGroups),
+        #[prost(message, tag = "42")]
+        SetClusterNonce(super::SetClusterNonce),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -717,6 +719,12 @@ pub struct GiveNodeIds {
 pub struct RaiseFeatureLevel {
     #[prost(uint32, tag = "1")]
     pub level: u32,
+}
+/// Stores the random part of the cluster's identity, unless there is one.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetClusterNonce {
+    #[prost(fixed64, tag = "1")]
+    pub nonce: u64,
 }
 /// Puts rows of another cluster into a boundary that is being imported.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -75,6 +75,13 @@ impl Api {
         incarnation: EventId,
         deadline: Instant,
     ) -> Result<Group, ApiError> {
+        // A group that exists ignores its start.
+        if let Some(after) = wanted.after
+            && let Err(error) = self.reads.check_start(&wanted.boundary, after, deadline).await
+            && self.find_group(&wanted.boundary, &wanted.definition.name, deadline).await.is_err()
+        {
+            return Err(error);
+        }
         loop {
             let create = CreateGroup {
                 time_ms: 0,

@@ -2,7 +2,7 @@
 
 use futures::{future::BoxFuture, stream::BoxStream};
 use tidemark_proto::{
-    ApiError,
+    ApiError, INCARNATION_KEY, PREVIOUS_EPOCH_KEY,
     v1::{
         self, access_server::Access, backups_server::Backups, boundaries_server::Boundaries,
         cluster_server::Cluster, event_store_server::EventStore, groups_server::Groups,
@@ -12,7 +12,7 @@ use tidemark_proto::{
 };
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Services, meant_incarnation};
+use super::{Services, number_in};
 use crate::access::{Admitted, Guarded};
 
 /// Largest `payload` of a ping, in bytes.
@@ -60,6 +60,7 @@ service! {
             api.get_latest_by_criteria(request, deadline);
         get_write_context(GetWriteContextRequest) -> GetWriteContextResponse =
             api.get_write_context(request, deadline);
+        get_write_result(GetWriteResultRequest) -> GetWriteResultResponse = api.get_write_result(request, deadline);
         get_dependents(GetDependentsRequest) -> GetDependentsResponse = api.get_dependents(request, deadline);
         get_tracking(GetTrackingRequest) -> GetTrackingResponse = api.get_tracking(request, deadline);
         explain_query(ExplainQueryRequest) -> ExplainQueryResponse = api.explain_query(request, deadline);
@@ -151,15 +152,16 @@ service! {
         &self,
         request: Request<v1::CatchUpSubscribeToEventsRequest>,
     ) -> Result<Response<Self::CatchUpSubscribeToEventsStream>, Status> {
-        let meant = meant_incarnation(request.metadata())?;
-        Ok(self.admit(request).await?.subscription(meant).await?)
+        let meant = number_in(request.metadata(), INCARNATION_KEY)?;
+        let previous_epoch = number_in(request.metadata(), PREVIOUS_EPOCH_KEY)?.unwrap_or(0);
+        Ok(self.admit(request).await?.subscription(meant, previous_epoch).await?)
     }
 
     async fn commit_position(
         &self,
         request: Request<v1::CommitPositionRequest>,
     ) -> Result<Response<v1::CommitPositionResponse>, Status> {
-        let meant = meant_incarnation(request.metadata())?;
+        let meant = number_in(request.metadata(), INCARNATION_KEY)?;
         let Admitted { api, request, deadline, .. } = self.admit(request).await?;
         Ok(Response::new(api.commit_position_within(meant, &request, deadline).await?))
     }

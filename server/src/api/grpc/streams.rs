@@ -31,9 +31,11 @@ impl Admitted<'_, Api, v1::CatchUpSubscribeToEventsRequest> {
     pub(super) async fn subscription(
         self,
         meant: Option<u64>,
+        previous_epoch: u64,
     ) -> Result<Response<Answers<v1::CatchUpSubscribeToEventsResponse>>, ApiError> {
         let place = self.pass.subscriber_place()?;
-        let (messages, incarnation) = self.api.subscribe_within(meant, &self.request, self.deadline).await?;
+        let (messages, incarnation) =
+            self.api.subscribe_within(meant, previous_epoch, &self.request, self.deadline).await?;
         let mut response =
             Response::new(answers(self.pass.guard(self.request.need().into_owned(), messages, place)));
         response.metadata_mut().insert(INCARNATION_KEY, incarnation.get().into());

@@ -46,7 +46,9 @@ impl Api {
     ) -> Result<v1::GetLatestByCriteriaResponse, ApiError> {
         let valid = validate::get_latest(&request, &self.limits)?;
         let queries = Arc::new(valid.queries);
-        let asked: Vec<PreparedQuery> = queries.iter().cloned().map(PreparedQuery::new).collect();
+        let until = validate::until_position(request.until_position.as_ref())?;
+        let asked =
+            Vec::from_iter(queries.iter().map(|query| PreparedQuery::new(query.clone()).until(until)));
         let (size, from_index) = (self.page_size(request.count), request.from_index as usize);
         let budgets = self.reads.read_budgets();
         let found = self.reads.read(&valid.boundary, valid.level, deadline, move |snapshot, boundary| {

@@ -28,13 +28,14 @@ impl Api {
         request: &v1::CatchUpSubscribeToEventsRequest,
         deadline: Instant,
     ) -> Result<SubscriptionStream, ApiError> {
-        Ok(self.subscribe_within(None, request, deadline).await?.0)
+        Ok(self.subscribe_within(None, 0, request, deadline).await?.0)
     }
 
     /// As [`subscribe`](Self::subscribe), only in the incarnation `meant` if there is one; also returns the incarnation.
     pub(super) async fn subscribe_within(
         self: &Arc<Self>,
         meant: Option<u64>,
+        previous_epoch: u64,
         request: &v1::CatchUpSubscribeToEventsRequest,
         deadline: Instant,
     ) -> Result<(SubscriptionStream, EventId), ApiError> {
@@ -44,10 +45,11 @@ impl Api {
         }
         let open = |incarnation| async move {
             check_meant(meant, incarnation, &request.boundary)?;
-            Ok((
-                self.subscriptions.subscribe(incarnation, request.query.clone(), wanted, deadline).await?,
-                incarnation,
-            ))
+            if let Some(after) = wanted.after {
+                self.reads.check_start(&wanted.boundary, after, deadline).await?;
+            }
+            let stream = self.subscriptions.subscribe(incarnation, request, wanted, previous_epoch, deadline);
+            Ok((stream.await?, incarnation))
         };
         self.reads.with_boundary(&wanted.boundary, deadline, open).await
     }

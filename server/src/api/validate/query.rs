@@ -106,6 +106,9 @@ impl<'a> Queries<'a> {
         if tag.value.len() as u64 > value_max {
             return Err(too_long("value", tag.value.len(), "max_tag_value_bytes", value_max));
         }
+        if let Some(why) = tag.refusal() {
+            return Err(invalid("field", why));
+        }
         let operator = Operator::parse(&tag.operator).ok_or_else(|| {
             let known = "eq, ne, gt, gte, lt, lte, prefix, exists, nor one of them after \"not \"";
             invalid("operator", &format!("{:?} is none of {known}", tag.operator))

@@ -103,11 +103,7 @@ pub(crate) fn count_events(
     boundary_name(&request.boundary, limits)?;
     Ok(ValidCount {
         from: request.from_position.as_ref().map(from_position).transpose()?,
-        until: request
-            .until_position
-            .as_ref()
-            .map(|until| optional_place("until_position", until))
-            .transpose()?,
+        until: until_position(request.until_position.as_ref())?,
         query: query(request.query.as_ref(), limits)?,
         level: level(request.consistency.as_ref())?,
     })
@@ -182,6 +178,16 @@ pub fn get_tracking(request: &v1::GetTrackingRequest, limits: &Limits) -> Result
     level(request.consistency.as_ref())
 }
 
+pub(crate) fn get_write_result(
+    request: &v1::GetWriteResultRequest,
+    limits: &Limits,
+) -> Result<ReadLevel, ApiError> {
+    boundary_name(&request.boundary, limits)?;
+    Field::Request("idempotency_key").required(&request.idempotency_key)?;
+    Field::Request("idempotency_key").label(&request.idempotency_key, limits)?;
+    level(request.consistency.as_ref())
+}
+
 /// Checks `request`, and gives the position of the event and that at which the page begins.
 pub(crate) fn get_dependents(
     request: &v1::GetDependentsRequest,
@@ -214,6 +220,10 @@ pub(super) fn place(field: &'static str, position: Option<&v1::Position>) -> Res
 
 pub(super) fn from_position(position: &v1::Position) -> Result<Position, ApiError> {
     optional_place("from_position", position)
+}
+
+pub(crate) fn until_position(position: Option<&v1::Position>) -> Result<Option<Position>, ApiError> {
+    position.map(|until| optional_place("until_position", until)).transpose()
 }
 
 fn optional_place(field: &'static str, position: &v1::Position) -> Result<Position, ApiError> {

@@ -12,7 +12,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class CatchUpSubscribeToEventsRequest(_message.Message):
-    __slots__ = ("boundary", "query", "after_position", "subscriber_name", "consistency", "resume", "heartbeat_ms", "previous_epoch")
+    __slots__ = ("boundary", "query", "after_position", "subscriber_name", "consistency", "resume", "heartbeat_ms")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     QUERY_FIELD_NUMBER: _ClassVar[int]
     AFTER_POSITION_FIELD_NUMBER: _ClassVar[int]
@@ -20,7 +20,6 @@ class CatchUpSubscribeToEventsRequest(_message.Message):
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     RESUME_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_MS_FIELD_NUMBER: _ClassVar[int]
-    PREVIOUS_EPOCH_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     query: _types_pb2.Query
     after_position: _types_pb2.Position
@@ -28,8 +27,7 @@ class CatchUpSubscribeToEventsRequest(_message.Message):
     consistency: _types_pb2.ReadConsistency
     resume: bool
     heartbeat_ms: int
-    previous_epoch: int
-    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., subscriber_name: _Optional[str] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., resume: bool = ..., heartbeat_ms: _Optional[int] = ..., previous_epoch: _Optional[int] = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., subscriber_name: _Optional[str] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., resume: bool = ..., heartbeat_ms: _Optional[int] = ...) -> None: ...
 
 class CatchUpSubscribeToEventsResponse(_message.Message):
     __slots__ = ("started", "events", "caught_up", "heartbeat")

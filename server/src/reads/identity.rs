@@ -1,0 +1,34 @@
+//! Which cluster this node belongs to, as clients name it (ADR 029).
+
+use tidemark_proto::{ApiError, ClusterIdentity};
+use tidemark_state_machine::read;
+use tokio::time::Instant;
+
+use super::StateReader;
+use crate::convert::errors;
+
+impl StateReader {
+    /// Without the nonce until this node has applied it.
+    pub(crate) fn cluster_identity(&self) -> ClusterIdentity {
+        // A read that fails stops the node by itself.
+        let stored = || read::cluster_nonce(&*self.raft.database()).ok().flatten();
+        let nonce =
+            self.nonce.get().copied().or_else(|| stored().map(|nonce| *self.nonce.get_or_init(|| nonce)));
+        ClusterIdentity::new(self.raft.identity().cluster_id, nonce)
+    }
+
+    /// Refuses a call that is meant for another cluster.
+    pub(crate) async fn check_cluster(
+        &self,
+        meant: ClusterIdentity,
+        deadline: Instant,
+    ) -> Result<(), ApiError> {
+        let mut own = self.cluster_identity();
+        if own != meant && own.matches(meant) {
+            // Only the nonce is missing, and this node may lag.
+            Box::pin(self.raft.read_barrier(deadline)).await.map_err(errors::barrier)?;
+            own = self.cluster_identity();
+        }
+        if meant.matches(own) { Ok(()) } else { Err(ApiError::other_cluster(own)) }
+    }
+}
