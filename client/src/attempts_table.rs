@@ -53,6 +53,9 @@ fn details(reason: Reason) -> Vec<(String, Option<Detail>)> {
         Reason::OutcomeUnknown => {
             [UnknownCause::LeadershipLost, UnknownCause::Deadline, UnknownCause::Stopping].map(cause).into()
         }
+        Reason::OtherCluster => {
+            vec![(String::new(), Some(Detail::Subject(v1::Subject { what: "0".repeat(32) })))]
+        }
         Reason::MemberOutdated => vec![level(0), level(1)],
         _ => [
             None,
@@ -78,7 +81,7 @@ fn error(reason: Reason, detail: Option<Detail>) -> ApiError {
 
 /// What follows if `failure` ends the first attempt of a call.
 fn row(name: &str, mut row: Value, failure: &Failure) -> Value {
-    let topology = Topology::new(Options::new([ASKED, NEXT, HINTED])).expect("the addresses are valid");
+    let topology = Topology::new(Options::new([ASKED, NEXT, HINTED]), None).expect("the addresses are valid");
     let asked = topology.preferred();
     topology.learn_from(&asked, failure);
     let mut attempts = Attempts::until(Instant::now());

@@ -1,116 +1,206 @@
-//! Makes the connections of one client: encrypted or not, and with its credentials on every call.
+//! The way to one node: encrypted or not, to the client's cluster only, and with its credentials on every call.
 
 use std::net::IpAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::BoxFuture;
-use tidemark_proto::{ApiError, with_causes};
-use tonic::Status;
+use tidemark_proto::v1::{GetServerInfoRequest, event_store_client::EventStoreClient};
+use tidemark_proto::{ApiError, CLUSTER_IDENTITY_KEY, ClusterIdentity, Retry, with_causes};
+use tokio::time::Instant;
+use tokio_rustls::rustls::{ClientConfig, pki_types::ServerName};
 use tonic::body::Body;
-use tonic::codegen::StdError;
-use tonic::codegen::http::{Request, Response, header::AUTHORIZATION};
-use tonic::transport::{self, Certificate, ClientTlsConfig, Endpoint, Identity};
-use tower::{Service, ServiceExt};
+use tonic::codegen::http::{HeaderValue, Request, Response, Uri, header::AUTHORIZATION};
+use tonic::{Code, Status};
+use tower::util::BoxCloneService;
+use tower::{Service, service_fn};
 
+use crate::connection::{Connection, HANDSHAKE_TIMEOUT};
 use crate::credentials::Authorizer;
 use crate::error::Error;
+use crate::node::{attempt, within};
 use crate::options::{Options, Tls};
+use crate::pin::Pin;
+use crate::pool::{Pool, Pooled};
+use crate::tls::TlsFiles;
 
-/// The defaults of HTTP/2, 64 KiB, would stop a page or a burst of saves after each round trip.
-const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
+/// Sends calls over one connection.
+pub(crate) type Direct = BoxCloneService<Request<Body>, Response<Body>, Status>;
 
-/// What a node allows for it by default.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The connection to one node.
 #[derive(Clone)]
 pub(crate) struct Channel {
-    inner: transport::Channel,
-    authorizer: Option<Arc<Authorizer>>,
+    target: Arc<Target>,
+    pool: Arc<Pool>,
+}
+
+struct Target {
+    connector: Arc<Connector>,
+    /// Scheme and authority.
+    origin: Uri,
+    /// Nothing: plain text.
+    server_name: Option<ServerName<'static>>,
     /// It is encrypted, or goes to loopback.
     is_private: bool,
+    pin: Arc<Pin>,
+    is_configured: bool,
+}
+
+impl Channel {
+    pub(crate) fn pin(&self) -> &Arc<Pin> {
+        &self.target.pin
+    }
+
+    /// Refuses a node that reports another cluster than the client's.
+    pub(crate) fn check(&self, reported: ClusterIdentity) -> Result<(), ApiError> {
+        self.target.pin.check(reported, self.target.is_configured)
+    }
+
+    async fn send(self, request: Request<Body>) -> Result<Response<Body>, Status> {
+        let target = &self.target;
+        if !target.is_private && request.uri().path() == "/tidemark.v1.Access/LogIn" {
+            return Err(in_plain_text().into());
+        }
+        let slot = self.pool.slot(|| target.tls(), |tls| Arc::clone(target).open(tls)).await?;
+        let authorization = target.authorization(&slot.0.connection).await?;
+        if slot.0.unchecked_with.lock().as_ref().is_some_and(|refused| *refused != authorization) {
+            Box::pin(target.identify(&slot.0)).await?;
+        }
+        let response = target.send(&slot.0.connection, authorization, request).await?;
+        Ok(response.map(|body| slot.hold_for(body)))
+    }
 }
 
 impl Service<Request<Body>> for Channel {
     type Response = Response<Body>;
-    type Error = StdError;
-    type Future = BoxFuture<'static, Result<Response<Body>, StdError>>;
+    type Error = Status;
+    type Future = BoxFuture<'static, Result<Response<Body>, Status>>;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), StdError>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        let Self { inner, authorizer, is_private } = self.clone();
-        Box::pin(async move {
-            if !is_private && request.uri().path() == "/tidemark.v1.Access/LogIn" {
-                return Err(Status::from(in_plain_text()).into());
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        self.clone().send(request).boxed()
+    }
+}
+
+impl Target {
+    fn tls(&self) -> Option<Arc<ClientConfig>> {
+        self.server_name.as_ref().and(self.connector.tls.as_ref()).map(TlsFiles::current)
+    }
+
+    async fn open(self: Arc<Self>, tls: Option<Arc<ClientConfig>>) -> Result<Pooled, ApiError> {
+        let secured = tls.clone().zip(self.server_name.clone());
+        let connection = Connection::open(self.origin.clone(), secured, &self.connector.options)
+            .await
+            .map_err(|error| ApiError::Transport {
+                code: Code::Unavailable,
+                message: with_causes(&error.to_string(), &*error),
+            })?;
+        let pooled = Pooled::new(connection, tls);
+        self.identify(&pooled).await.map(|()| pooled)
+    }
+
+    /// Asks which cluster the node belongs to. Nodes of earlier releases do not check that for each call.
+    async fn identify(self: &Arc<Self>, pooled: &Pooled) -> Result<(), ApiError> {
+        let mut authorization = None;
+        let shown = &mut authorization;
+        let asked = attempt(Instant::now() + HANDSHAKE_TIMEOUT, |timeout| async move {
+            *shown = self.authorization(&pooled.connection).await?;
+            let mut service = EventStoreClient::new(self.direct(&pooled.connection, shown.clone()));
+            service.get_server_info(within(timeout, GetServerInfoRequest {})).await
+        });
+        let unchecked_with = match asked.await {
+            Ok(info) => {
+                let reported = ClusterIdentity::reported(&info.cluster_identity, &info.cluster_id);
+                self.pin.check(reported, self.is_configured).map(|()| None)?
             }
-            if let Some(authorizer) = authorizer {
-                request.headers_mut().insert(AUTHORIZATION, authorizer.header(&inner).await?);
-            }
-            Ok(inner.oneshot(request).await?)
-        })
+            // The call gets this refusal itself, unless it is one that needs no credentials.
+            Err(failure) if failure.error().retryable() == Retry::Never => Some(authorization),
+            Err(failure) => return Err(failure.error().clone()),
+        };
+        *pooled.unchecked_with.lock() = unchecked_with;
+        Ok(())
+    }
+
+    async fn authorization(self: &Arc<Self>, connection: &Connection) -> Result<Option<HeaderValue>, Status> {
+        let Some(authorizer) = &self.connector.authorizer else { return Ok(None) };
+        authorizer.header(|| self.direct(connection, None)).await.map(Some)
+    }
+
+    fn direct(self: &Arc<Self>, connection: &Connection, authorization: Option<HeaderValue>) -> Direct {
+        let (target, connection) = (Arc::clone(self), connection.clone());
+        Direct::new(service_fn(move |request| target.send(&connection, authorization.clone(), request)))
+    }
+
+    fn send(
+        &self,
+        connection: &Connection,
+        authorization: Option<HeaderValue>,
+        mut request: Request<Body>,
+    ) -> impl Future<Output = Result<Response<Body>, Status>> + use<> {
+        if let Some(authorization) = authorization {
+            request.headers_mut().insert(AUTHORIZATION, authorization);
+        }
+        if let Some(identity) = self.pin.header() {
+            request.headers_mut().insert(CLUSTER_IDENTITY_KEY, identity);
+        }
+        connection.clone().send(request)
     }
 }
 
 /// What all connections of a client have in common.
 pub(crate) struct Connector {
     pub(crate) options: Options,
-    pub(crate) authorizer: Option<Arc<Authorizer>>,
+    authorizer: Option<Authorizer>,
     /// For addresses without a scheme, among them those of members that are found; nothing: plain text.
-    tls: Option<ClientTlsConfig>,
+    tls: Option<TlsFiles>,
 }
 
 impl Connector {
-    pub(crate) fn new(options: Options) -> Result<Self, Error> {
+    pub(crate) fn new(options: Options) -> Result<Arc<Self>, Error> {
         let has_https = options.addresses.iter().any(|address| address.starts_with("https://"));
         let are_all_plain = options.addresses.iter().all(|address| address.starts_with("http://"));
         let tls = options.tls.clone().filter(|_| !are_all_plain).or_else(|| has_https.then(Tls::default));
-        let authorizer =
-            options.credentials.clone().map(|credentials| Arc::new(Authorizer::new(credentials)));
-        Ok(Self { tls: tls.as_ref().map(tls_config).transpose()?, authorizer, options })
+        let authorizer = options.credentials.clone().map(Authorizer::new);
+        Ok(Arc::new(Self { tls: tls.map(TlsFiles::load).transpose()?, authorizer, options }))
+    }
+
+    /// A node has not accepted the caller: the next call reads the credentials anew.
+    pub(crate) fn refused(&self) {
+        self.authorizer.iter().for_each(Authorizer::refused);
+        self.tls.iter().for_each(TlsFiles::refused);
     }
 
     /// Nothing is connected before the first call.
-    pub(crate) fn channel(&self, address: &str) -> Result<Channel, Error> {
+    pub(crate) fn channel(self: &Arc<Self>, address: &str, pin: &Arc<Pin>) -> Result<Channel, Error> {
         let invalid = || Error::InvalidAddress { address: address.to_owned() };
-        let (bare, options) = (bare(address), &self.options);
+        let bare_address = bare(address);
         // Without a port the scheme's would be taken, which no node listens on.
-        let (host, port) = bare.rsplit_once(':').ok_or_else(invalid)?;
-        if host.is_empty() || port.parse::<u16>().is_err() || bare.contains('/') {
+        let (host, port) = bare_address.rsplit_once(':').ok_or_else(invalid)?;
+        if host.is_empty() || port.parse::<u16>().is_err() || bare_address.contains('/') {
             return Err(invalid());
         }
         let host = host.trim_matches(['[', ']']);
-        let tls = self.tls.clone().filter(|_| !address.starts_with("http://"));
-        let is_private = tls.is_some() || is_loopback(host);
-        let scheme = if tls.is_some() { "https" } else { "http" };
-        let mut endpoint =
-            Endpoint::from_shared(format!("{scheme}://{bare}")).map_err(|_invalid_uri| invalid())?;
-        if let Some(tls) = tls {
-            let unusable = |error: transport::Error| {
-                ApiError::invalid("tls", with_causes("its certificates or its key cannot be used", &error))
-            };
-            endpoint = endpoint.tls_config(tls.domain_name(host)).map_err(unusable)?;
-        } else if self.authorizer.is_some() && !is_private {
+        let is_encrypted = self.tls.is_some() && !address.starts_with("http://");
+        let scheme = if is_encrypted { "https" } else { "http" };
+        let origin = format!("{scheme}://{bare_address}").parse().map_err(|_invalid_uri| invalid())?;
+        let server_name =
+            is_encrypted.then(|| ServerName::try_from(host.to_owned()).map_err(|_invalid_name| invalid()));
+        let is_private = is_encrypted || is_loopback(host);
+        if self.authorizer.is_some() && !is_private {
             return Err(in_plain_text().into());
         }
-        let inner = endpoint
-            .connect_timeout(options.connect_timeout)
-            .tcp_nodelay(true)
-            .http2_keep_alive_interval(options.keep_alive_interval)
-            .keep_alive_timeout(options.keep_alive_timeout)
-            .keep_alive_while_idle(true)
-            // Late answers to calls that were given up count as errors, and by default 1,024 of them end the connection.
-            .http2_max_local_error_reset_streams(None)
-            .initial_stream_window_size(STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-            .connect_lazy();
-        Ok(Channel { inner, authorizer: self.authorizer.clone(), is_private })
+        let target = Target {
+            connector: Arc::clone(self),
+            origin,
+            server_name: server_name.transpose()?,
+            is_private,
+            pin: Arc::clone(pin),
+            is_configured: self.options.addresses.iter().any(|configured| bare(configured) == bare_address),
+        };
+        Ok(Channel { target: Arc::new(target), pool: Arc::default() })
     }
 }
 
@@ -119,27 +209,6 @@ fn in_plain_text() -> ApiError {
         "credentials",
         "would go to another machine in plain text: put https:// before its address",
     )
-}
-
-fn tls_config(tls: &Tls) -> Result<ClientTlsConfig, ApiError> {
-    let read = |field: &str, path: &Path| {
-        let unusable = |why: &dyn std::fmt::Display| {
-            ApiError::invalid(field, format!("cannot use {}: {why}", path.display()))
-        };
-        let pem = std::fs::read_to_string(path).map_err(|error| unusable(&error))?;
-        if pem.contains("-----BEGIN ") {
-            Ok(pem.trim_start_matches('\u{feff}').to_owned())
-        } else {
-            Err(unusable(&"it is not in PEM"))
-        }
-    };
-    let config = ClientTlsConfig::new().timeout(HANDSHAKE_TIMEOUT);
-    let config = match &tls.ca {
-        Some(ca) => config.ca_certificate(Certificate::from_pem(read("tls.ca", ca)?)),
-        None => config.with_native_roots(),
-    };
-    let Some((certificate, key)) = &tls.identity else { return Ok(config) };
-    Ok(config.identity(Identity::from_pem(read("tls.identity", certificate)?, read("tls.identity", key)?)))
 }
 
 fn is_loopback(host: &str) -> bool {
@@ -162,10 +231,10 @@ mod tests {
     async fn addresses_need_a_port_and_no_other_scheme() {
         let connector = Connector::new(Options::default()).unwrap();
         for good in ["127.0.0.1:7400", "http://node-1:7400", "http://node-1:7400/", "[::1]:7400"] {
-            assert!(connector.channel(good).is_ok(), "{good}");
+            assert!(connector.channel(good, &Arc::default()).is_ok(), "{good}");
         }
         for bad in ["", "node-1", "ftp://node-1:7400", ":7400", "node-1:port", "node-1:7400/path", "a b:1"] {
-            let error = connector.channel(bad).err();
+            let error = connector.channel(bad, &Arc::default()).err();
             assert_eq!(error, Some(Error::InvalidAddress { address: bad.to_owned() }));
         }
     }
@@ -178,7 +247,7 @@ mod tests {
         for (address, is_taken) in
             [("localhost:1", true), ("127.3.2.1:1", true), ("[::1]:1", true), ("db.invalid:1", false)]
         {
-            assert_eq!(connector.channel(address).is_ok(), is_taken, "{address}");
+            assert_eq!(connector.channel(address, &Arc::default()).is_ok(), is_taken, "{address}");
         }
     }
 }

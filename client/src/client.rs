@@ -1,31 +1,29 @@
-//! The [`Client`]: connects, saves, and retries each call on one node after another.
+//! The [`Client`]: connects, and retries each call on one node after another.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
-use prost::Message;
-use tidemark_proto::v1;
 use tidemark_proto::v1::cluster_client::ClusterClient;
 use tidemark_proto::v1::event_store_client::EventStoreClient;
+use tidemark_proto::{ClusterIdentity, v1};
 use tokio::sync::Semaphore;
-use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
+use tokio_util::task::AbortOnDropHandle;
 use tonic::{Request, Response, Status};
 
+use crate::builder::ClientBuilder;
 use crate::channel::Channel;
 use crate::credentials::Credentials;
 use crate::error::Error;
 use crate::node::{Node, attempt, within};
 use crate::options::{Discovery, Options};
 use crate::retry::{Attempts, Failure};
-use crate::topology::{Refreshed, Topology};
-use crate::types::SaveRequest;
+use crate::topology::Topology;
+use crate::turns::Turns;
 
 /// Extra time for the answer of a replica comparison to arrive.
 const COMPARE_GRACE: Duration = Duration::from_secs(5);
-/// The pause between two attempts to find a node while connecting.
-const CONNECT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A client of one cluster. Clones are cheap and share connections, streams and what is known of the cluster.
 ///
@@ -39,15 +37,8 @@ struct Inner {
     options: Options,
     topology: Arc<Topology>,
     in_flight: Semaphore,
-    refresher: Option<AbortHandle>,
-}
-
-impl Drop for Inner {
-    fn drop(&mut self) {
-        if let Some(refresher) = &self.refresher {
-            refresher.abort();
-        }
-    }
+    turns: Turns,
+    _refresher: AbortOnDropHandle<()>,
 }
 
 impl std::fmt::Debug for Client {
@@ -62,35 +53,28 @@ impl Client {
     /// # Errors
     /// Bad options, or [`Error::Unavailable`] if no node answered.
     pub async fn connect(options: Options) -> Result<Self, Error> {
-        let deadline = Instant::now() + options.request_timeout;
-        let client = Self::connect_lazy(options)?;
-        let mut last = None;
-        let reached = timeout_at(deadline, async {
-            while let Refreshed::Unreachable(error) = client.inner.topology.refresh().await {
-                last = Some(error);
-                sleep(CONNECT_PAUSE).await;
-            }
-        });
-        if reached.await.is_err() { Err(Error::Unavailable { last }) } else { Ok(client) }
+        ClientBuilder::new(options).connect().await
     }
 
     /// Creates a client that connects on its first call. Must be called within a tokio runtime.
     ///
     /// # Errors
     /// Bad options.
-    pub fn connect_lazy(mut options: Options) -> Result<Self, Error> {
+    pub fn connect_lazy(options: Options) -> Result<Self, Error> {
+        ClientBuilder::new(options).connect_lazy()
+    }
+
+    pub(crate) fn new(mut options: Options, identity: Option<ClusterIdentity>) -> Result<Self, Error> {
         if options.credentials.as_ref().is_some_and(Credentials::is_of_one_node) {
             options.discovery = Discovery::GivenOnly;
         }
-        let topology = Arc::new(Topology::new(options.clone())?);
-        let refresher = match options.discovery {
-            Discovery::Members => {
-                Some(tokio::spawn(Topology::keep_fresh(Arc::downgrade(&topology))).abort_handle())
-            }
-            Discovery::GivenOnly => None,
-        };
+        let topology = Arc::new(Topology::new(options.clone(), identity)?);
+        let _refresher =
+            AbortOnDropHandle::new(tokio::spawn(Topology::keep_fresh(Arc::downgrade(&topology))));
         let in_flight = Semaphore::new(options.max_in_flight.clamp(1, Semaphore::MAX_PERMITS));
-        Ok(Self { inner: Arc::new(Inner { options, topology, in_flight, refresher }) })
+        Ok(Self {
+            inner: Arc::new(Inner { options, topology, in_flight, turns: Turns::default(), _refresher }),
+        })
     }
 
     /// `host:port` of the node that the next call is sent to: the leader's, when it is known.
@@ -98,43 +82,9 @@ impl Client {
         self.inner.topology.preferred().address().to_owned()
     }
 
-    /// Appends events, all or none. Retries with the same idempotency key until the timeout, whenever a retry is safe.
-    ///
-    /// # Errors
-    /// [`Error::Api`] if a node refused the save permanently, [`Error::Unavailable`] if it was not written in time, and
-    /// [`Error::OutcomeUnknown`] if it may have been.
-    pub async fn save(&self, request: SaveRequest) -> Result<v1::WriteResult, Error> {
-        let inner = &*self.inner;
-        let deadline = Instant::now() + request.timeout.unwrap_or(inner.options.request_timeout);
-        let mut message = request.message;
-        if message.idempotency_key.is_empty() {
-            message.idempotency_key = new_key();
-        }
-        let save = Bytes::from(message.encode_to_vec());
-
-        let mut attempts = self.attempts_until(deadline);
-        let Some(_permit) = inner.admit(deadline).await else { return Err(attempts.out_of_time()) };
-        while let Some(until) = attempts.next_deadline(inner.options.attempt_timeout) {
-            let node = inner.topology.preferred();
-            match node.save(&message, &save, until).await {
-                Ok(written) => {
-                    node.succeeded();
-                    return Ok(written);
-                }
-                Err(failure) => {
-                    // A short timeout of the caller does not count against the node.
-                    if attempts.is_time_left() {
-                        inner.topology.learn_from(&node, &failure);
-                    }
-                    match attempts.pause_after(failure).await {
-                        // A caller that is refused now cannot learn what became of an earlier attempt.
-                        Err(error) if error.is_about_caller() && attempts.may_have_been_done() => break,
-                        paused => paused?,
-                    }
-                }
-            }
-        }
-        Err(attempts.save_out_of_time(message.idempotency_key))
+    /// The cluster that this client talks to; absent until a node has answered.
+    pub fn cluster_identity(&self) -> Option<ClusterIdentity> {
+        self.inner.topology.preferred().pin().identity()
     }
 
     /// Returns the state of every member, as one node sees it.
@@ -238,9 +188,24 @@ impl Client {
         self.attempts_until(Instant::now() + timeout)
     }
 
-    fn attempts_until(&self, deadline: Instant) -> Attempts {
+    pub(crate) fn attempts_until(&self, deadline: Instant) -> Attempts {
+        let Options { credentials, tls, .. } = self.options();
+        let has_certificate = tls.as_ref().is_some_and(|tls| tls.identity.is_some());
         Attempts::until(deadline)
-            .renewing(self.options().credentials.as_ref().is_some_and(Credentials::can_change))
+            .renewing(has_certificate || credentials.as_ref().is_some_and(Credentials::can_change))
+    }
+
+    pub(crate) fn turns(&self) -> &Turns {
+        &self.inner.turns
+    }
+
+    /// Waits for room among the saves in flight.
+    pub(crate) async fn admit(&self, deadline: Instant) -> Option<tokio::sync::SemaphorePermit<'_>> {
+        // Without a timer while there is room.
+        if let Ok(permit) = self.inner.in_flight.try_acquire() {
+            return Some(permit);
+        }
+        timeout_at(deadline, self.inner.in_flight.acquire()).await.ok()?.ok()
     }
 
     /// One call that may be repeated freely, on one node after the other.
@@ -308,22 +273,4 @@ impl Client {
 pub(crate) struct Timeouts {
     pub(crate) call: Duration,
     pub(crate) attempt: Duration,
-}
-
-impl Inner {
-    async fn admit(&self, deadline: Instant) -> Option<tokio::sync::SemaphorePermit<'_>> {
-        // Without a timer while there is room.
-        if let Ok(permit) = self.in_flight.try_acquire() {
-            return Some(permit);
-        }
-        timeout_at(deadline, self.in_flight.acquire()).await.ok()?.ok()
-    }
-}
-
-/// A UUID of version 7: nodes find the keys of one time faster than others. Its random part comes from the thread's generator,
-/// for the system's would cost a system call for each save.
-fn new_key() -> String {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let millis = u64::try_from(now.as_millis()).unwrap_or_default();
-    uuid::Builder::from_unix_timestamp_millis(millis, &rand::random()).into_uuid().to_string()
 }

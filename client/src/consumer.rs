@@ -26,6 +26,9 @@ use crate::retry::{Attempts, Failure};
 /// A node sends a heartbeat every ten seconds; the consumer abandons a stream after three missed heartbeats.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
+/// A stream that has lasted this long has worked, even if it brought nothing.
+const WORKED_AFTER: Duration = Duration::from_secs(1);
+
 /// Receives the events of a consumer group; the application settles each one. Created by [`Client::consume`]. To simply
 /// run a handler for each event, use a [`Worker`](crate::Worker).
 ///
@@ -175,7 +178,11 @@ impl StreamTask {
         let timeouts = self.client.timeouts();
         loop {
             let node = self.client.topology().preferred();
-            let failure = self.receive(&node, timeouts.attempt).await;
+            let mut started_at = None;
+            let failure = self.receive(&node, timeouts.attempt, &mut started_at).await;
+            if started_at.is_some_and(|at| at.elapsed() >= WORKED_AFTER) {
+                self.attempts = None;
+            }
             self.inbox.forget();
             tracing::debug!(address = node.address(), error = %failure.error(), "consumer stream ended");
             self.client.topology().learn_from(&node, &failure);
@@ -192,7 +199,12 @@ impl StreamTask {
     }
 
     /// Receives from one node until that fails.
-    async fn receive(&mut self, node: &Arc<Node>, attempt_timeout: Duration) -> Failure {
+    async fn receive(
+        &mut self,
+        node: &Arc<Node>,
+        attempt_timeout: Duration,
+        started_at: &mut Option<Instant>,
+    ) -> Failure {
         let (credit, taken) = self.inbox.start_anew();
         let mut open = v1::ConsumeOpen { credit, ..self.open.clone() };
         if open.group.is_empty() {
@@ -220,6 +232,7 @@ impl StreamTask {
             match next(&mut messages).await {
                 Ok(item) => {
                     node.succeeded();
+                    started_at.get_or_insert_with(Instant::now);
                     if let Err(failure) = self.accept(&ending.0, item) {
                         return failure;
                     }

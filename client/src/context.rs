@@ -2,12 +2,13 @@
 
 use tidemark_proto::v1;
 
-/// The events that a decision is based on, as they were read for one attempt. Each of the facts was read linearizably;
-/// that they all hold at once is checked when the decision is saved.
+/// The events that a decision is based on, as they were read for one attempt: linearizably, and all as of one position.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Context {
     attempt: u32,
     found: Vec<Found>,
+    /// For each event, in log order, the index of its facts and its index among their events.
+    in_order: Vec<(usize, usize)>,
 }
 
 /// The result of reading one of the facts.
@@ -20,12 +21,17 @@ pub struct Found {
 }
 
 impl Context {
-    pub(crate) fn new(attempt: u32) -> Self {
-        Self { attempt, found: Vec::new() }
-    }
-
-    pub(crate) fn add(&mut self, found: Found) {
-        self.found.push(found);
+    pub(crate) fn new(attempt: u32, found: Vec<Found>) -> Self {
+        let indexes = found
+            .iter()
+            .enumerate()
+            .flat_map(|(facts, found)| (0..found.events.len()).map(move |event| (facts, event)));
+        let mut in_order = Vec::from_iter(indexes);
+        let position =
+            |(facts, event): (usize, usize)| found[facts].events[event].position.as_ref().map(order);
+        in_order.sort_by_key(|index| position(*index));
+        in_order.dedup_by_key(|index| position(*index));
+        Self { attempt, found, in_order }
     }
 
     pub(crate) fn positions(&self) -> impl Iterator<Item = v1::Position> {
@@ -37,10 +43,9 @@ impl Context {
         self.attempt
     }
 
-    /// All events that were read, in the order in which the facts were added. An event that matches several facts
-    /// appears once for each.
+    /// The events of all facts, each once and in log order.
     pub fn events(&self) -> impl Iterator<Item = &v1::Event> {
-        self.found.iter().flat_map(|found| &found.events)
+        self.in_order.iter().map(|(facts, event)| &self.found[*facts].events[*event])
     }
 
     /// Nothing matches any of the facts.
@@ -87,6 +92,11 @@ impl Found {
     pub fn position(&self) -> v1::Position {
         self.position
     }
+}
+
+/// Positions compare pairwise.
+pub(crate) fn order(position: &v1::Position) -> (i64, i64) {
+    (position.commit_position, position.prepare_position)
 }
 
 #[cfg(test)]

@@ -13,7 +13,8 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::codegen::http::HeaderValue;
-use tonic::transport::Channel;
+
+use crate::channel::Direct;
 
 /// Calls within this time share one read of a token file, and one login.
 const SHARED_FOR: Duration = Duration::from_secs(1);
@@ -97,8 +98,8 @@ impl Authorizer {
         self.was_refused.store(true, Ordering::Relaxed);
     }
 
-    /// A login goes to the node of `channel`.
-    pub(crate) async fn header(&self, channel: &Channel) -> Result<HeaderValue, Status> {
+    /// A login goes to the node of `connection`.
+    pub(crate) async fn header(&self, connection: impl FnOnce() -> Direct) -> Result<HeaderValue, Status> {
         let mut known = self.known.lock().await;
         let was_refused = self.was_refused.swap(false, Ordering::Relaxed);
         if let Some((header, since)) = &*known {
@@ -121,7 +122,7 @@ impl Authorizer {
             Source::Password(user, password) => {
                 let request =
                     LogInRequest { user: user.clone(), password: password.expose_secret().to_owned() };
-                match AccessClient::new(channel.clone()).log_in(request).await {
+                match AccessClient::new(connection()).log_in(request).await {
                     Ok(session) => bearer(&session.into_inner().secret.into()),
                     Err(status) if status.code() == tonic::Code::Unauthenticated => Err(status.into()),
                     Err(status) => return Err(status),

@@ -2,79 +2,23 @@
 
 use std::time::Duration;
 
-use tidemark_proto::query_text::parse_query;
-use tidemark_proto::v1::read_consistency::Level;
 use tidemark_proto::{ApiError, v1};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
+use tonic::Code;
 
 use crate::client::Client;
-use crate::context::{Context, Found};
+use crate::context::Context;
 use crate::error::Error;
-use crate::query::{Criterion, Query};
-use crate::types::{EventToSave, NOTHING, SaveRequest};
+use crate::facts::{FactReader, Facts};
+use crate::save::SaveError;
+use crate::types::{EventToSave, SaveRequest};
 
-/// The default of [`Decide::attempts_max`].
-const ATTEMPTS_MAX: u32 = 10;
 /// The default of [`Decide::events_max`].
 const EVENTS_MAX: usize = 100_000;
 
-/// The longest pause after the first conflict; after each further one it is twice as long.
-const PAUSE_FIRST: Duration = Duration::from_millis(10);
+/// The longest pause after a conflict, in durations of the attempt and as a time.
+const PAUSE_ATTEMPTS_MAX: u32 = 32;
 const PAUSE_MAX: Duration = Duration::from_millis(500);
-
-/// What a decision is based on: a query, and whether to read all its matches or only the latest. The save observes the
-/// whole query in both cases.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Facts {
-    query: v1::Query,
-    depth: Depth,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Depth {
-    All,
-    Latest,
-}
-
-impl Facts {
-    /// Every event that matches.
-    pub fn all(query: impl Into<v1::Query>) -> Self {
-        Self { query: query.into(), depth: Depth::All }
-    }
-
-    /// Only the latest match of each criterion. Use it when the last event holds the whole state, such as a balance.
-    pub fn latest(query: impl Into<v1::Query>) -> Self {
-        Self { query: query.into(), depth: Depth::Latest }
-    }
-}
-
-impl From<Query> for Facts {
-    /// Every event that matches.
-    fn from(query: Query) -> Self {
-        Self::all(query)
-    }
-}
-
-impl From<&Query> for Facts {
-    /// Every event that matches.
-    fn from(query: &Query) -> Self {
-        Self::all(query)
-    }
-}
-
-impl From<Criterion> for Facts {
-    /// Every event that matches.
-    fn from(criterion: Criterion) -> Self {
-        Self::all(criterion)
-    }
-}
-
-impl From<v1::Query> for Facts {
-    /// Every event that matches.
-    fn from(query: v1::Query) -> Self {
-        Self::all(query)
-    }
-}
 
 /// What to do, decided from a [`Context`].
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -110,7 +54,7 @@ impl From<EventToSave> for Decision {
 pub struct Decided {
     /// The result of the save; absent if there was nothing to save.
     pub written: Option<v1::WriteResult>,
-    /// How often the facts were read and the decision was made, at least 1.
+    /// How often the facts were read, at least 1.
     pub attempts: u32,
 }
 
@@ -149,8 +93,9 @@ pub struct Decide {
     boundary: String,
     facts: Vec<Facts>,
     tracking: Option<v1::Tracking>,
-    attempts_max: u32,
+    attempts_max: Option<u32>,
     events_max: usize,
+    key: Option<String>,
 }
 
 impl Client {
@@ -190,8 +135,9 @@ impl Client {
             boundary: boundary.into(),
             facts: vec![facts.into()],
             tracking: None,
-            attempts_max: ATTEMPTS_MAX,
+            attempts_max: None,
             events_max: EVENTS_MAX,
+            key: None,
         }
     }
 }
@@ -210,9 +156,10 @@ impl Decide {
         self
     }
 
-    /// The maximum number of attempts when other saves change the facts. Default 10; 0 counts as 1.
+    /// The maximum number of attempts when other saves change the facts; 0 counts as 1. By default the decision goes on for
+    /// [`Options::request_timeout`](crate::Options::request_timeout) after its first conflict.
     pub fn attempts_max(mut self, attempts_max: u32) -> Self {
-        self.attempts_max = attempts_max.max(1);
+        self.attempts_max = Some(attempts_max);
         self
     }
 
@@ -222,92 +169,104 @@ impl Decide {
         self
     }
 
-    /// Reads the facts, calls `decide`, and saves its events if the facts still hold. After a conflict it pauses and
-    /// starts again, so `decide` must have no side effects.
+    /// Names the request that this decision serves, in at most 128 bytes. If a decision with this key has saved events, and the
+    /// boundary still keeps the key, this one returns that result with `already_applied`, without deciding again.
+    pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
+        self.key = Some(key.into());
+        self
+    }
+
+    /// Reads the facts as of one position, calls `decide`, and saves its events if the facts still hold. After a conflict it starts
+    /// again, so `decide` must have no side effects. Decisions of one client that conflict take turns.
     ///
-    /// Every attempt is one save with its own idempotency key. If the answer is lost, the client retries that save with
-    /// the same key and does not decide again. Each read and each save has the client's full request timeout.
+    /// If the answer to a save is lost, the client retries that save and does not decide again. Each read and each save has the
+    /// client's full request timeout.
     ///
     /// # Errors
     /// [`DecideError`]. An outcome that is still unknown after
     /// [`Options::request_timeout`](crate::Options::request_timeout) is [`Error::OutcomeUnknown`] in
-    /// [`DecideError::Client`].
+    /// [`DecideError::Client`]. To resolve it, run the decision again with that [key](Self::idempotency_key), or use
+    /// [`try_run`](Self::try_run). Never save its events without their conditions.
     pub async fn run<E>(
         self,
-        mut decide: impl FnMut(&Context) -> Result<Decision, E>,
+        decide: impl FnMut(&Context) -> Result<Decision, E>,
     ) -> Result<Decided, DecideError<E>> {
-        let mut attempts = 0;
+        self.try_run(decide).await.map_err(SaveError::into_error)
+    }
+
+    /// As [`run`](Self::run), with an error that can [`retry`](crate::UnknownOutcome::retry) a save whose outcome is unknown.
+    ///
+    /// # Errors
+    /// [`SaveError`].
+    pub async fn try_run<E>(
+        self,
+        mut decide: impl FnMut(&Context) -> Result<Decision, E>,
+    ) -> Result<Decided, SaveError<DecideError<E>>> {
+        let (client, boundary, patience) =
+            (&self.client, &*self.boundary, self.client.options().request_timeout);
+        let reader = FactReader { client, boundary, events_max: self.events_max };
+        let mut turn = match client.turns().queue_of(boundary, self.facts.iter().map(|facts| &facts.query)) {
+            Some(queue) => queue.turn(Instant::now() + patience).await,
+            None => None,
+        };
+        let (mut attempts, mut pauses, mut deadline) = (0, 0, None);
         loop {
             attempts += 1;
-            let context = self.read(attempts).await?;
+            let began = Instant::now();
+            let context = reader.read(&self.facts, attempts).await?;
+            // After the facts, so that `decide` never sees the events of this very request.
+            if let written @ Some(_) = self.earlier_result().await.map_err(DecideError::Client)? {
+                return Ok(Decided { written, attempts });
+            }
             let decision = decide(&context).map_err(DecideError::Refused)?;
             if decision.events.is_empty() {
                 return Ok(Decided { written: None, attempts });
             }
-            match self.client.save(self.save_of(decision, context)).await {
+            let last = match client.try_save(self.save_of(decision, context)).await {
                 Ok(written) => return Ok(Decided { written: Some(written), attempts }),
-                Err(Error::Api(last @ ApiError::ContextConflict { .. })) => {
-                    if attempts >= self.attempts_max {
-                        return Err(DecideError::Contended { attempts, last });
-                    }
-                    sleep(pause(attempts)).await;
-                }
-                Err(error) => return Err(error.into()),
-            }
-        }
-    }
-
-    async fn read<E>(&self, attempt: u32) -> Result<Context, DecideError<E>> {
-        let mut context = Context::new(attempt);
-        for facts in &self.facts {
-            let room = self.events_max.saturating_sub(context.events().count());
-            let found = match facts.depth {
-                Depth::All => self.read_all(&facts.query, room).await?,
-                Depth::Latest => self.read_latest(&facts.query).await?,
+                Err(SaveError::Unknown(unknown)) => return Err(SaveError::Unknown(unknown)),
+                Err(SaveError::Failed(Error::Api(error))) => error,
+                Err(SaveError::Failed(error)) => return Err(DecideError::Client(error).into()),
             };
-            context.add(found);
-        }
-        Ok(context)
-    }
-
-    async fn read_all<E>(&self, query: &v1::Query, room: usize) -> Result<Found, DecideError<E>> {
-        let mut reader = self.client.read_events(v1::ReadEventsRequest {
-            boundary: self.boundary.clone(),
-            query: Some(query.clone()),
-            from_position: None,
-            count: 0,
-            direction: v1::Direction::Ascending.into(),
-            consistency: linearizable(),
-        });
-        let mut events = Vec::new();
-        while let Some(event) = reader.next().await? {
-            if events.len() == room {
-                return Err(DecideError::TooManyEvents { events_max: self.events_max });
+            if last == ApiError::IdempotencyKeyReused
+                && let written @ Some(_) = self.earlier_result().await.map_err(DecideError::Client)?
+            {
+                return Ok(Decided { written, attempts });
             }
-            events.push(event);
+            let ApiError::ContextConflict { observation_index, actual, .. } = last else {
+                return Err(DecideError::Client(last.into()).into());
+            };
+            let deadline = *deadline.get_or_insert_with(|| Instant::now() + patience);
+            if self.attempts_max.map_or(Instant::now() >= deadline, |most| attempts >= most) {
+                return Err(DecideError::Contended { attempts, last }.into());
+            }
+            if turn.is_some() || Instant::now() >= deadline {
+                pauses += 1;
+                sleep(pause(pauses, began.elapsed())).await;
+            } else {
+                let facts = self.facts.get(observation_index as usize).unwrap_or(&self.facts[0]);
+                turn = client.turns().queue_after(boundary, &facts.query, actual).turn(deadline).await;
+            }
         }
-        Ok(Found::all(events, reader.context_position().unwrap_or(NOTHING)))
     }
 
-    async fn read_latest<E>(&self, query: &v1::Query) -> Result<Found, DecideError<E>> {
-        let criteria = match query.text.as_str() {
-            "" => query.criteria.clone(),
-            text => parse_query(text).map_err(|error| Error::Api(error.refusal("query.text")))?.criteria,
-        };
-        let request = v1::GetLatestByCriteriaRequest {
-            boundary: self.boundary.clone(),
-            criteria,
-            consistency: linearizable(),
-            ..Default::default()
-        };
-        let answer = self.client.get_latest_by_criteria(request).await?;
-        let latest = answer.results.into_iter().map(|result| result.event).collect();
-        Ok(Found::latest_of_each(latest, answer.context_position.unwrap_or(NOTHING)))
+    async fn earlier_result(&self) -> Result<Option<v1::WriteResult>, Error> {
+        let Some(key) = &self.key else { return Ok(None) };
+        if key.is_empty() {
+            return Err(ApiError::invalid("idempotency_key", "must not be empty").into());
+        }
+        match self.client.write_result(&self.boundary, key).await {
+            // A node of an earlier release. It still refuses a second save with the key.
+            Err(Error::Api(error)) if error.code() == Code::Unimplemented => Ok(None),
+            found => found,
+        }
     }
 
-    /// Observes exactly what was read. The key is left to [`Client::save`], which makes a new one for each save.
+    /// Observes exactly what was read. Without the caller's key, each save gets a new one.
     fn save_of(&self, decision: Decision, context: Context) -> SaveRequest {
-        let mut save = SaveRequest::new(&self.boundary).events(decision.events);
+        let mut save = SaveRequest::new(&self.boundary)
+            .events(decision.events)
+            .idempotency_key(self.key.clone().unwrap_or_default());
         for (facts, position) in self.facts.iter().zip(context.positions()) {
             save = save.observe(facts.query.clone(), position);
         }
@@ -318,14 +277,10 @@ impl Decide {
     }
 }
 
-fn linearizable() -> Option<v1::ReadConsistency> {
-    Some(v1::ReadConsistency { level: Some(Level::Linearizable(v1::Linearizable {})) })
-}
-
-/// A random pause up to the maximum, so that conflicting clients do not collide again.
-fn pause(conflicts: u32) -> Duration {
-    let longest = PAUSE_FIRST.saturating_mul(1 << (conflicts - 1).min(10)).min(PAUSE_MAX);
-    longest.mul_f64(rand::random_range(0.0..=1.0))
+/// A random pause, so that clients that conflict do not collide again.
+fn pause(conflicts: u32, attempt: Duration) -> Duration {
+    let longest = attempt.saturating_mul(2_u32.saturating_pow(conflicts).min(PAUSE_ATTEMPTS_MAX));
+    longest.min(PAUSE_MAX).mul_f64(rand::random_range(0.0..=1.0))
 }
 
 #[cfg(test)]
@@ -334,10 +289,12 @@ mod tests {
 
     #[test]
     fn pauses_after_conflicts_grow_up_to_a_limit() {
-        let mut longest = PAUSE_FIRST;
-        for conflicts in 1..40 {
-            assert!(pause(conflicts) <= longest);
-            longest = (longest * 2).min(PAUSE_MAX);
+        let ms = Duration::from_millis;
+        for (conflicts, attempt, limit) in
+            [(1, ms(3), ms(6)), (3, ms(3), ms(24)), (40, ms(3), ms(96)), (40, ms(900), PAUSE_MAX)]
+        {
+            let longest = (0..200).map(|_| pause(conflicts, attempt)).max().unwrap();
+            assert!(limit / 2 < longest && longest <= limit, "{longest:?} after {conflicts}");
         }
     }
 

@@ -8,9 +8,13 @@ pub enum Error {
     /// A node refused the request permanently. For a save: nothing was written.
     #[error(transparent)]
     Api(#[from] ApiError),
-    /// The deadline passed, and the save may or may not have been written. Saving the same request again with this
-    /// key returns the first result if it was, and writes it if it was not.
-    #[error("the outcome is unknown: save again with the idempotency key {idempotency_key:?} to find out")]
+    /// The deadline passed, and the save may or may not have been written. Saving the same request again, with its
+    /// conditions and this key, returns the first result if it was, and writes it if it was not. Only
+    /// [`Decide::try_run`](crate::Decide::try_run) returns the conditions of a decision.
+    #[error(
+        "the outcome is unknown: save again with the idempotency key {idempotency_key:?} and the same conditions to find out, \
+         or repeat the decision with that key"
+    )]
     OutcomeUnknown {
         /// The key of the save, the caller's or the generated one.
         idempotency_key: String,

@@ -3,7 +3,7 @@
 //! Give a [`Client`] the address of any member; it discovers the others and the leader, and keeps working if that
 //! member dies. It retries whenever that is safe: every save carries an idempotency key, so a retry never writes twice.
 //! If it cannot learn the outcome of a save before the deadline, it returns [`Error::OutcomeUnknown`]: the save may
-//! have been written.
+//! have been written. [`Client::try_save`] and [`Decide::try_run`] return an error that can retry such a save.
 //!
 //! ```no_run
 //! use tidemark_client::{Client, DecideError, Decision, EventToSave, Options, event_type, tag, v1};
@@ -52,7 +52,7 @@
 //!     Ok(written) => println!("booked at {:?}", written.log_position),
 //!     Err(error) if error.is_conflict() => println!("another client was faster"),
 //!     Err(Error::OutcomeUnknown { idempotency_key }) => {
-//!         println!("save again with the key {idempotency_key} to find out")
+//!         println!("repeat the request with the key {idempotency_key} to find out")
 //!     }
 //!     Err(error) => return Err(error),
 //! }
@@ -85,9 +85,11 @@
 
 #[cfg(test)]
 mod attempts_table;
+mod builder;
 mod calls;
 mod channel;
 mod client;
+mod connection;
 mod consume_stream;
 mod consumer;
 mod context;
@@ -95,34 +97,44 @@ mod credentials;
 mod decide;
 mod delivery;
 mod error;
+mod facts;
+mod finite;
 mod inbox;
 mod limits;
 mod multiplexed;
 mod node;
 mod options;
 mod pages;
+mod pin;
+mod pool;
 mod query;
 mod read_stream;
 mod reader;
 mod retry;
+mod save;
 mod subscription;
+mod tls;
 mod topology;
+mod turns;
 mod types;
 mod worker;
 
+pub use builder::ClientBuilder;
 pub use client::Client;
 pub use consumer::Consumer;
 pub use context::{Context, Found};
 pub use credentials::Credentials;
-pub use decide::{Decide, DecideError, Decided, Decision, Facts};
+pub use decide::{Decide, DecideError, Decided, Decision};
 pub use delivery::{Delivery, SettleError, Settled};
 pub use error::Error;
+pub use facts::Facts;
 pub use options::{Discovery, Options, Tls};
-pub use query::{Criterion, Key, Ordered, Query, Value, any_of, criterion, event_type, tag, write_id};
+pub use query::{Criterion, Key, Ordered, Query, Value, any_of, criterion, event_type, field, tag, write_id};
 pub use reader::Reader;
+pub use save::{SaveError, UnknownOutcome};
 pub use subscription::{Received, Subscription};
 pub use tidemark_proto::{
-    ApiError, LeaderHint, LimitKind, Retry, UnknownCause, query_text::QueryTextError, v1,
+    ApiError, ClusterIdentity, LeaderHint, LimitKind, Retry, UnknownCause, query_text::QueryTextError, v1,
 };
 pub use types::{EventToSave, NOTHING, SaveRequest};
 pub use worker::{NotDone, Summary, Work, Worker};

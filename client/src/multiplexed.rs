@@ -7,7 +7,7 @@
 
 use std::collections::HashMap;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -24,6 +24,12 @@ use tonic_prost::ProstCodec;
 
 use crate::channel::Channel;
 use crate::retry::Failure;
+
+/// A stream is replaced before it has carried more. Proxies limit the body of a request, nginx to 1 MiB by default.
+const STREAM_BYTES_MAX: usize = 768 << 10;
+
+/// More than the frame and the other fields of a request take.
+const ENVELOPE_BYTES: usize = 32;
 
 /// The response message of a streaming RPC.
 pub(crate) trait Response: prost::Message + Default + 'static {
@@ -59,6 +65,7 @@ struct Queued<R: Response> {
 struct Multiplexed<R: Response> {
     queue: mpsc::UnboundedSender<Queued<R>>,
     next_id: AtomicU64,
+    bytes: AtomicUsize,
     shared: Arc<Shared<R>>,
 }
 
@@ -70,17 +77,19 @@ struct Shared<R: Response> {
 
 impl<R: Response> Multiplexed<R> {
     /// Opens a stream in the background. The caller bounds the number of queued requests.
-    fn open(channel: Channel, max_message_bytes: usize) -> Self {
+    fn open(channel: Channel, max_message_bytes: usize, first_bytes: usize) -> Self {
         let (queue, queued) = mpsc::unbounded_channel();
         let (running, stop) = oneshot::channel();
         let shared = Arc::new(Shared { sent: Mutex::new(HashMap::new()), ended: SetOnce::new() });
         let requests = Requests { queued, stop, shared: shared.clone() };
         tokio::spawn(run(channel, max_message_bytes, requests, shared.clone(), running));
-        Self { queue, next_id: AtomicU64::new(1), shared }
+        Self { queue, next_id: AtomicU64::new(1), bytes: AtomicUsize::new(first_bytes), shared }
     }
 
-    fn is_open(&self) -> bool {
-        !self.queue.is_closed() && !self.shared.ended.initialized()
+    /// Whether it carries a request of this size, which then counts as sent.
+    fn takes(&self, bytes: usize) -> bool {
+        let has_room = self.bytes.fetch_add(bytes, Ordering::Relaxed) + bytes <= STREAM_BYTES_MAX;
+        has_room && !self.queue.is_closed() && !self.shared.ended.initialized()
     }
 
     /// The node does not know the stream: requests must go one by one.
@@ -112,7 +121,7 @@ impl<R: Response> Multiplexed<R> {
     }
 }
 
-/// The stream to one node: opened on first use, and again after it has ended.
+/// The stream to one node: opened on first use, and again after it has ended or is full. A full one ends with its last answer.
 pub(crate) struct Reopening<R: Response> {
     channel: Channel,
     max_message_bytes: usize,
@@ -144,7 +153,7 @@ impl<R: Response> Reopening<R> {
         if self.is_unsupported.load(Ordering::Relaxed) {
             return None;
         }
-        let stream = self.stream();
+        let stream = self.stream(request.len() + ENVELOPE_BYTES);
         let answer = stream.call(request, deadline).await;
         if answer.is_ok() || !stream.is_unsupported() {
             return Some(answer);
@@ -154,13 +163,13 @@ impl<R: Response> Reopening<R> {
         None
     }
 
-    fn stream(&self) -> Arc<Multiplexed<R>> {
+    fn stream(&self, bytes: usize) -> Arc<Multiplexed<R>> {
         let mut current = self.current.lock();
-        if let Some(stream) = current.as_ref().filter(|stream| stream.is_open()) {
+        if let Some(stream) = current.as_ref().filter(|stream| stream.takes(bytes)) {
             return stream.clone();
         }
         let stream =
-            current.insert(Arc::new(Multiplexed::open(self.channel.clone(), self.max_message_bytes)));
+            current.insert(Arc::new(Multiplexed::open(self.channel.clone(), self.max_message_bytes, bytes)));
         if let Some(idle) = self.idle_max {
             tokio::spawn(close_when_idle(Arc::downgrade(&self.current), Arc::downgrade(stream), idle));
         }
@@ -308,7 +317,7 @@ async fn open<R: Response>(
     requests: Requests<R>,
 ) -> Result<Streaming<R>, Status> {
     let mut grpc = tonic::client::Grpc::new(channel).max_decoding_message_size(max_message_bytes);
-    grpc.ready().await.map_err(Status::from_error)?;
+    grpc.ready().await?;
     let codec = ProstCodec::<EncodedRequest, R>::default();
     let answers = grpc.streaming(Request::new(requests), PathAndQuery::from_static(R::PATH), codec).await?;
     Ok(answers.into_inner())

@@ -1,6 +1,7 @@
 //! One node as a client sees it: its connection, its streams, and whether it is worth trying.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,6 +20,7 @@ use crate::channel::{Channel, Connector, bare};
 use crate::error::Error;
 use crate::limits;
 use crate::multiplexed::{self, Reopening, no_answer};
+use crate::pin::Pin;
 use crate::read_stream::ReadStream;
 use crate::retry::Failure;
 
@@ -37,6 +39,8 @@ pub(crate) struct Node {
     /// Failures since the last success; read on every success, hence outside the lock.
     failures: AtomicU32,
     avoid_until: Mutex<Option<Instant>>,
+    /// It has reported another cluster while the client's own was answering.
+    pub(crate) is_stranger: AtomicBool,
 }
 
 impl multiplexed::Response for SaveEventsStreamResponse {
@@ -55,8 +59,9 @@ impl multiplexed::Response for SaveEventsStreamResponse {
 
 impl Node {
     /// Nothing is connected before the first call.
-    pub(crate) fn new(address: &str, connector: &Connector) -> Result<Self, Error> {
-        let (channel, max_message_bytes) = (connector.channel(address)?, connector.options.max_message_bytes);
+    pub(crate) fn new(address: &str, connector: &Arc<Connector>, pin: &Arc<Pin>) -> Result<Self, Error> {
+        let (channel, max_message_bytes) =
+            (connector.channel(address, pin)?, connector.options.max_message_bytes);
         Ok(Self {
             address: bare(address).to_owned(),
             saves: Reopening::new(channel.clone(), max_message_bytes),
@@ -66,6 +71,7 @@ impl Node {
             limits: Mutex::new(None),
             failures: AtomicU32::new(0),
             avoid_until: Mutex::new(None),
+            is_stranger: AtomicBool::new(false),
         })
     }
 
@@ -76,6 +82,11 @@ impl Node {
 
     pub(crate) fn channel(&self) -> Channel {
         self.channel.clone()
+    }
+
+    /// The cluster that calls to this node are meant for.
+    pub(crate) fn pin(&self) -> &Arc<Pin> {
+        self.channel.pin()
     }
 
     /// One attempt to save, until the deadline of the attempt.
@@ -117,6 +128,9 @@ impl Node {
         let mut client = EventStoreClient::new(self.channel());
         let told = match attempt(deadline, |_timeout| client.get_server_info(GetServerInfoRequest {})).await {
             Ok(info) => info.limits.unwrap_or_default(),
+            Err(Failure::Refused(error)) if error.found_cluster().is_some() => {
+                return Err(Failure::Refused(error));
+            }
             Err(Failure::Refused(_)) => return Ok(()),
             Err(Failure::Lost(error) | Failure::NotSent(error)) => return Err(Failure::NotSent(error)),
         };
@@ -193,7 +207,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_node_is_avoided_for_longer_after_each_failure_and_trusted_after_a_success() {
         let connector = Connector::new(Default::default()).expect("it reads no files");
-        let node = Node::new("127.0.0.1:1", &connector).expect("the address is good");
+        let node = Node::new("127.0.0.1:1", &connector, &Arc::default()).expect("the address is good");
         let mut pause = AVOID_FIRST;
         for _ in 0..8 {
             node.failed();

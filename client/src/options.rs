@@ -41,7 +41,7 @@ pub struct Options {
     pub credentials: Option<Credentials>,
 }
 
-/// Files in PEM, which are read when the client is made.
+/// Files in PEM, which are read when the client is made, and again for new calls when they have changed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tls {
     /// The authority that signed the certificates of the nodes. None: those of the system.

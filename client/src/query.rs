@@ -13,6 +13,9 @@ use tidemark_proto::{
 /// Names a field of an event's data, an attribute, or a store-owned field. A comparison turns it into a [`Criterion`].
 /// Dots join the keys of nested objects, and an array stands for its elements: `tag("items.sku")`.
 ///
+/// The name means what it does in a query text: `@type`, `@id`, `@write_id` and `@time` are the store's. A call is refused if its
+/// query has a name that would match nothing, such as `event_type` or `data.name`. [`field`] reaches real fields of such names.
+///
 /// ```
 /// use tidemark_client::{Query, event_type, tag, v1};
 ///
@@ -21,7 +24,12 @@ use tidemark_proto::{
 /// assert_eq!(v1::Query::from(query).criteria.len(), 2);
 /// ```
 pub fn tag(key: impl Into<String>) -> Key {
-    Key { name: key.into(), negated: false }
+    Key { name: key.into(), negated: false, is_literal: false }
+}
+
+/// As [`tag`], but takes the name literally, as quotes do in a query text: `field("@type")` is a key in the event's data.
+pub fn field(name: impl Into<String>) -> Key {
+    Key { is_literal: true, ..tag(name) }
 }
 
 /// Events of this type.
@@ -36,7 +44,8 @@ pub fn write_id(write_id: impl Into<String>) -> Criterion {
 
 /// A criterion that matches events with all of these values. Values are texts, also for numbers: `"17"`.
 pub fn criterion<K: Into<String>, V: Into<String>>(tags: impl IntoIterator<Item = (K, V)>) -> v1::Criterion {
-    let tags = tags.into_iter().map(|(key, value)| v1::Tag::new(key, "", value)).collect();
+    let tags =
+        tags.into_iter().map(|(key, value)| v1::Tag::checked(&key.into(), "", &value.into())).collect();
     v1::Criterion { tags }
 }
 
@@ -51,6 +60,7 @@ pub fn any_of<C: Into<v1::Criterion>>(criteria: impl IntoIterator<Item = C>) -> 
 pub struct Key {
     name: String,
     negated: bool,
+    is_literal: bool,
 }
 
 impl Key {
@@ -90,22 +100,25 @@ impl Key {
 
     /// The stored value is a text that begins so.
     pub fn starts_with(self, beginning: impl Into<String>) -> Criterion {
-        self.compared("prefix", Value(beginning.into()))
+        self.compared("prefix", beginning.into().into())
     }
 
     /// There is a text, a number or a boolean at the name or below it.
     pub fn exists(self) -> Criterion {
-        self.compared("exists", Value(String::new()))
+        self.compared("exists", "".into())
     }
 
     fn compared(self, operator: &str, value: Value) -> Criterion {
-        Criterion {
-            tags: vec![v1::Tag::new(
-                self.name,
-                format!("{}{operator}", if self.negated { NOT } else { "" }),
-                value.0,
-            )],
-        }
+        let operator = format!("{}{operator}", if self.negated { NOT } else { "" });
+        let tag = match value {
+            Value { text, is_finite: false } => v1::Tag::refused(
+                &self.name,
+                &format!("cannot be compared with {text}: JSON has only finite numbers"),
+            ),
+            Value { text, .. } if self.is_literal => v1::Tag::new(self.name, operator, text),
+            Value { text, .. } => v1::Tag::checked(&self.name, &operator, &text),
+        };
+        Criterion { tags: vec![tag] }
     }
 }
 
@@ -121,7 +134,10 @@ impl Not for Key {
 /// A value to compare with, as the text that stands for it in JSON. Numbers of any size and precision can be given as
 /// texts: `"0.10000000000000000001"`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Value(String);
+pub struct Value {
+    text: String,
+    is_finite: bool,
+}
 
 /// A value that has an order: a text or a number, but not a boolean.
 pub trait Ordered: Into<Value> + sealed::Sealed {}
@@ -132,17 +148,18 @@ mod sealed {
 
 impl From<bool> for Value {
     fn from(value: bool) -> Self {
-        Self(value.to_string())
+        value.to_string().into()
     }
 }
 
 macro_rules! ordered {
-    ($($of:ty => $text:expr),* $(,)?) => {
+    ($($of:ty => $text:expr $(; $is_finite:path)?),* $(,)?) => {
         $(
             impl From<$of> for Value {
                 fn from(value: $of) -> Self {
+                    let is_finite = true $(&& $is_finite(value))?;
                     #[allow(clippy::redundant_closure_call, reason = "the closure names the value")]
-                    Self(($text)(value))
+                    Self { text: ($text)(value), is_finite }
                 }
             }
             impl sealed::Sealed for $of {}
@@ -168,10 +185,9 @@ ordered! {
     u128 => |number: u128| number.to_string(),
     usize => |number: usize| number.to_string(),
     // The shortest text that reads back as the same float, with an exponent if that is shorter, is what JSON holds
-    // when it is written from the same float. One that is not finite is no number in JSON, and no number compares
-    // with it.
-    f32 => |number: f32| format!("{number:?}"),
-    f64 => |number: f64| format!("{number:?}"),
+    // when it is written from the same float.
+    f32 => |number: f32| format!("{number:?}"); f32::is_finite,
+    f64 => |number: f64| format!("{number:?}"); f64::is_finite,
 }
 
 /// Tags that one event must all match.
@@ -300,6 +316,30 @@ mod tests {
     }
 
     #[test]
+    fn names_mean_what_they_do_in_a_text_and_slips_are_refused() {
+        let built =
+            tag("@type").eq("T").and(tag("@time").lt("2026-01-31T12:00:00+01:00")).and(field("@id").eq(1));
+        let text: Query = "@type=T and @time<2026-01-31T11:00:00Z and '@id'=1".parse().unwrap();
+        let values = |query: Query| {
+            Vec::from_iter(
+                query.criteria[0].tags.iter().map(|tag| (tag.name().to_owned(), tag.value.clone())),
+            )
+        };
+        assert_eq!(values(built.into()), values(text));
+        for slip in [
+            tag("event_type").eq("T"),
+            tag("data.a").eq(1),
+            tag("a[0]").eq(1),
+            tag("a").eq(f64::NAN),
+            tag("@time").eq("2026-01-31"),
+        ] {
+            assert!(slip.tags[0].refusal().is_some(), "{slip:?}");
+        }
+        assert!(criterion([("event_id", "e")]).tags[0].refusal().is_some());
+        assert!(tag("first name [en]").eq("NaN").tags[0].refusal().is_none());
+    }
+
+    #[test]
     fn values_are_the_texts_of_json() {
         let values = [
             (Value::from("10"), "10"),
@@ -316,14 +356,14 @@ mod tests {
             (Value::from(9_007_199_254_740_993.0_f64), "9007199254740992.0"),
         ];
         for (value, text) in values {
-            assert_eq!(value.0, text);
+            assert_eq!(value.text, text);
         }
     }
 
     #[test]
     fn finite_floats_are_numbers_in_json() {
         for float in [0.1, -2.5e-9, 1e21, f64::MAX, f64::MIN_POSITIVE, 123_456.789] {
-            let Value(text) = float.into();
+            let Value { text, .. } = float.into();
             let number: serde_json::Value = serde_json::from_str(&text).expect("it is JSON");
             assert_eq!(number.as_f64(), Some(float), "{text}");
         }

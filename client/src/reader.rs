@@ -15,9 +15,11 @@ use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Streaming};
 
 use crate::client::Client;
+use crate::context::order;
 use crate::error::Error;
 use crate::multiplexed::no_answer;
 use crate::node::{Node, attempt, failure_of};
+use crate::pin::Pin;
 use crate::retry::Failure;
 use crate::types::NOTHING;
 
@@ -68,6 +70,8 @@ pub struct Reader {
     stream: Option<Open>,
     arrived: std::vec::IntoIter<v1::Event>,
     first_view: Option<v1::ReadState>,
+    /// The cluster of that view.
+    begun_at: Option<Arc<Pin>>,
     context: v1::Position,
     progress: Progress,
 }
@@ -103,6 +107,7 @@ impl Reader {
             stream: None,
             arrived: Vec::new().into_iter(),
             first_view: None,
+            begun_at: None,
             context: NOTHING,
             progress: Progress::None,
         }
@@ -152,6 +157,9 @@ impl Reader {
                 Some(open) => open.node.clone(),
                 None => self.client.topology().preferred(),
             };
+            if let Some(begun_at) = &self.begun_at {
+                node.pin().check_continues(begun_at)?;
+            }
             let received = match self.receive(&node, until).await {
                 Ok(message) => self.take(message),
                 Err(failure) => Err(failure),
@@ -159,6 +167,7 @@ impl Reader {
             match received {
                 Ok(progress) => {
                     node.succeeded();
+                    self.begun_at.get_or_insert_with(|| Arc::clone(node.pin()));
                     self.progress = progress;
                     if progress != Progress::None {
                         return Ok(());
@@ -285,8 +294,7 @@ fn reached(event_id: u64) -> v1::Position {
 }
 
 fn later(one: v1::Position, other: v1::Position) -> v1::Position {
-    let key = |position: &v1::Position| (position.commit_position, position.prepare_position);
-    if key(&other) > key(&one) { other } else { one }
+    if order(&other) > order(&one) { other } else { one }
 }
 
 fn ended_early() -> ApiError {

@@ -60,6 +60,11 @@ impl Attempts {
         Self { may_renew, ..self }
     }
 
+    /// For the repeat of a call whose outcome is unknown.
+    pub(crate) fn perhaps_done(self, is_unknown: bool) -> Self {
+        Self { may_be_written: if is_unknown { MayBeWritten::Yes } else { MayBeWritten::No }, ..self }
+    }
+
     /// The deadline of the next attempt, capped by that of the call; none if the call has timed out.
     pub(crate) fn next_deadline(&self, attempt_timeout: Duration) -> Option<Instant> {
         let now = Instant::now();
@@ -133,14 +138,6 @@ impl Attempts {
         }
     }
 
-    /// What to tell the caller of a save when the time is up.
-    pub(crate) fn save_out_of_time(self, idempotency_key: String) -> Error {
-        match self.may_be_written {
-            MayBeWritten::Yes => Error::OutcomeUnknown { idempotency_key },
-            MayBeWritten::No => self.out_of_time(),
-        }
-    }
-
     /// What to tell the caller of anything that may be repeated freely when the time is up.
     pub(crate) fn out_of_time(&self) -> Error {
         Error::Unavailable { last: self.last.as_ref().map(|(error, _)| error.clone()) }
@@ -195,7 +192,7 @@ mod tests {
         let mut attempts = attempts();
         let failure = crate::node::failure_of(&tonic::Status::resource_exhausted("too_many_resets"));
         assert!(attempts.next_pause(failure).is_ok_and(|pause| pause >= PAUSE_FIRST / 2));
-        assert!(matches!(attempts.save_out_of_time("k".to_owned()), Error::OutcomeUnknown { .. }));
+        assert!(attempts.may_have_been_done());
     }
 
     #[test]
@@ -244,8 +241,8 @@ mod tests {
         let mut attempts = attempts();
         attempts.next_pause(Failure::NotSent(ApiError::Stopping)).expect("it is repeated");
         attempts.next_pause(Failure::Refused(ApiError::NoQuorum)).expect("it is repeated");
-        let error = attempts.save_out_of_time("k".to_owned());
-        assert_eq!(error, Error::Unavailable { last: Some(ApiError::NoQuorum) });
+        assert!(!attempts.may_have_been_done());
+        assert_eq!(attempts.out_of_time(), Error::Unavailable { last: Some(ApiError::NoQuorum) });
     }
 
     #[test]
@@ -255,8 +252,7 @@ mod tests {
             let mut attempts = attempts();
             attempts.next_pause(first).expect("it is repeated");
             attempts.next_pause(Failure::Refused(ApiError::NoQuorum)).expect("it is repeated");
-            let error = attempts.save_out_of_time("k".to_owned());
-            assert_eq!(error, Error::OutcomeUnknown { idempotency_key: "k".to_owned() });
+            assert!(attempts.may_have_been_done());
         }
     }
 }

@@ -11,7 +11,7 @@ use futures::Stream;
 use futures::stream::try_unfold;
 use tidemark_proto::v1::catch_up_subscribe_to_events_response::Item;
 use tidemark_proto::v1::subscriptions_client::SubscriptionsClient;
-use tidemark_proto::{ApiError, INCARNATION_KEY, v1};
+use tidemark_proto::{ApiError, INCARNATION_KEY, PREVIOUS_EPOCH_KEY, v1};
 use tokio::time::{Instant, timeout_at};
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Request, Streaming};
@@ -21,6 +21,7 @@ use crate::error::Error;
 use crate::multiplexed::no_answer;
 use crate::node::{Node, attempt, failure_of};
 use crate::pages::all_pages;
+use crate::pin::Pin;
 use crate::retry::{Attempts, Failure};
 
 /// The default interval between a node's heartbeats.
@@ -66,7 +67,7 @@ pub enum Received {
 ///
 /// # A name
 /// A `subscriber_name` is exclusive per boundary, across the cluster. If another subscriber holds it, the result is
-/// [`ApiError::SubscriberBusy`]. A subscription that reconnects waits until its own name is free again.
+/// [`ApiError::SubscriberBusy`]. A subscription that reconnects takes its own name along.
 ///
 /// ```no_run
 /// # async fn follow(client: tidemark_client::Client) -> Result<(), tidemark_client::Error> {
@@ -96,7 +97,8 @@ pub struct Subscription {
     arrived: std::vec::IntoIter<v1::Event>,
     received: Option<v1::Position>,
     /// A node has said that the subscription is there.
-    was_started: bool,
+    /// The cluster and the epoch of the latest stream that has started.
+    started: Option<(Arc<Pin>, u64)>,
     /// Of the boundary, as the first node named it. Nodes of earlier releases name none.
     incarnation: Option<AsciiMetadataValue>,
     /// The attempts since the stream failed; none while it works.
@@ -132,7 +134,7 @@ impl Client {
             stream: None,
             arrived: Vec::new().into_iter(),
             received: None,
-            was_started: false,
+            started: None,
             incarnation: None,
             attempts: None,
         }
@@ -291,11 +293,11 @@ impl Subscription {
         }
     }
 
-    /// After a reconnect, the name becomes free when the lease of the previous node expires.
+    /// After a reconnect the name may stay busy until its lease expires: nodes of earlier releases do not hand it over.
     fn while_it_was_there(&self, failure: Failure) -> Failure {
         match failure {
             Failure::Refused(error @ (ApiError::SubscriberBusy { .. } | ApiError::LeaseLost))
-                if self.was_started =>
+                if self.started.is_some() =>
             {
                 Failure::Lost(error)
             }
@@ -312,7 +314,13 @@ impl Subscription {
                     request.after_position = Some(received);
                     request.resume = false;
                 }
-                let request = within(self.incarnation.as_ref(), Request::new(request));
+                let mut request = within(self.incarnation.as_ref(), Request::new(request));
+                // In another cluster, that epoch may be another subscriber's.
+                if let Some((_, epoch)) =
+                    self.started.as_ref().filter(|(pin, _)| Arc::ptr_eq(pin, node.pin()))
+                {
+                    request.metadata_mut().insert(PREVIOUS_EPOCH_KEY, (*epoch).into());
+                }
                 let (messages, incarnation) =
                     open(&self.client, node, request, Instant::now() + attempt_timeout).await?;
                 self.incarnation = self.incarnation.take().or(incarnation);
@@ -332,7 +340,7 @@ impl Subscription {
         let item = message.item.ok_or_else(|| Failure::Lost(ended()))?;
         if let Item::Started(started) = &item {
             open.node_id = started.node_id;
-            self.was_started = true;
+            self.started = Some((open.node.pin().clone(), started.epoch));
             // Keep the original start, even if the stored position or the latest event changes before a reconnect.
             self.received = self.received.or(started.after_position);
         }

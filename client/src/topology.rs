@@ -5,6 +5,7 @@
 //! guess costs time and never correctness.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tidemark_proto::v1::cluster_client::ClusterClient;
 use tidemark_proto::v1::{GetClusterInfoRequest, GetClusterInfoResponse};
-use tidemark_proto::{ApiError, LeaderHint, UnknownCause};
+use tidemark_proto::{ApiError, ClusterIdentity, LeaderHint, UnknownCause};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 use tonic::Code;
@@ -22,6 +23,7 @@ use crate::channel::Connector;
 use crate::error::Error;
 use crate::node::{Node, attempt, within};
 use crate::options::{Discovery, Options};
+use crate::pin::Pin;
 use crate::retry::Failure;
 
 /// For one answer about the cluster.
@@ -32,9 +34,9 @@ const REFRESH_PAUSE: Duration = Duration::from_millis(200);
 const NODES_MAX: usize = 64;
 
 pub(crate) struct Topology {
-    connector: Connector,
-    /// The given addresses. They stay, in case members are unreachable at the addresses that they advertise.
-    seeds: Vec<Arc<Node>>,
+    connector: Arc<Connector>,
+    /// The client was given the identity of its cluster.
+    is_strict: bool,
     view: ArcSwap<View>,
     /// Held while the view is replaced.
     changing: Mutex<()>,
@@ -44,8 +46,19 @@ pub(crate) struct Topology {
 /// Never without nodes.
 #[derive(Clone)]
 struct View {
+    /// The given addresses. They stay, in case members are unreachable at the addresses that they advertise.
+    seeds: Vec<Arc<Node>>,
     nodes: Vec<Arc<Node>>,
     preferred: Arc<Node>,
+}
+
+impl View {
+    fn of_seeds(connector: &Arc<Connector>, identity: Option<ClusterIdentity>) -> Result<Self, Error> {
+        let pin = Arc::new(Pin::new(identity));
+        let node = |address: &String| Node::new(address, connector, &pin).map(Arc::new);
+        let seeds: Vec<_> = connector.options.addresses.iter().map(node).collect::<Result<_, _>>()?;
+        Ok(Self { preferred: seeds.first().ok_or(Error::NoAddress)?.clone(), nodes: seeds.clone(), seeds })
+    }
 }
 
 /// What one round of questions found.
@@ -53,6 +66,8 @@ struct View {
 pub(crate) enum Refreshed {
     /// No node answered.
     Unreachable(ApiError),
+    /// All given addresses lead to another cluster than the one that the client was given.
+    OtherCluster(ApiError),
     /// A node answered, but the client knows no leader to try.
     NoLeader,
     /// The leader is preferred now.
@@ -60,18 +75,11 @@ pub(crate) enum Refreshed {
 }
 
 impl Topology {
-    pub(crate) fn new(options: Options) -> Result<Self, Error> {
+    pub(crate) fn new(options: Options, identity: Option<ClusterIdentity>) -> Result<Self, Error> {
         let connector = Connector::new(options)?;
-        let seeds: Vec<_> = connector
-            .options
-            .addresses
-            .iter()
-            .map(|address| Node::new(address, &connector).map(Arc::new))
-            .collect::<Result<_, _>>()?;
-        let preferred = seeds.first().ok_or(Error::NoAddress)?.clone();
-        let view = ArcSwap::from_pointee(View { nodes: seeds.clone(), preferred });
-        let refresh_wanted = Arc::new(Notify::new());
-        Ok(Self { connector, seeds, view, changing: Mutex::new(()), refresh_wanted })
+        let view = ArcSwap::from_pointee(View::of_seeds(&connector, identity)?);
+        let is_strict = identity.is_some();
+        Ok(Self { connector, is_strict, view, changing: Mutex::new(()), refresh_wanted: Arc::default() })
     }
 
     pub(crate) fn preferred(&self) -> Arc<Node> {
@@ -82,6 +90,10 @@ impl Topology {
     pub(crate) fn learn_from(&self, node: &Arc<Node>, failure: &Failure) {
         self.learn_of_credentials(failure.error());
         match failure {
+            _ if failure.error().found_cluster().is_some() => {
+                self.node_failed(node);
+                self.refresh_wanted.notify_one();
+            }
             Failure::NotSent(error) if error.is_about_caller() => {}
             // The node is busy, not gone.
             Failure::Lost(error) if error.code() == Code::ResourceExhausted => {}
@@ -98,7 +110,7 @@ impl Topology {
                 }
                 ApiError::OutcomeUnknown { cause } => match cause {
                     // The node answers and forwards requests. Stay with it: the next node may be the lost leader.
-                    UnknownCause::LeadershipLost | UnknownCause::Deadline => self.refresh_wanted.notify_one(),
+                    UnknownCause::LeadershipLost | UnknownCause::Deadline => self.look_for_leader(),
                     UnknownCause::Stopping => self.node_failed(node),
                 },
                 ApiError::Transport { .. }
@@ -133,8 +145,18 @@ impl Topology {
     }
 
     fn learn_of_credentials(&self, error: &ApiError) {
-        if let (ApiError::Unauthenticated { .. }, Some(authorizer)) = (error, &self.connector.authorizer) {
-            authorizer.refused();
+        if let ApiError::Unauthenticated { .. } = error {
+            self.connector.refused();
+        }
+    }
+
+    fn discovers(&self) -> bool {
+        self.connector.options.discovery == Discovery::Members
+    }
+
+    fn look_for_leader(&self) {
+        if self.discovers() {
+            self.refresh_wanted.notify_one();
         }
     }
 
@@ -145,7 +167,7 @@ impl Topology {
 
     /// Prefers the next node that is not known to be bad, if this one is still the preferred one.
     fn turn_from(&self, node: &Arc<Node>) {
-        self.refresh_wanted.notify_one();
+        self.look_for_leader();
         if !Arc::ptr_eq(&self.view.load().preferred, node) {
             return;
         }
@@ -159,13 +181,13 @@ impl Topology {
         let next = others().find(|other| !other.is_avoided()).or_else(|| others().next());
         if let Some(next) = next {
             tracing::debug!(from = node.address(), to = next.address(), "turning to another node");
-            self.view.store(Arc::new(View { nodes: view.nodes.clone(), preferred: next.clone() }));
+            self.view.store(Arc::new(View { preferred: next.clone(), ..View::clone(&view) }));
         }
     }
 
     /// Prefers the node that another one named as its leader.
     fn follow(&self, node: &Arc<Node>, hint: &LeaderHint) {
-        self.refresh_wanted.notify_one();
+        self.look_for_leader();
         if node.address() == hint.address {
             return self.turn_from(node);
         }
@@ -183,7 +205,7 @@ impl Topology {
                     nodes.push(named.clone());
                 }
                 tracing::debug!(from = node.address(), to = named.address(), "following a leader hint");
-                self.view.store(Arc::new(View { nodes, preferred: named }));
+                self.view.store(Arc::new(View { seeds: view.seeds.clone(), nodes, preferred: named }));
             }
             Some(_) | None => {
                 drop(changing);
@@ -193,46 +215,82 @@ impl Topology {
     }
 
     fn add(&self, view: &View, address: &str) -> Option<Arc<Node>> {
-        if self.connector.options.discovery == Discovery::GivenOnly || view.nodes.len() >= NODES_MAX {
+        if !self.discovers() || view.nodes.len() >= NODES_MAX {
             return None;
         }
         // A hint that is no address is like none.
-        Node::new(address, &self.connector).ok().map(Arc::new)
+        Node::new(address, &self.connector, view.preferred.pin()).ok().map(Arc::new)
     }
 
     /// Asks all nodes about the cluster, at the same time.
     pub(crate) async fn refresh(&self) -> Refreshed {
-        let nodes = self.view.load().nodes.clone();
-        let answers = join_all(nodes.iter().map(|node| ask(node))).await;
+        let view = self.view.load_full();
+        let answers = join_all(view.nodes.iter().map(|node| ask(node))).await;
         let (mut infos, mut refused, mut is_unknown, mut lost) = (Vec::new(), false, false, Vec::new());
-        for (node, answer) in nodes.iter().zip(answers) {
+        for (node, answer) in view.nodes.iter().zip(answers) {
             match answer {
                 Ok(info) => {
                     node.succeeded();
+                    node.is_stranger.store(false, Ordering::Relaxed);
                     infos.push((node.clone(), info));
                 }
-                Err(Failure::Refused(error)) => {
+                Err(Failure::Refused(error)) if error.found_cluster().is_none() => {
                     self.learn_of_credentials(&error);
                     (refused, is_unknown) = (true, is_unknown || error.is_about_caller());
                 }
-                Err(Failure::NotSent(error) | Failure::Lost(error)) => {
+                Err(Failure::NotSent(error) | Failure::Lost(error) | Failure::Refused(error)) => {
                     node.failed();
-                    lost.push((node.address(), error));
+                    lost.push((node, error));
                 }
             }
         }
         if infos.is_empty() && !refused {
-            return Refreshed::Unreachable(no_node_answered(&lost));
+            return self.without_own_cluster(&view, &lost);
+        }
+        for (node, error) in lost.iter().filter(|(_, error)| error.found_cluster().is_some()) {
+            if !infos.is_empty() && !node.is_stranger.swap(true, Ordering::Relaxed) {
+                tracing::warn!(address = node.address(), %error, "not using a node");
+            }
         }
         // With the given ones only, and for a caller that is refused, there is nothing to find out or to ask again soon.
-        if self.connector.options.discovery == Discovery::GivenOnly
-            || (is_unknown && infos.is_empty())
-            || self.adopt(&infos)
-        {
+        if !self.discovers() || (is_unknown && infos.is_empty()) || self.adopt(&infos) {
             Refreshed::Leader
         } else {
             Refreshed::NoLeader
         }
+    }
+
+    /// No node of the pinned cluster has answered. Moves to another one if that has replaced it (ADR 029).
+    fn without_own_cluster(&self, view: &View, lost: &[(&Arc<Node>, ApiError)]) -> Refreshed {
+        let seeds = lost.iter().filter(|(node, _)| view.seeds.iter().any(|seed| Arc::ptr_eq(seed, node)));
+        let found = Vec::from_iter(seeds.filter_map(|(node, error)| Some((node, error.found_cluster()?))));
+        let unreachable = Refreshed::Unreachable(no_node_answered(lost));
+        // Members that have not applied the nonce yet report less.
+        let Some(&(_, other)) = found.iter().max_by_key(|(_, identity)| identity.has_nonce()) else {
+            return unreachable;
+        };
+        let are_all_found = found.len() == view.seeds.len();
+        if self.is_strict {
+            return if are_all_found {
+                Refreshed::OtherCluster(ApiError::other_cluster(other))
+            } else {
+                unreachable
+            };
+        }
+        let is_neighbour =
+            !are_all_found && found.iter().any(|(node, _)| node.is_stranger.load(Ordering::Relaxed));
+        if is_neighbour || !found.iter().all(|(_, identity)| identity.matches(other)) {
+            return unreachable;
+        }
+        let (_changing, pin) = (self.changing.lock(), view.preferred.pin());
+        if Arc::ptr_eq(pin, self.preferred().pin())
+            && let Ok(moved) = View::of_seeds(&self.connector, Some(other))
+        {
+            let from = pin.identity().map(tracing::field::display);
+            tracing::warn!(from, to = %other, "the cluster at the configured addresses was restored or created anew; using it");
+            self.view.store(Arc::new(moved));
+        }
+        Refreshed::NoLeader
     }
 
     /// When nothing is wrong it is enough that the preferred node says it leads: with many clients, asking every
@@ -240,6 +298,8 @@ impl Topology {
     async fn confirm(&self) -> bool {
         let node = self.preferred();
         match ask(&node).await {
+            // Only a given address can add the nonce to the pin.
+            Ok(info) if node.pin().identity() != Some(identity_of(&info)) => false,
             Ok(info) if info.leader_id == info.node_id => self.adopt(&[(node, info)]),
             Ok(_) | Err(_) => false,
         }
@@ -256,6 +316,9 @@ impl Topology {
         let Some(newest) = newest else { return false };
         let _changing = self.changing.lock();
         let view = self.view.load_full();
+        if infos.iter().any(|(node, _)| !Arc::ptr_eq(node.pin(), view.preferred.pin())) {
+            return false;
+        }
         // Where a node has answered it can be reached, whatever address it goes by among the members.
         let mut members: BTreeMap<u64, Arc<Node>> = BTreeMap::new();
         for (node, info) in infos {
@@ -274,7 +337,7 @@ impl Topology {
         let leader = (newest.leader_id != 0).then(|| members.get(&newest.leader_id)).flatten();
         let leader = leader.filter(|leader| !leader.is_avoided()).cloned();
         let mut nodes: Vec<_> = members.into_values().collect();
-        for node in &self.seeds {
+        for node in &view.seeds {
             if !nodes.iter().any(|other| Arc::ptr_eq(other, node)) {
                 nodes.push(node.clone());
             }
@@ -282,24 +345,27 @@ impl Topology {
         let found = leader.is_some();
         let kept = nodes.iter().find(|node| Arc::ptr_eq(node, &view.preferred)).cloned();
         if let Some(preferred) = leader.or(kept).or_else(|| nodes.first().cloned()) {
-            self.view.store(Arc::new(View { nodes, preferred }));
+            self.view.store(Arc::new(View { seeds: view.seeds.clone(), nodes, preferred }));
         }
         found
     }
 
-    /// Keeps the topology fresh until it is dropped.
+    /// Keeps the topology fresh until it is dropped. Without discovery it only looks whether the cluster was replaced.
     pub(crate) async fn keep_fresh(topology: Weak<Self>) {
-        let Some((wanted, interval)) = topology
-            .upgrade()
-            .map(|topology| (topology.refresh_wanted.clone(), topology.connector.options.refresh_interval))
-        else {
+        let Some((wanted, interval, discovers)) = topology.upgrade().map(|topology| {
+            (
+                topology.refresh_wanted.clone(),
+                topology.connector.options.refresh_interval,
+                topology.discovers(),
+            )
+        }) else {
             return;
         };
         let mut pause = Duration::ZERO;
         loop {
             let quiet = tokio::select! {
                 () = wanted.notified() => false,
-                () = sleep(pause) => pause == interval,
+                () = sleep(pause), if discovers => pause == interval,
             };
             let began = Instant::now();
             let Some(topology) = topology.upgrade() else { return };
@@ -308,7 +374,7 @@ impl Topology {
             }
             pause = match topology.refresh().await {
                 Refreshed::Leader => interval,
-                Refreshed::NoLeader | Refreshed::Unreachable(_) => REFRESH_PAUSE,
+                Refreshed::NoLeader | Refreshed::Unreachable(_) | Refreshed::OtherCluster(_) => REFRESH_PAUSE,
             };
             drop(topology);
             // However many calls fail, the nodes are asked at most this often.
@@ -318,18 +384,25 @@ impl Topology {
 }
 
 /// Lists each node with its error.
-fn no_node_answered(lost: &[(&str, ApiError)]) -> ApiError {
-    let reasons = lost.iter().map(|(address, error)| match error {
-        ApiError::Transport { message, .. } => format!("{address}: {message}"),
-        typed => format!("{address}: {typed}"),
-    });
+fn no_node_answered(lost: &[(&Arc<Node>, ApiError)]) -> ApiError {
+    let reasons =
+        lost.iter().map(|(node, error)| (node.address(), error)).map(|(address, error)| match error {
+            ApiError::Transport { message, .. } => format!("{address}: {message}"),
+            typed => format!("{address}: {typed}"),
+        });
     ApiError::Transport { code: Code::Unavailable, message: reasons.collect::<Vec<_>>().join("; ") }
 }
 
 async fn ask(node: &Node) -> Result<GetClusterInfoResponse, Failure> {
     let mut client = ClusterClient::new(node.channel());
-    attempt(Instant::now() + INFO_TIMEOUT, |timeout| async move {
+    let info = attempt(Instant::now() + INFO_TIMEOUT, |timeout| async move {
         client.get_cluster_info(within(timeout, GetClusterInfoRequest {})).await
-    })
-    .await
+    });
+    let info = info.await?;
+    node.channel().check(identity_of(&info)).map_err(Failure::Refused)?;
+    Ok(info)
+}
+
+fn identity_of(info: &GetClusterInfoResponse) -> ClusterIdentity {
+    ClusterIdentity::reported(&info.cluster_identity, &info.cluster_id)
 }

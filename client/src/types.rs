@@ -27,8 +27,9 @@ impl EventToSave {
     /// An event whose data are a value's JSON, which must be an object.
     ///
     /// # Errors
-    /// The value cannot be written as JSON.
+    /// The value cannot be written as JSON, for example because it has a NaN.
     pub fn json(event_type: impl Into<String>, data: &impl Serialize) -> Result<Self, serde_json::Error> {
+        crate::finite::check(data)?;
         Ok(Self::new(event_type, serde_json::to_vec(data)?))
     }
 

@@ -3,7 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
-use tidemark_client::{Client, Credentials, Discovery, Error, Options, Tls};
+use tidemark_client::{Client, ClientBuilder, ClusterIdentity, Credentials, Discovery, Error, Options, Tls};
 
 use super::profile::{Profile, Profiles};
 use crate::exit::CliError;
@@ -20,6 +20,9 @@ pub struct Connection {
     /// Timeout of one request, including retries.
     #[arg(long, global = true, help_heading = HEADING, default_value_t = 15, value_name = "SECONDS")]
     pub timeout: u64,
+    /// Talks only to the cluster with this identity, which `tidemark cluster status` shows [env: TIDEMARK_CLUSTER_IDENTITY].
+    #[arg(long, global = true, help_heading = HEADING, value_name = "IDENTITY")]
+    cluster_identity: Option<ClusterIdentity>,
     /// A saved connection, see `tidemark profile` [env: TIDEMARK_PROFILE].
     #[arg(long, global = true, help_heading = HEADING, value_name = "NAME")]
     profile: Option<String>,
@@ -39,12 +42,28 @@ pub struct Connection {
 
 impl Connection {
     pub async fn client(&self) -> Result<Client, CliError> {
-        connect(self.options()?).await
+        self.connect(self.options()?).await
     }
 
     /// A client of the given nodes and no others.
     pub async fn client_of_these(&self) -> Result<Client, CliError> {
-        connect(Options { discovery: Discovery::GivenOnly, ..self.options()? }).await
+        self.connect(Options { discovery: Discovery::GivenOnly, ..self.options()? }).await
+    }
+
+    /// A client with these options, of the cluster that was named.
+    pub(crate) async fn connect(&self, options: Options) -> Result<Client, CliError> {
+        // Fails only in a program that logs by itself.
+        let _ = tracing_subscriber::fmt()
+            .with_env_filter("tidemark_client::topology=warn,tidemark_client::tls=warn")
+            .with_writer(std::io::stderr)
+            .with_ansi(false)
+            .with_target(false)
+            .without_time()
+            .try_init();
+        let has_certificate = options.tls.as_ref().is_some_and(|tls| tls.identity.is_some());
+        let builder = ClientBuilder::from_environment()?.options(options);
+        let builder = self.cluster_identity.into_iter().fold(builder, ClientBuilder::cluster_identity);
+        builder.connect().await.map_err(|error| with_advice(error, has_certificate))
     }
 
     pub fn options(&self) -> Result<Options, CliError> {
@@ -93,25 +112,22 @@ impl Connection {
 }
 
 /// Says what to do if the encryption of the two sides does not fit.
-pub(super) async fn connect(options: Options) -> Result<Client, CliError> {
-    let has_certificate = options.tls.as_ref().is_some_and(|tls| tls.identity.is_some());
-    Client::connect(options).await.map_err(|error| {
-        let text = error.to_string();
-        let advice = [
-            ("UnknownIssuer", "give the authority of the nodes' certificates with --ca"),
-            ("not valid for name", "call the node by a name that its certificate has"),
-            ("corrupt message", "the node does not encrypt: use http://, or start it with tls.certificate"),
-        ];
-        match advice.into_iter().find(|(sign, _)| text.contains(sign)) {
-            Some((_, advice)) => CliError::from(error).advise(advice),
-            None if has_certificate
-                && !text.contains("refused")
-                && matches!(error, Error::Unavailable { .. }) =>
-            {
-                CliError::from(error)
-                    .advise("if the node runs, its log says why it does not accept the client certificate")
-            }
-            None => error.into(),
+fn with_advice(error: Error, has_certificate: bool) -> CliError {
+    let text = error.to_string();
+    let advice = [
+        ("UnknownIssuer", "give the authority of the nodes' certificates with --ca"),
+        ("not valid for name", "call the node by a name that its certificate has"),
+        ("corrupt message", "the node does not encrypt: use http://, or start it with tls.certificate"),
+    ];
+    match advice.into_iter().find(|(sign, _)| text.contains(sign)) {
+        Some((_, advice)) => CliError::from(error).advise(advice),
+        None if has_certificate
+            && !text.contains("refused")
+            && matches!(error, Error::Unavailable { .. }) =>
+        {
+            CliError::from(error)
+                .advise("if the node runs, its log says why it does not accept the client certificate")
         }
-    })
+        None => error.into(),
+    }
 }

@@ -6,9 +6,7 @@ use serde_json::json;
 use tidemark_client::{ApiError, Client, Error, Options};
 
 use super::{
-    Connection,
-    connection::connect,
-    grant, mode,
+    Connection, grant, mode,
     profile::{Profile, Profiles, session_file, write_private},
     token,
 };
@@ -51,7 +49,7 @@ pub(super) async fn log_in(connection: &Connection, user: String, output: Output
             .advise(format!("run: {add}")));
     };
     let path = session_file(&name)?;
-    let client = connect(Options { credentials: None, ..options }).await?;
+    let client = connection.connect(Options { credentials: None, ..options }).await?;
     let session = client.log_in(&user, password(&format!("Password for {user}"))?).await.map_err(
         |error| match error {
             Error::Api(ApiError::Unauthenticated { .. }) => {

@@ -191,11 +191,9 @@ async fn measure(
     let fsync_p50 = fsync::probe(scratch).await?;
     let mut secured = None;
     let client = if args.nodes == 0 {
-        Client::connect(Options {
-            request_timeout: Options::default().request_timeout,
-            ..connection.options()?
-        })
-        .await?
+        connection
+            .connect(Options { request_timeout: Options::default().request_timeout, ..connection.options()? })
+            .await?
     } else {
         let started = cluster.insert(Cluster::new(ClusterOptions {
             program: current_program()?,

@@ -80,6 +80,7 @@ fn status(info: &GetClusterInfoResponse, output: Output) -> Result<(), CliError>
         Form::Json => output.json(&status_json(info, &verdict))?,
         Form::Human => {
             status_table(info).print(&output)?;
+            output.line(format!("cluster identity: {}", identity(info)))?;
             let tone = match verdict.health {
                 Health::Good => Tone::Good,
                 Health::Degraded => Tone::Warning,
@@ -105,6 +106,10 @@ fn status(info: &GetClusterInfoResponse, output: Output) -> Result<(), CliError>
         Health::Good | Health::Degraded => Ok(()),
         Health::Down => Err(CliError::CheckFailed("the cluster cannot take writes")),
     }
+}
+
+fn identity(info: &GetClusterInfoResponse) -> String {
+    tidemark_proto::ClusterIdentity::reported(&info.cluster_identity, &info.cluster_id).to_string()
 }
 
 fn costly_text(CostlyCondition { boundary, fields, budget_percent }: &CostlyCondition) -> String {
@@ -209,7 +214,8 @@ fn status_json(info: &GetClusterInfoResponse, verdict: &Verdict) -> serde_json::
         })
     });
     json!({
-        "cluster_id": hex(&info.cluster_id), "answered_by": info.node_id, "leader_id": info.leader_id,
+        "cluster_id": hex(&info.cluster_id), "cluster_identity": identity(info),
+        "answered_by": info.node_id, "leader_id": info.leader_id,
         "max_clock_offset_ms": info.max_clock_offset_ms, "term": info.term, "feature_level": info.feature_level,
         "health": verdict.health.name(), "verdict": verdict.text,
         "members": members.collect::<Vec<_>>(),

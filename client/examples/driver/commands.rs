@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tidemark_client::{
-    Client, Context, DecideError, Decision, Error, Facts, NOTHING, NotDone, Received, SaveRequest,
+    Client, Context, DecideError, Decision, Error, Facts, NOTHING, NotDone, Received, SaveError, SaveRequest,
     v1::{self, read_consistency::Level},
 };
 use tokio::{
@@ -38,7 +38,8 @@ impl Driver {
     ) -> Answer {
         match command {
             Command::Connect { addresses, options } => {
-                let client = Client::connect(options.with(addresses)).await.map_err(shown::error)?;
+                let client =
+                    options.with(addresses).map_err(shown::error)?.connect().await.map_err(shown::error)?;
                 self.connections.lock().insert(id, Connection { client, closed: CancellationToken::new() });
             }
             Command::Close { client } => {
@@ -56,14 +57,20 @@ impl Driver {
                 self.subscribe(id, &self.connection(client)?, boundary, call)
             }
             Command::Node { client } => {
-                return Ok(json!({"address": self.connection(client)?.client.current_address()}));
+                let client = self.connection(client)?.client;
+                let identity = client.cluster_identity().map(|identity| identity.to_string());
+                return Ok(json!({"address": client.current_address(), "cluster_identity": identity}));
+            }
+            Command::Retry { of } => {
+                let unknown = self.unknown.lock().get(&of).cloned().ok_or_else(closed)?;
+                return unknown.retry().await.map(shown::written).map_err(|error| shown::error(error.into()));
             }
             Command::Next { of, count, timeout_ms } => {
                 return self.next(of, count, Duration::from_millis(timeout_ms)).await;
             }
             Command::Commit { of } => return self.commit(of).await,
             Command::Save(with) => {
-                return self.on(with, |client, boundary, call| self.save(client, boundary, call)).await;
+                return self.on(with, |client, boundary, call| self.save(id, client, boundary, call)).await;
             }
             Command::Read(with) => return self.on(with, read).await,
             Command::Decide(with) => {
@@ -95,7 +102,15 @@ impl Driver {
         while_open(&closed, call(client, with.boundary, with.call)).await
     }
 
-    async fn save(&self, client: Client, boundary: String, call: request::Save) -> Answer {
+    /// Keeps a save whose outcome is unknown for `retry`.
+    fn keep_unknown<E: From<Error>>(&self, id: u64, error: SaveError<E>) -> E {
+        if let SaveError::Unknown(unknown) = &error {
+            self.unknown.lock().insert(id, (**unknown).clone());
+        }
+        error.into_error()
+    }
+
+    async fn save(&self, id: u64, client: Client, boundary: String, call: request::Save) -> Answer {
         let mut save = SaveRequest::new(boundary).events(call.events.into_iter().map(|event| event.0));
         for request::Observation { query, position, after } in call.observe {
             save = match after {
@@ -108,8 +123,8 @@ impl Driver {
                 .tracking(source, position.parse().map_err(|error| shown::failure("unsupported", &error))?);
         }
         save = call.timeout_ms.map(Duration::from_millis).into_iter().fold(save, SaveRequest::timeout);
-        let result = client.save(save.clone().idempotency_key(call.key.unwrap_or_default())).await;
-        let written = match (self.fault, result) {
+        let result = client.try_save(save.clone().idempotency_key(call.key.unwrap_or_default())).await;
+        let written = match (self.fault, result.map_err(|error| self.keep_unknown(id, error))) {
             // What a repeat with a new key leaves behind, hidden by a right answer.
             (Some(Fault::NewKey), Ok(written)) if written.already_applied => {
                 client.save(save).await.map(|_| written)
@@ -119,12 +134,7 @@ impl Driver {
             }
             (_, result) => result,
         };
-        let v1::WriteResult { log_position, write_id, already_applied, handles } =
-            written.map_err(shown::error)?;
-        let handles = Vec::from_iter(handles.iter().map(u64::to_string));
-        Ok(
-            json!({"position": shown::position(log_position), "write_id": write_id, "already_applied": already_applied, "handles": handles}),
-        )
+        written.map(shown::written).map_err(shown::error)
     }
 
     async fn decide(&self, id: u64, client: Client, boundary: String, call: request::Decide) -> Answer {
@@ -136,10 +146,16 @@ impl Driver {
         let mut decide = facts.fold(client.decide(boundary, first), tidemark_client::Decide::and);
         decide = call.attempts_max.into_iter().fold(decide, tidemark_client::Decide::attempts_max);
         decide = call.events_max.into_iter().fold(decide, tidemark_client::Decide::events_max);
+        decide = call.key.into_iter().fold(decide, tidemark_client::Decide::idempotency_key);
         let ask = |context: &Context| {
+            if let Some(events) = &call.events {
+                return Ok(Decision::events(events.iter().map(|event| event.0.clone())));
+            }
+            let events = Value::from_iter(context.events().map(shown::event));
             let seen =
                 context.found().iter().map(|found| Value::from_iter(found.events().iter().map(shown::event)));
-            let question = json!({"attempt": context.attempt(), "seen": Value::from_iter(seen)});
+            let question =
+                json!({"attempt": context.attempt(), "seen": Value::from_iter(seen), "events": events});
             let reply = block_in_place(|| Handle::current().block_on(self.call(id, question)));
             if let Some(refusal) = reply["refuse"].as_str() {
                 return Err(refusal.to_owned());
@@ -148,10 +164,11 @@ impl Driver {
                 Vec::<request::Event>::deserialize(&reply["events"]).map_err(|error| error.to_string())?;
             Ok(Decision::events(events.into_iter().map(|event| event.0)))
         };
-        match decide.run(ask).await {
+        match decide.try_run(ask).await.map_err(|error| self.keep_unknown(id, error)) {
             Ok(decided) => {
-                let position = shown::position(decided.written.and_then(|written| written.log_position));
-                Ok(json!({"position": position, "attempts": decided.attempts}))
+                let mut answer = decided.written.map_or_else(|| json!({}), shown::written);
+                answer["attempts"] = decided.attempts.into();
+                Ok(answer)
             }
             Err(DecideError::Client(error)) => Err(shown::error(error)),
             Err(DecideError::Refused(why)) => Err(shown::failure("refused", &why)),

@@ -18,7 +18,7 @@ use std::{
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tidemark_client::{Client, Subscription};
+use tidemark_client::{Client, Subscription, UnknownOutcome};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -56,6 +56,7 @@ struct Driver {
     fault: Option<Fault>,
     connections: Mutex<HashMap<u64, Connection>>,
     subscriptions: Mutex<HashMap<u64, Subscribed>>,
+    unknown: Mutex<HashMap<u64, UnknownOutcome>>,
     stops: Mutex<HashMap<u64, CancellationToken>>,
     cancellations: Mutex<HashMap<u64, CancellationToken>>,
     replies: Mutex<HashMap<u64, oneshot::Sender<Value>>>,

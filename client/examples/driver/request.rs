@@ -1,11 +1,11 @@
 //! The commands of the protocol, and their arguments as the client takes them.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use serde::Deserialize;
 use serde_json::Value;
-use tidemark_client::{Criterion, EventToSave, any_of, tag, v1};
+use tidemark_client::{ClientBuilder, Criterion, Error, EventToSave, Tls, any_of, field, tag, v1};
 use tidemark_proto::query_text::{NOT, parse_observed};
 
 #[derive(Deserialize)]
@@ -25,6 +25,9 @@ pub enum Command {
         timeout_ms: u64,
     },
     Commit {
+        of: u64,
+    },
+    Retry {
         of: u64,
     },
     Stop {
@@ -62,13 +65,15 @@ pub struct Options {
     refresh_interval_ms: Option<u64>,
     max_in_flight: Option<usize>,
     max_message_bytes: Option<usize>,
+    cluster_identity: Option<String>,
+    tls_ca: Option<PathBuf>,
 }
 
 impl Options {
-    pub fn with(self, addresses: Vec<String>) -> tidemark_client::Options {
+    pub fn with(self, addresses: Vec<String>) -> Result<ClientBuilder, Error> {
         let default = tidemark_client::Options::new(addresses);
         let time = |given_ms: Option<u64>, default| given_ms.map_or(default, Duration::from_millis);
-        tidemark_client::Options {
+        let builder = ClientBuilder::new(tidemark_client::Options {
             discovery: if self.discovery == Some(false) {
                 tidemark_client::Discovery::GivenOnly
             } else {
@@ -80,8 +85,11 @@ impl Options {
             refresh_interval: time(self.refresh_interval_ms, default.refresh_interval),
             max_in_flight: self.max_in_flight.unwrap_or(default.max_in_flight),
             max_message_bytes: self.max_message_bytes.unwrap_or(default.max_message_bytes),
+            tls: self.tls_ca.map(|ca| Tls { ca: Some(ca), identity: None }),
             ..default
-        }
+        });
+        let identity = self.cluster_identity.map(|identity| identity.parse()).transpose()?;
+        Ok(identity.into_iter().fold(builder, ClientBuilder::cluster_identity))
     }
 }
 
@@ -134,6 +142,8 @@ pub struct Decide {
     pub facts: Vec<Facts>,
     pub attempts_max: Option<u32>,
     pub events_max: Option<usize>,
+    pub key: Option<String>,
+    pub events: Option<Vec<Event>>,
 }
 
 #[derive(Deserialize)]
@@ -220,7 +230,7 @@ pub struct Query(pub v1::Query);
 #[serde(untagged)]
 enum WrittenQuery {
     Text(String),
-    Criteria(Vec<Vec<[String; 3]>>),
+    Criteria(Vec<Vec<Vec<String>>>),
 }
 
 impl TryFrom<WrittenQuery> for Query {
@@ -243,9 +253,10 @@ impl TryFrom<WrittenQuery> for Query {
     }
 }
 
-fn comparison([key, operator, value]: [String; 3]) -> Option<Criterion> {
-    let (key, operator) =
-        operator.strip_prefix(NOT).map_or((tag(&key), &*operator), |rest| (!tag(&key), rest));
+fn comparison(words: Vec<String>) -> Option<Criterion> {
+    let [name, operator, value] = words.first_chunk()?;
+    let key = if words.len() > 3 { field(name) } else { tag(name) };
+    let (key, operator) = operator.strip_prefix(NOT).map_or((key.clone(), &**operator), |rest| (!key, rest));
     Some(match operator {
         "eq" => key.eq(value),
         "ne" => key.ne(value),

@@ -41,6 +41,13 @@ pub fn event(event: &v1::Event) -> Value {
     shown
 }
 
+pub fn written(
+    v1::WriteResult { log_position, write_id, already_applied, handles }: v1::WriteResult,
+) -> Value {
+    let handles = Vec::from_iter(handles.iter().map(u64::to_string));
+    json!({"position": position(log_position), "write_id": write_id, "already_applied": already_applied, "handles": handles})
+}
+
 pub fn failure(kind: &str, message: &dyn Display) -> Value {
     json!({"kind": kind, "message": message.to_string()})
 }

@@ -7,6 +7,7 @@ use futures::stream::try_unfold;
 use tidemark_proto::v1::{self, read_consistency::Level};
 
 use crate::client::Client;
+use crate::context::order;
 use crate::error::Error;
 use crate::node::Node;
 use crate::pages::{FULL_PAGE, Paged, all_pages};
@@ -75,7 +76,7 @@ impl Client {
         };
         let mut total = ask(request.clone()).await?;
         let ends = [request.until_position, total.head_position].into_iter().flatten();
-        request.until_position = ends.min_by_key(|end| (end.commit_position, end.prepare_position));
+        request.until_position = ends.min_by_key(order);
         // Another node may answer next, and must have all that the first one had.
         let is_linearizable = !matches!(
             request.consistency.and_then(|wanted| wanted.level),
@@ -144,6 +145,28 @@ impl Client {
             )
         };
         all_pages(request, ask).await
+    }
+
+    /// The result of the save that had this idempotency key; absent if there was none, or the key has expired.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events).
+    pub async fn write_result(
+        &self,
+        boundary: impl Into<String>,
+        idempotency_key: impl Into<String>,
+    ) -> Result<Option<v1::WriteResult>, Error> {
+        let request = v1::GetWriteResultRequest {
+            boundary: boundary.into(),
+            idempotency_key: idempotency_key.into(),
+            consistency: None,
+        };
+        let answer =
+            self.event_store(
+                request,
+                |mut client, request| async move { client.get_write_result(request).await },
+            );
+        Ok(answer.await?.written)
     }
 
     /// Returns one page of the saves that depended on an event.

@@ -538,3 +538,47 @@ async fn thousands_of_calls_that_are_given_up_leave_the_connection_open() {
     client.save(save()).await.unwrap();
     assert_eq!(node.state.streams.load(Ordering::SeqCst), 1, "the stream of saves was opened again");
 }
+
+#[tokio::test]
+async fn a_node_of_another_cluster_gets_no_save_even_if_it_would_take_it() {
+    let (own, stranger) = two_nodes();
+    elect(&[&own, &stranger], stranger.id, 1);
+    stranger.state.info.lock().as_mut().unwrap().cluster_id = vec![7; 16].into();
+    own.on_save({
+        let hint = hint(&stranger);
+        move |attempt, _| if attempt < 3 { Reply::Refuse(hint.clone()) } else { Reply::Write }
+    });
+    let client = Client::connect(options(&own.address)).await.unwrap();
+    client.save(save()).await.unwrap();
+    assert_eq!((own.attempts().len(), stranger.attempts().len()), (4, 0));
+}
+
+#[tokio::test]
+async fn a_neighbour_at_a_configured_address_does_not_replace_a_cluster_that_is_down() {
+    let (mut own, neighbour) = two_nodes();
+    elect(&[&own], own.id, 1);
+    elect(&[&neighbour], neighbour.id, 1);
+    neighbour.state.info.lock().as_mut().unwrap().cluster_id = vec![7; 16].into();
+    let both = Options {
+        addresses: vec![own.address.clone(), neighbour.address.clone()],
+        discovery: Discovery::GivenOnly,
+        ..options("")
+    };
+    let client = Client::connect_lazy(both).unwrap();
+    client.save(save()).await.unwrap();
+    // It ends with a round of questions.
+    client.change_members(v1::change_members_request::Change::Transfer(Default::default())).await.unwrap();
+    own.kill();
+    assert!(client.save(save().timeout(Duration::from_secs(1))).await.is_err());
+    assert!(neighbour.attempts().is_empty());
+}
+
+#[tokio::test]
+async fn a_stream_of_saves_is_renewed_before_it_reaches_a_mebibyte() {
+    let node = node();
+    let client = client(&node);
+    let large =
+        || client.save(SaveRequest::new("orders").event(EventToSave::new("Placed", vec![b' '; 100 << 10])));
+    try_join_all((0..21).map(|_| large())).await.unwrap();
+    assert_eq!((node.attempts().len(), node.streams()), (21, 3));
+}

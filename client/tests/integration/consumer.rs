@@ -284,3 +284,21 @@ async fn a_consumer_that_stops_releases_only_what_was_not_taken() {
     let ((), settled) = tokio::join!(consumer.stop(), served.settle(2));
     assert_eq!(settled, [2, 3].map(|number| (number, Verdict::Release(Default::default()))));
 }
+
+#[tokio::test]
+async fn an_idle_stream_that_has_worked_renews_the_retries() {
+    let node = node();
+    let token = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&token, "t").unwrap();
+    let credentials = Some(tidemark_client::Credentials::token_file(token.path()));
+    let mut consumer =
+        Client::connect_lazy(Options { credentials, ..options(&node.address) }).unwrap().consume(open(1));
+    // Credentials are renewed once for each series of failures.
+    for _ in 0..2 {
+        let served = served(&node, &mut consumer).await;
+        served.start(0);
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        served.fail(ApiError::Unauthenticated { why: "the token has expired".to_owned() });
+    }
+    served(&node, &mut consumer).await;
+}

@@ -367,3 +367,43 @@ async fn a_read_that_breaks_within_a_decision_goes_on_at_another_node() {
         saves.iter().flat_map(|saves| saves.lock().clone()).map(|save| save.consistency).collect();
     assert_eq!(observed, [[observation(seat(), at(2))]]);
 }
+
+/// The answer for one criterion, from a view that ends at `head`.
+fn latest_at(event: v1::Event, head: i64, clock_ms: u64) -> Result<GetLatestByCriteriaResponse, ApiError> {
+    let read_state = Some(v1::ReadState { head_position: Some(at(head)), clock_ms, ..Default::default() });
+    let (context_position, results) = (event.position, vec![LatestEvent { event: Some(event) }]);
+    Ok(GetLatestByCriteriaResponse { results, context_position, read_state, next_index: 0 })
+}
+
+#[tokio::test]
+async fn facts_are_read_again_if_a_node_ignores_the_position_or_an_event_has_expired_meanwhile() {
+    let node = node();
+    let mut expiring = event(3);
+    expiring.expires_at.get_or_insert_default().seconds = 2;
+    node.state.latest.on(move |read, _| match read {
+        0 => latest_at(event(1), 1, 0),
+        1 => latest_at(event(2), 2, 0),
+        2 => latest_at(expiring.clone(), 3, 1_999),
+        3 => latest_at(event(2), 3, 2_000),
+        4 => latest_at(event(5), 6, 2_000),
+        _ => latest_at(event(4), 7, 2_000),
+    });
+    node.on_read_events(|_, _| history([4, 6, 7]));
+    let latest = |name| Facts::latest(tag(name).eq(1));
+    let mut seen = Vec::new();
+    let decided = client(&node).decide("flights", latest("a")).and(latest("b")).and(seat()).run(|context| {
+        seen.push((context.events().cloned().collect::<Vec<_>>(), context.found()[2].position()));
+        Ok::<_, Never>(Decision::nothing())
+    });
+    assert_eq!(decided.await.unwrap().attempts, 1);
+    assert_eq!(seen, [(events([4, 5, 6]), at(6))]);
+    assert_eq!(node.state.latest.asked()[5].until_position, Some(at(6)));
+}
+
+#[tokio::test]
+async fn a_key_goes_with_each_save_to_a_node_that_cannot_look_it_up() {
+    let node = node();
+    record(&node, |attempt| if attempt == 0 { Reply::Refuse(conflict(1)) } else { Reply::Write });
+    client(&node).decide("flights", seat()).idempotency_key("request-1").run(book).await.unwrap();
+    assert_eq!(node.attempts(), ["request-1"; 2]);
+}

@@ -446,7 +446,14 @@ impl EventStore for Services {
         _request: Request<GetServerInfoRequest>,
     ) -> Result<Response<GetServerInfoResponse>, Status> {
         let limits = Some(Limits { max_event_bytes: 1 << 20, ..Default::default() });
-        Ok(Response::new(GetServerInfoResponse { engine: "mock".to_owned(), limits, ..Default::default() }))
+        // As a node of an earlier release: it has no identity beside its cluster id, and checks none.
+        let cluster_id = self.0.info.lock().as_ref().map(|info| info.cluster_id.clone()).unwrap_or_default();
+        Ok(Response::new(GetServerInfoResponse {
+            engine: "mock".to_owned(),
+            limits,
+            cluster_id,
+            ..Default::default()
+        }))
     }
 }
 
@@ -552,8 +559,11 @@ impl Cluster for Services {
 
     async fn change_members(
         &self,
-        _request: Request<ChangeMembersRequest>,
+        request: Request<ChangeMembersRequest>,
     ) -> Result<Response<ChangeMembersResponse>, Status> {
+        if request.get_ref().change == Some(change_members_request::Change::Transfer(Default::default())) {
+            return Ok(Response::new(ChangeMembersResponse::default()));
+        }
         Err(ApiError::MembersUnchanged { why: "these nodes are not real".to_owned() }.into())
     }
 }

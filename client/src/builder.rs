@@ -1,0 +1,80 @@
+//! Makes a client with settings that [`Options`] does not have.
+
+use std::time::Duration;
+
+use tidemark_proto::ClusterIdentity;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::client::Client;
+use crate::error::Error;
+use crate::options::Options;
+use crate::topology::Refreshed;
+
+/// The pause between two attempts to find a node while connecting.
+const CONNECT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Makes a [`Client`] from [`Options`] and further settings.
+#[derive(Debug, Clone)]
+#[must_use = "it connects nothing by itself"]
+pub struct ClientBuilder {
+    options: Options,
+    cluster_identity: Option<ClusterIdentity>,
+}
+
+impl ClientBuilder {
+    /// A client with these options.
+    pub fn new(options: Options) -> Self {
+        Self { options, cluster_identity: None }
+    }
+
+    /// [`Options::from_environment`], and the identity in `TIDEMARK_CLUSTER_IDENTITY`.
+    ///
+    /// # Errors
+    /// A variable is not valid.
+    pub fn from_environment() -> Result<Self, Error> {
+        let identity = std::env::var_os("TIDEMARK_CLUSTER_IDENTITY").filter(|value| !value.is_empty());
+        let identity = identity.map(|value| value.to_string_lossy().parse()).transpose()?;
+        Ok(Self { options: Options::from_environment()?, cluster_identity: identity })
+    }
+
+    /// Replaces the options.
+    pub fn options(self, options: Options) -> Self {
+        Self { options, ..self }
+    }
+
+    /// Talk to this cluster only. By default a client pins the cluster that its addresses lead to, and accepts another one there,
+    /// with a warning, once the first is gone.
+    pub fn cluster_identity(self, identity: ClusterIdentity) -> Self {
+        Self { cluster_identity: Some(identity), ..self }
+    }
+
+    /// As [`Client::connect`].
+    ///
+    /// # Errors
+    /// Also [`ApiError::other_cluster`](crate::ApiError::other_cluster) if all addresses lead to another cluster than the given one.
+    pub async fn connect(self) -> Result<Client, Error> {
+        let deadline = Instant::now() + self.options.request_timeout;
+        let client = self.connect_lazy()?;
+        let mut last = None;
+        let reached = timeout_at(deadline, async {
+            loop {
+                match client.topology().refresh().await {
+                    Refreshed::Unreachable(error) => last = Some(error),
+                    Refreshed::OtherCluster(error) => return Err(error),
+                    Refreshed::NoLeader | Refreshed::Leader => return Ok(()),
+                }
+                sleep(CONNECT_PAUSE).await;
+            }
+        });
+        reached.await.map_err(|_elapsed| Error::Unavailable { last })??;
+        Ok(client)
+    }
+
+    /// As [`Client::connect_lazy`].
+    ///
+    /// # Errors
+    /// Bad options.
+    pub fn connect_lazy(self) -> Result<Client, Error> {
+        Client::new(self.options, self.cluster_identity)
+    }
+}

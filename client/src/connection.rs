@@ -1,0 +1,96 @@
+//! One HTTP/2 connection to a node. Unlike tonic's channel it never reconnects: the next one may lead to another cluster.
+
+use std::future::poll_fn;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::FutureExt;
+use hyper::client::conn::http2;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::{ClientConfig, pki_types::ServerName};
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::StdError;
+use tonic::codegen::http::{Request, Response, Uri, uri};
+use tower::ServiceExt;
+
+use crate::options::Options;
+
+/// The defaults of HTTP/2, 64 KiB, would stop a page or a burst of saves after each round trip.
+const STREAM_WINDOW_BYTES: u32 = 1 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
+
+/// What a node allows for it by default.
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+
+trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
+
+type Driver = http2::Connection<TokioIo<Box<dyn Socket>>, Body, TokioExecutor>;
+
+/// It closes when all clones and all of its streams are gone.
+#[derive(Clone)]
+pub(crate) struct Connection {
+    /// Scheme and authority.
+    origin: Uri,
+    sender: http2::SendRequest<Body>,
+    driver: Weak<Mutex<Driver>>,
+}
+
+impl Connection {
+    pub(crate) async fn open(
+        origin: Uri,
+        tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
+        options: &Options,
+    ) -> Result<Self, StdError> {
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(options.connect_timeout));
+        let socket = tcp.oneshot(origin.clone()).await?.into_inner();
+        let socket: Box<dyn Socket> = match tls {
+            None => Box::new(socket),
+            Some((config, name)) => {
+                let handshake = timeout(HANDSHAKE_TIMEOUT, TlsConnector::from(config).connect(name, socket));
+                Box::new(handshake.await.map_err(|_elapsed| "TLS handshake timeout")??)
+            }
+        };
+        let (sender, driver) = http2::Builder::new(TokioExecutor::new())
+            .timer(TokioTimer::new())
+            .keep_alive_interval(options.keep_alive_interval)
+            .keep_alive_timeout(options.keep_alive_timeout)
+            .keep_alive_while_idle(true)
+            // Late answers to calls that were given up count as errors, and by default 1,024 of them end the connection.
+            .max_local_error_reset_streams(None)
+            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .handshake(TokioIo::new(socket))
+            .await?;
+        let driver = Arc::new(Mutex::new(driver));
+        let connection = Self { origin, sender, driver: Arc::downgrade(&driver) };
+        tokio::spawn(poll_fn(move |context| driver.lock().poll_unpin(context)));
+        Ok(connection)
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.sender.is_closed()
+    }
+
+    /// How many streams the other side allows at once. That is known from its first response on.
+    pub(crate) fn streams_max(&self) -> usize {
+        self.driver.upgrade().map_or(0, |driver| driver.lock().current_max_send_streams()).max(1)
+    }
+
+    pub(crate) async fn send(mut self, mut request: Request<Body>) -> Result<Response<Body>, Status> {
+        let mut parts = uri::Parts::from(self.origin);
+        parts.path_and_query = request.uri().path_and_query().cloned();
+        *request.uri_mut() = Uri::from_parts(parts).map_err(|error| Status::from_error(error.into()))?;
+        let response = self.sender.send_request(request).await;
+        Ok(response.map_err(|error| Status::from_error(error.into()))?.map(Body::new))
+    }
+}

@@ -1,0 +1,155 @@
+//! Saves events, and resolves a save whose outcome is unknown.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use prost::Message;
+use tidemark_proto::v1;
+use tokio::time::Instant;
+
+use crate::client::Client;
+use crate::error::Error;
+use crate::pin::Pin;
+use crate::types::SaveRequest;
+
+/// The error of [`Client::try_save`] and [`Decide::try_run`](crate::Decide::try_run).
+#[derive(Debug, Clone, thiserror::Error)]
+#[non_exhaustive]
+pub enum SaveError<E = Error> {
+    /// The save may have been written.
+    #[error(transparent)]
+    Unknown(Box<UnknownOutcome>),
+    /// Nothing was written.
+    #[error(transparent)]
+    Failed(#[from] E),
+}
+
+/// A save that may have been written, with its events, its conditions and its idempotency key.
+#[derive(Clone, thiserror::Error)]
+#[error("the outcome of the save with the idempotency key {:?} is unknown: call retry() to find out", .request.message.idempotency_key)]
+pub struct UnknownOutcome {
+    client: Client,
+    request: SaveRequest,
+    sent_to: Arc<Pin>,
+}
+
+impl fmt::Debug for UnknownOutcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("UnknownOutcome")
+            .field("idempotency_key", &self.request.message.idempotency_key)
+            .finish_non_exhaustive()
+    }
+}
+
+impl UnknownOutcome {
+    /// The whole request, for a program that repeats it later or elsewhere.
+    pub fn request(&self) -> &v1::SaveEventsRequest {
+        &self.request.message
+    }
+
+    /// Sends the same request again. That returns the first result, or writes the events if their conditions still hold. Call it
+    /// within the time for which the boundary keeps idempotency keys.
+    ///
+    /// # Errors
+    /// As [`Client::try_save`]. If the client has moved to another cluster, nothing is sent, and the error is
+    /// [`ApiError::other_cluster`](crate::ApiError::other_cluster).
+    pub async fn retry(&self) -> Result<v1::WriteResult, SaveError> {
+        self.client.topology().preferred().pin().check_continues(&self.sent_to).map_err(Error::Api)?;
+        self.client.send(self.request.clone(), Some(Arc::clone(&self.sent_to))).await
+    }
+}
+
+impl<E: From<Error>> SaveError<E> {
+    /// The error that has only the key of a save whose outcome is unknown.
+    pub fn into_error(self) -> E {
+        match self {
+            Self::Unknown(unknown) => {
+                Error::OutcomeUnknown { idempotency_key: unknown.request.message.idempotency_key }.into()
+            }
+            Self::Failed(error) => error,
+        }
+    }
+}
+
+impl From<SaveError> for Error {
+    fn from(error: SaveError) -> Self {
+        error.into_error()
+    }
+}
+
+impl Client {
+    /// Appends events, all or none. Retries with the same idempotency key until the timeout, whenever a retry is safe.
+    ///
+    /// # Errors
+    /// [`Error::Api`] if a node refused the save permanently, [`Error::Unavailable`] if it was not written in time, and
+    /// [`Error::OutcomeUnknown`] if it may have been.
+    pub async fn save(&self, request: SaveRequest) -> Result<v1::WriteResult, Error> {
+        Ok(self.send(request, None).await?)
+    }
+
+    /// As [`save`](Self::save), with an error that can [`retry`](UnknownOutcome::retry) a save whose outcome is unknown.
+    ///
+    /// # Errors
+    /// [`SaveError`].
+    pub async fn try_save(&self, request: SaveRequest) -> Result<v1::WriteResult, SaveError> {
+        self.send(request, None).await
+    }
+
+    /// `sent_to` is the cluster that may have written the save already. No other one gets it.
+    async fn send(
+        &self,
+        mut request: SaveRequest,
+        mut sent_to: Option<Arc<Pin>>,
+    ) -> Result<v1::WriteResult, SaveError> {
+        let (options, topology) = (self.options(), self.topology());
+        let deadline = Instant::now() + request.timeout.unwrap_or(options.request_timeout);
+        if request.message.idempotency_key.is_empty() {
+            request.message.idempotency_key = new_key();
+        }
+        let save = Bytes::from(request.message.encode_to_vec());
+
+        let mut attempts = self.attempts_until(deadline).perhaps_done(sent_to.is_some());
+        let permit = self.admit(deadline).await;
+        while let Some(until) = attempts.next_deadline(options.attempt_timeout).filter(|_| permit.is_some()) {
+            let node = topology.preferred();
+            if sent_to.as_ref().is_some_and(|earlier| node.pin().check_continues(earlier).is_err()) {
+                break;
+            }
+            let failure = match node.save(&request.message, &save, until).await {
+                Ok(written) => {
+                    node.succeeded();
+                    return Ok(written);
+                }
+                Err(failure) => failure,
+            };
+            // A short timeout of the caller does not count against the node.
+            if attempts.is_time_left() {
+                topology.learn_from(&node, &failure);
+            }
+            match attempts.pause_after(failure).await {
+                // A caller that is refused now cannot learn what became of an earlier attempt.
+                Err(error) if error.is_about_caller() && attempts.may_have_been_done() => break,
+                paused => paused.map_err(Error::Api)?,
+            }
+            if attempts.may_have_been_done() {
+                sent_to.get_or_insert_with(|| Arc::clone(node.pin()));
+            }
+        }
+        Err(match sent_to {
+            Some(sent_to) => {
+                SaveError::Unknown(Box::new(UnknownOutcome { client: self.clone(), request, sent_to }))
+            }
+            None => attempts.out_of_time().into(),
+        })
+    }
+}
+
+/// A UUID of version 7: nodes find the keys of one time faster than others. Its random part comes from the thread's generator,
+/// for the system's would cost a system call for each save.
+fn new_key() -> String {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let millis = u64::try_from(now.as_millis()).unwrap_or_default();
+    uuid::Builder::from_unix_timestamp_millis(millis, &rand::random()).into_uuid().to_string()
+}
