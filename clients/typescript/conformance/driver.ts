@@ -11,6 +11,7 @@ import {
   Refusal,
   shownError,
   shownEvent,
+  shownWritten,
   type WrittenEvent,
   type WrittenQuery,
 } from "./translation.js";
@@ -23,7 +24,7 @@ interface Command {
   client: number;
   boundary: string;
   addresses: string[];
-  options?: tm.Options;
+  options?: tm.Options & { tlsCa?: string };
   events: WrittenEvent[];
   observe?: { query: WrittenQuery; position?: string; after?: string }[];
   tracking?: { source: string; position: string };
@@ -59,6 +60,7 @@ interface Reply {
 const clients = new Map<number, tm.Client>();
 const subscriptions = new Map<number, tm.Subscription>();
 const workers = new Map<number, tm.Worker>();
+const unknown = new Map<number, tm.OutcomeUnknownError>();
 const running = new Map<number, AbortController>();
 const replies = new Map<number, (reply: Reply) => void>();
 let lastCall = 0;
@@ -87,7 +89,8 @@ function ask(of: number, question: object, signal: AbortSignal): Promise<Reply> 
 
 const commands: Record<string, (command: Command, signal: AbortSignal) => Promise<unknown>> = {
   async connect({ id, addresses, options }, signal) {
-    clients.set(id, await tm.Client.connect({ addresses, ...options }, { signal }));
+    const tls = options?.tlsCa === undefined ? undefined : { ca: options.tlsCa };
+    clients.set(id, await tm.Client.connect({ addresses, ...options, tls }, { signal }));
   },
 
   async close({ client }) {
@@ -95,7 +98,8 @@ const commands: Record<string, (command: Command, signal: AbortSignal) => Promis
   },
 
   async node({ client }) {
-    return { address: known(clients, client).currentAddress };
+    const { currentAddress, clusterIdentity } = known(clients, client);
+    return { address: currentAddress, cluster_identity: clusterIdentity };
   },
 
   async save({ client, boundary, events, observe, tracking, key, timeoutMs }, signal) {
@@ -108,8 +112,11 @@ const commands: Record<string, (command: Command, signal: AbortSignal) => Promis
       tracking: tracking && { source: tracking.source, position: BigInt(tracking.position) },
       ...{ key, timeoutMs, signal },
     });
-    const { writeId: write_id, alreadyApplied: already_applied, handles } = written;
-    return { position: written.position, write_id, already_applied, handles: handles.map(String) };
+    return shownWritten(written);
+  },
+
+  async retry({ of }, signal) {
+    return shownWritten(await known(unknown, of).retry(undefined, { signal }));
   },
 
   async read({ client, boundary, query: written, from, count, descending, consistency, pauseMs }, signal) {
@@ -124,15 +131,18 @@ const commands: Record<string, (command: Command, signal: AbortSignal) => Promis
     return { events, context_position: reader.contextPosition };
   },
 
-  async decide({ id, client, boundary, facts, attemptsMax, eventsMax }, signal) {
-    const decideOn = async ({ attempt, found }: tm.DecisionContext) => {
-      const reply = await ask(id, { attempt, seen: found.map(({ events }) => events.map(shownEvent)) }, signal);
+  async decide({ id, client, boundary, facts, attemptsMax, eventsMax, key, events: given }, signal) {
+    const decideOn = async ({ attempt, found, events }: tm.DecisionContext) => {
+      if (given) return given.map(newEvent);
+      const seen = found.map((one) => one.events.map(shownEvent));
+      const reply = await ask(id, { attempt, seen, events: events.map(shownEvent) }, signal);
       if (reply.refuse !== undefined) throw new Refusal(reply.refuse);
       return reply.events.map(newEvent);
     };
     const all = facts.map((one) => (one.latest ? tm.latest(query(one.query)) : query(one.query)));
-    const decided = await known(clients, client).decide(boundary, all, decideOn, { attemptsMax, eventsMax, signal });
-    return { position: decided.written?.position, attempts: decided.attempts };
+    const options = { attemptsMax, eventsMax, key, signal };
+    const { written, attempts } = await known(clients, client).decide(boundary, all, decideOn, options);
+    return { ...(written && shownWritten(written)), attempts };
   },
 
   async subscribe({ id, client, boundary, query: written, after, name, resume }) {
@@ -196,6 +206,7 @@ async function answer(command: Command): Promise<void> {
     if (!run) throw new Error(`there is no command ${command.do}`);
     say({ id, ok: (await run(command, cancelling.signal)) ?? {} });
   } catch (error) {
+    if (error instanceof tm.OutcomeUnknownError) unknown.set(id, error);
     say({ id, error: shownError(error) });
   }
   running.delete(id);

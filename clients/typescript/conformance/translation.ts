@@ -3,11 +3,15 @@
 import { isUtf8 } from "node:buffer";
 import * as tm from "tidemark-client";
 
-export type WrittenQuery = string | [string, string, string][][];
+type WrittenComparison = [name: string, operator: string, value: string, literal?: "literal"];
+export type WrittenQuery = string | WrittenComparison[][];
 export type WrittenEvent = tm.NewEvent & { dataBase64?: string; deliverAtMs?: number };
 
 /** The error of a deciding function. */
 export class Refusal extends Error {}
+
+/** What the builder of queries has refused. */
+class InvalidQuery extends Error {}
 
 /** `timeout_ms` becomes `timeoutMs`, and `null` is left out. The keys of attributes stay. */
 export function inCamelCase(value: unknown): unknown {
@@ -31,9 +35,18 @@ export function query(written: WrittenQuery): tm.QueryLike {
   return tm.anyOf(written.map((tags) => tags.map(comparison).reduce((all, next) => all.and(next))));
 }
 
-function comparison([name, operator, value]: [string, string, string]): tm.Criterion {
-  const key = operator.startsWith("not ") ? tm.tag(name).not : tm.tag(name);
-  return key[operator.replace("not ", "").replace("prefix", "startsWith") as "eq"](value);
+function comparison([name, operator, value, literal]: WrittenComparison): tm.Criterion {
+  try {
+    const named = literal ? tm.field(name) : tm.tag(name);
+    const key = operator.startsWith("not ") ? named.not : named;
+    return key[operator.replace("not ", "").replace("prefix", "startsWith") as "eq"](value);
+  } catch (error) {
+    throw new InvalidQuery((error as Error).message);
+  }
+}
+
+export function shownWritten({ position, writeId, alreadyApplied, handles }: tm.Written): object {
+  return { position, write_id: writeId, already_applied: alreadyApplied, handles: handles.map(String) };
 }
 
 export function newEvent({ dataBase64, deliverAtMs, ...event }: WrittenEvent): tm.NewEvent {
@@ -63,6 +76,7 @@ function kindOf(error: unknown): object {
   if (error instanceof tm.ContendedError) return { kind: "contended", attempts: error.attempts };
   if (error instanceof tm.TooManyEventsError) return { kind: "too_many_events" };
   if (error instanceof tm.ClosedError) return { kind: "closed" };
+  if (error instanceof InvalidQuery) return { kind: "api", reason: "INVALID_REQUEST", code: 3 };
   if (error instanceof Refusal) return { kind: "refused" };
   return { kind: error instanceof Error && error.name === "AbortError" ? "cancelled" : "unsupported" };
 }

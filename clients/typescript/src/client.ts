@@ -1,24 +1,20 @@
 // The client.
 
+// biome-ignore-all lint/complexity/noArguments: a rest parameter would let the compiler accept the slip
+
 import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { call } from "./call.js";
 import { Cluster } from "./cluster.js";
-import {
-  type Decided,
-  type DecideOptions,
-  type Decision,
-  type DecisionContext,
-  decide,
-  type Facts,
-  type Found,
-  readLatest,
-} from "./decide.js";
+import { type Decided, type DecideOptions, Decider, type Decision, type DecisionContext } from "./decide.js";
 import { listOf, type NewEvent, type Written } from "./events.js";
+import { type Facts, type Found, readLatest } from "./facts.js";
+import { Bond } from "./identity.js";
 import { type CallOptions, type Cancellable, DEFAULT_ADDRESS, settingsOf, type Target } from "./options.js";
 import type { Position } from "./position.js";
 import type { QueryLike } from "./query.js";
 import { Reader, type ReadOptions } from "./reader.js";
 import { type SaveOptions, Saver } from "./save.js";
+import { checkNames, checkSurplus } from "./slips.js";
 import { commitPosition, type SubscribeOptions, Subscription } from "./subscription.js";
 import * as v1 from "./v1/index.js";
 import type { WorkerOptions } from "./work.js";
@@ -28,17 +24,20 @@ import { Worker } from "./worker.js";
 export class Client implements AsyncDisposable {
   readonly #cluster: Cluster;
   readonly #saver: Saver;
+  readonly #decider: Decider;
 
   /** Makes a client that connects with its first call. */
   constructor(target: Target = DEFAULT_ADDRESS) {
     this.#cluster = new Cluster(settingsOf(target));
     this.#saver = new Saver(this.#cluster);
+    this.#decider = new Decider(this.#cluster, this.#saver);
   }
 
   /**
    * Makes a client and waits until a node answers.
    *
-   * @throws `UnavailableError` after `requestTimeoutMs`.
+   * @throws `UnavailableError` after `requestTimeoutMs`, and at once `ApiError` with the reason `OTHER_CLUSTER` if
+   * all addresses lead to another cluster than that of `clusterIdentity`.
    */
   static async connect(target: Target = DEFAULT_ADDRESS, { signal }: Cancellable = {}): Promise<Client> {
     const client = new Client(target);
@@ -51,9 +50,9 @@ export class Client implements AsyncDisposable {
     return client;
   }
 
-  /** Ends all calls, streams and workers at once. It may be called twice. */
+  /** Ends all calls, streams, workers and connections at once. It may be called twice. */
   async close(): Promise<void> {
-    this.#cluster.close();
+    await this.#cluster.close();
   }
 
   /** Closes it, at the end of `await using`. */
@@ -64,6 +63,16 @@ export class Client implements AsyncDisposable {
   /** `host:port` of the node that the next call goes to: the leader, as far as known. */
   get currentAddress(): string {
     return this.#cluster.topology.preferred.address;
+  }
+
+  /** The identity of the cluster that the client talks to, for the option of this name. Absent until a node has answered. */
+  get clusterIdentity(): string | undefined {
+    return this.#cluster.connector.identity.pin.text || undefined;
+  }
+
+  /** @internal */
+  get saver(): Saver {
+    return this.#saver;
   }
 
   /** Creates a boundary, unless it exists with the same definition, and waits until it is active or has failed. */
@@ -79,31 +88,34 @@ export class Client implements AsyncDisposable {
   /**
    * Appends events, all or none, if what `observe` names still holds.
    *
-   * @throws `OutcomeUnknownError` if the events may have been written. After `ConflictError`, `ApiError` and
+   * @throws `OutcomeUnknownError` if the events may have been written: call its `retry()`. After `ConflictError`, `ApiError` and
    * `UnavailableError` they were not.
    */
   save(boundary: string, events: NewEvent | readonly NewEvent[], options: SaveOptions = {}): Promise<Written> {
+    checkSurplus("save", arguments, 3);
     return this.#saver.save(boundary, events, options);
   }
 
   /** Reads the events that match, or all, in order. */
   read(boundary: string, query?: QueryLike, options: ReadOptions = {}): Reader {
+    checkNames("read", options);
     return new Reader(this.#cluster, boundary, query, options);
   }
 
   /** Reads the latest match of each criterion, all from one view. */
-  latest(boundary: string, query: QueryLike, options: CallOptions = {}): Promise<Found> {
-    return readLatest(this.#cluster, boundary, query, options);
+  async latest(boundary: string, query: QueryLike, options: CallOptions = {}): Promise<Found> {
+    checkNames("latest", options);
+    return (await readLatest({ cluster: this.#cluster, boundary, options, bond: new Bond() }, query)).found;
   }
 
   /**
-   * Reads the facts, calls `decideOn`, and saves the events that it returns if the facts still hold.
+   * Reads the facts as of one position, calls `decideOn`, and saves the events that it returns if the facts still hold.
    *
    * After a conflict it reads and decides again, so `decideOn` must have no side effects. What `decideOn` throws comes
-   * out unchanged, and nothing is written.
+   * out unchanged, and nothing is written. Decisions of this client that conflict take turns.
    *
-   * @throws `ContendedError` after `attemptsMax` conflicts, `TooManyEventsError` if more than `eventsMax` events match,
-   * and the errors of `save`.
+   * @throws `ContendedError` if conflicts go on for `requestTimeoutMs` or `attemptsMax` attempts, `TooManyEventsError` if
+   * more than `eventsMax` events match, and the errors of `save`.
    */
   decide(
     boundary: string,
@@ -111,7 +123,8 @@ export class Client implements AsyncDisposable {
     decideOn: (seen: DecisionContext) => Decision | Promise<Decision>,
     options: DecideOptions = {},
   ): Promise<Decided> {
-    return decide(this.#cluster, this.#saver, boundary, listOf(facts), decideOn, options);
+    checkSurplus("decide", arguments, 4);
+    return this.#decider.decide({ boundary, facts: listOf(facts), decideOn, options });
   }
 
   /** Follows the events of a boundary: stored ones, and then new ones as they happen. */

@@ -2,16 +2,19 @@
 
 import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { status } from "@grpc/grpc-js";
-import { Connector } from "./channel.js";
 import { type ApiError, ClosedError, UnavailableError } from "./errors.js";
 import { type Failure, failureOf } from "./failure.js";
-import type { Headers } from "./link.js";
-import { type Attempt, encode, type Node } from "./node.js";
+import type { Bond } from "./identity.js";
 import { type CallOptions, positive, type Settings } from "./options.js";
 import { Topology } from "./topology.js";
-import { backoff, now, sleep, within } from "./waiting.js";
+import { Connector } from "./transport/connector.js";
+import { type Attempt, encode, type Node } from "./transport/node.js";
+import type { Headers } from "./transport/wire.js";
+import { backoff, flushed, now, sleep, within } from "./waiting.js";
 
 const CONNECT_PAUSE_MS = 100;
+/** A stream that has stayed open for this long has worked, even if it had nothing to say. */
+const WORKED_AFTER_MS = 1000;
 const PAUSE_FIRST_MS = 20;
 /** Short enough that a save lands soon after an election, which takes about a second. */
 const PAUSE_MAX_MS = 250;
@@ -52,15 +55,22 @@ export class Cluster {
       if (!refreshed) break;
       last = refreshed.error;
       if (!last) return;
+      if (last.reason === "OTHER_CLUSTER") throw last;
       await sleep(CONNECT_PAUSE_MS, signal);
     }
     throw new UnavailableError(last);
   }
 
-  close(): void {
+  async close(): Promise<void> {
     this.closing.abort(new ClosedError());
     this.topology.close();
+    await flushed();
   }
+}
+
+/** A stream that has worked gets new attempts. One that ends right after each start must use its attempts up. */
+export function hasWorked(startedAt: number | undefined): boolean {
+  return startedAt !== undefined && now() >= startedAt + WORKED_AFTER_MS;
 }
 
 /** The attempts of one call, or those of a stream since it broke. */
@@ -76,6 +86,9 @@ export class Attempts {
   constructor(
     private readonly cluster: Cluster,
     { timeoutMs, signal }: CallOptions = {},
+    private readonly bond?: Bond,
+    /** An earlier call has made an attempt that may have been written. */
+    private readonly isRetry = false,
   ) {
     cluster.enter();
     this.signal = signal;
@@ -96,7 +109,7 @@ export class Attempts {
     for (;;) {
       const node = this.cluster.topology.preferred;
       try {
-        const answer = await call(node, { deadline: this.nextDeadline(), signal: this.signal });
+        const answer = await call(node, { deadline: this.nextDeadline(), signal: this.signal, bond: this.bond });
         node.succeeded();
         return answer;
       } catch (thrown) {
@@ -125,15 +138,11 @@ export class Attempts {
 
   nextPause(failure: Failure): number {
     let { again, mayBeWritten } = failure.rule();
-    if (
-      failure.error.reason === "UNAUTHENTICATED" &&
-      this.cluster.connector.authorizer?.canChange &&
-      !this.hasRenewed
-    ) {
+    if (failure.error.reason === "UNAUTHENTICATED" && this.cluster.connector.credentialsCanChange && !this.hasRenewed) {
       again = "at once";
       this.hasRenewed = true;
     }
-    if (again === "no" || (again === "if maybe written" && !this.mayBeWritten)) throw failure.error;
+    if (again === "no" || (again === "if maybe written" && !this.mayBeWritten && !this.isRetry)) throw failure.error;
     if (mayBeWritten) this.mayBeWritten = true;
     this.remember(failure.error);
     const failures = again === "at once" ? this.failures : Math.max(this.failures, 1);

@@ -4,8 +4,8 @@
 
 import { inspect } from "node:util";
 import { create } from "@bufbuild/protobuf";
-import { encode } from "./node.js";
-import type { Stream } from "./stream.js";
+import { encode } from "./transport/node.js";
+import type { Stream } from "./transport/stream.js";
 import * as v1 from "./v1/index.js";
 import { Park, RetryAfter } from "./work.js";
 
@@ -94,9 +94,10 @@ export class Session {
 
   private send(): void {
     const schema = v1.ConsumeRequestSchema;
-    if (this.unsentCredit > 0) this.stream.send(encode(schema, { item: { case: "credit", value: this.unsentCredit } }));
+    if (this.unsentCredit > 0)
+      this.stream.call.send(encode(schema, { item: { case: "credit", value: this.unsentCredit } }));
     for (const { requestId, verdict, deliveries } of this.queued) {
-      this.stream.send(encode(schema, { item: { case: "settle", value: { requestId, verdict, deliveries } } }));
+      this.stream.call.send(encode(schema, { item: { case: "settle", value: { requestId, verdict, deliveries } } }));
     }
     this.unsentCredit = 0;
     this.queued = [];

@@ -55,7 +55,7 @@ export class Authorizer {
   #wrongPassword: Failure | undefined;
   #knownSince = -Infinity;
   #goodUntil = -Infinity;
-  #renewing: Promise<true> | undefined;
+  #renewing: { address: string; done: Promise<true> } | undefined;
 
   constructor(source: Source) {
     this.#source = source;
@@ -80,12 +80,21 @@ export class Authorizer {
     if (!this.#wrongPassword) this.#goodUntil = this.#knownSince + ("user" in this.#source ? SHARED_FOR_MS : 0);
   }
 
-  async header(logIn: LogIn, deadline: number, signal?: AbortSignal): Promise<string | undefined> {
-    if (now() >= this.#goodUntil) {
-      this.#renewing ??= this.#renew(logIn).finally(() => {
-        this.#renewing = undefined;
-      });
-      if (!(await within(this.#renewing, deadline - now(), signal))) throw Failure.noAnswer("not sent");
+  /** `logIn` asks the node at `address`. */
+  async header(address: string, logIn: LogIn, deadline: number, signal?: AbortSignal): Promise<string | undefined> {
+    while (now() >= this.#goodUntil) {
+      this.#renewing ??= {
+        address,
+        done: this.#renew(logIn).finally(() => {
+          this.#renewing = undefined;
+        }),
+      };
+      const renewing = this.#renewing;
+      // Why another node has failed says nothing about this one, which may be the only one of the right cluster.
+      const done = renewing.address === address ? renewing.done : renewing.done.catch(() => false);
+      const isRenewed = await within(done, deadline - now(), signal);
+      if (isRenewed === undefined) throw Failure.noAnswer("not sent");
+      if (isRenewed) break;
     }
     if (this.#wrongPassword) throw this.#wrongPassword;
     return this.#header;

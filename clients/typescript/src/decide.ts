@@ -1,49 +1,31 @@
 // Read, decide, and save if the facts still hold. If they do not, read and decide again.
 
+import { toBinary } from "@bufbuild/protobuf";
+import { status } from "@grpc/grpc-js";
 import { Attempts, type Cluster } from "./cluster.js";
-import { ConflictError, ContendedError, TooManyEventsError } from "./errors.js";
-import { type Event, eventOf, listOf, type NewEvent, type Observation, type Tracking, type Written } from "./events.js";
-import type { CallOptions, Cancellable } from "./options.js";
-import { type Position, positionOf } from "./position.js";
-import { type QueryLike, queryMessage } from "./query.js";
-import { Reader } from "./reader.js";
+import { ApiError, ConflictError, ContendedError } from "./errors.js";
+import { type Event, listOf, type NewEvent, type Tracking, type Written, writtenOf } from "./events.js";
+import { eventsOf, type Facts, type Found, queryOf, readFacts } from "./facts.js";
+import { Bond } from "./identity.js";
+import type { Cancellable } from "./options.js";
+import { NOTHING } from "./position.js";
+import { queryMessage } from "./query.js";
 import type { Saver } from "./save.js";
+import { checkNames } from "./slips.js";
+import { type Turn, Turns } from "./turns.js";
 import * as v1 from "./v1/index.js";
-import { backoff, sleep } from "./waiting.js";
+import { now, sleep } from "./waiting.js";
 
-const PAUSE_FIRST_MS = 10;
+/** A pause lasts up to this many times as long as the attempt before it. */
+const PAUSE_FACTOR_MAX = 32;
 const PAUSE_MAX_MS = 500;
-const FULL_PAGE = 2 ** 32 - 1;
-
-/** Facts of which only the latest match of each criterion is read; {@link latest} makes them. */
-export class Latest {
-  constructor(readonly query: QueryLike) {}
-}
-
-/** For `decide`: read only the latest match of each criterion, as for a balance. The whole query is observed. */
-export function latest(query: QueryLike): Latest {
-  return new Latest(query);
-}
-
-/** What a decision is based on: all matches of a query, or only the latest. */
-export type Facts = QueryLike | Latest;
 
 /** The events to save, if any. */
 export type Decision = NewEvent | readonly NewEvent[] | undefined;
 
-/** What was read for one query. */
-export interface Found {
-  /** All matches in order. For `latest`: the match of each criterion that has one. */
-  events: Event[];
-  /** The position of the latest match, which a save observes. */
-  position: Position;
-  /** For `latest`: the match of each criterion, or `undefined`. */
-  byCriterion: (Event | undefined)[];
-}
-
-/** The events that one attempt at a decision has read. */
+/** The events that one attempt at a decision has read, all as of one position. */
 export interface DecisionContext {
-  /** The events of all facts. One that matches several facts appears once for each. */
+  /** The events of all facts, each once, in the order of the log. */
   events: Event[];
   /** One for each of the facts. */
   found: Found[];
@@ -60,80 +42,117 @@ export interface Decided {
 
 /** For one decision. */
 export interface DecideOptions extends Cancellable {
+  /**
+   * Names the request, so that it takes effect once. If a save with this key has committed, the function is not called,
+   * and `written` is that of the first time, with `alreadyApplied`.
+   */
+  key?: string;
   tracking?: Tracking;
-  /** How often to decide while other saves change the facts. Default 10. */
+  /** How often to decide while other saves change the facts. By default until `requestTimeoutMs` after the first conflict. */
   attemptsMax?: number;
   /** The events that one attempt may read into memory. Default 100,000. */
   eventsMax?: number;
 }
 
-export async function decide(
-  cluster: Cluster,
-  saver: Saver,
-  boundary: string,
-  facts: readonly Facts[],
-  decideOn: (seen: DecisionContext) => Decision | Promise<Decision>,
-  { tracking, attemptsMax = 10, eventsMax = 100_000, signal }: DecideOptions,
-): Promise<Decided> {
-  if (facts.length === 0) throw new TypeError("a decision needs facts: give at least one query, or use save()");
-  for (let attempt = 1; ; attempt++) {
-    const found: Found[] = [];
-    const observe: Observation[] = [];
-    let room = eventsMax;
-    for (const each of facts) {
-      const query = each instanceof Latest ? each.query : each;
-      const read =
-        each instanceof Latest
-          ? await readLatest(cluster, boundary, query, { signal })
-          : await readAll(new Reader(cluster, boundary, query, { signal }), room, eventsMax);
-      room -= read.events.length;
-      found.push(read);
-      observe.push({ query, position: read.position });
-    }
-    const events = listOf((await decideOn({ events: found.flatMap((one) => one.events), found, attempt })) ?? []);
-    if (events.length === 0) return { written: undefined, attempts: attempt };
+export interface Question {
+  boundary: string;
+  facts: readonly Facts[];
+  decideOn: (seen: DecisionContext) => Decision | Promise<Decision>;
+  options: DecideOptions;
+}
+
+export class Decider {
+  private readonly turns: Turns;
+
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly saver: Saver,
+  ) {
+    this.turns = new Turns(cluster.closed);
+  }
+
+  async decide(question: Question): Promise<Decided> {
+    const { boundary, facts, options } = question;
+    checkQuestion(question);
+    const { attemptsMax, signal } = options;
+    const { requestTimeoutMs } = this.cluster.settings;
+    const queryKeys = () => facts.map((each) => `${boundary} query ${bytesOf(each)}`);
+    let turn: Turn | undefined;
+    let giveUpAt: number | undefined;
+    let pauseFactor = 1;
     try {
-      return { written: await saver.save(boundary, events, { observe, tracking, signal }), attempts: attempt };
-    } catch (error) {
-      if (!(error instanceof ConflictError)) throw error;
-      if (!(attempt < attemptsMax)) throw new ContendedError(attempt, error);
+      if (!this.turns.isEmpty) turn = await this.turns.join(queryKeys(), now() + requestTimeoutMs, signal);
+      for (let attempt = 1; ; attempt++) {
+        const began = now();
+        const result = await this.attempt(question, attempt);
+        if (!(result instanceof ConflictError)) return { written: result, attempts: attempt };
+        if (giveUpAt === undefined || attemptsMax !== undefined) giveUpAt = now() + requestTimeoutMs;
+        const mayGoOn = attemptsMax === undefined ? now() < giveUpAt : attempt < attemptsMax;
+        if (!mayGoOn) throw new ContendedError(attempt, result);
+        if (turn && !turn.isOver) {
+          // The rival is in another client.
+          pauseFactor = Math.min(pauseFactor * 2, PAUSE_FACTOR_MAX);
+          await sleep(
+            Math.random() * Math.min((now() - began) * pauseFactor, PAUSE_MAX_MS),
+            signal,
+            this.cluster.closed,
+          );
+        } else {
+          // The event finds rivals whose queries differ.
+          const keys = [queryKeys()[result.observation] ?? "", `${boundary} event ${result.actual}`];
+          turn = await this.turns.joinOrOpen(keys, giveUpAt, signal);
+        }
+      }
+    } finally {
+      turn?.end();
     }
-    await sleep(Math.random() * backoff(attempt, PAUSE_FIRST_MS, PAUSE_MAX_MS), signal, cluster.closed);
+  }
+
+  /** It returns its conflict, so that one that the function throws is not taken for it. */
+  private async attempt(question: Question, attempt: number): Promise<Written | ConflictError | undefined> {
+    const { boundary, facts, decideOn, options } = question;
+    const { key, tracking, eventsMax = 100_000, signal } = options;
+    const bond = new Bond();
+    const found = await readFacts({ cluster: this.cluster, boundary, options: { signal }, bond }, facts, eventsMax);
+    // After the facts, so that the function never sees the events of its own earlier run.
+    const earlier = await this.lookUp(question, bond);
+    if (earlier) return earlier;
+    const observe = facts.map((each, index) => ({ query: queryOf(each), position: found[index]?.position ?? NOTHING }));
+    const events = listOf((await decideOn({ events: eventsOf(found), found, attempt })) ?? []);
+    if (events.length === 0) return undefined;
+    try {
+      return await this.saver.save(boundary, events, { observe, tracking, key, signal }, bond);
+    } catch (error) {
+      if (error instanceof ConflictError) return error;
+      const isTaken = error instanceof ApiError && error.reason === "IDEMPOTENCY_KEY_REUSED";
+      const meanwhile = isTaken && (await this.lookUp(question, bond));
+      if (meanwhile) return meanwhile;
+      throw error;
+    }
+  }
+
+  private async lookUp({ boundary, options: { key, signal } }: Question, bond: Bond): Promise<Written | undefined> {
+    if (key === undefined) return undefined;
+    try {
+      const attempts = new Attempts(this.cluster, { signal }, bond);
+      const { written } = await attempts.unary(v1.EventStore.method.getWriteResult, { boundary, idempotencyKey: key });
+      return written && { ...writtenOf(written), alreadyApplied: true };
+    } catch (error) {
+      // An older node. The key of the save still lets the decision take effect only once.
+      if (error instanceof ApiError && error.code === status.UNIMPLEMENTED) return undefined;
+      throw error;
+    }
   }
 }
 
-export async function readLatest(
-  cluster: Cluster,
-  boundary: string,
-  query: QueryLike,
-  options: CallOptions,
-): Promise<Found> {
-  const { criteria, text } = queryMessage(query);
-  const ask = (fromIndex: number, count: number) =>
-    new Attempts(cluster, options).unary(v1.EventStore.method.getLatestByCriteria, {
-      boundary,
-      criteria,
-      text,
-      fromIndex,
-      count,
-    });
-  let answer = await ask(0, FULL_PAGE);
-  while (answer.nextIndex > 0) {
-    const page = await ask(answer.nextIndex, FULL_PAGE);
-    // If a fact has changed between two pages, it may do so each time. One answer is of one view.
-    const isSameView = positionOf(page.contextPosition).equals(positionOf(answer.contextPosition));
-    answer = isSameView ? { ...page, results: [...answer.results, ...page.results] } : await ask(0, 0);
+function checkQuestion({ facts, options }: Question): void {
+  if (facts.length === 0) throw new TypeError("a decision needs facts: give at least one query, or use save()");
+  checkNames("decide", options);
+  if (options.key !== undefined && !(typeof options.key === "string" && options.key)) {
+    throw new TypeError("the key of a decision must be a non-empty string: name the request, or leave it out");
   }
-  const byCriterion = answer.results.map(({ event }) => event && eventOf(event));
-  const events = byCriterion.filter((event) => event !== undefined);
-  return { events, position: positionOf(answer.contextPosition), byCriterion };
 }
 
-async function readAll(reader: Reader, room: number, eventsMax: number): Promise<Found> {
-  const events: Event[] = [];
-  for await (const event of reader) {
-    if (events.length >= room) throw new TooManyEventsError(eventsMax);
-    events.push(event);
-  }
-  return { events, position: reader.contextPosition, byCriterion: [] };
+function bytesOf(facts: Facts): string {
+  return Buffer.from(toBinary(v1.QuerySchema, queryMessage(queryOf(facts)))).toString("latin1");
 }

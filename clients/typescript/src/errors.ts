@@ -2,7 +2,11 @@
 
 import { create } from "@bufbuild/protobuf";
 import type { status } from "@grpc/grpc-js";
+import type { Client } from "./client.js";
+import type { Written } from "./events.js";
+import type { CallOptions } from "./options.js";
 import { type Position, positionOf } from "./position.js";
+import type { SaveRequest } from "./save.js";
 import * as v1 from "./v1/index.js";
 
 /** The base of all errors of a call. Trying again at once does not help: the client has already done that. */
@@ -47,16 +51,49 @@ export class ConflictError extends ApiError {
   }
 }
 
-/** The save may or may not have been written. */
+/** @internal */
+export interface Unresolved {
+  request: SaveRequest;
+  retry(client: Client | undefined, options: CallOptions): Promise<Written>;
+}
+
+/** The save may or may not have been written. `retry()` finds out. */
 export class OutcomeUnknownError extends TidemarkError {
   override readonly name: string = "OutcomeUnknownError";
+  /** Private, so that printing the error shows no data. */
+  #unresolved: Unresolved | undefined;
 
   constructor(
-    /** Save the same events again with this key: that returns the first result, or writes them if there was none. */
+    /** The idempotency key of the save. */
     readonly key: string,
     options?: { cause?: unknown },
   ) {
-    super(`the outcome is unknown: save again with the key ${JSON.stringify(key)} to find out`, options);
+    const advice = "call retry() on this error, which repeats the save with its conditions and the key";
+    super(`the outcome is unknown: ${advice} ${JSON.stringify(key)}`, options);
+  }
+
+  /** @internal */
+  static of(key: string, cause: unknown, unresolved: Unresolved): OutcomeUnknownError {
+    const error = new OutcomeUnknownError(key, { cause });
+    error.#unresolved = unresolved;
+    return error;
+  }
+
+  /** The whole save, with the conditions that `decide` has built. Absent if no client has made this error. */
+  get request(): SaveRequest | undefined {
+    return this.#unresolved?.request;
+  }
+
+  /**
+   * Sends the same save again: that returns the first result, or writes the events if their conditions still hold.
+   *
+   * @param client Another client of the same cluster, if the one that made the save is closed.
+   * @throws `OutcomeUnknownError` while the outcome stays unknown, `ConflictError` if the save was not written and a fact
+   * has changed, and `ApiError` with the reason `OTHER_CLUSTER` if the save went to another cluster than the client's.
+   */
+  async retry(client?: Client, options: CallOptions = {}): Promise<Written> {
+    if (!this.#unresolved) throw new TypeError("no client has made this error, so it has no save to repeat");
+    return this.#unresolved.retry(client, options);
   }
 }
 

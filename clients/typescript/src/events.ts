@@ -2,8 +2,10 @@
 
 import { create } from "@bufbuild/protobuf";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
+import { jsonOf, kindOf } from "./json.js";
 import { type Position, positionMessage, positionOf, START } from "./position.js";
 import { type QueryLike, queryMessage } from "./query.js";
+import { checkNames } from "./slips.js";
 import * as v1 from "./v1/index.js";
 
 /** An object is written as JSON. A text or bytes are stored as they are. */
@@ -58,7 +60,10 @@ export interface NewEvent {
 
 /** The result of a save. */
 export interface Written {
-  /** That of the last event. */
+  /**
+   * That of the last event. If that event is delayed, the position lies in the future: it serves as the `consistency` of
+   * a read, but nodes refuse it as an `after`, which would skip all events until then.
+   */
   position: Position;
   /** Names the save; each of its events has it. */
   writeId: string;
@@ -116,7 +121,7 @@ export class Event {
 
 /** Whole milliseconds. To a node 0 often means its default, so a fraction is rounded up. */
 export function milliseconds(name: string, ms: number): bigint {
-  if (!(ms >= 0 && ms <= Number.MAX_SAFE_INTEGER)) {
+  if ((ms as unknown) instanceof Date || !(ms >= 0 && ms <= Number.MAX_SAFE_INTEGER)) {
     throw new RangeError(`${name} is ${ms}, but must be a finite time that is not negative`);
   }
   return BigInt(Math.ceil(ms));
@@ -126,7 +131,9 @@ export function listOf<T>(items: T | readonly T[]): readonly T[] {
   return Array.isArray(items) ? items : [items as T];
 }
 
-export function observationMessage({ query, position, after }: Observation): v1.Observation {
+export function observationMessage(observation: Observation): v1.Observation {
+  const { query, position, after } = observation;
+  checkNames("observation", observation);
   return create(v1.ObservationSchema, {
     query: queryMessage(query),
     position: positionMessage(position),
@@ -135,7 +142,11 @@ export function observationMessage({ query, position, after }: Observation): v1.
 }
 
 export function eventMessage(event: NewEvent): v1.EventToSave {
-  const { metadata, attributes, delayMs, deliverAt, ttlMs } = event;
+  const { metadata, attributes, delayMs, deliverAt, ttlMs, fireIf } = event;
+  checkNames("event", event);
+  if (attributes && kindOf(attributes) !== "Object") {
+    throw new TypeError(`attributes must be an object, like { tag: ["a", "b"] }, not ${kindOf(attributes)}`);
+  }
   const message = create(v1.EventToSaveSchema, {
     eventType: event.type,
     data: bytesOf(event.data),
@@ -143,7 +154,7 @@ export function eventMessage(event: NewEvent): v1.EventToSave {
     metadata: metadata === undefined ? undefined : bytesOf(metadata),
     contentType: event.contentType,
     ttlMs: ttlMs === undefined ? undefined : milliseconds("ttlMs", ttlMs),
-    fireIf: event.fireIf?.map(observationMessage),
+    fireIf: fireIf && [...listOf(fireIf)].map(observationMessage),
   });
   for (const [key, values] of Object.entries(attributes ?? {})) {
     for (const value of listOf(values)) message.attributes.push(attributeMessage(key, value));
@@ -186,12 +197,11 @@ export function eventOf(message: v1.Event): Event {
 function bytesOf(payload: Payload): Uint8Array {
   if (payload instanceof Uint8Array) return payload;
   if (typeof payload === "string") return Buffer.from(payload);
-  // JSON would be `{}` for a Map, an ArrayBuffer or a promise, whatever they hold.
-  const kind = Object.prototype.toString.call(payload).slice("[object ".length, -1);
+  const kind = kindOf(payload);
   if (kind !== "Object" && kind !== "Array") {
     throw new TypeError(`data and metadata must be an object, a text or a Uint8Array, not ${kind}`);
   }
-  return Buffer.from(JSON.stringify(payload));
+  return Buffer.from(jsonOf(payload));
 }
 
 function attributeMessage(key: string, value: AttributeValue): v1.Attribute {

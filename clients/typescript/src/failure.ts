@@ -3,7 +3,7 @@
 import { fromBinary } from "@bufbuild/protobuf";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
 import { AnySchema, anyUnpack } from "@bufbuild/protobuf/wkt";
-import { type StatusObject, status } from "@grpc/grpc-js";
+import { status } from "@grpc/grpc-js";
 import { type ApiError, apiError, localError } from "./errors.js";
 import * as v1 from "./v1/index.js";
 
@@ -47,15 +47,14 @@ export class Failure {
   }
 
   /** The streams of the API end only after a message that says so, or with an error. */
-  static ofStatus({ code, details, metadata }: StatusObject): Failure {
-    if (code === status.OK) return Failure.broken("the node has ended the stream without giving a reason");
-    // gRPC has no code of its own for this, and another attempt would get the same answer.
-    if (code === status.RESOURCE_EXHAUSTED && details.includes("message larger than max")) {
-      const advice = "; to receive larger answers, raise maxMessageBytes in the options of the client";
-      return new Failure("refused", localError(status.OUT_OF_RANGE, details + advice));
-    }
-    const typed = typedDetail(metadata.get("grpc-status-details-bin")[0]);
-    return Failure.ofError(typed ? apiError(typed) : localError(code, details || status[code]));
+  static ended(): Failure {
+    return Failure.broken("the node has ended the call without giving a reason");
+  }
+
+  /** `details` is an encoded `google.rpc.Status`. */
+  static ofStatus(code: status, message: string, details?: Uint8Array): Failure {
+    const typed = details && typedDetail(details);
+    return Failure.ofError(typed ? apiError(typed) : localError(code, message || status[code]));
   }
 
   static ofError(error: ApiError): Failure {
@@ -88,6 +87,7 @@ function ruleOfRefusal({ reason, detail }: ApiError): Rule {
     case "NOT_LEADER":
       return { again: "at once", move: "follow hint" };
     case "STOPPING":
+    case "OTHER_CLUSTER":
       return { again: "at once", move: "avoid" };
     case "RECOVERING":
       return { again: "after a pause", move: "avoid" };
@@ -114,8 +114,7 @@ function ruleOfRefusal({ reason, detail }: ApiError): Rule {
   return { again: mayReportItsLevel ? "after a pause" : "no", move: "stay" };
 }
 
-function typedDetail(encoded: string | Buffer | undefined): v1.Error | undefined {
-  if (!(encoded instanceof Buffer)) return undefined;
+function typedDetail(encoded: Uint8Array): v1.Error | undefined {
   try {
     const reader = new BinaryReader(encoded);
     while (reader.pos < reader.len) {

@@ -3,9 +3,9 @@
 import { create, type DescMessage } from "@bufbuild/protobuf";
 import type { Cluster } from "./cluster.js";
 import { ClosedError } from "./errors.js";
-import type { Node } from "./node.js";
 import { Position, positionMessage } from "./position.js";
-import type { Stream } from "./stream.js";
+import type { Node } from "./transport/node.js";
+import type { Stream } from "./transport/stream.js";
 import * as v1 from "./v1/index.js";
 import { onAbort, within } from "./waiting.js";
 

@@ -9,8 +9,7 @@
 
 export { Client } from "./client.js";
 export { Credentials } from "./credentials.js";
-export type { Decided, DecideOptions, Decision, DecisionContext, Facts, Found, Latest } from "./decide.js";
-export { latest } from "./decide.js";
+export type { Decided, DecideOptions, Decision, DecisionContext } from "./decide.js";
 export {
   ApiError,
   ClosedError,
@@ -23,14 +22,16 @@ export {
 } from "./errors.js";
 export type { AttributeValue, NewEvent, Observation, Payload, Tracking, Written } from "./events.js";
 export { Event } from "./events.js";
+export type { Facts, Found, Latest } from "./facts.js";
+export { latest } from "./facts.js";
 export type { Consistency } from "./feed.js";
 export type { CallOptions, Cancellable, Options, Target, Tls } from "./options.js";
 export { fromEnvironment } from "./options.js";
 export { NOTHING, Position, START } from "./position.js";
 export type { Criterion, Key, Ordered, Query, QueryLike } from "./query.js";
-export { anyOf, eventType, tag, writeId } from "./query.js";
+export { anyOf, eventType, field, tag, writeId } from "./query.js";
 export type { Reader, ReadOptions } from "./reader.js";
-export type { SaveOptions } from "./save.js";
+export type { SaveOptions, SaveRequest } from "./save.js";
 export type { SubscribeOptions, Subscription } from "./subscription.js";
 export { CaughtUp } from "./subscription.js";
 export * as v1 from "./v1/index.js";

@@ -4,7 +4,7 @@ import { create } from "@bufbuild/protobuf";
 import { status } from "@grpc/grpc-js";
 import { ApiError } from "./errors.js";
 import { Failure, failureOf } from "./failure.js";
-import { type Attempt, encode, type Node } from "./node.js";
+import { type Attempt, encode, type Node } from "./transport/node.js";
 import * as v1 from "./v1/index.js";
 
 /** Up to this size a node's refusal costs no more than asking for its limits. */

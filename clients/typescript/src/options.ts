@@ -1,13 +1,14 @@
 // The addresses, timeouts and limits of a client.
 
 import { Credentials } from "./credentials.js";
+import { checkNames } from "./slips.js";
 
 export const DEFAULT_ADDRESS = "127.0.0.1:7400";
 
-/** Timers and gRPC take 32 bits. */
+/** Timers take 32 bits. */
 export const INT32_MAX = 2 ** 31 - 1;
 
-/** Files in PEM, which are read when the client is made. */
+/** Files in PEM, which may be replaced while the client runs: new calls use them within a second. */
 export interface Tls {
   /** The authority that has signed the certificates of the nodes. By default those that Node.js trusts. */
   ca?: string;
@@ -27,6 +28,11 @@ export interface Options {
   tls?: Tls;
   /** They are sent in plain text to loopback only. */
   credentials?: Credentials;
+  /**
+   * Talk only to the cluster with this `client.clusterIdentity`. By default the client pins the cluster that it finds at
+   * `addresses`, and moves with a warning if another one has replaced it there, as after a restore.
+   */
+  clusterIdentity?: string;
   /** Whether to learn the other members and follow the leader. Default true. */
   discovery?: boolean;
   /** For one call with all its attempts. Default 30 s. */
@@ -58,12 +64,13 @@ export interface CallOptions extends Cancellable {
   timeoutMs?: number;
 }
 
-export type Settings = Required<Omit<Options, "tls" | "credentials">> & Pick<Options, "tls" | "credentials">;
+type Optional = "tls" | "credentials" | "clusterIdentity";
+export type Settings = Required<Omit<Options, Optional>> & Pick<Options, Optional>;
 
 /**
  * The options that the variables of the `tidemark` command give: `TIDEMARK_URL`, `TIDEMARK_CA`,
- * `TIDEMARK_CLIENT_CERTIFICATE`, `TIDEMARK_CLIENT_KEY`, and `TIDEMARK_TOKEN` or else `TIDEMARK_TOKEN_FILE`. An empty
- * variable counts as none.
+ * `TIDEMARK_CLIENT_CERTIFICATE`, `TIDEMARK_CLIENT_KEY`, `TIDEMARK_CLUSTER_IDENTITY`, and `TIDEMARK_TOKEN` or else
+ * `TIDEMARK_TOKEN_FILE`. An empty variable counts as none.
  */
 export function fromEnvironment(): Options {
   const names = ["URL", "CA", "CLIENT_CERTIFICATE", "CLIENT_KEY", "TOKEN", "TOKEN_FILE"];
@@ -73,7 +80,9 @@ export function fromEnvironment(): Options {
   }
   const identity = certificate && key ? { certificate, key } : undefined;
   const ofFile = file ? Credentials.tokenFile(file) : undefined;
+  const clusterIdentity = process.env.TIDEMARK_CLUSTER_IDENTITY;
   return {
+    ...(clusterIdentity && { clusterIdentity }),
     addresses: url ?? DEFAULT_ADDRESS,
     tls: ca || identity ? { ca, identity } : undefined,
     credentials: token ? Credentials.token(token) : ofFile,
@@ -82,6 +91,7 @@ export function fromEnvironment(): Options {
 
 export function settingsOf(target: Target): Settings {
   const options = (typeof target === "string" || Array.isArray(target) ? { addresses: target } : target) as Options;
+  checkNames("client", options);
   return {
     ...options,
     addresses: options.addresses ?? DEFAULT_ADDRESS,

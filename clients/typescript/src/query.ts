@@ -1,6 +1,10 @@
 // Builds queries, so that values from outside cannot change their meaning.
 
+// biome-ignore-all lint/complexity/noArguments: a rest parameter would let the compiler accept the slip
+
 import { create } from "@bufbuild/protobuf";
+import { storedMoment } from "./moment.js";
+import { storeNameOf } from "./names.js";
 import * as v1 from "./v1/index.js";
 
 /** A value that has an order. Give a decimal of any precision as a text. */
@@ -12,60 +16,65 @@ export type QueryLike = Query | Criterion | string;
 const STORE_PREFIX = "__";
 
 /** A field to compare; {@link tag} makes one. */
-export class Key {
+export class Key<Bound extends Ordered | Date = Ordered> {
   /** @internal */
   constructor(
     private readonly name: string,
+    private readonly isTime = false,
     private readonly isNegated = false,
   ) {}
 
   /** Negates the comparison: `tag("a").not.eq(1)` also matches events without `a`. */
-  get not(): Key {
-    return new Key(this.name, !this.isNegated);
+  get not(): Key<Bound> {
+    return new Key(this.name, this.isTime, !this.isNegated);
   }
 
   /** One of the field's values is equal. Numbers are compared as exact decimals. */
   eq(value: Ordered | boolean): Criterion {
     // The Rust client spells it so, and a save that is repeated with its key must have the same bytes.
-    return this.compared(this.isNegated ? "eq" : "", value);
+    return this.compared(this.isNegated ? "eq" : "", value, arguments);
   }
 
   /** The field has a value, and none is equal. */
   ne(value: Ordered | boolean): Criterion {
-    return this.compared("ne", value);
+    return this.compared("ne", value, arguments);
   }
 
   /** One of the values is greater. Texts are compared by their bytes, so `"10"` is less than `"2"`. */
-  gt(value: Ordered): Criterion {
-    return this.compared("gt", value);
+  gt(value: Bound): Criterion {
+    return this.compared("gt", value, arguments);
   }
 
   /** One of the values is greater or equal. */
-  gte(value: Ordered): Criterion {
-    return this.compared("gte", value);
+  gte(value: Bound): Criterion {
+    return this.compared("gte", value, arguments);
   }
 
   /** One of the values is less. */
-  lt(value: Ordered): Criterion {
-    return this.compared("lt", value);
+  lt(value: Bound): Criterion {
+    return this.compared("lt", value, arguments);
   }
 
   /** One of the values is less or equal. */
-  lte(value: Ordered): Criterion {
-    return this.compared("lte", value);
+  lte(value: Bound): Criterion {
+    return this.compared("lte", value, arguments);
   }
 
   /** One of the values is a text that begins so. */
   startsWith(beginning: string): Criterion {
-    return this.compared("prefix", beginning);
+    return this.compared("prefix", beginning, arguments);
   }
 
   /** There is a text, a number or a boolean at the name or below it. */
   exists(): Criterion {
-    return this.compared("exists", "");
+    if (arguments[0] === false) throw new TypeError("exists() takes no argument: write not.exists()");
+    return this.compared("exists", "", arguments);
   }
 
-  private compared(operator: string, value: Ordered | boolean): Criterion {
+  private compared(operator: string, given: Ordered | boolean | Date, all: IArguments): Criterion {
+    checkOneArgument(all, "a comparison takes one value: write anyOf(values.map((value) => tag(name).eq(value)))");
+    if (this.isTime && !/^[gl]te?$/.test(operator)) throw new TypeError("@time has only gt(), gte(), lt() and lte()");
+    const value = this.isTime ? storedMoment(given) : given;
     // A condition on a value that no event can have, such as `undefined`, would guard nothing.
     if (!(["string", "bigint", "boolean"].includes(typeof value) || Number.isFinite(value))) {
       throw new TypeError(
@@ -118,24 +127,52 @@ export class Query {
   }
 }
 
-/** Names a field of an event's data, or an attribute. Dots join the keys of nested objects: `items.sku`. */
-export function tag(name: string): Key {
+/** When an event has happened. Compare it with a `Date`, a date such as `2026-01-31`, or a time with a zone. */
+export function tag(name: "@time"): Key<Ordered | Date>;
+/**
+ * Names a field of an event's data, an attribute, or `@type`, `@id`, `@write_id` or `@time`. Dots join the keys of
+ * nested objects: `items.sku`.
+ *
+ * @throws `TypeError` for a name that is almost certainly a mistake, such as `event_type`; see {@link field}.
+ */
+export function tag(name: string): Key;
+export function tag(name: string): Key<Ordered | Date> {
+  checkOneArgument(arguments, 'tag() takes one name: write tag("seat").eq("4A")');
+  return new Key(storeNameOf(name), name === "@time");
+}
+
+/** As {@link tag}, but it takes the name literally: for data that has a field such as `@type` or `data.name`. */
+export function field(name: string): Key {
+  checkOneArgument(arguments, 'field() takes one name: write field("seat").eq("4A")');
   return new Key(name);
 }
 
 /** The events of this type. */
 export function eventType(name: string): Criterion {
-  return tag("__eventType").eq(name);
+  checkOneArgument(arguments, 'eventType() takes one type: write anyOf(["A", "B"].map(eventType))');
+  return tag("@type").eq(name);
 }
 
 /** The events that one save has written. */
 export function writeId(ofSave: string): Criterion {
-  return tag("__writeId").eq(ofSave);
+  checkOneArgument(arguments, "writeId() takes one id: write anyOf(ids.map(writeId))");
+  return tag("@write_id").eq(ofSave);
 }
 
 /** Whatever one of the alternatives matches. A node refuses a query without any. */
 export function anyOf(alternatives: Iterable<Criterion | Query>): Query {
+  checkOneArgument(arguments, "anyOf() takes one list: write anyOf([a, b])");
   return new Query([...alternatives].flatMap(criteriaOf));
+}
+
+/** Further arguments would be lost, unless they are those that `map`, `forEach` or `Array.from` add. */
+export function checkOneArgument(given: IArguments, advice: string): void {
+  if (given.length < 2) return;
+  const [first, ...more] = given;
+  const isCallback =
+    more.length === 2 && typeof more[1] === "object" && (typeof more[0] === "number" || more[0] === first);
+  const isIndex = more.length === 1 && typeof more[0] === "number" && typeof first !== "number";
+  if (!isCallback && !isIndex && more.some((one) => one !== undefined)) throw new TypeError(advice);
 }
 
 export function queryMessage(query: QueryLike): v1.Query {

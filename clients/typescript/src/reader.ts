@@ -7,6 +7,7 @@ import { localError } from "./errors.js";
 import { type Event, eventOf } from "./events.js";
 import { Failure, failureOf } from "./failure.js";
 import { type Consistency, consistencyMessage, Feed } from "./feed.js";
+import { Bond } from "./identity.js";
 import { type Cancellable, positive } from "./options.js";
 import { NOTHING, Position, positionMessage, positionOf } from "./position.js";
 import { optionalQueryMessage, type QueryLike } from "./query.js";
@@ -28,7 +29,7 @@ export interface ReadOptions extends Cancellable {
  * The events of one read, for one `for await`. Its end is fixed when the first message arrives.
  *
  * After a break it goes on at another node, and neither skips nor repeats an event. The application may take any time
- * between two events.
+ * between two events. It ends with the reason `OTHER_CLUSTER` if the client moves to another cluster meanwhile.
  */
 export class Reader implements AsyncIterable<Event> {
   private readonly feed: Feed<typeof v1.ReadEventsResponseSchema, Event>;
@@ -45,6 +46,7 @@ export class Reader implements AsyncIterable<Event> {
     boundary: string,
     query: QueryLike | undefined,
     { from, count, descending, consistency, signal }: ReadOptions,
+    private readonly bond = new Bond(),
   ) {
     this.request = create(v1.ReadEventsRequestSchema, {
       boundary,
@@ -61,6 +63,11 @@ export class Reader implements AsyncIterable<Event> {
   get contextPosition(): Position {
     if (this.isFinished && this.feed.isEmpty) return this.context;
     throw new Error("the context position is known only after the last event was read");
+  }
+
+  /** @internal What the first node has seen. */
+  get view(): v1.ReadState | undefined {
+    return this.firstView;
   }
 
   /** All events, in memory. */
@@ -85,7 +92,7 @@ export class Reader implements AsyncIterable<Event> {
   }
 
   private async fill(): Promise<void> {
-    const { feed, cluster } = this;
+    const { feed, cluster, bond } = this;
     const signal = feed.closed;
     let attempts = new Attempts(cluster, { signal });
     while (feed.isEmpty && !this.isFinished) {
@@ -96,11 +103,12 @@ export class Reader implements AsyncIterable<Event> {
           const request = toBinary(v1.ReadEventsRequestSchema, this.request);
           feed.open = {
             node,
-            stream: await node.stream(v1.EventStore.method.readEvents, request, { deadline, signal }),
+            stream: await node.stream(v1.EventStore.method.readEvents, request, { deadline, signal, bond }),
           };
         }
         const hasMoved = this.take(await feed.open.stream.receive(deadline - now()));
         node.succeeded();
+        bond.fix();
         if (hasMoved) attempts = new Attempts(cluster, { signal });
       } catch (thrown) {
         feed.closeStream();

@@ -2,6 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import { create, toBinary } from "@bufbuild/protobuf";
+import type { Client } from "./client.js";
 import { Attempts, type Cluster } from "./cluster.js";
 import { ApiError, ClosedError, isAboutCaller, OutcomeUnknownError, UnavailableError } from "./errors.js";
 import {
@@ -14,8 +15,10 @@ import {
   type Written,
   writtenOf,
 } from "./events.js";
+import { Bond } from "./identity.js";
 import { checkLimits, UNCHECKED_BYTES_MAX } from "./limits.js";
 import type { CallOptions } from "./options.js";
+import { checkNames } from "./slips.js";
 import * as v1 from "./v1/index.js";
 import { now, within } from "./waiting.js";
 
@@ -31,42 +34,92 @@ export interface SaveOptions extends CallOptions {
   key?: string;
 }
 
+/** The arguments of a save. */
+export interface SaveRequest {
+  boundary: string;
+  events: readonly NewEvent[];
+  options: { observe: readonly Observation[]; tracking: Tracking | undefined; key: string };
+}
+
+/** What all attempts and retries of a save share. */
+interface Prepared {
+  request: SaveRequest;
+  message: v1.SaveEventsRequest;
+  encoded: Uint8Array;
+  bond: Bond;
+}
+
 export class Saver {
   private inFlight = 0;
   private readonly waiting = new Set<(admitted: true) => void>();
 
   constructor(private readonly cluster: Cluster) {}
 
-  async save(boundary: string, events: NewEvent | readonly NewEvent[], options: SaveOptions): Promise<Written> {
-    const { observe = [], tracking } = options;
-    const save = create(v1.SaveEventsRequestSchema, {
+  async save(
+    boundary: string,
+    given: NewEvent | readonly NewEvent[],
+    options: SaveOptions,
+    bond = new Bond(),
+  ): Promise<Written> {
+    checkNames("save", options);
+    const { observe: observed = [], tracking } = options;
+    const [events, observe, key] = [[...listOf(given)], [...listOf(observed)], options.key || newKey()];
+    const message = create(v1.SaveEventsRequestSchema, {
       boundary,
-      events: listOf(events).map(eventMessage),
-      consistency: listOf(observe).map(observationMessage),
-      idempotencyKey: options.key || newKey(),
+      events: events.map(eventMessage),
+      consistency: observe.map(observationMessage),
+      idempotencyKey: key,
       tracking: tracking && { source: tracking.source, position: BigInt(tracking.position) },
     });
-    const encoded = toBinary(v1.SaveEventsRequestSchema, save);
+    const request = { boundary, events, options: { observe, tracking, key } };
+    return this.send({ request, message, encoded: toBinary(v1.SaveEventsRequestSchema, message), bond }, options);
+  }
 
-    const attempts = new Attempts(this.cluster, options);
-    if (this.inFlight < this.cluster.settings.maxInFlight) this.inFlight++;
-    else await this.waitForRoom(attempts.deadline, options.signal);
+  private async retry(save: Prepared, options: CallOptions): Promise<Written> {
+    const { connector, topology, closed } = this.cluster;
+    const [pinned, wanted] = [connector.identity.pin.text, save.bond.identity];
+    // This client may have pinned the same cluster before it had its nonce.
+    if (pinned && pinned !== wanted && wanted.startsWith(pinned) && !closed.aborted) await topology.refresh();
+    return this.send(save, options, true);
+  }
+
+  private async send(save: Prepared, options: CallOptions, isRetry = false): Promise<Written> {
+    const { message, encoded, bond } = save;
+    let attempts: Attempts | undefined;
+    let hasRoom = false;
     try {
+      attempts = new Attempts(this.cluster, options, bond, isRetry);
+      if (this.inFlight < this.cluster.settings.maxInFlight) this.inFlight++;
+      else await this.waitForRoom(attempts.deadline, options.signal);
+      hasRoom = true;
       const written = await attempts.repeat(async (node, attempt) => {
-        if (encoded.length > UNCHECKED_BYTES_MAX) await checkLimits(node, save, encoded.length, attempt);
+        if (attempts?.mayBeWritten) bond.fix();
+        if (encoded.length > UNCHECKED_BYTES_MAX) await checkLimits(node, message, encoded.length, attempt);
         return node.save(encoded, attempt);
       });
       return writtenOf(written);
     } catch (error) {
+      const isElsewhere = error instanceof ApiError && error.reason === "OTHER_CLUSTER";
       // A caller that is refused now cannot learn what became of an earlier attempt.
       const isOpen =
         error instanceof ApiError
           ? isAboutCaller(error)
           : error instanceof UnavailableError || error instanceof ClosedError;
-      throw attempts.mayBeWritten && isOpen ? new OutcomeUnknownError(save.idempotencyKey, { cause: error }) : error;
+      const isUnknown = attempts?.mayBeWritten ? isOpen || isElsewhere : isRetry && isOpen;
+      if (!isUnknown) throw error;
+      bond.fix();
+      throw OutcomeUnknownError.of(message.idempotencyKey, error, {
+        request: save.request,
+        retry: (client, options) => this.saverOf(client).retry(save, options),
+      });
     } finally {
-      this.leave();
+      if (hasRoom) this.leave();
     }
+  }
+
+  private saverOf(client: Client | undefined): Saver {
+    if (client && !client.saver) throw new TypeError("retry() takes its options second: retry(undefined, options)");
+    return client?.saver ?? this;
   }
 
   private async waitForRoom(deadline: number, signal?: AbortSignal): Promise<void> {

@@ -1,19 +1,22 @@
 // A subscription that goes on at another node when its node fails.
 
 import { create, toBinary } from "@bufbuild/protobuf";
-import { Attempts, type Cluster } from "./cluster.js";
+import { Attempts, type Cluster, hasWorked } from "./cluster.js";
 import { Event, eventOf } from "./events.js";
 import { Failure, failureOf } from "./failure.js";
 import { type Consistency, consistencyMessage, Feed } from "./feed.js";
-import type { Headers } from "./link.js";
-import type { Node } from "./node.js";
+import type { Pin } from "./identity.js";
 import type { CallOptions, Cancellable } from "./options.js";
 import { type Position, positionMessage, positionOf } from "./position.js";
 import { Criterion, optionalQueryMessage, Query, type QueryLike } from "./query.js";
+import { checkNames } from "./slips.js";
+import type { Node } from "./transport/node.js";
+import type { Headers } from "./transport/wire.js";
 import * as v1 from "./v1/index.js";
-import { now } from "./waiting.js";
+import { flushed, now } from "./waiting.js";
 
 const INCARNATION = "tidemark-incarnation";
+const PREVIOUS_EPOCH = "tidemark-previous-epoch";
 const HEARTBEAT_MS = 5000;
 const SILENCE_MAX_MS = 3 * HEARTBEAT_MS;
 
@@ -46,7 +49,10 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
   private readonly feed: Feed<typeof v1.CatchUpSubscribeToEventsResponseSchema, Event | CaughtUp>;
   private readonly request: v1.CatchUpSubscribeToEventsRequest;
   private taken: Position | undefined;
-  private wasStarted = false;
+  /** Of the latest stream that has started. */
+  private started: { pin: Pin; epoch: string } | undefined;
+  /** When the open stream has started. */
+  private startedAt: number | undefined;
   /** Ends the subscription if the boundary is deleted and created again during a break. */
   private readonly incarnation: Headers = {};
 
@@ -60,6 +66,7 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
     if (typeof options === "string" || options instanceof Criterion || options instanceof Query) {
       throw new TypeError("subscribe() takes its query in the options: subscribe(boundary, { query })");
     }
+    checkNames("subscribe", options);
     this.request = create(v1.CatchUpSubscribeToEventsRequestSchema, {
       boundary,
       query: optionalQueryMessage(options.query),
@@ -99,6 +106,7 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
   /** Ends the stream. It may be called twice. */
   async close(): Promise<void> {
     this.feed.close();
+    await flushed();
   }
 
   /** Closes it, at the end of `await using`. */
@@ -126,9 +134,11 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
         if (item.case !== "started") attempts = undefined;
       } catch (thrown) {
         this.feed.closeStream();
+        if (hasWorked(this.startedAt)) attempts = undefined;
+        this.startedAt = undefined;
         const failure = failureOf(thrown);
         // After a break, the name is free when the lease of the former node has ended.
-        const isOurs = this.wasStarted && ["SUBSCRIBER_BUSY", "LEASE_LOST"].includes(failure.error.reason);
+        const isOurs = this.started && ["SUBSCRIBER_BUSY", "LEASE_LOST"].includes(failure.error.reason);
         attempts ??= this.newAttempts();
         await attempts.failed(node, isOurs ? new Failure("lost", failure.error) : failure);
       }
@@ -137,7 +147,10 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
 
   private async open(node: Node, attempts = this.newAttempts()): Promise<v1.CatchUpSubscribeToEventsResponse> {
     const method = v1.Subscriptions.method.catchUpSubscribeToEvents;
-    const attempt = { deadline: attempts.nextDeadline(), signal: this.feed.closed, headers: this.incarnation };
+    // In another cluster, that epoch may be another subscriber's.
+    const epoch = this.started?.pin === this.cluster.connector.identity.pin ? this.started.epoch : undefined;
+    const headers = { ...this.incarnation, [PREVIOUS_EPOCH]: epoch };
+    const attempt = { deadline: attempts.nextDeadline(), signal: this.feed.closed, headers };
     const resumed = this.taken && { afterPosition: positionMessage(this.taken), resume: false };
     const stream = await node.stream(method, toBinary(method.input, { ...this.request, ...resumed }), attempt);
     this.feed.open = { node, stream };
@@ -152,7 +165,8 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
 
   private take(item: v1.CatchUpSubscribeToEventsResponse["item"]): void {
     if (item.case === "started") {
-      this.wasStarted = true;
+      this.started = { pin: this.cluster.connector.identity.pin, epoch: String(item.value.epoch) };
+      this.startedAt = now();
       // The start holds, even if the stored position or the latest event changes before a break.
       this.taken ??= item.value.afterPosition && positionOf(item.value.afterPosition);
     } else if (item.case === "events") {

@@ -3,12 +3,13 @@
 // The preferred node is the leader as far as known. Nodes forward, so a wrong guess costs time and never correctness.
 
 import { status } from "@grpc/grpc-js";
-import type { Connector } from "./channel.js";
 import { type ApiError, isAboutCaller, localError } from "./errors.js";
 import { Failure } from "./failure.js";
+import { foreignIdentity, identityIn } from "./identity.js";
 import { debug } from "./log.js";
-import { Node } from "./node.js";
-import * as v1 from "./v1/index.js";
+import type { Connector } from "./transport/connector.js";
+import { Node } from "./transport/node.js";
+import type * as v1 from "./v1/index.js";
 import { doze, now } from "./waiting.js";
 
 const INFO_TIMEOUT_MS = 1000;
@@ -25,7 +26,10 @@ export class Topology {
   private nodes: Node[];
   /** Former members, whose streams may still be open. */
   private retired: Node[] = [];
+  /** Those that led to another cluster while the pinned one was answering. */
+  private readonly neighbours = new WeakSet<Node>();
   private isSettled = false;
+  private isCheckingForMove = false;
   private refreshWanted = new AbortController();
 
   constructor(
@@ -40,7 +44,8 @@ export class Topology {
   }
 
   learnFrom(node: Node, failure: Failure): void {
-    this.learnOfCredentials(failure.error);
+    this.learnOfRefusal(node, failure.error);
+    if (failure.error.reason === "OTHER_CLUSTER" && !this.connector.discovers) void this.checkForMove();
     const { move } = failure.rule();
     if (move === "stay") return;
     if (!this.refreshWanted.signal.aborted) this.refreshWanted.abort();
@@ -57,27 +62,38 @@ export class Topology {
     }
   }
 
-  /** Asks all nodes about the cluster. If none answers, it returns why. */
+  /** Asks all nodes about the cluster. If none of the pinned cluster answers, it returns why. */
   async refresh(): Promise<ApiError | undefined> {
+    const { identity } = this.connector;
+    const { pin } = identity;
     const answers = await Promise.all(this.nodes.map(async (node) => ({ node, answer: await ask(node) })));
+    // Another round has moved the client meanwhile.
+    if (identity.pin !== pin) return this.refresh();
     const infos = new Map<Node, Info>();
+    const foreign = new Map<Node, ApiError>();
     const lost: string[] = [];
     let isCallerRefused = false;
     for (const { node, answer } of answers) {
       if (!(answer instanceof Failure)) {
         node.succeeded();
+        this.neighbours.delete(node);
         infos.set(node, answer);
-      } else if (answer.outcome === "refused") {
-        this.learnOfCredentials(answer.error);
-        isCallerRefused ||= isAboutCaller(answer.error);
-      } else {
-        node.failed();
-        lost.push(`${node.address}: ${answer.error.message}`);
+        continue;
       }
+      this.learnOfRefusal(node, answer.error);
+      isCallerRefused ||= isAboutCaller(answer.error);
+      if (answer.error.reason === "OTHER_CLUSTER") foreign.set(node, answer.error);
+      else if (answer.outcome === "refused") continue;
+      node.failed();
+      lost.push(`${node.address}: ${answer.error.message}`);
     }
+    if (infos.size > 0) for (const node of foreign.keys()) this.neighbours.add(node);
     // A caller that is refused gains nothing by asking again soon.
     this.isSettled = infos.size > 0 && this.connector.discovers ? this.adopt(infos) : isCallerRefused;
-    return lost.length === answers.length ? localError(status.UNAVAILABLE, lost.join("; ")) : undefined;
+    if (lost.length < answers.length) return undefined;
+    if (this.moveIfReplaced(foreign)) return this.refresh();
+    const isHopeless = identity.isStrict && this.seeds.every((seed) => foreign.has(seed));
+    return isHopeless ? foreign.get(this.seeds[0]) : localError(status.UNAVAILABLE, lost.join("; "));
   }
 
   async keepFresh(): Promise<void> {
@@ -91,7 +107,36 @@ export class Topology {
   }
 
   close(): void {
-    for (const node of [...this.nodes, ...this.retired]) node.close();
+    for (const node of [...this.nodes, ...this.retired]) node.pool.close();
+  }
+
+  /** After a round in which no node of the pinned cluster has answered. */
+  private moveIfReplaced(foreign: Map<Node, ApiError>): boolean {
+    const { identity } = this.connector;
+    const answering = [...foreign].filter(([node]) => this.seeds.includes(node));
+    // Members that have not applied the nonce yet report less.
+    const all = answering.map(([, error]) => foreignIdentity(error) ?? "").sort((a, b) => b.length - a.length);
+    const [reported] = all;
+    if (identity.isStrict || !answering[0] || !reported || !all.every((one) => reported.startsWith(one))) return false;
+    if (answering.length < this.seeds.length && answering.some(([node]) => this.neighbours.has(node))) return false;
+    // A node that is only slow keeps its connection.
+    if (reported.startsWith(identity.pin.text) || this.nodes.some((node) => node.pool.isConnected)) return false;
+    identity.move(reported);
+    for (const node of [...this.nodes, ...this.retired]) if (!this.seeds.includes(node)) node.pool.close();
+    this.nodes = [...this.seeds];
+    this.retired = [];
+    for (const [node] of answering) node.succeeded();
+    this.prefer(answering[0][0]);
+    return true;
+  }
+
+  /** Without discovery nothing else asks the nodes. */
+  private async checkForMove(): Promise<void> {
+    if (this.isCheckingForMove) return;
+    this.isCheckingForMove = true;
+    await this.refresh();
+    await doze(REFRESH_PAUSE_MS, this.closed);
+    this.isCheckingForMove = false;
   }
 
   private async staysQuiet(): Promise<boolean> {
@@ -103,7 +148,9 @@ export class Topology {
   private async confirm(): Promise<boolean> {
     const node = this.preferred;
     const info = await ask(node);
-    return !(info instanceof Failure) && info.leaderId === info.nodeId && this.adopt(new Map([[node, info]]));
+    // If it knows a nonce that the pin lacks, a configured address must be asked.
+    if (info instanceof Failure || identityIn(info) !== this.connector.identity.pin.text) return false;
+    return info.leaderId === info.nodeId && this.adopt(new Map([[node, info]]));
   }
 
   /** Takes over what the answers say, and tells whether the leader is preferred now. */
@@ -119,7 +166,7 @@ export class Topology {
     const nodes = [...new Set([...sorted, ...this.seeds])];
     this.retired = [...this.retired, ...this.nodes].filter((node) => !nodes.includes(node));
     this.nodes = nodes;
-    while (this.retired.length > NODES_MAX) this.retired.shift()?.close();
+    while (this.retired.length > NODES_MAX) this.retired.shift()?.pool.close();
     const leader = members.get(newest.leaderId);
     const isFound = leader !== undefined && !leader.isAvoided();
     if (isFound) this.prefer(leader);
@@ -145,8 +192,9 @@ export class Topology {
     this.preferred = node;
   }
 
-  private learnOfCredentials(error: ApiError): void {
-    if (error.reason === "UNAUTHENTICATED") this.connector.authorizer?.refused();
+  private learnOfRefusal(node: Node, error: ApiError): void {
+    if (error.reason === "UNAUTHENTICATED") this.connector.credentialsRefused();
+    node.noticeForeign(error);
   }
 }
 
@@ -159,7 +207,7 @@ function isNewer(one: Info, other: Info): boolean {
 /** It never throws, because nobody waits for the refresh in the background. */
 async function ask(node: Node): Promise<Info | Failure> {
   try {
-    return await node.unary(v1.Cluster.method.getClusterInfo, new Uint8Array(), { deadline: now() + INFO_TIMEOUT_MS });
+    return await node.clusterInfo({ deadline: now() + INFO_TIMEOUT_MS });
   } catch (thrown) {
     return thrown instanceof Failure ? thrown : Failure.broken(String(thrown));
   }

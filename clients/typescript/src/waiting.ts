@@ -58,6 +58,11 @@ export function within<T>(work: Promise<T>, ms: number | undefined, signal?: Abo
   });
 }
 
+/** Waits until Node.js has written what was queued on its connections, and closed those that were dropped. */
+export function flushed(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve));
+}
+
 export function backoff(failures: number, firstMs: number, longestMs: number): number {
   return Math.min(firstMs * 2 ** (failures - 1), longestMs);
 }

@@ -4,6 +4,7 @@ import { create } from "@bufbuild/protobuf";
 import { type Event, milliseconds } from "./events.js";
 import { type Position, positionMessage } from "./position.js";
 import { optionalQueryMessage, type QueryLike } from "./query.js";
+import { checkNames } from "./slips.js";
 import * as v1 from "./v1/index.js";
 
 /** The definition of a consumer group. A group that exists must have the same one. */
@@ -85,6 +86,7 @@ export interface Summary {
 
 export function openMessage(boundary: string, group: string, { create: wanted, name }: WorkerOptions): v1.ConsumeOpen {
   if (!group) throw new TypeError("a worker needs the name of a group");
+  checkNames("group", wanted);
   return create(v1.ConsumeOpenSchema, {
     boundary,
     group,

@@ -1,12 +1,12 @@
 // One run of a worker: keeps a stream open, runs handlers and settles their results.
 
 import { create } from "@bufbuild/protobuf";
-import { Attempts, type Cluster } from "./cluster.js";
+import { Attempts, type Cluster, hasWorked } from "./cluster.js";
 import { ACK, EXTEND, Session, type Verdict, verdictOf } from "./consume.js";
 import { UnavailableError } from "./errors.js";
 import { eventOf } from "./events.js";
 import { Failure, failureOf } from "./failure.js";
-import { encode, type Node } from "./node.js";
+import { encode, type Node } from "./transport/node.js";
 import * as v1 from "./v1/index.js";
 import { now, onAbort, within } from "./waiting.js";
 import { type Handler, Park, RetryAfter, type Summary, type Work } from "./work.js";
@@ -130,11 +130,13 @@ export class Run {
     const value = { ...this.plan.opening, credit, create: this.session ? undefined : this.plan.opening.create };
     const opening = encode(v1.ConsumeRequestSchema, { item: { case: "open", value } });
     const stream = await node.stream(v1.Groups.method.consume, opening, { deadline, signal: this.ending.signal });
+    let startedAt: number | undefined;
     let extending: NodeJS.Timeout | undefined;
     try {
       const { item: first } = await stream.receive(deadline - now());
       if (first.case !== "started" || !first.value.group) throw Failure.broken("the node has named no group");
       node.succeeded();
+      startedAt = now();
       const session = new Session(stream, first.value.group, credit);
       this.session = session;
       const quarterMs = Math.min(Number(session.group.definition?.ackTimeoutMs) / 4, CHECK_INTERVAL_MAX_MS);
@@ -147,6 +149,7 @@ export class Run {
         if (item.case === "deliveries") for (const delivery of item.value.deliveries) this.take(session, delivery);
       }
     } finally {
+      if (hasWorked(startedAt)) this.attempts = undefined;
       clearInterval(extending);
       this.session?.end();
       stream.close();

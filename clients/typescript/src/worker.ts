@@ -3,6 +3,7 @@
 import type { Cluster } from "./cluster.js";
 import { milliseconds } from "./events.js";
 import { INT32_MAX, positive } from "./options.js";
+import { checkNames } from "./slips.js";
 import { onAbort } from "./waiting.js";
 import { type Handler, openMessage, type Summary, type Work, type WorkerOptions } from "./work.js";
 import { type Plan, Run } from "./worker-run.js";
@@ -30,6 +31,7 @@ export class Worker {
     group: string,
     options: WorkerOptions,
   ) {
+    checkNames("worker", options);
     const warn = (error: unknown, work?: Work) =>
       console.warn(
         "tidemark: the worker of %s %s:",

@@ -6,7 +6,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fromBinary } from "@bufbuild/protobuf";
-import { Metadata } from "@grpc/grpc-js";
 import * as tm from "tidemark-client";
 import { Attempts, Cluster } from "../dist/cluster.js";
 import { Failure } from "../dist/failure.js";
@@ -31,7 +30,7 @@ const newCluster = () => new Cluster(settingsOf({ addresses: TABLE.nodes, discov
 function failureOf({ code, error }) {
   if (code === undefined) return Failure.noAnswer("not sent");
   const typed = error !== undefined && fromBinary(v1.ErrorSchema, Buffer.from(error, "base64"));
-  return Failure.ofStatus({ code, details: "", metadata: typed ? trailers(typed) : new Metadata() });
+  return Failure.ofStatus(code, "", typed ? trailers(typed).get("grpc-status-details-bin")[0] : undefined);
 }
 
 for (const row of TABLE.attempts) {
@@ -114,7 +113,7 @@ test("a refused connection is named", async (t) => {
 });
 
 test("a silent node is left long before the attempt times out", async (t) => {
-  const silent = await mockNode(t, { SaveEventsStream: [SILENT], Ping: [{}, SILENT] });
+  const silent = await mockNode(t, { SaveEventsStream: [SILENT], Ping: [SILENT] });
   const other = await mockNode(t, { SaveEventsStream: [WRITTEN] });
   const client = clientFor(t, { addresses: [silent.address, other.address], discovery: false, connectTimeoutMs: 5000 });
   assert.equal((await client.save("b", PAID, { timeoutMs: 8000 })).writeId, "w");
@@ -122,9 +121,9 @@ test("a silent node is left long before the attempt times out", async (t) => {
 });
 
 test("a slow node that answers pings is kept, even by a busy process", async (t) => {
-  const node = await mockNode(t, { SaveEventsStream: [SILENT], Ping: [{}, SILENT, {}] });
+  const node = await mockNode(t, { SaveEventsStream: [SILENT], Ping: [SILENT, {}] });
   const saving = thrownBy(node.client().save("b", PAID, { timeoutMs: 5000 }));
-  await until(() => node.requests.Ping.length > 1);
+  await until(() => node.requests.Ping.length > 0);
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2100);
   assert.deepEqual([(await saving).name, keys(node).length], ["OutcomeUnknownError", 1]);
 });

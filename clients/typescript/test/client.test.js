@@ -80,7 +80,7 @@ test("a decision runs again after a conflict", async (t) => {
     if (attempt === 1) await client.save(boundary, numbered(1));
     return { type: "Decided", data: { n: 9 } };
   });
-  assert.deepEqual([seenEach, decided.attempts], [["0,2", "0,0,2"], 2]);
+  assert.deepEqual([seenEach, decided.attempts], [["0,2", "0,2,0"], 2]);
   assert.deepEqual(decided.written.position, (await client.latest(boundary, "n=9")).position);
   assert.deepEqual(await client.decide(boundary, "n=0", () => []), { written: undefined, attempts: 1 });
   await assert.rejects(client.decide(boundary, ["n=0", "n=1"], assert.fail, { eventsMax: 2 }), {

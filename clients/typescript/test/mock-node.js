@@ -26,9 +26,9 @@ export function trailers(error) {
  * `script[method]` has what each request gets: a message, a code, a refusal or SILENT, or for a stream a list. The last
  * entry serves all further requests. The messages for saves are results.
  */
-export async function mockNode(t, script = {}) {
-  const server = new Server();
-  const node = { script: { Ping: [{}], ...script }, requests: {}, headers: {}, ended: [], server };
+export async function mockNode(t, script = {}, options = {}) {
+  const server = new Server(options);
+  const node = { script: { Ping: [{}], GetServerInfo: [{}], ...script }, requests: {}, headers: {}, ended: [], server };
   node.client = (options) => clientFor(t, { addresses: node.address, discovery: false, ...options });
   for (const service of Object.values(v1).filter((each) => each.kind === "service")) {
     for (const method of service.methods) {

@@ -82,7 +82,7 @@ test("a wrong event is refused before anything is sent", async (t) => {
   ]) {
     await assert.rejects(node.client().save("b", { ...PAID, ...wrong }), said);
   }
-  assert.deepEqual(node.requests.Ping, []);
+  assert.deepEqual(node.requests.GetServerInfo, []);
 });
 
 test("an event for a test has data", () => {

@@ -1,54 +1,56 @@
-// The stream that all saves to one node share. A call for each save would cost several times the CPU.
+// The stream that all saves to one node share. A call for each save would cost more CPU at both ends.
 
 import { fromBinary } from "@bufbuild/protobuf";
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
-import type { ClientDuplexStream, StatusObject } from "@grpc/grpc-js";
-import { apiError } from "./errors.js";
-import { Failure } from "./failure.js";
-import { asBuffer, givenUp, type Headers, type Link, metadataOf, type Open } from "./link.js";
-import * as v1 from "./v1/index.js";
-import { now, onAbort } from "./waiting.js";
+import { apiError } from "../errors.js";
+import { Failure } from "../failure.js";
+import * as v1 from "../v1/index.js";
+import { now, onAbort } from "../waiting.js";
+import { givenUp, type Link } from "./link.js";
+import { type Call, type Headers, PREFIX_BYTES } from "./wire.js";
 
 const PATH = "/tidemark.v1.EventStore/SaveEventsStream";
-/** An open stream keeps the process alive, so one without saves ends after this time, or up to twice as long. */
+/** A stream without saves ends after this time, or up to twice as long, so that it holds no place at the node. */
 const IDLE_MAX_MS = 500;
+/** To a proxy all saves of a stream are one body, and nginx cuts that at 1 MiB by default. */
+const BODY_BYTES_MAX = 1_000_000;
+/** At most this much goes with each save. */
+const ENVELOPE_BYTES = PREFIX_BYTES + 24;
 
-export class SaveStream implements Open {
-  private isOver = false;
-  private isAccepted = false;
+export class SaveStream {
+  private takesSaves = true;
   private lastId = 0;
+  private bodyBytes = 0;
   private readonly waiting = new Map<number, (answer: v1.WriteResult | Failure) => void>();
-  private readonly call: ClientDuplexStream<Uint8Array, Buffer>;
+  private readonly call: Call;
   private readonly idleCheck: NodeJS.Timeout;
-  private readonly removeListener: () => void;
 
   constructor(
-    private readonly link: Link,
+    readonly link: Link,
     private readonly headers: Headers,
   ) {
-    this.call = link.channel.makeBidiStreamRequest(PATH, asBuffer, asBuffer, metadataOf(headers));
-    this.call.on("metadata", () => {
-      this.isAccepted = true;
+    this.call = link.call(PATH, headers, {
+      onMessage: (encoded) => this.answer(encoded),
+      onEnd: (failure) => this.ended(failure),
     });
-    this.call.on("data", (encoded: Buffer) => this.answer(encoded));
-    // The status says the same.
-    this.call.on("error", () => {});
-    this.call.on("status", (status: StatusObject) => {
-      const failure = Failure.ofStatus(status);
-      // A node that refuses the stream as such has looked at no save. Later, gRPC may drop answers before an error.
-      this.lose(this.isAccepted ? new Failure("lost", failure.error) : failure);
-    });
-    this.removeListener = onAbort(link.dropped, () => this.lose(givenUp()));
     let seenId = 0;
     this.idleCheck = setInterval(() => {
-      if (this.waiting.size === 0 && seenId === this.lastId) this.lose(givenUp());
+      if (this.waiting.size === 0 && seenId === this.lastId) this.call.end(undefined);
       seenId = this.lastId;
-    }, IDLE_MAX_MS);
+    }, IDLE_MAX_MS).unref();
   }
 
   /** New credentials need a new stream: the node ends this one when its own expire. */
-  serves({ authorization }: Headers): boolean {
-    return !this.isOver && authorization === this.headers.authorization;
+  serves(save: Uint8Array, headers: Headers): boolean {
+    if (!this.takesSaves || this.bodyBytes + save.length + ENVELOPE_BYTES > BODY_BYTES_MAX) return false;
+    for (const name in headers) if (headers[name] !== this.headers[name]) return false;
+    return true;
+  }
+
+  /** The node answers the saves that it has, and then ends the stream. */
+  retire(): void {
+    this.takesSaves = false;
+    this.call.halfClose();
   }
 
   /** `save` is an encoded `SaveEventsRequest`, the same for all attempts. */
@@ -60,38 +62,38 @@ export class SaveStream implements Open {
         clearTimeout(timer);
         remove();
         this.waiting.delete(id);
-        if (this.waiting.size === 0) this.link.ended(this);
+        if (this.waiting.size === 0) this.link.unwatch(this.call);
         if (answer instanceof Failure) reject(answer);
         else resolve(answer);
       };
       const timer = setTimeout(() => end(Failure.noAnswer("lost")), timeoutMs);
       const remove = onAbort(signal, () => end(givenUp()));
       this.waiting.set(id, end);
-      this.link.opened(this);
+      this.link.watch(this.call);
+      this.bodyBytes += save.length + ENVELOPE_BYTES;
       const { requestId, save: saveField, timeoutMs: timeoutField } = v1.SaveEventsStreamRequestSchema.field;
       const request = new BinaryWriter().tag(requestId.number, WireType.Varint).uint64(id);
       request.tag(saveField.number, WireType.LengthDelimited).bytes(save);
-      this.call.write(request.tag(timeoutField.number, WireType.Varint).uint32(timeoutMs).finish());
+      this.call.send(request.tag(timeoutField.number, WireType.Varint).uint32(timeoutMs).finish());
     });
   }
 
-  lose(failure: Failure): void {
-    if (this.isOver) return;
-    this.isOver = true;
+  private ended(failure: Failure | undefined): void {
+    this.takesSaves = false;
     clearInterval(this.idleCheck);
-    this.removeListener();
-    this.call.cancel();
-    for (const end of this.waiting.values()) end(failure);
+    if (this.waiting.size === 0) return;
+    // Only a node that refuses the stream as such has looked at no save.
+    const answer = failure && this.call.headers ? new Failure("lost", failure.error) : (failure ?? Failure.ended());
+    for (const end of this.waiting.values()) end(answer);
   }
 
   private answer(encoded: Buffer): void {
-    this.link.heard();
     let response: v1.SaveEventsStreamResponse;
     try {
       response = fromBinary(v1.SaveEventsStreamResponseSchema, encoded);
     } catch {
       // Thrown from a listener, it would end the process.
-      this.lose(Failure.broken("the node has sent an answer that cannot be read"));
+      this.call.end(Failure.broken("the node has sent an answer that cannot be read"));
       return;
     }
     const { requestId, result } = response;
