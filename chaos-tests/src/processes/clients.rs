@@ -3,6 +3,7 @@
 //! `clients/conformance/README.md` has the steps of scenarios and the protocol of drivers.
 
 mod admin;
+mod bystanders;
 mod checks;
 mod driver;
 mod faults;
@@ -51,6 +52,9 @@ pub struct Args {
     /// Lets the Rust driver make this mistake, which the suite must find.
     #[arg(long, value_parser = ["repeats-event", "omits-event", "new-key", "unknown-is-unavailable"])]
     fault: Option<String>,
+    /// Gives the nodes leases of the default duration instead of 2 s.
+    #[arg(long)]
+    default_leases: bool,
     /// The working copy with the drivers and the scenarios.
     #[arg(long, default_value = ".", value_name = "DIRECTORY")]
     repository: PathBuf,
@@ -67,7 +71,7 @@ pub fn main(args: Args) -> ExitCode {
 async fn run(args: &Args) -> Result<Vec<Problem>, Error> {
     let scenarios = Scenario::load(&args.repository, &args.only)?;
     let drivers = Driver::start_all(&args.repository, &args.languages, args.fault.as_deref()).await?;
-    let mut stage = Stage::start(&args.servers).await?;
+    let mut stage = Stage::start(args).await?;
     let admin = stage.admin().await?;
 
     let (faulty, calm): (Vec<_>, Vec<_>) = scenarios.iter().partition(|scenario| scenario.has_faults());
@@ -98,6 +102,7 @@ async fn play(
         join_all(players.iter_mut().map(|player| player.play(steps))).await;
         if let Some((fault, stage)) = steps.last().filter(|step| step.is_fault()).zip(stage.as_mut()) {
             stage.strike(fault).await?;
+            players.iter_mut().for_each(|player| player.struck_at = Instant::now());
         }
     }
     let problems =

@@ -1,6 +1,6 @@
 //! A proxy in front of a server that delays, holds or cuts its traffic.
 
-use std::{io, net::SocketAddr, time::Duration};
+use std::{fs, io, net::SocketAddr, time::Duration};
 
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -29,6 +29,10 @@ pub(super) enum Way {
     Open(Duration),
     /// What callers send. The answers wait.
     Muted,
+    /// Nothing, and callers do not notice: what they send waits.
+    Swallowing,
+    /// Everything, except that what this process sends waits.
+    Barring(u32),
     /// Nothing: connections break, and no new ones are made.
     Cut,
 }
@@ -36,7 +40,7 @@ pub(super) enum Way {
 /// The proxy. It ends when it is dropped.
 pub(super) struct Proxy {
     address: SocketAddr,
-    target: String,
+    target: watch::Sender<String>,
     way: watch::Sender<Way>,
     /// Changes when all connections must end.
     resets: watch::Sender<()>,
@@ -47,7 +51,11 @@ pub(super) struct Proxy {
 
 impl Proxy {
     pub(super) fn start(target: String, way: Way) -> io::Result<Self> {
-        let socket = bind(([127, 0, 0, 1], 0).into())?;
+        Self::start_at(([127, 0, 0, 1], 0).into(), target, way)
+    }
+
+    pub(super) fn start_at(address: SocketAddr, target: String, way: Way) -> io::Result<Self> {
+        let (socket, target) = (bind(address)?, watch::Sender::new(target));
         let (address, way, resets) = (socket.local_addr()?, watch::Sender::new(way), watch::Sender::new(()));
         let mut proxy = Self { address, target, way, resets, accepting: None, reserved: Some(socket) };
         proxy.listen().map(|()| proxy)
@@ -59,7 +67,7 @@ impl Proxy {
             let listener = socket.listen(BACKLOG)?;
             self.accepting = Some(tokio::spawn(accept(
                 listener,
-                self.target.clone(),
+                self.target.subscribe(),
                 self.way.subscribe(),
                 self.resets.clone(),
             )));
@@ -88,6 +96,13 @@ impl Proxy {
         self.set(way);
     }
 
+    /// Leads to `target` from now on. If that is another server, all connections end.
+    pub(super) fn lead_to(&self, target: String) {
+        if self.target.send_replace(target.clone()) != target {
+            self.resets.send_replace(());
+        }
+    }
+
     pub(super) fn set(&self, way: Way) {
         self.way.send_replace(way);
     }
@@ -105,18 +120,31 @@ fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
     socket.bind(address).map(|()| socket)
 }
 
-async fn accept(listener: TcpListener, target: String, way: watch::Receiver<Way>, resets: watch::Sender<()>) {
-    while let Ok((near, _)) = listener.accept().await {
+async fn accept(
+    listener: TcpListener,
+    target: watch::Receiver<String>,
+    way: watch::Receiver<Way>,
+    resets: watch::Sender<()>,
+) {
+    while let Ok((near, caller)) = listener.accept().await {
         if *way.borrow() == Way::Cut {
             continue;
         }
-        let (target, mut way, mut reset) = (target.clone(), way.clone(), resets.subscribe());
+        let (target, mut way, mut reset) = (target.borrow().clone(), way.clone(), resets.subscribe());
         tokio::spawn(async move {
             let Ok(far) = TcpStream::connect(target).await else { return };
             // Small messages would wait for acknowledgements otherwise.
             let _ = near.set_nodelay(true).and(far.set_nodelay(true));
             let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
-            let there = pass(near_in, far_out, way.clone(), |_| true);
+            let mut known = None;
+            let there = pass(near_in, far_out, way.clone(), move |way| match *way {
+                Way::Swallowing => false,
+                Way::Barring(pid) => {
+                    known = known.filter(|(of, _)| *of == pid);
+                    !known.get_or_insert_with(|| (pid, has_socket(pid, caller.port()))).1
+                }
+                Way::Open(_) | Way::Muted | Way::Cut => true,
+            });
             let back = pass(far_in, near_out, way.clone(), |way| *way != Way::Muted);
             tokio::select! {
                 biased;
@@ -129,11 +157,22 @@ async fn accept(listener: TcpListener, target: String, way: watch::Receiver<Way>
     }
 }
 
+/// Whether the process has a TCP socket with this local port. proc_net(5) has the columns.
+fn has_socket(pid: u32, port: u16) -> bool {
+    let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    let own = Vec::from_iter(descriptors.filter_map(|descriptor| fs::read_link(descriptor.path()).ok()));
+    fs::read_to_string("/proc/net/tcp").unwrap_or_default().lines().any(|line| {
+        let columns = Vec::from_iter(line.split_whitespace());
+        columns[1].ends_with(&format!(":{port:04X}"))
+            && own.contains(&format!("socket:[{}]", columns[9]).into())
+    })
+}
+
 async fn pass(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
     way: watch::Receiver<Way>,
-    lets_pass: fn(&Way) -> bool,
+    mut lets_pass: impl FnMut(&Way) -> bool,
 ) {
     let mut gate = way.clone();
     let (sender, mut waiting) = mpsc::channel::<(Instant, Vec<u8>)>(CHUNKS);
@@ -142,7 +181,7 @@ async fn pass(
         while let Ok(count @ 1..) = from.read(&mut buffer).await {
             let delay = match *way.borrow() {
                 Way::Open(delay) => delay,
-                Way::Muted => Duration::ZERO,
+                Way::Muted | Way::Swallowing | Way::Barring(_) => Duration::ZERO,
                 Way::Cut => return,
             };
             if sender.send((Instant::now() + delay, buffer[..count].to_vec())).await.is_err() {
@@ -155,7 +194,7 @@ async fn pass(
     let writing = async {
         while let Some((due, chunk)) = waiting.recv().await {
             sleep_until(due).await;
-            if gate.wait_for(lets_pass).await.is_err() || to.write_all(&chunk).await.is_err() {
+            if gate.wait_for(&mut lets_pass).await.is_err() || to.write_all(&chunk).await.is_err() {
                 return;
             }
         }

@@ -190,6 +190,7 @@ fn keys(payload: &Payload, group: u32) -> Vec<[u8; 16]> {
         | Command::ResolveConditional(_)
         | Command::GiveNodeIds(_)
         | Command::RaiseFeatureLevel(_)
+        | Command::SetClusterNonce(_)
         | Command::ImportRows(_) => Vec::new(),
     }
 }

@@ -10,8 +10,12 @@ use super::{Problem, values::items};
 
 pub(super) struct Admin {
     pub(super) client: Client,
+    /// Of the other cluster.
+    pub(super) other: Client,
     /// Where the drivers reach each node.
     pub(super) proxies: BTreeMap<u64, String>,
+    /// What scenarios know of the nodes beside the cluster.
+    pub(super) names: [(&'static str, Value); 2],
 }
 
 impl Admin {
@@ -23,7 +27,8 @@ impl Admin {
 
     async fn call(&self, name: &str, step: &Value) -> Result<Value, tidemark_client::Error> {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let (client, boundary, group) = (&self.client, text(&step["boundary"]), text(&step["group"]));
+        let client = if step["cluster"] == "other" { &self.other } else { &self.client };
+        let (boundary, group) = (text(&step["boundary"]), text(&step["group"]));
         let definition = v1::BoundaryDefinition { name: boundary.clone(), ..Default::default() };
         match name {
             "create_boundary" => drop(client.create_boundary(definition).await?),

@@ -30,6 +30,16 @@ pub(super) fn written_once(stored: &[Value], saves: &[(&Value, &Value)]) -> Resu
     Ok(())
 }
 
+/// The facts of a decision all end with an event of the same save.
+pub(super) fn one_state(seen: &Value) -> Result<(), Problem> {
+    let saves =
+        Vec::from_iter(items(seen).iter().map(|events| items(events).last().map(|last| &last["write_id"])));
+    if saves.iter().all(|save| save.is_some() && *save == saves[0]) {
+        return Ok(());
+    }
+    Err(format!("the facts end with different saves: {saves:?}"))
+}
+
 /// All stored events came, once and in order.
 pub(super) fn received_once(stored: &[Value], received: Vec<Value>) -> Result<(), Problem> {
     if stored.is_empty() {

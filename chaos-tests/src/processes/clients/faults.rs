@@ -3,20 +3,20 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use tidemark_client::v1::{TransferLeadership, change_members_request::Change};
-use tidemark_local_cluster::{Cluster, Scratch};
+use tidemark_local_cluster::{Cluster, ReservedPort, Scratch};
 use tokio::{
     task::JoinHandle,
     time::{sleep, timeout},
 };
 
-use super::{Error, admin::Admin, scenario::Step, unusable};
+use super::{Args, Error, admin::Admin, bystanders::Bystanders, scenario::Step, unusable};
 use crate::processes::{
     process::{LookError, Signal, signal},
     proxy::{Proxy, Way},
-    servers::{PATIENCE, Servers, client_of},
+    servers::{PATIENCE, client_of},
 };
 
-/// Short, so that the name of a subscriber is soon free after its node has died.
+/// Short, so that another node soon takes over the duties of one that has died.
 const LEASES: [&str; 2] = ["--leases-duration-ms=2000", "--leases-renew-ms=500"];
 
 const OPEN: Way = Way::Open(Duration::ZERO);
@@ -24,32 +24,50 @@ const OPEN: Way = Way::Open(Duration::ZERO);
 pub(super) struct Stage {
     cluster: Cluster,
     proxies: BTreeMap<u64, Proxy>,
+    /// In front of the ports for members, each with the port that its node listens on.
+    peer_proxies: BTreeMap<u64, (Proxy, ReservedPort)>,
+    bystanders: Bystanders,
     /// Processes that stand still, each with the task that lets it go on.
     paused: Vec<(u32, JoinHandle<()>)>,
     _scratch: Scratch,
 }
 
 impl Stage {
-    pub(super) async fn start(servers: &Servers) -> Result<Self, Error> {
-        let ((mut cluster, scratch), mut proxies) = (servers.prepare(3, &LEASES)?, BTreeMap::new());
+    pub(super) async fn start(Args { servers, default_leases, .. }: &Args) -> Result<Self, Error> {
+        let (mut cluster, scratch) = servers.prepare(3, if *default_leases { &[] } else { &LEASES })?;
+        let (mut proxies, mut peer_proxies) = (BTreeMap::new(), BTreeMap::new());
         for id in cluster.ids() {
             let proxy = Proxy::start(cluster.client_address(id), OPEN).map_err(broken)?;
-            cluster.set_variables(id, [("TIDEMARK_ADVERTISE".to_owned(), proxy.address().to_string())]);
+            let port = ReservedPort::new().map_err(broken)?;
+            let (public, own) = (cluster.peer_address(id), format!("127.0.0.1:{port}"));
+            let public = public.parse().map_err(|error| unusable(&public, error))?;
+            peer_proxies.insert(id, (Proxy::start_at(public, own.clone(), OPEN).map_err(broken)?, port));
+            let variables =
+                [("TIDEMARK_ADVERTISE", proxy.address().to_string()), ("TIDEMARK_PEER_LISTEN", own)];
+            cluster.set_variables(id, variables.map(|(name, value)| (name.to_owned(), value)));
             proxies.insert(id, proxy);
         }
-        let mut stage = Self { cluster, proxies, paused: Vec::new(), _scratch: scratch };
+        let bystanders = Bystanders::start(servers).await?;
+        let mut stage =
+            Self { cluster, proxies, peer_proxies, bystanders, paused: Vec::new(), _scratch: scratch };
         stage.restore().await.map(|()| stage)
     }
 
     pub(super) async fn admin(&self) -> Result<Admin, Error> {
-        let proxies = self.proxies.iter().map(|(id, proxy)| (*id, proxy.address().to_string())).collect();
-        Ok(Admin { client: client_of(self.cluster.client_addresses()).await?, proxies })
+        Ok(Admin {
+            client: client_of(self.cluster.client_addresses()).await?,
+            other: client_of([self.bystanders.other_address()]).await?,
+            proxies: self.proxies.iter().map(|(id, proxy)| (*id, proxy.address().to_string())).collect(),
+            names: self.bystanders.names(),
+        })
     }
 
     pub(super) async fn strike(&mut self, Step { json: step, .. }: &Step) -> Result<(), Error> {
         let fault = step["fault"].as_str().unwrap_or_default();
-        if fault == "start" {
-            return self.restore().await;
+        match fault {
+            "start" => return self.restore().await,
+            "renew" => return self.bystanders.renew().await,
+            _ => {}
         }
         let ids = match step["node"].as_str() {
             Some("all") => self.cluster.running(),
@@ -73,6 +91,17 @@ impl Stage {
                     client.change_members(Change::Transfer(TransferLeadership { node_id: 0 })).await?;
                 }
                 "mute" => self.proxies[&id].set(Way::Muted),
+                "swallow" => self.proxies[&id].set(Way::Swallowing),
+                "stray" => {
+                    self.proxies[&id].lead_to(self.bystanders.other_address());
+                    self.proxies[&id].set(OPEN);
+                }
+                "isolate" => {
+                    let pid = self.cluster.pid(id).ok_or(LookError::NotRunning(id))?;
+                    for (other, (proxy, _)) in &self.peer_proxies {
+                        proxy.set(if *other == id { Way::Swallowing } else { Way::Barring(pid) });
+                    }
+                }
                 "cut" => self.proxies[&id].reset(OPEN),
                 _ => return Err(unusable(step, "there is no such fault")),
             }
@@ -86,7 +115,9 @@ impl Stage {
             resuming.abort();
             signal(pid, Signal::Continue).await?;
         }
+        self.peer_proxies.values().for_each(|(proxy, _)| proxy.set(OPEN));
         for (id, proxy) in &mut self.proxies {
+            proxy.lead_to(self.cluster.client_address(*id));
             proxy.set(OPEN);
             proxy.listen().map_err(broken)?;
             if !self.cluster.running().contains(id) {
@@ -101,7 +132,8 @@ impl Stage {
     }
 
     pub(super) async fn end(mut self) -> Result<(), Error> {
-        Ok(self.cluster.kill_all().await?)
+        self.cluster.kill_all().await?;
+        self.bystanders.end().await
     }
 
     /// A node that says of itself that it leads.

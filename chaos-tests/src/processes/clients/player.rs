@@ -13,6 +13,7 @@ use super::{
     admin::Admin,
     checks,
     driver::Driver,
+    say,
     scenario::Step,
     values::{Names, expect, items, shown},
 };
@@ -25,7 +26,8 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(25);
 const POLL: Duration = Duration::from_millis(20);
 
 /// The fields of a step that no driver gets.
-const OWN_FIELDS: [&str; 7] = ["as", "later", "times", "until", "within_ms", "expect", "expect_error"];
+const OWN_FIELDS: [&str; 8] =
+    ["as", "later", "timed", "times", "until", "within_ms", "expect", "expect_error"];
 
 /// A command that a step has sent.
 struct Sent {
@@ -50,6 +52,8 @@ pub(super) struct Player<'s> {
     /// Lines that no step has asked for yet.
     unread: Vec<Value>,
     problem: Option<Problem>,
+    /// When the latest fault struck.
+    pub(super) struck_at: Instant,
 }
 
 impl<'s> Player<'s> {
@@ -57,6 +61,7 @@ impl<'s> Player<'s> {
         let (boundary, mut names) = (format!("{scenario}_{}", driver.language), Names::default());
         names.set("boundary", boundary.clone().into());
         names.set("addresses", admin.proxies.values().cloned().collect());
+        admin.names.iter().for_each(|(name, value)| names.set(name, value.clone()));
         let (sent, commands, unread) = Default::default();
         Self {
             driver,
@@ -69,6 +74,7 @@ impl<'s> Player<'s> {
             inbox: unbounded_channel(),
             unread,
             problem: None,
+            struck_at: Instant::now(),
         }
     }
 
@@ -82,14 +88,17 @@ impl<'s> Player<'s> {
             let played = timeout(limit, self.step(json, Instant::now() + limit * 9 / 10)).await;
             let problem = played.unwrap_or_else(|_| Err(format!("took longer than {limit:?}"))).err();
             self.problem = problem.map(|problem| format!("step {number}, {}: {problem}", shown(json)));
+            if let Some(what) = json["timed"].as_str() {
+                let seconds = self.struck_at.elapsed().as_secs_f64();
+                say(&format!("{seconds:>12.1} s  after the fault: {what} in {}", self.driver.language));
+            }
         }
     }
 
     /// Closes its clients, and gives the first problem.
     pub(super) async fn finish(mut self) -> Option<Problem> {
-        let clients = Vec::from_iter(
-            self.sent.iter().filter(|(_, sent)| sent.command["do"] == "connect").map(|(id, _)| *id),
-        );
+        let is_client = |sent: &Sent| sent.command["do"] == "connect" && sent.answer["kind"].is_null();
+        let clients = Vec::from_iter(self.sent.iter().filter(|(_, sent)| is_client(sent)).map(|(id, _)| *id));
         let first = self.problem.take();
         self.play(&Vec::from_iter(
             clients.iter().map(|id| Step { number: 0, json: json!({"do": "close", "client": id}) }),
@@ -140,7 +149,10 @@ impl<'s> Player<'s> {
         } else if !step["handle"].is_null() {
             for _ in 0..step["count"].as_u64().unwrap_or(1) {
                 let call = self.take_call(&step["handle"]).await?;
-                self.driver.send(&json!({"reply": call["call"]})).await?;
+                if step["one_state"] == true {
+                    checks::one_state(&call["seen"])?;
+                }
+                self.driver.send(&json!({"reply": call["call"], "events": []})).await?;
             }
             Ok(())
         } else if let Some(call) = step["cancelled"].as_str() {
@@ -183,8 +195,8 @@ impl<'s> Player<'s> {
             }
             let id = self.driver.command(command.clone(), &self.inbox.0).await?;
             self.sent.insert(id, Sent { command, answer: Value::Null, events: Vec::new() });
-            self.names.set(name, json!({ "id": id }));
             ids.push(id);
+            self.names.set(name, json!({"id": id, "ids": ids}));
         }
         self.commands.insert(name.to_owned(), ids.clone());
         if step["later"] == true { Ok(()) } else { self.await_all(&ids, &step, name).await }
@@ -204,7 +216,7 @@ impl<'s> Player<'s> {
             // What `next` has got counts for its subscription.
             let owner = self.sent[id].command["of"].as_u64().unwrap_or(*id);
             self.sent.entry(owner).and_modify(|owner| owner.events.extend(events_in(&answer).cloned()));
-            answer["id"] = (*id).into();
+            (answer["id"], answer["ids"]) = ((*id).into(), ids.into());
             self.names.set(name, answer.clone());
             self.sent.entry(*id).and_modify(|sent| sent.answer = answer);
         }
@@ -239,7 +251,9 @@ impl<'s> Player<'s> {
     async fn take_call(&mut self, names: &Value) -> Result<Value, Problem> {
         let ids = self.ids(names)?;
         let is_one = |id: &Value| id.as_u64().is_some_and(|id| ids.contains(&id));
-        let call = self.take(|line| is_one(&line["of"]) || is_one(&line["id"])).await;
+        // Of several commands, some may have succeeded already.
+        let is_fatal = |line: &Value| is_one(&line["id"]) && (ids.len() == 1 || line["ok"].is_null());
+        let call = self.take(|line| is_one(&line["of"]) || is_fatal(line)).await;
         let of = call["of"].as_u64().ok_or_else(|| format!("the command has ended with {}", shown(&call)))?;
         self.sent.entry(of).and_modify(|sent| sent.events.extend(call.get("event").cloned()));
         Ok(call)

@@ -37,8 +37,10 @@ impl Names {
     /// `value` with everything in its place that begins with `$`, except what only expectations have.
     pub(super) fn fill(&mut self, value: &Value) -> Result<Value, Problem> {
         Ok(match value {
+            Value::String(text) if text.starts_with('$') && !text.starts_with("${") => {
+                self.get(&self.fill_text(&text[1..])?)?.clone()
+            }
             Value::String(text) if text.contains("${") => self.fill_text(text)?.into(),
-            Value::String(text) if text.starts_with('$') => self.get(&text[1..])?.clone(),
             Value::Array(items) => items.iter().map(|item| self.fill(item)).collect::<Result<_, _>>()?,
             Value::Object(fields) if fields.contains_key("$literal") => fields["$literal"].clone(),
             Value::Object(fields) if fields.contains_key("$times") => {
@@ -85,6 +87,13 @@ pub(super) fn expect(wanted: &Value, actual: &Value) -> Result<(), Problem> {
             Ok(()) => Err(format!("must not be {}", shown(actual))),
             Err(_) => Ok(()),
         },
+        (Value::Object(fields), Value::Number(number)) if fields.contains_key("$at_most") => {
+            if number.as_u64() <= fields["$at_most"].as_u64() {
+                Ok(())
+            } else {
+                Err(format!("is {number}, more than {}", fields["$at_most"]))
+            }
+        }
         (Value::Object(fields), Value::Object(_)) => fields.iter().try_for_each(|(name, field)| {
             expect(field, &actual[name]).map_err(|problem| within(name, problem))
         }),

@@ -55,7 +55,9 @@ fn queries(vectors: &Value, count: usize) -> Vec<Value> {
     let save = json!({"do": "save", "events": literal(&items(&set["events"]).iter().map(event).collect())});
     let cases = items(&set["cases"]).iter().filter(|case| case["matches"].is_array()).take(count);
     let reads = cases.flat_map(|case| {
-        ["text", "criteria"].map(|form| json!({"do": "read", "query": literal(&case[form]), "expect": {"events": with_ids(&case["matches"])}}))
+        let by_field = |tag: &Value| json!([tag[0], tag[1], tag[2], "literal"]);
+        let built = case["criteria"].as_array().map(|all| Value::from_iter(all.iter().map(|tags| Value::from_iter(items(tags).iter().map(by_field)))));
+        [case["text"].clone(), built.into()].map(|query| json!({"do": "read", "query": literal(&query), "expect": {"events": with_ids(&case["matches"])}}))
     });
     [save].into_iter().chain(reads).collect()
 }
