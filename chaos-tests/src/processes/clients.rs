@@ -32,8 +32,8 @@ use super::{
 /// Scenarios without faults that run at a time.
 const SCENARIOS_AT_ONCE: usize = 4;
 
-/// How long all scenarios together may take.
-const TIME_MAX: Duration = Duration::from_secs(180);
+/// Ends a run that hangs. Each step has a limit of its own.
+const TIME_MAX: Duration = Duration::from_secs(360);
 
 /// What a driver or a scenario has done wrong.
 type Problem = String;

@@ -33,7 +33,8 @@ test("an advertised address of another cluster gets no save", async (t) => {
 
 test("a known neighbour does not replace a cluster that is down", async (t) => {
   const warnings = warningsOf(t);
-  const own = await mockNode(t, memberOf(OURS));
+  // Without a leader the client keeps asking all addresses.
+  const own = await mockNode(t, memberOf(OURS, { nodeId: 1n }));
   const neighbour = await mockNode(t, { GetServerInfo: [LOST] });
   const client = clientFor(t, { addresses: [own.address, neighbour.address] });
   await client.save("b", PAID);

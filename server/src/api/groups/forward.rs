@@ -61,14 +61,16 @@ impl Api {
         let encoded = first
             .chain(rest)
             .map(move |request| peer::ConsumeRequest { node_id, request: request.encode_to_vec().into() });
-        let responses = peer.consume(encoded.boxed()).await.map_err(|error| lost(&error))?;
-        let forwarded = Forwarded {
-            api: Arc::clone(self),
-            leader,
-            leadership: self.raft.leadership(),
-            responses,
-            is_done,
+        let mut leadership = self.raft.leadership();
+        // A leader that is cut off never answers.
+        let responses = tokio::select! {
+            biased;
+            responses = peer.consume(encoded.boxed()) => responses.map_err(|error| lost(&error))?,
+            _ = leadership.wait_for(|now| *now != Leadership::Following { leader }) => {
+                return Err(ApiError::NotLeader { leader: None });
+            }
         };
+        let forwarded = Forwarded { api: Arc::clone(self), leader, leadership, responses, is_done };
         let responses = futures::stream::unfold(Some(forwarded), |forwarded| async {
             let mut forwarded = forwarded?;
             match forwarded.next().await {
