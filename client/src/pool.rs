@@ -23,8 +23,10 @@ pub(crate) struct Pool(Mutex<State>);
 struct State {
     open: Vec<Arc<Pooled>>,
     /// All calls wait for one attempt. It is a task of its own, because each of them may have less time than it takes.
-    opening: Option<Shared<BoxFuture<'static, Result<Arc<Pooled>, ApiError>>>>,
+    opening: Option<Opening>,
 }
+
+type Opening = Shared<BoxFuture<'static, Result<Arc<Pooled>, ApiError>>>;
 
 pub(crate) struct Pooled {
     pub(crate) connection: Connection,

@@ -55,4 +55,6 @@ def _in_child() -> None:
 
 
 if hasattr(os, "register_at_fork"):
+    # While a connection is open, gRPC's own handler kills a third of all children before they can report anything.
+    os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
     os.register_at_fork(before=_before, after_in_child=_in_child)
