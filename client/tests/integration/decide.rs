@@ -262,7 +262,7 @@ async fn several_facts_are_each_observed_where_they_were_read() {
         .tracking("billing", 7)
         .run(|context| {
             let ids: Vec<_> = context.events().map(|event| event.event_id.as_str()).collect();
-            assert_eq!(ids, ["2", "9", "40", "30", "4"]);
+            assert_eq!(ids, ["2", "4", "9", "30", "40"]);
             let [seats, balances, flight] = context.found() else { panic!("{context:?}") };
             assert_eq!((seats.events(), flight.events()), (&events([2, 9])[..], &events([4])[..]));
             assert_eq!((balances.latest(0), balances.latest(2)), (None, Some(&event(30))));

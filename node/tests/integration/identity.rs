@@ -12,7 +12,8 @@ fn placed() -> SaveRequest {
 }
 
 async fn reported(cluster: &Cluster, index: usize) -> ClusterIdentity {
-    cluster.client(index).await.server_info().await.unwrap().cluster_identity.parse().unwrap()
+    let info = cluster.client(index).await.server_info().await.expect("the node responds");
+    info.cluster_identity.parse().expect("a valid identity")
 }
 
 async fn with_nonce(cluster: &Cluster, index: usize) -> ClusterIdentity {
