@@ -1,7 +1,7 @@
 //! One HTTP/2 connection to a node. Unlike tonic's channel it never reconnects: the next one may lead to another cluster.
 
 use std::future::poll_fn;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -40,6 +40,8 @@ pub(crate) struct Connection {
     origin: Uri,
     sender: http2::SendRequest<Body>,
     driver: Weak<Mutex<Driver>>,
+    /// Why it has ended. A request that comes too late is only told that it was cancelled.
+    failure: Arc<OnceLock<Status>>,
 }
 
 impl Connection {
@@ -72,8 +74,14 @@ impl Connection {
             .handshake(TokioIo::new(socket))
             .await?;
         let driver = Arc::new(Mutex::new(driver));
-        let connection = Self { origin, sender, driver: Arc::downgrade(&driver) };
-        tokio::spawn(poll_fn(move |context| driver.lock().poll_unpin(context)));
+        let failure = Arc::new(OnceLock::new());
+        let connection =
+            Self { origin, sender, driver: Arc::downgrade(&driver), failure: Arc::clone(&failure) };
+        tokio::spawn(async move {
+            if let Err(error) = poll_fn(|context| driver.lock().poll_unpin(context)).await {
+                failure.get_or_init(|| Status::from_error(error.into()));
+            }
+        });
         Ok(connection)
     }
 
@@ -90,7 +98,12 @@ impl Connection {
         let mut parts = uri::Parts::from(self.origin);
         parts.path_and_query = request.uri().path_and_query().cloned();
         *request.uri_mut() = Uri::from_parts(parts).map_err(|error| Status::from_error(error.into()))?;
-        let response = self.sender.send_request(request).await;
-        Ok(response.map_err(|error| Status::from_error(error.into()))?.map(Body::new))
+        match self.sender.send_request(request).await {
+            Ok(response) => Ok(response.map(Body::new)),
+            Err(error) => {
+                let cause = self.failure.get().filter(|_| error.is_canceled()).cloned();
+                Err(cause.unwrap_or_else(|| Status::from_error(error.into())))
+            }
+        }
     }
 }
