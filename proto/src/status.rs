@@ -411,6 +411,7 @@ mod tests {
         let mut errors = vec![
             ApiError::invalid("events[3].data", "not a JSON object"),
             ApiError::IdempotencyKeyReused,
+            ApiError::other_cluster(crate::ClusterIdentity::new([7; 16], Some(9))),
             ApiError::ContextConflict {
                 observation_index: 7,
                 expected: position(-1, -1),

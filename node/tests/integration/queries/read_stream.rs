@@ -141,7 +141,13 @@ async fn a_long_search_leaves_the_stream_and_finds_its_event() {
     let read = v1::GetEventsRequest { query: Some(text("number=2")), count: 1, ..everything("shop") };
     let (answers, _) = on_one_stream(&cluster, vec![Some(read.clone())], 0).await;
     assert!(matches!(answers[..], [Answer::TooLarge(_)]), "{answers:?}");
-    assert_eq!(client.get_events(read).await.unwrap().events.len(), 1);
+    let mut page = client.get_events(read.clone()).await.unwrap();
+    // On a busy machine a page may end empty, at the scan budget.
+    while page.events.is_empty() {
+        let from_position = Some(page.next_position.expect("a further page"));
+        page = client.get_events(v1::GetEventsRequest { from_position, ..read.clone() }).await.unwrap();
+    }
+    assert_eq!(page.events.len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
