@@ -282,11 +282,14 @@ impl Topology {
         if is_neighbour || !found.iter().all(|(_, identity)| identity.matches(other)) {
             return unreachable;
         }
-        let (_changing, pin) = (self.changing.lock(), view.preferred.pin());
-        if Arc::ptr_eq(pin, self.preferred().pin())
+        let _changing = self.changing.lock();
+        // Another round may have discovered members meanwhile, or moved the client.
+        let was_asked = |known| view.nodes.iter().any(|node| Arc::ptr_eq(node, known));
+        let present = self.view.load_full();
+        if present.nodes.iter().all(was_asked)
             && let Ok(moved) = View::of_seeds(&self.connector, Some(other))
         {
-            let from = pin.identity().map(tracing::field::display);
+            let from = view.preferred.pin().identity().map(tracing::field::display);
             tracing::warn!(from, to = %other, "the cluster at the configured addresses was restored or created anew; using it");
             self.view.store(Arc::new(moved));
         }
@@ -405,4 +408,29 @@ async fn ask(node: &Node) -> Result<GetClusterInfoResponse, Failure> {
 
 fn identity_of(info: &GetClusterInfoResponse) -> ClusterIdentity {
     ClusterIdentity::reported(&info.cluster_identity, &info.cluster_id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_round_moves_the_client_only_if_it_has_asked_all_members() {
+        let topology = Topology::new(Options::new(["127.0.0.1:1"]), None).unwrap();
+        let other: ClusterIdentity = "b".repeat(32).parse().unwrap();
+        let pin_after_round_over = |view: &View| {
+            topology.without_own_cluster(view, &[(&view.seeds[0], ApiError::other_cluster(other))]);
+            topology.preferred().pin().identity()
+        };
+        let early = topology.view.load_full();
+        let member = tidemark_proto::v1::MemberInfo {
+            node_id: 2,
+            client_address: "127.0.0.1:2".into(),
+            ..Default::default()
+        };
+        let info = GetClusterInfoResponse { node_id: 1, members: vec![member], ..Default::default() };
+        topology.adopt(&[(early.preferred.clone(), info)]);
+        assert_eq!(pin_after_round_over(&early), None);
+        assert_eq!(pin_after_round_over(&topology.view.load_full()), Some(other));
+    }
 }

@@ -81,6 +81,16 @@ async def test_the_client_stays_while_a_member_of_its_cluster_answers(mock, othe
         assert (client.cluster_identity, mock.requests["SaveEvents"]) == (OURS, [])
 
 
+async def test_a_round_that_began_before_the_members_were_known_moves_nothing(mock, other, caplog):
+    for node in mock, other:
+        node.become(OURS, [mock, other])
+    # Connecting and the first refresh in the background each ask once.
+    mock.script["GetClusterInfo"].insert(0, [0.5, v1.Error(reason=v1.OTHER_CLUSTER, subject={"what": THEIRS})])
+    async with AsyncClient(mock.address):
+        await until(lambda: f"leads to the cluster {THEIRS}" in caplog.text or len(mock.requests["GetClusterInfo"]) > 2)
+        assert "moves to" not in caplog.text
+
+
 async def test_a_known_neighbour_does_not_replace_a_cluster_that_is_down(mock, other, caplog):
     mock.become(OURS, [mock])
     other.script["GetServerInfo"][:] = [LOST]

@@ -91,7 +91,9 @@ export class Topology {
     // A caller that is refused gains nothing by asking again soon.
     this.isSettled = infos.size > 0 && this.connector.discovers ? this.adopt(infos) : isCallerRefused;
     if (lost.length < answers.length) return undefined;
-    if (this.moveIfReplaced(foreign)) return this.refresh();
+    // Another round may have discovered members meanwhile.
+    const wereAllAsked = this.nodes.every((known) => answers.some(({ node }) => node === known));
+    if (wereAllAsked && this.moveIfReplaced(foreign)) return this.refresh();
     const isHopeless = identity.isStrict && this.seeds.every((seed) => foreign.has(seed));
     return isHopeless ? foreign.get(this.seeds[0]) : localError(status.UNAVAILABLE, lost.join("; "));
   }

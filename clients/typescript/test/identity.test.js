@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as tm from "tidemark-client";
-import { LOST, mockNode } from "./mock-node.js";
+import { LOST, mockNode, PAUSE, refusal } from "./mock-node.js";
 import { clientFor, PAID, thrownBy, until } from "./support.js";
 
 const [OURS, THEIRS] = [1, 2].map((byte) => Buffer.alloc(16, byte));
@@ -29,6 +29,22 @@ test("an advertised address of another cluster gets no save", async (t) => {
   assert.deepEqual(stranger.requests.SaveEventsStream, []);
   assert.equal(client.clusterIdentity, OURS.toString("hex"));
   assert.equal(own.headers.SaveEventsStream[0]["tidemark-cluster-identity"], client.clusterIdentity);
+});
+
+test("a round that began before the members were known moves nothing", async (t) => {
+  const warnings = warningsOf(t);
+  const member = await mockNode(t, memberOf(OURS, { nodeId: 2n, leaderId: 1n }));
+  const members = [{ nodeId: 2n, clientAddress: member.address }];
+  const own = await mockNode(t, memberOf(OURS, { nodeId: 1n, leaderId: 1n, members }));
+  const detail = { case: "subject", value: { what: THEIRS.toString("hex") } };
+  const [[info], foreign] = [own.script.GetClusterInfo, refusal("OTHER_CLUSTER", { detail })];
+  // Connecting and the first refresh in the background both ask. The slower one asks again once the identity is pinned.
+  own.script.GetClusterInfo = [[PAUSE, foreign], info, foreign, info];
+  const client = await tm.Client.connect(own.address);
+  t.after(() => client.close());
+  await until(() => warnings().includes(THEIRS.toString("hex")) || own.requests.GetClusterInfo.length > 3);
+  assert.equal(client.clusterIdentity, OURS.toString("hex"));
+  assert.doesNotMatch(warnings(), /now lead to/);
 });
 
 test("a known neighbour does not replace a cluster that is down", async (t) => {

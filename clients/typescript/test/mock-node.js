@@ -1,6 +1,7 @@
 // A gRPC server that answers as a test tells it to.
 
 import { once } from "node:events";
+import { setTimeout } from "node:timers/promises";
 import { promisify } from "node:util";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
@@ -11,6 +12,7 @@ import { clientFor } from "./support.js";
 
 export const LOST = status.UNAVAILABLE;
 export const SILENT = Symbol("silent");
+export const PAUSE = Symbol("pause");
 
 export function refusal(reason, fields = {}) {
   return create(v1.ErrorSchema, { reason: v1.Reason[reason], ...fields });
@@ -23,7 +25,7 @@ export function trailers(error) {
 }
 
 /**
- * `script[method]` has what each request gets: a message, a code, a refusal or SILENT, or for a stream a list. The last
+ * `script[method]` has what each request gets: a message, a code, a refusal or SILENT, or a list of them and PAUSE. The last
  * entry serves all further requests. The messages for saves are results.
  */
 export async function mockNode(t, script = {}, options = {}) {
@@ -54,10 +56,14 @@ export async function mockNode(t, script = {}, options = {}) {
 function serve(node, { name }, call) {
   node.headers[name].push(call.metadata.getMap());
   call.sendMetadata(Metadata.fromHttp2Headers({ "tidemark-incarnation": "7" }));
-  call.on("data", (request) => {
+  call.on("data", async (request) => {
     node.requests[name].push(request);
     const script = node.script[name] ?? [status.UNIMPLEMENTED];
     for (const step of [script.length > 1 ? script.shift() : script[0]].flat()) {
+      if (step === PAUSE) {
+        await setTimeout(500);
+        continue;
+      }
       const isRefusal = step.$typeName === v1.ErrorSchema.typeName;
       if (step === SILENT) return once(call, "cancelled").then(() => node.ended.push(name));
       if (typeof step === "number") return call.emit("error", { code: step, details: "" });

@@ -92,7 +92,9 @@ class Topology:
             return None
         others = [foreign[seed] for seed in self._seeds if seed in foreign]
         are_all_foreign = len(others) == len(self._seeds)
-        is_plausible = are_all_foreign or self._neighbours.isdisjoint(foreign)
+        # Another round may have discovered members meanwhile.
+        were_all_asked = set(self._nodes) <= set(nodes)
+        is_plausible = were_all_asked and (are_all_foreign or self._neighbours.isdisjoint(foreign))
         if self._connector.options.cluster_identity:
             if are_all_foreign:
                 return other_cluster(others[0], pin.identity)
