@@ -11,6 +11,7 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::facts::{FactReader, Facts};
 use crate::save::SaveError;
+use crate::turns::Turn;
 use crate::types::{EventToSave, SaveRequest};
 
 /// The default of [`Decide::events_max`].
@@ -202,6 +203,10 @@ impl Decide {
         self,
         mut decide: impl FnMut(&Context) -> Result<Decision, E>,
     ) -> Result<Decided, SaveError<DecideError<E>>> {
+        if self.key.as_deref() == Some("") {
+            let error = ApiError::invalid("idempotency_key", "must not be empty");
+            return Err(DecideError::Client(error.into()).into());
+        }
         let (client, boundary, patience) =
             (&self.client, &*self.boundary, self.client.options().request_timeout);
         let reader = FactReader { client, boundary, events_max: self.events_max };
@@ -236,11 +241,14 @@ impl Decide {
             let ApiError::ContextConflict { observation_index, actual, .. } = last else {
                 return Err(DecideError::Client(last.into()).into());
             };
-            let deadline = *deadline.get_or_insert_with(|| Instant::now() + patience);
+            let deadline = match self.attempts_max {
+                Some(_) => Instant::now() + patience,
+                None => *deadline.get_or_insert_with(|| Instant::now() + patience),
+            };
             if self.attempts_max.map_or(Instant::now() >= deadline, |most| attempts >= most) {
                 return Err(DecideError::Contended { attempts, last }.into());
             }
-            if turn.is_some() || Instant::now() >= deadline {
+            if turn.as_ref().is_some_and(Turn::lasts) {
                 pauses += 1;
                 sleep(pause(pauses, began.elapsed())).await;
             } else {
@@ -252,9 +260,6 @@ impl Decide {
 
     async fn earlier_result(&self) -> Result<Option<v1::WriteResult>, Error> {
         let Some(key) = &self.key else { return Ok(None) };
-        if key.is_empty() {
-            return Err(ApiError::invalid("idempotency_key", "must not be empty").into());
-        }
         match self.client.write_result(&self.boundary, key).await {
             // A node of an earlier release. It still refuses a second save with the key.
             Err(Error::Api(error)) if error.code() == Code::Unimplemented => Ok(None),

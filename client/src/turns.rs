@@ -31,6 +31,13 @@ pub(crate) struct Queue(tokio::sync::Mutex<Option<(oneshot::Receiver<()>, Instan
 pub(crate) struct Turn {
     _queue: Arc<Queue>,
     _end: oneshot::Sender<()>,
+    over_at: Instant,
+}
+
+impl Turn {
+    pub(crate) fn lasts(&self) -> bool {
+        Instant::now() < self.over_at
+    }
 }
 
 impl Turns {
@@ -77,8 +84,9 @@ impl Queue {
                 let _ = timeout_at(*over_at, end).await;
             }
             let (_end, ended) = oneshot::channel();
-            *present = Some((ended, Instant::now() + TURN_MAX));
-            Turn { _queue: Arc::clone(&self), _end }
+            let over_at = Instant::now() + TURN_MAX;
+            *present = Some((ended, over_at));
+            Turn { _queue: Arc::clone(&self), _end, over_at }
         };
         timeout_at(deadline, next).await.ok()
     }
@@ -116,9 +124,10 @@ mod tests {
         let turn = |patience| Arc::clone(&queue).turn(began + patience);
         drop(turn(TURN_MAX).await);
         let held = turn(TURN_MAX).await;
-        assert!(held.is_some() && began.elapsed().is_zero());
+        assert!(held.as_ref().is_some_and(Turn::lasts) && began.elapsed().is_zero());
         assert!(turn(TURN_MAX / 2).await.is_none());
         assert!(turn(TURN_MAX * 9).await.is_some());
         assert_eq!(began.elapsed(), TURN_MAX);
+        assert!(!held.unwrap().lasts());
     }
 }
