@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::options::Options;
+use crate::options::{Options, variable};
 use crate::topology::Refreshed;
 
 /// The pause between two attempts to find a node while connecting.
@@ -32,9 +32,14 @@ impl ClientBuilder {
     /// # Errors
     /// A variable is not valid.
     pub fn from_environment() -> Result<Self, Error> {
-        let identity = std::env::var_os("TIDEMARK_CLUSTER_IDENTITY").filter(|value| !value.is_empty());
-        let identity = identity.map(|value| value.to_string_lossy().parse()).transpose()?;
-        Ok(Self { options: Options::from_environment()?, cluster_identity: identity })
+        let identity =
+            variable("CLUSTER_IDENTITY").map(|value| value.to_string_lossy().parse()).transpose()?;
+        Ok(Self { options: Options::of_variables()?, cluster_identity: identity })
+    }
+
+    /// The options so far.
+    pub fn get_options(&self) -> &Options {
+        &self.options
     }
 
     /// Replaces the options.

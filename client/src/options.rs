@@ -1,6 +1,7 @@
 //! The addresses, timeouts and limits of a client.
 
 use std::env::var_os;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -89,9 +90,17 @@ impl Options {
     /// `TIDEMARK_TOKEN_FILE`. An empty variable counts as none.
     ///
     /// # Errors
-    /// A certificate without its key, or a key without its certificate.
+    /// A certificate without its key, or a key without its certificate. Also `TIDEMARK_CLUSTER_IDENTITY`, which options cannot
+    /// hold: [`ClientBuilder::from_environment`](crate::ClientBuilder::from_environment) reads all variables.
     pub fn from_environment() -> Result<Self, Error> {
-        let variable = |name: &str| var_os(format!("TIDEMARK_{name}")).filter(|value| !value.is_empty());
+        if variable("CLUSTER_IDENTITY").is_some() {
+            let why = "is set, but `Options` cannot hold it: connect with `ClientBuilder::from_environment`";
+            return Err(ApiError::invalid("TIDEMARK_CLUSTER_IDENTITY", why).into());
+        }
+        Self::of_variables()
+    }
+
+    pub(crate) fn of_variables() -> Result<Self, Error> {
         let text = |name| variable(name).map(|value| value.to_string_lossy().into_owned());
         let identity = match (variable("CLIENT_CERTIFICATE"), variable("CLIENT_KEY")) {
             (Some(certificate), Some(key)) => Some((certificate.into(), key.into())),
@@ -113,4 +122,8 @@ impl Options {
             ..Self::new(text("URL").as_deref().unwrap_or("127.0.0.1:7400").split(',').map(str::trim))
         })
     }
+}
+
+pub(crate) fn variable(name: &str) -> Option<OsString> {
+    var_os(format!("TIDEMARK_{name}")).filter(|value| !value.is_empty())
 }

@@ -68,7 +68,7 @@ impl Connection {
 
     pub fn options(&self) -> Result<Options, CliError> {
         let (_, profile) = self.profile(&Profiles::load()?)?.unwrap_or_default();
-        let of_variables = Options::from_environment()?;
+        let of_variables = ClientBuilder::from_environment()?.get_options().clone();
         let Tls { ca, identity } = of_variables.tls.unwrap_or_default();
         let own_identity = self.client_certificate.clone().zip(self.client_key.clone()).or(identity);
         // A token would take the place of a certificate that was asked for.

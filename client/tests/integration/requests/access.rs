@@ -96,7 +96,6 @@ async fn each_kind_of_credentials_reaches_the_node() {
     assert_eq!(logins.asked(), [message!(LogInRequest, user: "anna", password: "word")]);
 }
 
-/// It starts itself again, because a program with threads cannot set its own variables safely.
 #[test]
 fn options_come_from_the_environment() {
     const URL: &str = "one:1, two:2";
@@ -107,11 +106,25 @@ fn options_come_from_the_environment() {
         assert!(options.credentials.is_some());
         return;
     }
-    let again = Command::new(std::env::current_exe().unwrap())
-        .arg("options_come_from_the_environment")
-        .envs([("TIDEMARK_URL", URL), ("TIDEMARK_CA", "ca.pem"), ("TIDEMARK_TOKEN", "token")])
-        .envs([("TIDEMARK_CLIENT_CERTIFICATE", ""), ("TIDEMARK_CLIENT_KEY", "")])
-        .output();
+    let set = [("TIDEMARK_URL", URL), ("TIDEMARK_CA", "ca.pem"), ("TIDEMARK_TOKEN", "token")];
+    let empty = [("TIDEMARK_CLIENT_CERTIFICATE", ""), ("TIDEMARK_CLIENT_KEY", "")];
+    passes_with("options_come_from_the_environment", &[&set[..], &empty].concat());
+}
+
+#[test]
+fn an_identity_in_the_environment_is_never_ignored() {
+    const VARIABLE: &str = "TIDEMARK_CLUSTER_IDENTITY";
+    if std::env::var_os(VARIABLE).is_some() {
+        assert!(Options::from_environment().unwrap_err().to_string().contains("ClientBuilder"));
+        assert!(tidemark_client::ClientBuilder::from_environment().is_ok());
+        return;
+    }
+    passes_with("an_identity_in_the_environment_is_never_ignored", &[(VARIABLE, &"a".repeat(32))]);
+}
+
+/// Starts the test again, because a program with threads cannot set its own variables safely.
+fn passes_with(test: &str, variables: &[(&str, &str)]) {
+    let again = Command::new(std::env::current_exe().unwrap()).arg(test).envs(variables.to_vec()).output();
     let printed = String::from_utf8(again.unwrap().stdout).unwrap();
     assert!(printed.contains(" 1 passed"), "{printed}");
 }
