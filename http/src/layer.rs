@@ -17,7 +17,7 @@ use http::{
     header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE},
 };
 use prost_reflect::MethodDescriptor;
-use tidemark_proto::{ApiError, CLUSTER_IDENTITY_KEY, INCARNATION_KEY, PREVIOUS_EPOCH_KEY};
+use tidemark_proto::{ApiError, INCARNATION_KEY};
 use tonic::{Code, body::Body};
 use tonic_web::GrpcWebLayer;
 use tower::{Layer as _, ServiceBuilder, ServiceExt, service_fn, util::BoxCloneSyncService};
@@ -136,10 +136,7 @@ impl Layer {
         let guard = Arc::clone(&self.guard);
         let sent =
             [protocol::CONNECT_VERSION, connect::TIMEOUT, "grpc-timeout", "x-grpc-web", "x-user-agent"];
-        let sent = sent
-            .into_iter()
-            .chain([INCARNATION_KEY, PREVIOUS_EPOCH_KEY, CLUSTER_IDENTITY_KEY])
-            .map(HeaderName::from_static);
+        let sent = sent.into_iter().chain(connect::REQUEST_METADATA).map(HeaderName::from_static);
         let answered = ["grpc-status", "grpc-message", "grpc-status-details-bin", INCARNATION_KEY];
         CorsLayer::new()
             .allow_origin(AllowOrigin::predicate(move |origin, _| guard.allows(origin)))

@@ -58,7 +58,7 @@ use crate::{
     api::{Api, Parts, join::Admissions},
     catalog::{self, Catalog},
     config::{Config, Engine as EngineName, limits::Limits},
-    leader_tasks::{conditional_events, feature_level, janitor},
+    leader_tasks::{cluster_nonce, conditional_events, feature_level, janitor},
     lease_holder::{self, LeaseHolder},
     metrics::{self, Metrics},
     reads::Readiness,
@@ -228,6 +228,7 @@ impl Node {
         janitor::start(raft.clone(), &environment, write_path.clone());
         conditional_events::start(raft.clone(), &environment, write_path.clone());
         feature_level::start(raft.clone(), &environment, write_path.clone());
+        cluster_nonce::start(raft.clone(), &environment);
         let router = Arc::new(Router::new(raft.clone(), environment.clone(), write_path));
         let lease_options = lease_holder::Options {
             duration: Duration::from_millis(config.leases.duration_ms),

@@ -33,6 +33,9 @@ use crate::{
 
 pub(crate) const TIMEOUT: &str = "connect-timeout-ms";
 
+/// The headers of a request that its call gets as metadata, beside `authorization`.
+pub(crate) const REQUEST_METADATA: [&str; 3] = [INCARNATION_KEY, PREVIOUS_EPOCH_KEY, CLUSTER_IDENTITY_KEY];
+
 /// Connect allows ten digits.
 const TIMEOUT_MS_MAX: u64 = 9_999_999_999;
 
@@ -105,7 +108,7 @@ impl Call {
         requests: BoxStream<'static, Bytes>,
     ) -> Result<tonic::Response<Streaming<Bytes>>, Status> {
         let mut headers = HeaderMap::new();
-        for key in [AUTHORIZATION.as_str(), INCARNATION_KEY, PREVIOUS_EPOCH_KEY, CLUSTER_IDENTITY_KEY] {
+        for key in [AUTHORIZATION.as_str()].into_iter().chain(REQUEST_METADATA) {
             copy(&parts.headers, key, &mut headers);
         }
         let mut request =

@@ -17,9 +17,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the entry may take.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Starts the duty of a node, and the one that waits for its agreement.
+/// Starts the duty of a node.
 pub fn start(raft: Handle, environment: &Environment, write_path: WritePath) {
-    super::cluster_nonce::start(raft.clone(), environment);
     environment
         .executor
         .spawn(Box::pin(while_leading(raft.leadership(), LevelAgreement { raft, write_path })));
