@@ -1,12 +1,14 @@
 //! What one client sends, and whether the answer is right.
 
-use std::sync::LazyLock;
+use std::{convert::Infallible, sync::LazyLock};
 
 use bytes::Bytes;
-use tidemark_client::{Client, Error, EventToSave, NOTHING, SaveRequest, tag, v1};
+use tidemark_client::{
+    Client, DecideError, Decision, Error, EventToSave, Facts, NOTHING, SaveRequest, tag, v1,
+};
 
 use super::{
-    history::Account,
+    history::{Account, History},
     load::{Freshness, Load, Work},
 };
 
@@ -25,6 +27,9 @@ const UPDATES_PER_SECOND: u64 = 30_000;
 /// One in this number of contending saves is in conflict.
 const CONFLICT_EVERY: u64 = 10;
 
+/// The accounts that decisions choose among. They are those of a history of ten million events.
+const DECIDED: History = History { accounts: 1_000_000 };
+
 /// Makes the clients ready: writes what they will read, or reads what they will observe.
 pub async fn prepare(client: &Client, load: &Load) -> Result<Vec<Caller>, Error> {
     let (mut at_least, mut latest) = (NOTHING, Vec::new());
@@ -35,7 +40,7 @@ pub async fn prepare(client: &Client, load: &Load) -> Result<Vec<Caller>, Error>
             let turns = load.history.accounts.min(wanted.max(load.clients as u64));
             latest = load.history.latest(client, &load.boundaries, turns).await?;
         }
-        Work::Read(_) | Work::Save | Work::SaveConditionally | Work::Contend => {}
+        Work::Read(_) | Work::Save | Work::SaveConditionally | Work::Contend | Work::Decide => {}
     }
     let caller = |number| {
         let latest = latest.iter().skip(number).step_by(load.clients).copied().collect();
@@ -79,7 +84,7 @@ pub enum Answer {
     Right,
     /// A conflict that was meant to be one.
     Conflict,
-    /// A read lacks events, or a conflict was not seen.
+    /// A read lacks events, a conflict was not seen, or a decision gave up.
     Wrong,
 }
 
@@ -89,6 +94,7 @@ impl Caller {
         match self.load.work {
             Work::Read(freshness) => self.read(client, freshness).await,
             Work::Update => self.update(client).await,
+            Work::Decide => self.decide(client).await,
             Work::Contend if round.is_multiple_of(CONFLICT_EVERY) => self.conflict(client).await,
             Work::Save | Work::SaveConditionally | Work::Contend => {
                 client.save(self.with_new_accounts()).await.map(|_| Answer::Right)
@@ -169,6 +175,17 @@ impl Caller {
         Ok(Answer::Right)
     }
 
+    async fn decide(&self, client: &Client) -> Result<Answer, Error> {
+        let account = DECIDED.account(&self.load.boundaries, skewed(rand::random()));
+        let events = || Decision::events((0..self.load.batch).map(|_| self.event(&account.name)));
+        let decide = client.decide(account.boundary, Facts::latest(tag("account").eq(account.name.clone())));
+        match decide.run(|_| Ok::<_, Infallible>(events())).await {
+            Ok(_) => Ok(Answer::Right),
+            Err(DecideError::Client(error)) => Err(error),
+            Err(_) => Ok(Answer::Wrong),
+        }
+    }
+
     async fn conflict(&self, client: &Client) -> Result<Answer, Error> {
         match client.save(self.to_account(self.new_account(self.sequence - 1), NOTHING)).await {
             Ok(_) => Ok(Answer::Wrong),
@@ -176,6 +193,11 @@ impl Caller {
             Err(error) => Err(error),
         }
     }
+}
+
+/// A power law over the accounts: the first gets 1 % of the decisions, and the first thousand 10 %.
+fn skewed(uniform: f64) -> u64 {
+    (uniform.powi(3) * DECIDED.accounts as f64) as u64
 }
 
 fn account_name(client: usize, number: u64) -> String {
@@ -203,6 +225,13 @@ pub fn filled_event_data(account: &str, letters: impl Iterator<Item = u8>) -> By
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_few_accounts_get_many_decisions() {
+        let chosen = Vec::from_iter((0..1000).map(|step| skewed((f64::from(step) + 0.5) / 1000.0)));
+        let below = |rank| chosen.iter().filter(|chosen| **chosen < rank).count();
+        assert_eq!([below(1), below(1000), below(DECIDED.accounts)], [10, 100, 1000]);
+    }
 
     #[test]
     fn events_are_json_objects_of_256_bytes() {

@@ -33,6 +33,8 @@ pub enum Work {
     Contend,
     /// Saves that observe the latest event of an account of the history.
     Update,
+    /// Reads the latest event of an account and saves on it, until that succeeds.
+    Decide,
     /// Reads the events of one account.
     Read(Freshness),
 }

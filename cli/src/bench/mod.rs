@@ -52,8 +52,9 @@ pub struct BenchArgs {
     /// The workload. save: plain saves. indexed: saves with an indexed field. conditional: indexed saves that observe
     /// that no event has their value of that field. contended: the same, and every tenth is in conflict. update:
     /// indexed saves that observe the latest of an account's ten old events. unindexed: conditional saves without the
-    /// index. read: linearizable reads of an account's ten events
-    /// through an index. read-at-least: the same reads from the node's local state.
+    /// index. decide: reads the latest event of one of a million accounts and saves on it, again after a conflict; a few
+    /// accounts are chosen often. read: linearizable reads of an account's ten events through an index.
+    /// read-at-least: the same reads from the node's local state.
     #[arg(long, value_enum, default_value_t)]
     work: WorkName,
     /// Number of concurrent clients, each with one request in flight.
@@ -109,6 +110,7 @@ enum WorkName {
     Contended,
     Update,
     Unindexed,
+    Decide,
     Read,
     ReadAtLeast,
 }
@@ -120,6 +122,7 @@ impl WorkName {
             Self::Conditional | Self::Unindexed => Work::SaveConditionally,
             Self::Contended => Work::Contend,
             Self::Update => Work::Update,
+            Self::Decide => Work::Decide,
             Self::Read => Work::Read(Freshness::Linearizable),
             Self::ReadAtLeast => Work::Read(Freshness::AtLeast),
         }

@@ -46,6 +46,14 @@ async fn a_fill_is_written_once_and_updates_find_its_accounts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_decision_saves_once() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let shell = Shell::new(&cluster).await;
+    let decided = bench(&shell, "--work decide --seconds 2").await["operations"].as_u64().unwrap();
+    assert!((decided..=decided + 4).contains(&count(&shell, "bench", "@type=BenchEvent").await));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_run_ends_with_its_input_if_it_is_told_to() {
     let cluster = Cluster::start(1, |_| {}).await;
     let arguments = ["bench", "--nodes=0", "--json", "--warm-up=60", "--seconds=3600", "--stop-with-stdin"];
