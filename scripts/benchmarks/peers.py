@@ -39,12 +39,27 @@ READ_ROWS = [
     Row("Tephra", TEPHRA, "read", READS),
     Row("UmaDB", UMADB, "read", READS),
 ]
+DECIDE_ROWS = [
+    Row("one node, deciding", 1, "decide", SAVES[:3]),
+    Row("Tephra, deciding", TEPHRA, "decide", SAVES[:3]),
+    Row("UmaDB, deciding", UMADB, "decide", SAVES[:3]),
+    Row("three nodes, deciding", 3, "decide", SAVES[:3]),
+    Row("etcd, deciding", ETCD, "decide", SAVES[:3]),
+    Row("NATS, deciding", NATS, "decide", SAVES[:3]),
+]
+TABLES = {
+    "saves": ("events/s", SAVES, SAVE_ROWS),
+    "reads": ("reads/s of ten events", READS, READ_ROWS),
+    "decisions": ("decisions/s", SAVES[:3], DECIDE_ROWS),
+}
 COMPARED = [(CONDITIONAL_1, OF_TEPHRA), (CONDITIONAL_3, OF_ETCD), (PLAIN_3, OF_NATS), (READ_ROWS[0], READ_ROWS[1])]
+COMPARED += [(DECIDE_ROWS[0], DECIDE_ROWS[1]), (DECIDE_ROWS[3], DECIDE_ROWS[4]), (DECIDE_ROWS[3], DECIDE_ROWS[5])]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     generator = Path("scripts/benchmarks/competitors/target/release/tidemark-peers")
     parser.add_argument("--generator", type=Path, default=generator, help="loads the other stores")
+    parser.add_argument("--only", choices=TABLES, help="one of the tables")
 
 
 def run_row(settings: Settings, row: Row, generator: Path, runs: Runs) -> None:
@@ -69,12 +84,13 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
         print(f"* {store.name} is left out: there is no {lacking}" if lacking else f"* {store.name}: {store.version()}")
         stores += [] if lacking else [store]
     print()
-    rows = [row for row in SAVE_ROWS + READ_ROWS if isinstance(row.system, int) or row.system in stores]
+    tables = [TABLES[options.only]] if options.only else list(TABLES.values())
+    rows = [row for _, _, group in tables for row in group if isinstance(row.system, int) or row.system in stores]
     runs = Runs()
     for _ in range(settings.runs):
         for row in rows:
             run_row(settings, row, options.generator, runs)
-    for title, columns, group in (("events/s", SAVES, SAVE_ROWS), ("reads/s of ten events", READS, READ_ROWS)):
+    for title, columns, group in tables:
         head = [f"{clients:,}" + (f" × {batch} events" if batch > 1 else "") for clients, batch in columns]
         lines = [[row.label, *(runs.shown((row.label, column)) for column in columns)] for row in group if row in rows]
         for own, other in COMPARED:
@@ -82,7 +98,7 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
                 ratios = (runs.ratio((own.label, column), (other.label, column)) for column in columns)
                 lines.append([f"{own.label} ÷ {other.system.name}", *ratios])
         print_table([f"{title}; clients:", *head], lines)
-    for row in (PLAIN_1, CONDITIONAL_1):
+    for row in (row for row in (PLAIN_1, CONDITIONAL_1) if row in rows):
         p50, fsync = (runs.median((row.label, SAVES[0]), figure) for figure in ("p50_ms", "fsync_ms"))
         print(f"* One client, {row.label}: p50 {p50:.2f} ms, {p50 / fsync:.1f} times the fsync of {fsync:.2f} ms")
     print(f"* {runs.fsync()}")

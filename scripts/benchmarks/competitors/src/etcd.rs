@@ -1,7 +1,7 @@
 //! etcd: an account is a key, and an append is a transaction.
 
 use anyhow::{Result, ensure};
-use etcd_client::{Client, Compare, CompareOp, KvClient, Txn, TxnOp};
+use etcd_client::{Client, Compare, CompareOp, KeyValue, KvClient, Txn, TxnOp};
 
 use crate::{Event, Store};
 
@@ -20,5 +20,14 @@ impl Store for Etcd {
         let answer = self.0.clone().txn(Txn::new().when(conditions).and_then(puts)).await?;
         ensure!(answer.succeeded(), "a new key exists already");
         Ok(())
+    }
+
+    async fn decide(&self, Event { account, data }: Event) -> Result<bool> {
+        let mut client = self.0.clone();
+        let revision =
+            client.get(account.as_str(), None).await?.kvs().first().map_or(0, KeyValue::mod_revision);
+        let unchanged = Compare::mod_revision(account.as_str(), CompareOp::Equal, revision);
+        let put = Txn::new().when([unchanged]).and_then([TxnOp::put(account, data, None)]);
+        Ok(client.txn(put).await?.succeeded())
     }
 }

@@ -16,11 +16,13 @@ use crate::{Event, Store};
 const EVENT_BYTES: usize = 256;
 const ACCOUNT_EVENTS: usize = 10;
 const ACCOUNTS_PER_CLIENT: usize = 16;
+const DECIDED_ACCOUNTS: f64 = 1e6;
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Work {
     Save,
     Conditional,
+    Decide,
     Read,
 }
 
@@ -45,6 +47,7 @@ pub struct Load {
 impl Load {
     /// The first request that fails ends the run: a figure with errors compares nothing.
     pub async fn run<S: Store>(self, address: &str) -> Result<Value> {
+        ensure!(self.work != Work::Decide || self.batch == 1, "a decision has one event");
         let mut stores = Vec::new();
         for _ in 0..self.connections.clamp(1, self.clients) {
             stores.push(Arc::new(S::connect(address).await?));
@@ -111,6 +114,11 @@ impl<S: Store> Client<S> {
             if load.work == Work::Read {
                 let found = self.store.read(self.account(round % ACCOUNTS_PER_CLIENT)).await?;
                 ensure!(found == ACCOUNT_EVENTS, "an account has {found} events, not {ACCOUNT_EVENTS}");
+            } else if load.work == Work::Decide {
+                // The power law of `tidemark bench`.
+                let account = format!("d{}", (rand::random::<f64>().powi(3) * DECIDED_ACCOUNTS) as u64);
+                let event = || Event { account: account.clone(), data: vec![b'x'; EVENT_BYTES] };
+                while !self.store.decide(event()).await? {}
             } else {
                 let events = (0..load.batch).map(|_| self.event(round));
                 self.store.append(events.collect(), load.work == Work::Conditional).await?;

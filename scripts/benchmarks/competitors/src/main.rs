@@ -27,6 +27,9 @@ trait Store: Sized + Send + Sync + 'static {
     /// Appends all events or none. With `if_new`, only if no account of theirs has an event yet.
     fn append(&self, events: Vec<Event>, if_new: bool) -> impl Future<Output = Result<()>> + Send;
 
+    /// Reads the latest event of the account, and appends only if it still is the latest. Tells whether it was.
+    fn decide(&self, event: Event) -> impl Future<Output = Result<bool>> + Send;
+
     /// Reads the events of an account, and counts them.
     fn read(&self, _account: String) -> impl Future<Output = Result<usize>> + Send {
         async { bail!("this store has no queries by content") }

@@ -1,7 +1,9 @@
 //! Tephra: an account is a tag.
 
 use anyhow::Result;
-use tephra_client::{AppendCondition, AsyncClient, Position, Query, QueryItem, Tag, Tags};
+use tephra_client::{
+    AppendCondition, AsyncClient, ClientError, ErrorCode, Position, Query, QueryItem, Tag, Tags,
+};
 
 use crate::{Event, Store};
 
@@ -26,6 +28,17 @@ impl Store for Tephra {
         }
         self.0.append(appended, if_new.then(|| AppendCondition::new(Query::items(items)))).await?;
         Ok(())
+    }
+
+    async fn decide(&self, Event { account, data }: Event) -> Result<bool> {
+        let query = Query::item(tagged(&account)?);
+        let (_, read_up_to) = self.0.read_all_back(query.clone(), Position::MAX, Some(1)).await?;
+        let event = tephra_client::Event::new("BenchEvent", [account], data)?;
+        match self.0.append(vec![event], Some(AppendCondition::new(query).after(read_up_to))).await {
+            Ok(_) => Ok(true),
+            Err(ClientError::Server { code: ErrorCode::Conflict, .. }) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
     }
 
     async fn read(&self, account: String) -> Result<usize> {
