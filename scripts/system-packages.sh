@@ -3,6 +3,7 @@
 #
 #   base      a C compiler (SQLite)
 #   rocksdb   also a C++ compiler and libclang (bindgen)
+#   snappy    a static Snappy, which the prebuilt RocksDB needs
 #   addresses `ip`, for tests that have a network namespace of their own
 #   network   tools that give each node its own host and cut it off
 #   disks     tools that give each node its own disk without root
@@ -61,6 +62,9 @@ make --version >/dev/null 2>&1 || missing+=(make)
 if [ "${1:-base}" = rocksdb ]; then
     compiles c++ c++ string || missing+=(g++)
     has_libclang || missing+=(libclang-dev)
+fi
+if [ "${1:-base}" = snappy ]; then
+    [ -f "$(cc -print-file-name=libsnappy.a 2>/dev/null)" ] || missing+=(libsnappy-dev)
 fi
 # Debian installs them outside the PATH of users.
 PATH=$PATH:${SYSTEM_ROOT:-}/usr/sbin

@@ -67,7 +67,7 @@ install_nats() {
 # The examples turn on the features of the tests' dependencies, which would otherwise be compiled a second time.
 build() { # more targets
     [ ! -e "$built/tidemark" ] || return 0
-    step "RocksDB's library" scripts/rocksdb-lib.sh
+    [ -n "${ROCKSDB_LIB_DIR:-}" ] || step "RocksDB's library" scripts/rocksdb-lib.sh
     step "build with all features" cargo build "${everything[@]}" --bin tidemark --bin chaos --examples "$@"
     cp "$target"/debug/{tidemark,chaos} "$target"/debug/examples/{driver,flights,guides} "$built"
 }
