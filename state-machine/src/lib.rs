@@ -20,6 +20,8 @@ pub mod conditional;
 pub mod consumer_group;
 pub mod context;
 pub mod counters;
+#[doc(hidden)]
+pub mod cross_check;
 pub mod digest;
 mod event_rows;
 pub mod fault;

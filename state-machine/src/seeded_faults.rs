@@ -144,11 +144,15 @@ mod planted {
         StreamsOutliveRights,
         /// Every backup has the hashes of passwords and tokens.
         BackupHasCredentials,
+        /// The history check looks for later entries of a string, and not of the number that equals it.
+        FirstListOnly,
+        /// The history check takes any event at the observed position for a visible match.
+        ObservedUnverified,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 54] = [
+        pub const ALL: [(&'static str, Self); 56] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -203,6 +207,8 @@ mod planted {
             ("rights-of-any-boundary", Self::RightsOfAnyBoundary),
             ("streams-outlive-rights", Self::StreamsOutliveRights),
             ("backup-has-credentials", Self::BackupHasCredentials),
+            ("first-list-only", Self::FirstListOnly),
+            ("observed-unverified", Self::ObservedUnverified),
         ];
 
         /// The fault of this name.

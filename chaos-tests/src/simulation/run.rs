@@ -231,6 +231,7 @@ pub(super) fn in_simulated_time<T>(
         .build()
         .expect("a runtime without input and output needs nothing from the system");
     panics::watch();
+    tidemark_state_machine::cross_check::enable();
     let whole = async {
         tokio::select! {
             // In this order: after a panic nothing else counts.

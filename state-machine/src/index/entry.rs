@@ -35,7 +35,7 @@ const POSITION_LENGTH: usize = 16;
 const ROW_EVENTS_MAX: usize = 128;
 
 /// Room for an index, a short value and a position.
-const TYPICAL_LENGTH: usize = 64;
+pub(super) const TYPICAL_LENGTH: usize = 64;
 
 /// How the entries of an index begin, without the table's tag.
 pub(crate) fn created_prefix(index_id: EventId) -> Vec<u8> {

@@ -8,7 +8,7 @@ use tidemark_storage::{KeyRange, Read, tables};
 
 use super::{
     BoundaryIndexes, IndexField, ValueType,
-    entry::{MANY, created_prefix},
+    entry::{MANY, TYPICAL_LENGTH, created_prefix, put_value},
     progress::{IndexProgress, Progress},
     spans::{Span, equal_values, is_bound, is_prefix, spans},
     values::{Multiplicity, followed_by},
@@ -16,7 +16,7 @@ use super::{
 use crate::{
     boundary::Boundary,
     fault::Fault,
-    query::{Comparison, Criterion, Query, Tag, fields::StoreField},
+    query::{Comparison, Criterion, Query, Tag, Value, fields::StoreField},
 };
 
 /// Places of one index that a criterion leads to. More are not worth their searches.
@@ -97,6 +97,29 @@ impl Planner {
     pub(crate) fn plan(&self, query: &Query) -> Vec<Option<CriterionPlan>> {
         query.criteria.iter().map(|criterion| plan_criterion(criterion, &self.usable)).collect()
     }
+
+    /// The beginnings of lists that together name every match of `criterion`, found by one `eq` tag with an index of its own.
+    /// The event type does not count, because its lists change all the time.
+    pub(crate) fn covering_lists(&self, criterion: &Criterion) -> Option<impl Iterator<Item = Vec<u8>>> {
+        let mut tags = criterion.tags.iter().filter(|tag| {
+            tag.operator.narrowing() == Some(Comparison::Eq) && tag.key != StoreField::EventType.key()
+        });
+        let (tag, index) = tags.find_map(|tag| {
+            let covers = |index: &&Usable| {
+                matches!(&index.fields[..], [field] if field.key == tag.key)
+                    && index.serves(tag)
+                    && implies(criterion, &index.conditions)
+                    && !multiplicity(criterion, index).has_many
+            };
+            Some((tag, self.usable.iter().find(covers)?))
+        })?;
+        Some(Value::equal_to(&tag.value).map(|value| {
+            let mut list = Vec::with_capacity(TYPICAL_LENGTH);
+            list.extend_from_slice(&index.prefix);
+            put_value(Some(&value), index.fields[0].value_type, &mut list);
+            list
+        }))
+    }
 }
 
 /// An index whose entries cover the history, at least for keys.
@@ -108,6 +131,12 @@ struct Usable {
     /// It has the events that match one of these; none: all.
     conditions: Vec<Query>,
     progress: IndexProgress,
+}
+
+impl Usable {
+    fn serves(&self, tag: &Tag) -> bool {
+        self.progress.serves_names() || !tag.operator.predicate().by_name
+    }
 }
 
 fn usable(indexes: &BoundaryIndexes, progress: &Progress) -> Vec<Usable> {
@@ -195,9 +224,8 @@ enum Bound {
 /// Where `criterion` leads in `index`; nothing if no tag says anything of its first field. Of several values that a field
 /// shall equal it takes the `nth`, and says whether there are more.
 fn bind(criterion: &Criterion, index: &Usable, nth: usize) -> Option<(Bound, bool)> {
-    let serves = |tag: &Tag| index.progress.serves_names() || !tag.operator.predicate().by_name;
     let of_field =
-        |key| criterion.tags.iter().enumerate().filter(move |(_, tag)| tag.key == key && serves(tag));
+        |key| criterion.tags.iter().enumerate().filter(move |(_, tag)| tag.key == key && index.serves(tag));
     of_field(index.fields[0].key.as_str()).next()?;
     let Multiplicity { has_several, has_many, .. } = multiplicity(criterion, index);
     let many = has_many.then(|| [&index.prefix[..], &[MANY]].concat());

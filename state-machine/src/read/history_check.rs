@@ -11,11 +11,12 @@ use crate::{
     boundary::Boundary,
     command::AppendRequest,
     context::{CheckedHistory, ObservationKind},
+    cross_check,
     fault::Fault,
     idempotency,
     index::plan::Planner,
     outcome::{AppendOutcome, AppendRejection},
-    read::{self, Budget, Latest, latest::latest_planned},
+    read::{self, Budget, Latest, Unlimited, latest::latest_planned, unchanged},
     seeded,
 };
 
@@ -144,8 +145,6 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
         let prepared =
             request.context.iter().flat_map(|context| context.iter().zip(context.prepared_queries()));
         for (index, ((observation, kind), asked)) in prepared.enumerate() {
-            let mut search =
-                |after| latest_planned(source, planner, boundary, &asked, after, clock_ms, budget);
             let observation_index = index as u32;
             if kind == ObservationKind::After && observation.position > frontier {
                 return Ok(HistoryCheck::BeyondHead { observation_index, head: frontier });
@@ -161,7 +160,16 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
                 }
                 None => (Position::NONE, (Position::NONE, None)),
             };
-            let (actual, expires_at_ms) = match search(after)? {
+            let search = |budget: &mut dyn Budget| {
+                latest_planned(source, planner, boundary, &asked, after, clock_ms, budget)
+            };
+            let positions = (after, observation.position);
+            let shortcut =
+                unchanged::latest_match(source, planner, boundary, &asked, positions, clock_ms, budget)?;
+            if let Some(found) = shortcut.as_ref().filter(|_| cross_check::is_enabled()) {
+                assert_eq!(*found, search(&mut Unlimited)?, "the forward seek differs from the search");
+            }
+            let (actual, expires_at_ms) = match shortcut.map_or_else(|| search(budget), Ok)? {
                 Latest::Found(event) => (event.position(), event.stored.expires_at_ms),
                 Latest::Nothing => otherwise,
                 Latest::OverBudget => return Ok(HistoryCheck::OverBudget { observation_index }),

@@ -11,6 +11,7 @@ mod first_visible;
 mod history_check;
 mod indexed;
 pub(crate) mod latest;
+mod unchanged;
 mod unseen;
 
 use std::ops::ControlFlow;

@@ -8,7 +8,7 @@ use tidemark_proto::record::{LeaseTimeRow, LocalIndexRow, LocalIndexesRow, Store
 use tidemark_state_machine::{
     Boundary, BoundaryState, Chunk, Command, Outcome, StateDigest, StateMachine,
     boundary::BoundaryDefinition,
-    digest,
+    cross_check, digest,
     index::{Named, backfill::IndexBackfill},
     read,
     schedule::{NextMoments, TimeEffects},
@@ -71,6 +71,7 @@ pub struct Notes {
 
 impl Replica {
     pub fn new() -> Self {
+        cross_check::enable();
         let engine = ModelEngine::new(ModelDisk::new());
         let db = engine.create(Path::new(DIRECTORY)).expect("the disk is empty");
         Self { engine, db, machine: StateMachine::new(), term: 1, last: Notes::default() }
