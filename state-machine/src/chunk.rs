@@ -85,6 +85,9 @@ impl ChunkBuilder<'_> {
         state.cache.applied = Some(applied);
         let State { overlay, mut cache, touched, all_touched, .. } = state;
         let indexes_changed = std::mem::take(&mut cache.indexes_changed);
+        if indexes_changed {
+            cache.recent_values.note_new_fields(cache.last_id);
+        }
         let leases_changed = std::mem::take(&mut cache.leases_changed);
         let catalog_changed = std::mem::take(&mut cache.catalog_changed);
         let (clock_ms, last_event_id, feature_level) = (cache.clock.0, cache.last_id, cache.feature_level);

@@ -76,6 +76,7 @@ impl State<'_> {
             && indexes.has_only_type()
             && !has_window
         {
+            self.cache.recent_values.add_type(key, event_type);
             entries.add(indexes.type_entry(event_type), key.position());
             return Ok(());
         }

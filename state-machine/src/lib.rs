@@ -33,6 +33,7 @@ pub mod outcome;
 pub mod positions;
 pub mod query;
 pub mod read;
+mod recent_values;
 pub mod schedule;
 pub mod seeded_faults;
 mod state;

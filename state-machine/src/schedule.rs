@@ -68,6 +68,11 @@ pub(crate) struct Upcoming {
 }
 
 impl Upcoming {
+    /// Whether an event may come due between the start of the chunk and `now_ms`.
+    pub(crate) fn may_come_due_by(&self, now_ms: u64) -> bool {
+        self.due_ms.is_none_or(|due_ms| due_ms <= now_ms)
+    }
+
     pub(crate) fn note_due(&mut self, due_ms: u64) {
         self.due_ms = self.due_ms.map(|known| known.min(due_ms));
     }
@@ -133,6 +138,9 @@ impl State<'_> {
             return Ok(Default::default());
         }
         let time = (self.chunk_began_at_ms(), self.cache.clock.0);
+        if self.cache.upcoming.may_come_due_by(self.cache.clock.0) {
+            self.cache.recent_values.note_came_due(self.cache.clock.0);
+        }
         let Upcoming { due_ms, expiry_ms, wait_ms, outcome_ms } = self.cache.upcoming;
         let overlay = &self.overlay;
         let (came_due, due_ms) = next_moment(due_ms, time, |after_ms| first_due(overlay, after_ms))?;

@@ -148,11 +148,17 @@ mod planted {
         FirstListOnly,
         /// The history check takes any event at the observed position for a visible match.
         ObservedUnverified,
+        /// The table of recent values answers for events that are older than the table.
+        RecentValuesIgnoreStart,
+        /// It answers for events that are older than the index on their field.
+        RecentValuesIgnoreNewIndex,
+        /// It answers although scheduled events came due.
+        RecentValuesIgnoreDue,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 56] = [
+        pub const ALL: [(&'static str, Self); 59] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -209,6 +215,9 @@ mod planted {
             ("backup-has-credentials", Self::BackupHasCredentials),
             ("first-list-only", Self::FirstListOnly),
             ("observed-unverified", Self::ObservedUnverified),
+            ("recent-values-ignore-start", Self::RecentValuesIgnoreStart),
+            ("recent-values-ignore-new-index", Self::RecentValuesIgnoreNewIndex),
+            ("recent-values-ignore-due", Self::RecentValuesIgnoreDue),
         ];
 
         /// The fault of this name.

@@ -27,6 +27,7 @@ use crate::{
     lease::{Fence, LeaseRows, LeaseTime, Leases},
     query::LazyFields,
     read,
+    recent_values::RecentValues,
     schedule::{SweepProgress, Upcoming},
     seeded,
     stored_event::Event,
@@ -56,6 +57,7 @@ pub(crate) struct ApplyCache {
     /// As the row says.
     pub(crate) expiry_removed: Option<expiry::Removed>,
     pub(crate) recent_keys: RecentKeys,
+    pub(crate) recent_values: RecentValues,
     pub(crate) windows: Windows,
     indexes: BTreeMap<(BoundaryHash, EventId), Arc<BoundaryIndexes>>,
     /// By the prefix of an index: no more than its row says.
@@ -76,16 +78,18 @@ pub(crate) struct ApplyCache {
 
 impl ApplyCache {
     fn load(overlay: &Overlay<'_>, applied: Option<Bytes>) -> Result<Self, Fault> {
+        let (clock, last_id) = (metadata::read_clock(overlay)?, metadata::read_last_id(overlay)?);
         Ok(Self {
             applied,
-            clock: metadata::read_clock(overlay)?,
-            last_id: metadata::read_last_id(overlay)?,
+            clock,
+            last_id,
             feature_level: read::feature_level(overlay)?,
             is_first_format: first_format::is_first_format(overlay)?,
             boundaries: BTreeMap::new(),
             nothing_expires_before_ms: 0,
             expiry_removed: expiry::Removed::read(overlay)?,
             recent_keys: RecentKeys::default(),
+            recent_values: RecentValues::new(last_id, clock.0),
             windows: Windows::default(),
             indexes: BTreeMap::new(),
             multiplicities: BTreeMap::new(),
@@ -361,7 +365,10 @@ impl<'a> State<'a> {
             self.put_indexes(hash, more, &progress);
             indexes = self.indexes(hash, boundary.incarnation)?;
         }
-        let mut own = indexes.entries(fields, |_| true);
+        let recent = &mut self.cache.recent_values;
+        recent.add_type(event.key, &event.stored.event_type);
+        let mut own =
+            indexes.entries_and_values(fields, |_| true, |name, value| recent.add(event.key, name, value));
         for (prefix, multiplicity) in own.multiple.drain(..) {
             self.note_multiplicity(hash, prefix, multiplicity)?;
         }

@@ -10,9 +10,11 @@ use tidemark_storage::Position;
 use crate::{
     boundary::Boundary,
     context::{CheckedHistory, ObservationKind, WriteContext},
+    cross_check,
     fault::Fault,
     seeded,
     state::State,
+    window::Windows,
 };
 
 /// What the tail says about a context that held at a frontier.
@@ -51,8 +53,21 @@ pub(super) fn check(
     let frontier = removed_to.max(*frontier);
     for ((index, (observation, kind)), expires_at_ms) in (0..).zip(context.iter()).zip(observed_expires_at_ms)
     {
-        let (overlay, windows) = (&state.overlay, &mut state.cache.windows);
-        let actual = windows.latest_match(overlay, boundary, observation, frontier, now_ms)?;
+        let actual = if state.tail_cannot_match(boundary, &observation.query, checked.frontier)? {
+            if cross_check::is_enabled() {
+                let found = Windows::default().latest_match(
+                    &state.overlay,
+                    boundary,
+                    observation,
+                    frontier,
+                    now_ms,
+                )?;
+                assert_eq!(found, Position::NONE, "the table of recent values missed a match");
+            }
+            Position::NONE
+        } else {
+            state.cache.windows.latest_match(&state.overlay, boundary, observation, frontier, now_ms)?
+        };
         let is_of_batch = actual.prepare_position > state.cache.last_id.get() as i64;
         if actual != Position::NONE && !(seeded!(BatchBlind) && is_of_batch) {
             return Ok(TailResult::Conflict {

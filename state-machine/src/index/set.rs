@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     fault::Fault,
-    query::{LazyFields, Matcher, Query, Value, names::Names},
+    query::{LazyFields, Matcher, Query, Value, fields::StoreField, names::Names},
     stored_event::Event,
 };
 
@@ -186,6 +186,11 @@ impl BoundaryIndexes {
         prefixes
     }
 
+    /// Whether `key` is a field of any index.
+    pub(crate) fn has_field(&self, key: &str) -> bool {
+        key == StoreField::EventType.key() || self.names.find(key).is_some()
+    }
+
     /// Whether there is no index but the one on the event type.
     pub(crate) fn has_only_type(&self) -> bool {
         self.attributes.is_empty() && self.created.is_empty()
@@ -206,6 +211,16 @@ impl BoundaryIndexes {
 
     /// All entries that the event with `fields` has, except in indexes that `wanted` leaves out.
     pub(crate) fn entries(&self, fields: &mut LazyFields<'_>, wanted: impl Fn(&[u8]) -> bool) -> Entries {
+        self.entries_and_values(fields, wanted, |_, _| {})
+    }
+
+    /// As [`Self::entries`], and visits each value of the event in a field of any index but that on the event type.
+    pub(crate) fn entries_and_values(
+        &self,
+        fields: &mut LazyFields<'_>,
+        wanted: impl Fn(&[u8]) -> bool,
+        mut visit: impl FnMut(&str, &Value<'_>),
+    ) -> Entries {
         let event = fields.event();
         let mut entries = Entries::default();
         let of_type = self.type_prefix();
@@ -216,6 +231,7 @@ impl BoundaryIndexes {
             return entries;
         }
         let leaves = self.names.select(fields);
+        self.names.values(&leaves).for_each(|(name, value)| visit(name, value));
         let of = |key: &str| self.names.find(key).map_or(&[][..], |name| leaves.of(name));
         for (ordinal, index) in self.attributes.iter().enumerate() {
             // Also the data's values of this name: a query asks for both.

@@ -95,6 +95,14 @@ impl Names {
         leaves
     }
 
+    /// The values that [`Self::select`] found, with their names.
+    pub(crate) fn values<'s, 'a>(
+        &'s self,
+        leaves: &'s Leaves<'a>,
+    ) -> impl Iterator<Item = (&'s str, &'s Value<'a>)> {
+        leaves.0.iter().map(|leaf| (&*self.names[leaf.name].text, &leaf.value))
+    }
+
     /// The values in the attributes and in the fields of the store.
     pub(super) fn select_outside_data<'a>(&self, event: &'a Event) -> Leaves<'a> {
         let mut selection = Selection { names: self, leaves: Vec::new(), source: Source::Root };

@@ -25,8 +25,9 @@ const EVENTS_MIN: usize = 256;
 /// Bytes of their values.
 const BYTES_MAX: usize = 16 << 20;
 
-/// A window is dropped when this many events were added since its last use.
-const IDLE_EVENTS_MAX: usize = EVENTS_MAX;
+/// A window is dropped when it has taken in this many times the last tail that it was asked about, without another question.
+/// By then maintaining it has cost more than opening it again would.
+const IDLE_TAILS: usize = 4;
 
 /// The newest visible events of one boundary.
 #[derive(Debug)]
@@ -44,6 +45,8 @@ pub(super) struct Window {
     /// The store has no event of the boundary between `due_to` and this bucket; none: nor any later one.
     next_due: Option<Bucket>,
     added_since_asked: usize,
+    /// Events in the last tail that was asked about.
+    asked_about: usize,
     /// Events that are kept: twice as many as the longest tail that was asked about lately.
     keep: usize,
 }
@@ -72,6 +75,7 @@ impl Window {
             due_to: now,
             next_due: None,
             added_since_asked: 0,
+            asked_about: 0,
             keep: EVENTS_MAX,
         };
         let hash = boundary.hash();
@@ -90,7 +94,7 @@ impl Window {
 
     /// Whether no tail check has used the window for a long time.
     pub(super) fn is_idle(&self) -> bool {
-        self.added_since_asked >= IDLE_EVENTS_MAX
+        self.added_since_asked >= (IDLE_TAILS * self.asked_about).clamp(IDLE_TAILS * EVENTS_MIN, EVENTS_MAX)
     }
 
     /// Takes in the scheduled events that `now_ms` makes due. Call it before anything else of an entry.
@@ -166,9 +170,9 @@ impl Window {
         now_ms: u64,
     ) -> Option<Position> {
         let skipped = self.tail.partition_point(|in_tail| in_tail.event.position() <= frontier);
-        let asked_about = self.tail.len() - skipped;
+        self.asked_about = self.tail.len() - skipped;
         // Falls slowly and grows at once.
-        self.keep = (self.keep - self.keep / 64).max(2 * asked_about).clamp(EVENTS_MIN, EVENTS_MAX);
+        self.keep = (self.keep - self.keep / 64).max(2 * self.asked_about).clamp(EVENTS_MIN, EVENTS_MAX);
         let from = self.first_number + skipped as u64;
         let end = self.first_number + self.tail.len() as u64;
         if from == end {
