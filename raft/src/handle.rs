@@ -12,7 +12,7 @@ use std::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::FutureExt;
-use tidemark_state_machine::Outcome;
+use tidemark_state_machine::{Outcome, command::ProposedBatch};
 use tidemark_storage::{BoundaryHash, contract::Db};
 use tokio::{sync::watch, time::Instant};
 
@@ -212,6 +212,11 @@ impl Handle {
     /// [`ProposeError`], from here or from the proposal.
     pub async fn propose(&self, command: Bytes, term: u64) -> Result<Proposal, ProposeError> {
         self.inner.consensus.propose(command, term).await
+    }
+
+    /// Lets this member apply `batch` without decoding it, as long as the caller keeps it. Call it before proposing the batch.
+    pub fn remember(&self, batch: &Arc<ProposedBatch>) {
+        self.inner.replica.proposals.add(batch);
     }
 
     /// Who leads; changes are announced.

@@ -5,7 +5,7 @@ use tidemark_storage::{Batch, BoundaryHash, EventId, Overlay, overlay::Base, tab
 
 use crate::{
     apply,
-    command::Command,
+    command::{Command, ProposedBatch},
     fault::Fault,
     outcome::Outcome,
     schedule::{NextMoments, TimeEffects},
@@ -51,9 +51,22 @@ impl ChunkBuilder<'_> {
     ///
     /// After an outcome whose [`Outcome::ends_chunk`] is true.
     pub fn apply(&mut self, term: u64, command: &Command) -> Result<Outcome, Fault> {
+        self.apply_with(term, |state| apply::apply(state, command))
+    }
+
+    /// As [`apply`](Self::apply), for the command that `batch` encodes.
+    pub fn apply_proposed(&mut self, term: u64, batch: &ProposedBatch) -> Result<Outcome, Fault> {
+        self.apply_with(term, |state| apply::apply_proposed(state, batch))
+    }
+
+    fn apply_with(
+        &mut self,
+        term: u64,
+        apply: impl FnOnce(&mut State<'_>) -> Result<Outcome, Fault>,
+    ) -> Result<Outcome, Fault> {
         assert!(!self.closed, "a digest covers the state at its own entry, so its chunk ends there");
         self.state.term = term;
-        let outcome = apply::apply(&mut self.state, command)?;
+        let outcome = apply(&mut self.state)?;
         self.closed = outcome.ends_chunk();
         Ok(outcome)
     }

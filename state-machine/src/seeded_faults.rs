@@ -154,11 +154,13 @@ mod planted {
         RecentValuesIgnoreNewIndex,
         /// It answers although scheduled events came due.
         RecentValuesIgnoreDue,
+        /// The leader applies the saves of an entry in another order than it logged them.
+        ProposalDiffers,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 59] = [
+        pub const ALL: [(&'static str, Self); 60] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -218,6 +220,7 @@ mod planted {
             ("recent-values-ignore-start", Self::RecentValuesIgnoreStart),
             ("recent-values-ignore-new-index", Self::RecentValuesIgnoreNewIndex),
             ("recent-values-ignore-due", Self::RecentValuesIgnoreDue),
+            ("proposal-differs", Self::ProposalDiffers),
         ];
 
         /// The fault of this name.

@@ -8,6 +8,7 @@
 //! * The log is purged only up to what the database has on stable storage.
 
 mod digests;
+mod proposals;
 
 use std::{
     io,
@@ -36,6 +37,7 @@ use tidemark_storage::{
 use tokio::sync::{Notify, watch};
 
 pub use digests::Digests;
+use proposals::Proposals;
 
 use crate::{
     catch_up::CatchUps,
@@ -85,6 +87,7 @@ pub(crate) struct Replica {
     pub(crate) wake_ups: Arc<WakeUps>,
     /// For whom the log waits.
     pub(crate) catch_ups: Arc<CatchUps>,
+    pub(crate) proposals: Proposals,
     /// Why nothing more is applied, in our own words.
     fault: OnceLock<String>,
     group_id: u32,
@@ -121,6 +124,7 @@ impl Replica {
             ended_waits: watch::Sender::new(0),
             wake_ups: Arc::default(),
             catch_ups: Arc::default(),
+            proposals: Proposals::default(),
             fault: OnceLock::new(),
             machine: Mutex::new(StateMachine::new()),
             environment,
@@ -187,7 +191,10 @@ impl Replica {
                     Payload::Blank => None,
                     Payload::Normal(command) => {
                         let term = convert::log_id_to_record(&entry.log_id).term;
-                        Some(chunk.apply(term, &Command::decode(command.0, self.group_id)?)?)
+                        Some(match self.proposals.find(&command.0) {
+                            Some(batch) => chunk.apply_proposed(term, &batch)?,
+                            None => chunk.apply(term, &Command::decode(command.0, self.group_id)?)?,
+                        })
                     }
                     Payload::Membership(membership) => {
                         let stored = StoredMembership::new(last, membership);

@@ -64,11 +64,13 @@ impl Api {
 
     fn valid_save(&self, request: v1::SaveEventsRequest) -> Result<Save, ApiError> {
         let first = if self.catalog.may_have_first_keys() { FirstIdempotency::of(&request) } else { None };
-        let ValidSave { boundary, request, observation_indexes, conditional, .. } =
-            validate::save(request, &self.limits, || self.new_event_id())?;
-        // Decoded as the replicas will decode it: a save that they cannot read would stop them all.
+        let (ValidSave { boundary, mut request, observation_indexes, conditional, .. }, context) =
+            validate::save_with_context(request, &self.limits, || self.new_event_id())?;
+        // A save that the replicas cannot decode would stop them all. So it is decoded here, except for its context, whose
+        // round trip has a property test.
+        request.context.clear();
         let request = AppendRequest::from_record(request)
-            .map(Arc::new)
+            .map(|request| Arc::new(AppendRequest { context, ..request }))
             .map_err(|error| ApiError::invalid("events", error.to_string()))?;
         Ok(Save { boundary, request, observation_indexes, conditional, first: first.map(Box::new) })
     }

@@ -30,6 +30,7 @@ pub use read::{
     get_write_context, read_events,
 };
 pub(crate) use read::{count_events, get_dependents, get_write_result, level, until_position};
+pub(crate) use save::save_with_context;
 pub use save::{ValidSave, save};
 pub(crate) use schedule::pending_context;
 pub use schedule::{ValidSchedulePage, list_scheduled, scheduled_event, scheduled_outcome};

@@ -1,6 +1,6 @@
 //! Applies a batch of saves, in queue order, as if they ran one after another.
 
-use std::{num::NonZeroU64, sync::Arc};
+use std::{borrow::Borrow, num::NonZeroU64, sync::Arc};
 
 use tidemark_storage::{
     BoundaryHash, Bucket, EventId, EventKey, Position, key,
@@ -11,7 +11,7 @@ use super::tail_check::{self, TailResult};
 use crate::{
     boundary::Boundary,
     catalog,
-    command::{AppendBatch, AppendRequest, Due, EventToAppend, TIME_MS_MAX},
+    command::{AppendRequest, Due, EventToAppend, TIME_MS_MAX},
     conditional::PendingEvent,
     context::WriteContext,
     fault::{Fault, Malformed},
@@ -28,27 +28,32 @@ use crate::{
 /// shrinks under load, and bounded, so that apply stays so.
 pub(crate) const EXPIRED_ROWS_PER_REQUEST_MAX: usize = 2;
 
-pub(super) fn apply(state: &mut State<'_>, batch: &AppendBatch) -> Result<Outcome, Fault> {
+pub(super) fn apply(
+    state: &mut State<'_>,
+    time_ms: u64,
+    first_event_id: EventId,
+    requests: &[impl Borrow<AppendRequest>],
+) -> Result<Outcome, Fault> {
     // First of all, so that every request of the entry goes by one time.
     let before_ms = state.cache.clock.0;
-    let now_ms = state.advance_clock(batch.time_ms)?;
+    let now_ms = state.advance_clock(time_ms)?;
     let now_ms = if seeded!(ClockAfterRequests) { before_ms } else { now_ms };
-    if batch.first_event_id <= state.cache.last_id && !seeded!(IdsUnchecked) {
+    if first_event_id <= state.cache.last_id && !seeded!(IdsUnchecked) {
         return Ok(Outcome::StaleBatch { last_id: state.cache.last_id });
     }
-    expiry::remove_expired(state, now_ms, EXPIRED_ROWS_PER_REQUEST_MAX * batch.requests.len())?;
-    let mut next_id = batch.first_event_id;
-    let mut outcomes = Vec::with_capacity(batch.requests.len());
+    expiry::remove_expired(state, now_ms, EXPIRED_ROWS_PER_REQUEST_MAX * requests.len())?;
+    let mut next_id = first_event_id;
+    let mut outcomes = Vec::with_capacity(requests.len());
     let mut lists = Lists::default();
-    for request in &batch.requests {
+    for request in requests.iter().map(Borrow::borrow) {
         outcomes.push(append(state, request, next_id, now_ms, &mut lists)?);
         // A rejected request takes its ids too: the leader numbered the batch before it knew.
         next_id = id_after(next_id, request.events.len())?;
     }
-    lists.accepted.store(state, batch.first_event_id);
+    lists.accepted.store(state, first_event_id);
     lists.contexts.store(state);
     state.write_entries(lists.entries);
-    if next_id > batch.first_event_id {
+    if next_id > first_event_id {
         let last_id = EventId::new(next_id.get() - 1)?;
         state.observe_id(last_id);
     }

@@ -35,7 +35,7 @@ use self::consumer_groups::{
 };
 use crate::{
     boundary::BoundaryState,
-    command::Command,
+    command::{Command, ProposedBatch},
     fault::Fault,
     first_format,
     outcome::{IndexRejection, Outcome},
@@ -48,7 +48,9 @@ pub(crate) fn apply(state: &mut State<'_>, command: &Command) -> Result<Outcome,
         Command::AppendBatch(batch) if state.cache.is_first_format => {
             first_format::log::append_batch(state, batch)
         }
-        Command::AppendBatch(batch) => append_batch::apply(state, batch),
+        Command::AppendBatch(batch) => {
+            append_batch::apply(state, batch.time_ms, batch.first_event_id, &batch.requests)
+        }
         Command::CreateBoundary(create) => first_format::log::create_boundary(state, create),
         Command::Tick(tick) => tick::apply(state, tick),
         Command::Bootstrap(bootstrap) => bootstrap::apply(state, bootstrap),
@@ -76,6 +78,15 @@ pub(crate) fn apply(state: &mut State<'_>, command: &Command) -> Result<Outcome,
         Command::ChangeGroups(change) => change_groups::apply(state, change),
         Command::SetClusterNonce(nonce) => set_cluster_nonce::apply(state, *nonce),
     }
+}
+
+/// Applies a batch that this replica has encoded itself.
+pub(crate) fn apply_proposed(state: &mut State<'_>, batch: &ProposedBatch) -> Result<Outcome, Fault> {
+    if state.cache.is_first_format {
+        return apply(state, &batch.decode()?);
+    }
+    batch.check()?;
+    append_batch::apply(state, batch.time_ms, batch.first_event_id, &batch.requests)
 }
 
 /// Why the indexes of `boundary` cannot be changed.

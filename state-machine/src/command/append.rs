@@ -122,16 +122,23 @@ impl AppendBatch {
 
     pub(super) fn from_record(batch: record::AppendBatch) -> Result<Self, Malformed> {
         let requests = convert_all(batch.requests, AppendRequest::from_record)?;
-        let batch = Self {
-            time_ms: checked_time(batch.time_ms)?,
-            first_event_id: checked_id(batch.first_event_id)?,
-            requests,
-        };
-        batch.requests.iter().try_for_each(AppendRequest::check_history)?;
-        // The id after the last event must exist too, so that apply can step past the batch.
-        batch.first_event_id.checked_add(batch.event_count()).ok_or(Malformed::EventIdTooLarge)?;
-        Ok(batch)
+        let (time_ms, first_event_id) = (batch.time_ms, checked_id(batch.first_event_id)?);
+        check_batch(time_ms, first_event_id, &requests)?;
+        Ok(Self { time_ms, first_event_id, requests })
     }
+}
+
+/// Checks what the leader adds to valid requests.
+pub(super) fn check_batch<R: Borrow<AppendRequest>>(
+    time_ms: u64,
+    first_event_id: EventId,
+    requests: &[R],
+) -> Result<(), Malformed> {
+    checked_time(time_ms)?;
+    requests.iter().try_for_each(|request| request.borrow().check_history())?;
+    let events = requests.iter().map(|request| request.borrow().events.len() as u64).sum();
+    // The id after the last event must exist too, so that apply can step past the batch.
+    first_event_id.checked_add(events).map(drop).ok_or(Malformed::EventIdTooLarge)
 }
 
 impl AppendRequest {

@@ -11,6 +11,7 @@ mod create_boundary;
 mod groups;
 mod import;
 mod indexes;
+mod proposed;
 
 use bytes::Bytes;
 use prost::Message;
@@ -36,6 +37,7 @@ pub use groups::{
 };
 pub use import::{IMPORTED_ID_MAX, ImportRows};
 pub use indexes::{CreateIndex, DropIndex};
+pub use proposed::ProposedBatch;
 
 /// The first feature level: unconditional append batches, ticks and digests.
 pub const FEATURE_LEVEL_FIRST: u32 = 1;

@@ -58,7 +58,7 @@ pub(super) fn fire_if(
     if context.observations.len() < event.fire_if.len() {
         return Err(field.invalid("holds equivalent observations: give each of them once"));
     }
-    Ok(context.encode().0)
+    Ok(context.build().0.map(|context| context.encoded().clone()))
 }
 
 fn refused_json(field: Field, error: &JsonError) -> ApiError {

@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeMap, fmt::Display};
 
-use bytes::Bytes;
 use prost::Message;
 use tidemark_proto::{ApiError, query_text::parse_redundant_query, v1};
 use tidemark_state_machine::{
@@ -191,12 +190,10 @@ pub struct ValidContext {
 }
 
 impl ValidContext {
-    /// The encoded context, or nothing without observations; and the indexes.
-    pub(super) fn encode(self) -> (Option<Bytes>, Vec<u32>) {
+    /// The context, or nothing without observations; and the indexes.
+    pub(super) fn build(self) -> (Option<WriteContext>, Vec<u32>) {
         let observations: Vec<_> = self.observations.into_iter().zip(self.kinds).collect();
-        let encoded =
-            (!observations.is_empty()).then(|| WriteContext::of_kinds(observations).encoded().clone());
-        (encoded, self.indexes)
+        ((!observations.is_empty()).then(|| WriteContext::of_kinds(observations)), self.indexes)
     }
 }
 

@@ -3,6 +3,7 @@
 use bytes::BytesMut;
 use prost::Message;
 use tidemark_proto::{ApiError, record, v1};
+use tidemark_state_machine::WriteContext;
 use tidemark_storage::BoundaryHash;
 
 use super::{
@@ -44,10 +45,19 @@ pub fn save(
     limits: &Limits,
     new_event_id: impl FnMut() -> String,
 ) -> Result<ValidSave, ApiError> {
+    save_with_context(request, limits, new_event_id).map(|(save, _)| save)
+}
+
+/// As [`save`], and also returns the context that it has encoded.
+pub(crate) fn save_with_context(
+    request: v1::SaveEventsRequest,
+    limits: &Limits,
+    new_event_id: impl FnMut() -> String,
+) -> Result<(ValidSave, Option<WriteContext>), ApiError> {
     check(&request, limits)?;
     let mut queries = Queries::new(limits);
     let (context, observation_indexes) =
-        query::context("consistency", &request.consistency, &mut queries)?.encode();
+        query::context("consistency", &request.consistency, &mut queries)?.build();
     let mut conditions = Vec::new();
     for (index, event) in request.events.iter().enumerate() {
         conditions.extend(event::fire_if(index, event, &mut queries)?.map(|fire_if| (index, fire_if)));
@@ -70,14 +80,14 @@ pub fn save(
         incarnation: 0,
         events,
         idempotency,
-        context: context.unwrap_or_default(),
+        context: context.as_ref().map(|context| context.encoded().clone()).unwrap_or_default(),
         checked: None,
         tracking: tracking
             .map(|tracking| record::Tracking { source: tracking.source, position: tracking.position }),
     };
     let bytes = request.encoded_len();
     size("max_save_bytes", bytes as u64, limits.max_save_bytes)?;
-    Ok(ValidSave { boundary, request, bytes, events: count, observation_indexes, conditional })
+    Ok((ValidSave { boundary, request, bytes, events: count, observation_indexes, conditional }, context))
 }
 
 fn check(request: &v1::SaveEventsRequest, limits: &Limits) -> Result<(), ApiError> {

@@ -1,12 +1,13 @@
 //! Tests of the checks on queries, observations and tracking.
 
+use proptest::{collection::vec, prelude::*, sample::select};
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{WriteContext, query::Operator};
 use tidemark_storage::Position;
 
 use super::{assert_invalid, assert_too_large, event, request, try_save};
 use crate::{
-    api::validate::{get_events, get_latest, get_tracking, get_write_context},
+    api::validate::{get_events, get_latest, get_tracking, get_write_context, save_with_context},
     config::limits::Limits,
 };
 
@@ -205,4 +206,50 @@ fn a_latest_read_takes_a_text_instead_of_criteria() {
         matches!(error, ApiError::LimitExceeded { ref limit, .. } if limit == "max_criteria"),
         "{error:?}"
     );
+}
+
+fn observations() -> impl Strategy<Value = v1::Observation> {
+    let key = prop_oneof![30 => select(vec!["a", "b", "a.b", "é", "__eventType", "__dateCreated"]), 1 => select(vec!["", "\0"])];
+    let operator = select(vec![
+        "",
+        "eq",
+        "ne",
+        "gt",
+        "gte",
+        "lt",
+        "lte",
+        "prefix",
+        "exists",
+        "not eq",
+        "not ne",
+        "not exists",
+    ]);
+    let value = prop_oneof![30 => select(vec!["", "1", "1.0", "x", "true"]), 1 => Just("\0")];
+    let tags = (key, operator, value, any::<bool>()).prop_map(|(key, operator, value, by_name)| {
+        let value = if operator.ends_with("exists") { "" } else { value };
+        if by_name {
+            v1::Tag { field: key.to_owned(), ..tag("", operator, value) }
+        } else {
+            tag(key, operator, value)
+        }
+    });
+    let position = select(vec![at(-1, -1), at(0, 0), at(7, 3), at(i64::MAX, i64::MAX)]);
+    (vec(vec(tags, 1..4), 1..4), position, any::<bool>()).prop_map(|(criteria, position, is_after)| {
+        v1::Observation {
+            after: position.filter(|_| is_after),
+            ..observation(query(criteria), position.filter(|_| !is_after))
+        }
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 500, max_global_rejects: 5_000, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn replicas_decode_the_context_that_validation_built(observations in vec(observations(), 1..3)) {
+        let valid = save_with_context(observing(observations), &Limits::DEFAULT, String::new);
+        prop_assume!(valid.is_ok());
+        let (save, context) = valid.unwrap();
+        prop_assert_eq!(Some(WriteContext::decode(save.request.context).unwrap()), context);
+    }
 }

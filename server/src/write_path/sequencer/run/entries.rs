@@ -9,7 +9,7 @@ use bytes::Bytes;
 use tidemark_raft::Progress;
 use tidemark_state_machine::{
     CheckedHistory, Command,
-    command::{AppendBatch, AppendRequest, FireOrDrop, feature_level},
+    command::{AppendRequest, FireOrDrop, ProposedBatch, feature_level},
 };
 use tokio::time::Instant;
 
@@ -36,6 +36,8 @@ pub(super) struct Entry {
     /// What the members must have agreed on before.
     feature_level: u32,
     encoded: Bytes,
+    /// Kept until the entry is applied, which then need not decode it.
+    batch: Option<Arc<ProposedBatch>>,
 }
 
 impl Entry {
@@ -45,7 +47,7 @@ impl Entry {
             Command::RaiseFeatureLevel(_) => 0,
             _ => command.feature_level(),
         };
-        Self { feature_level, encoded: command.encode(group_id) }
+        Self { feature_level, encoded: command.encode(group_id), batch: None }
     }
 }
 
@@ -138,15 +140,11 @@ impl SequencerTask {
         }
         let time_ms = stamp.time_ms();
         let agreed = self.progress.borrow().feature_level;
-        let entry = Entry {
-            feature_level: level_gate::above(agreed, || feature_level(&requests)).unwrap_or(agreed),
-            encoded: AppendBatch::encode_from(
-                time_ms,
-                stamp.take_ids(events),
-                &requests,
-                self.raft.group_id(),
-            ),
-        };
+        let feature_level = level_gate::above(agreed, || feature_level(&requests)).unwrap_or(agreed);
+        let batch =
+            Arc::new(ProposedBatch::new(time_ms, stamp.take_ids(events), requests, self.raft.group_id()));
+        self.raft.remember(&batch);
+        let entry = Entry { feature_level, encoded: batch.encoded().clone(), batch: Some(batch) };
         Some((entry, EntryInFlight::Appends(submissions)))
     }
 
@@ -190,7 +188,7 @@ impl SequencerTask {
     }
 
     pub(super) async fn propose(&mut self, stamp: &Stamp, entry: Entry, in_entry: EntryInFlight) {
-        let Entry { feature_level, encoded } = entry;
+        let Entry { feature_level, encoded, batch } = entry;
         if feature_level > self.progress.borrow().feature_level {
             let error = self.member_outdated(feature_level);
             self.refuse(in_entry, &error);
@@ -217,6 +215,7 @@ impl SequencerTask {
                         }
                         () = alone => Err(ProposeError::Unknown),
                     };
+                    drop(batch);
                     if result.is_ok() {
                         stats.entry_seconds.observe(proposed_at.elapsed().as_secs_f64());
                     }
