@@ -10,8 +10,8 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tidemark_raft::{Handle, Leadership, environment::Environment};
 use tidemark_state_machine::{
-    Fault, ResolutionOutcome,
-    command::Resolution,
+    CheckedHistory, Fault, ResolutionOutcome,
+    command::{AppendRequest, Resolution},
     conditional::due::{self, DueEvents},
     read::HistoryCheck,
 };
@@ -86,6 +86,8 @@ enum Remaining {
     Nothing,
     /// Events to be looked at again, after a pause.
     Some(Duration),
+    /// Events whose checks were outdated before they could be proposed.
+    LongTail,
 }
 
 impl LeaderTask for ConditionalEvents {
@@ -97,6 +99,7 @@ impl LeaderTask for ConditionalEvents {
         }
         let pause = match self.check_all_due().await {
             Remaining::Some(pause) => Some(pause),
+            Remaining::LongTail => Some(PAUSE),
             Remaining::Nothing => None,
         };
         tokio::select! {
@@ -115,7 +118,7 @@ impl ConditionalEvents {
         let mut from = due::look_from(self.nothing_before_ms);
         let (mut remaining, mut began_at_ms) = (Remaining::Nothing, None);
         loop {
-            let found = match self.read_due(from).await {
+            let mut found = match self.read_due(from).await {
                 Ok(found) => found,
                 Err(fault) => {
                     tracing::error!(%fault, "cannot read which conditional events are due");
@@ -123,10 +126,14 @@ impl ConditionalEvents {
                 }
             };
             let began_at_ms = *began_at_ms.get_or_insert(found.clock_ms);
-            if !found.resolutions.is_empty()
-                && let some @ Remaining::Some(_) = self.checker.resolve(found.resolutions).await
-            {
-                remaining = some;
+            if !found.resolutions.is_empty() {
+                let events: Vec<_> = found.resolutions.iter().map(|resolution| resolution.event).collect();
+                match self.checker.resolve(found.resolutions).await {
+                    Remaining::Nothing => {}
+                    // Checked together again, they might never catch up with the log.
+                    Remaining::LongTail => found.long.extend(events),
+                    some @ Remaining::Some(_) => remaining = some,
+                }
             }
             for event in found.long {
                 if !self.start_slow_check(event) {
@@ -161,14 +168,16 @@ impl ConditionalEvents {
         events.insert(event);
         let (checker, long) = (self.checker.clone(), Arc::clone(&self.long));
         self.checker.environment.executor.spawn(Box::pin(async move {
+            let mut held = None;
             while checker.leads() {
                 let remaining = match long.turns.acquire().await {
-                    Ok(_turn) => checker.check_slowly(event).await,
+                    Ok(_turn) => checker.check_slowly(event, &mut held).await,
                     // The semaphore is never closed.
                     Err(_) => Remaining::Nothing,
                 };
                 match remaining {
                     Remaining::Nothing => break,
+                    Remaining::LongTail => {}
                     Remaining::Some(pause) => tokio::time::sleep(pause).await,
                 }
             }
@@ -184,12 +193,13 @@ impl ConditionChecker {
         matches!(*self.raft.leadership().borrow(), Leadership::Ready { .. })
     }
 
-    /// Looks at an event whose check takes long.
-    async fn check_slowly(&self, event: ConditionalKey) -> Remaining {
+    /// Looks at an event whose check takes long. `held` keeps a check whose tail grew too long meanwhile: the next one
+    /// continues from there, because under load each search of the whole history would end outdated.
+    async fn check_slowly(&self, event: ConditionalKey, held: &mut Option<CheckedHistory>) -> Remaining {
         let db = self.raft.database();
         let request = self.environment.blocking(move || due::request_of(&*db, &event)).await;
         let request = match request {
-            Ok(Some(request)) => request,
+            Ok(Some(request)) => AppendRequest { checked: held.take(), ..request },
             Ok(None) => return Remaining::Nothing,
             Err(fault) => {
                 tracing::error!(%fault, "cannot read a conditional event");
@@ -201,7 +211,11 @@ impl ConditionChecker {
             return Remaining::Some(LONG_PAUSE);
         };
         if let Some(verdict) = due::verdict(&found) {
-            return self.resolve(vec![Resolution { event, verdict }]).await;
+            let remaining = self.resolve(vec![Resolution { event, verdict }]).await;
+            if let (Remaining::LongTail, HistoryCheck::Holds(checked)) = (remaining, found) {
+                *held = Some(checked);
+            }
+            return remaining;
         }
         // Otherwise its boundary is being deleted.
         let HistoryCheck::OverBudget { observation_index } = found else { return Remaining::Nothing };
@@ -227,7 +241,8 @@ impl ConditionChecker {
             Ok(WriteAnswer::Resolved(outcomes)) if !outcomes.contains(&ResolutionOutcome::Undecided) => {
                 Remaining::Nothing
             }
-            Ok(_) | Err(SubmitError::TailTooLong) => Remaining::Some(PAUSE),
+            Ok(_) => Remaining::Some(PAUSE),
+            Err(SubmitError::TailTooLong) => Remaining::LongTail,
             Err(error) => {
                 tracing::debug!(%error, "could not decide about conditional events");
                 Remaining::Some(PAUSE)

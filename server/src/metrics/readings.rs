@@ -198,6 +198,11 @@ impl Readings {
             entries,
         )?;
         page.counter("tidemark_proposed_events", "Events in the entries that this node proposed", events)?;
+        page.counter(
+            "tidemark_repeated_checks",
+            "Checks of conditions that were repeated because too many events came before their entry",
+            stats.repeated_checks.load(Ordering::Relaxed),
+        )?;
         page.metric("tidemark_entry_saves", "Saves in one entry", &stats.entry_saves)?;
         page.metric(
             "tidemark_entry_queue_duration_seconds",

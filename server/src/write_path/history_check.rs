@@ -7,6 +7,7 @@
 //! **Invariant**: a conflict is answered only from a state that was read after a barrier that began after the request
 //! came. What a deposed leader remembers proves nothing.
 
+mod admission;
 mod attempt;
 mod costly;
 mod lanes;
@@ -24,6 +25,7 @@ use tidemark_state_machine::{
 use tokio::time::Instant;
 
 use self::{
+    admission::Admission,
     attempt::AttemptResult,
     lanes::{Checked, Lanes},
     repeats::AttemptsByKey,
@@ -52,6 +54,7 @@ pub struct Options {
 pub(super) struct HistoryChecker {
     raft: Handle,
     sequencer: Sequencer,
+    admission: Admission,
     lanes: Lanes,
     repeats: Arc<AttemptsByKey>,
     options: Options,
@@ -65,7 +68,13 @@ impl HistoryChecker {
         options: Options,
     ) -> Self {
         let lanes = Lanes::start(&raft, environment, &sequencer, &options);
-        Self { raft, sequencer, lanes, repeats: Arc::default(), options }
+        let admission = Admission::new(sequencer.pipeline_events());
+        Self { raft, sequencer, admission, lanes, repeats: Arc::default(), options }
+    }
+
+    /// Saves that wait to be admitted to their check.
+    pub(super) fn waiting(&self) -> usize {
+        self.admission.waiting()
     }
 
     pub(super) fn costly(&self) -> &CostlyConditions {
@@ -95,12 +104,19 @@ impl HistoryChecker {
             Some(key) => Some(self.repeats.enter(key, deadline).await.ok_or(SubmitError::Expired)?),
             None => None,
         };
-        let mut confirmed = false;
+        let (arrived_at, mut admitted, mut confirmed) = (Instant::now(), None, false);
+        // Set once the save has been through the queue.
+        let mut place = None;
         loop {
             if Instant::now() >= deadline {
                 return Err(SubmitError::Expired);
             }
-            let reserved = self.sequencer.reserve_for(&request, deadline).await?;
+            // Before the byte budget: saves that held it while they wait here could lock the admitted ones out.
+            if admitted.is_none() {
+                admitted =
+                    Some(self.admission.enter(request.boundary, request.events.len(), deadline).await?);
+            }
+            let reserved = self.sequencer.reserve_for(&request, place, deadline).await?;
             let (attempt, waiting) = Attempt::new(deadline, turn.take());
             self.lanes.check(AppendRequest::clone(&request), reserved, attempt);
             let (told, returned) = waiting.answer().await;
@@ -108,9 +124,14 @@ impl HistoryChecker {
             let checked = match told {
                 AttemptResult::Answered(answer) => match retry(&mut request, answer) {
                     Some(answer) => return answer,
-                    None => continue,
+                    None => {
+                        place = Some(arrived_at);
+                        continue;
+                    }
                 },
                 AttemptResult::Checked(Checked::Found(HistoryCheck::OverBudget { .. })) => {
+                    // A search of the whole history must not hold up the other saves of the boundary.
+                    admitted = admitted.filter(|_| place.is_some());
                     let (returned, checked) =
                         Box::pin(self.lanes.check_long(Arc::unwrap_or_clone(request), deadline)).await?;
                     request = Arc::new(returned);
@@ -123,10 +144,13 @@ impl HistoryChecker {
                 Checked::Found(HistoryCheck::Holds(checked)) => {
                     Arc::make_mut(&mut request).checked = Some(checked);
                     let work = WriteRequest::Append(Arc::clone(&request));
-                    let answer = Box::pin(self.sequencer.submit(work, deadline)).await;
+                    let answer = Box::pin(self.sequencer.submit_at(work, place, deadline)).await;
                     match retry(&mut request, answer) {
                         Some(answer) => return answer,
-                        None => continue,
+                        None => {
+                            place = Some(arrived_at);
+                            continue;
+                        }
                     }
                 }
                 Checked::Found(HistoryCheck::Recorded(answer)) => return Ok(WriteAnswer::Append(answer)),

@@ -80,7 +80,8 @@ impl WritePath {
 
     /// Requests that wait for an entry, and the bytes of those that wait or are in flight.
     pub(crate) fn queue(&self) -> (usize, usize) {
-        self.inner.sequencer.queue()
+        let (requests, bytes) = self.inner.sequencer.queue();
+        (requests + self.inner.history.waiting(), bytes)
     }
 
     /// The leadership under which this node stamps, if it does; changes are announced.
@@ -118,7 +119,7 @@ impl WritePath {
                 self.inner.history.save(request, deadline).await
             }
             WriteRequest::Append(_) | WriteRequest::Single(_) => {
-                self.inner.sequencer.submit(work, deadline).await
+                self.inner.sequencer.submit_at(work, None, deadline).await
             }
         }
     }

@@ -36,6 +36,11 @@ use crate::telemetry::durations::seconds;
 
 pub use self::unstamped_command::UnstampedCommand;
 
+/// A save whose context was checked more than this number of events ago is checked again before it is proposed: apply
+/// looks at everything since then. What is in flight comes on top, so the bound counts only what can be looked at
+/// outside.
+const TAIL_EVENTS_MAX: u32 = 4_096;
+
 /// Bounds of the queue and of entries; see `limits` and `sequencer` in the configuration.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -66,6 +71,8 @@ pub struct Options {
 pub struct SequencerStats {
     /// Requests that the sequencer has taken and not yet proposed.
     queued: AtomicUsize,
+    /// Saves and commands whose conditions were sent back to be checked again, because their tail had grown too long.
+    pub(crate) repeated_checks: AtomicU64,
     /// Entries proposed.
     pub entries: AtomicU64,
     /// Requests in them.
@@ -86,6 +93,7 @@ impl Default for SequencerStats {
     fn default() -> Self {
         Self {
             queued: AtomicUsize::default(),
+            repeated_checks: AtomicU64::default(),
             entries: AtomicU64::default(),
             requests: AtomicU64::default(),
             events: AtomicU64::default(),
@@ -130,6 +138,8 @@ struct QueueShare {
 /// Room for a save whose context is being checked. The next entry waits a moment for it.
 pub(super) struct Reserved {
     room: QueueShare,
+    /// See [`Sequencer::submit_at`].
+    place: Option<Instant>,
     _checking: Checking,
 }
 
@@ -154,9 +164,18 @@ struct Submission<W> {
     bytes: usize,
     deadline: Instant,
     queued_at: Instant,
+    /// It was checked again, and has its earlier place in the queue.
+    keeps_place: bool,
     reply: Reply,
     /// Holds its part of the byte budget until the answer is there.
     _permit: OwnedSemaphorePermit,
+}
+
+impl<W> Submission<W> {
+    fn new(work: W, room: QueueShare, place: Option<Instant>, deadline: Instant, reply: Reply) -> Self {
+        let (queued_at, keeps_place) = (place.unwrap_or_else(Instant::now), place.is_some());
+        Self { work, bytes: room.bytes, deadline, queued_at, keeps_place, reply, _permit: room.permit }
+    }
 }
 
 type QueuedSave = Submission<Arc<AppendRequest>>;
@@ -165,6 +184,8 @@ type QueuedSave = Submission<Arc<AppendRequest>>;
 #[derive(Clone)]
 pub struct Sequencer {
     queue: mpsc::Sender<Submission<WriteRequest>>,
+    /// For saves that keep their place, which must not wait behind a full queue. The byte budget bounds it.
+    returning: mpsc::UnboundedSender<Submission<WriteRequest>>,
     bytes: Arc<Semaphore>,
     options: Arc<Options>,
     stats: Arc<SequencerStats>,
@@ -193,6 +214,7 @@ impl Sequencer {
     /// Starts the sequencer of the group of `raft`.
     pub fn start(raft: Handle, environment: &Environment, options: Options) -> Self {
         let (queue, inbox) = mpsc::channel(options.queue_requests);
+        let (returning, returned) = mpsc::unbounded_channel();
         let options = Arc::new(options);
         let stats = Arc::new(SequencerStats::default());
         let checks = Arc::<AtomicUsize>::default();
@@ -205,9 +227,15 @@ impl Sequencer {
             leading,
         };
         let run = SequencerTask::new(raft, environment.clone(), shared, inbox);
-        environment.executor.spawn(Box::pin(run.run()));
+        environment.executor.spawn(Box::pin(run.run(returned)));
         let bytes = Arc::new(Semaphore::new(options.queue_bytes));
-        Self { queue, bytes, options, stats, checks, leading: is_leading }
+        Self { queue, returning, bytes, options, stats, checks, leading: is_leading }
+    }
+
+    /// How many events fill the entries in flight, and at least the longest tail.
+    pub(super) fn pipeline_events(&self) -> u32 {
+        let in_flight = self.options.entry_events.saturating_mul(self.options.entries_in_flight);
+        u32::try_from(in_flight).unwrap_or(u32::MAX).max(TAIL_EVENTS_MAX)
     }
 
     /// Counters since the start.
@@ -238,17 +266,32 @@ impl Sequencer {
     ///
     /// [`SubmitError`]; anything but `Unknown` means that nothing was written.
     pub async fn submit(&self, work: WriteRequest, deadline: Instant) -> Result<WriteAnswer, SubmitError> {
-        let QueueShare { bytes, permit } = self.reserve(size(&work), deadline).await?;
+        self.submit_at(work, None, deadline).await
+    }
+
+    /// As [`submit`](Self::submit). A save that was checked again gives the time of its arrival as its `place`, and goes ahead
+    /// of the later saves of its boundary.
+    pub(super) async fn submit_at(
+        &self,
+        work: WriteRequest,
+        place: Option<Instant>,
+        deadline: Instant,
+    ) -> Result<WriteAnswer, SubmitError> {
+        let room = self.reserve(size(&work), deadline).await?;
         let (reply, answer) = oneshot::channel();
-        let (reply, queued_at) = (Reply::Caller(reply), Instant::now());
-        let place = match self.queue.try_reserve() {
-            Ok(place) => place,
-            Err(_) => Box::pin(tokio::time::timeout_at(deadline, self.queue.reserve()))
-                .await
-                .map_err(|_| self.full("queue_requests", self.options.queue_requests, 1))?
-                .map_err(|_| SubmitError::Stopping)?,
-        };
-        place.send(Submission { work, bytes, deadline, queued_at, reply, _permit: permit });
+        let submission = |work| Submission::new(work, room, place, deadline, Reply::Caller(reply));
+        if place.is_some() {
+            self.returning.send(submission(work)).map_err(|_| SubmitError::Stopping)?;
+        } else {
+            let slot = match self.queue.try_reserve() {
+                Ok(slot) => slot,
+                Err(_) => Box::pin(tokio::time::timeout_at(deadline, self.queue.reserve()))
+                    .await
+                    .map_err(|_| self.full("queue_requests", self.options.queue_requests, 1))?
+                    .map_err(|_| SubmitError::Stopping)?,
+            };
+            slot.send(submission(work));
+        }
         // The queue answers at the deadline; an entry in flight answers late or never.
         match tokio::time::timeout_at(deadline + QUEUE_ANSWERS_WITHIN, answer).await {
             Ok(answer) => answer.unwrap_or(Err(SubmitError::Unknown(UnknownCause::Stopping))),
@@ -260,10 +303,11 @@ impl Sequencer {
     pub(super) async fn reserve_for(
         &self,
         request: &AppendRequest,
+        place: Option<Instant>,
         deadline: Instant,
     ) -> Result<Reserved, SubmitError> {
         let room = self.reserve(append_size(request), deadline).await?;
-        Ok(Reserved { room, _checking: Checking::begin(&self.checks) })
+        Ok(Reserved { room, place, _checking: Checking::begin(&self.checks) })
     }
 
     async fn reserve(&self, bytes: usize, deadline: Instant) -> Result<QueueShare, SubmitError> {
@@ -287,16 +331,18 @@ impl Sequencer {
         reserved: Reserved,
         attempt: Attempt,
     ) -> Result<(), Attempt> {
-        let Ok(place) = self.queue.try_reserve() else { return Err(attempt) };
-        let QueueShare { bytes, permit } = reserved.room;
-        place.send(Submission {
-            work: WriteRequest::Append(Arc::new(request)),
-            bytes,
-            deadline: attempt.deadline(),
-            queued_at: Instant::now(),
-            reply: Reply::Checked(attempt),
-            _permit: permit,
-        });
+        let submission = |attempt: Attempt| {
+            let work = WriteRequest::Append(Arc::new(request));
+            Submission::new(work, reserved.room, reserved.place, attempt.deadline(), Reply::Checked(attempt))
+        };
+        if reserved.place.is_some() {
+            if let Err(unsent) = self.returning.send(submission(attempt)) {
+                unsent.0.reply.send(Err(SubmitError::Stopping));
+            }
+        } else {
+            let Ok(slot) = self.queue.try_reserve() else { return Err(attempt) };
+            slot.send(submission(attempt));
+        }
         Ok(())
     }
 

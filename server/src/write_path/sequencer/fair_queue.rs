@@ -23,12 +23,22 @@ impl<T> FairQueue<T> {
     }
 
     pub(super) fn push_back(&mut self, lane: u64, item: T) {
+        self.lane_for_one_more(lane).push_back(item);
+    }
+
+    /// Inserts an item behind the first items of its lane that are to stay ahead of it.
+    pub(super) fn insert(&mut self, lane: u64, item: T, stays_ahead: impl Fn(&T) -> bool) {
+        let items = self.lane_for_one_more(lane);
+        items.insert(items.iter().take_while(|other| stays_ahead(other)).count(), item);
+    }
+
+    fn lane_for_one_more(&mut self, lane: u64) -> &mut VecDeque<T> {
         let items = self.lanes.entry(lane).or_default();
         if items.is_empty() {
             self.turns.push_back(lane);
         }
-        items.push_back(item);
         self.len += 1;
+        items
     }
 
     /// Puts an item back that was taken out: it is served before everything else.
@@ -80,6 +90,15 @@ mod tests {
         assert_eq!(queue.len(), 5);
         assert_eq!(drain(&mut queue), [0, 100, 1, 2, 3]);
         assert!(queue.is_empty());
+    }
+
+    #[test]
+    fn an_inserted_item_overtakes_only_within_its_lane() {
+        let mut queue = FairQueue::new();
+        queue.push_back(2, 10);
+        queue.push_back(1, 3);
+        [1, 2].into_iter().for_each(|item| queue.insert(1, item, |other| *other < item));
+        assert_eq!(drain(&mut queue), [10, 1, 2, 3]);
     }
 
     #[test]

@@ -29,10 +29,13 @@ use tokio::{
     time::Instant,
 };
 
-use self::{entries::Entry, quorum::Quorum};
+use self::{
+    entries::{Entry, has_long_tail},
+    quorum::Quorum,
+};
 use super::{
-    IdempotencyKey, Options, QUEUE_ANSWERS_WITHIN, QueuedSave, SequencerStats, Submission, UnstampedCommand,
-    fair_queue::FairQueue, idempotency_key,
+    IdempotencyKey, Options, QUEUE_ANSWERS_WITHIN, QueuedSave, Reply, SequencerStats, Submission,
+    UnstampedCommand, fair_queue::FairQueue, idempotency_key,
 };
 use crate::write_path::{
     clock::{ActiveLeadership, LeaderClock, monitor},
@@ -183,9 +186,9 @@ impl SequencerTask {
         }
     }
 
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(mut self, mut returned: mpsc::UnboundedReceiver<Submission<WriteRequest>>) {
         self.follow_leadership();
-        let mut received = Vec::new();
+        let (mut received, mut checked_again) = (Vec::new(), Vec::new());
         loop {
             self.begin();
             if self.quorum.is_missing() {
@@ -204,6 +207,9 @@ impl SequencerTask {
                         return;
                     }
                     received.drain(..).for_each(|submission| self.enqueue(submission));
+                }
+                1.. = returned.recv_many(&mut checked_again, usize::MAX) => {
+                    checked_again.drain(..).for_each(|submission| self.enqueue(submission));
                 }
                 changed = self.leadership.changed() => {
                     if changed.is_err() {
@@ -361,13 +367,24 @@ impl SequencerTask {
             submission.reply.send(Err(SubmitError::NotLeader));
             return;
         }
-        let Submission { work, bytes, deadline, queued_at, reply, _permit } = submission;
+        let Submission { work, bytes, deadline, queued_at, keeps_place, reply, _permit } = submission;
         match work {
             WriteRequest::Append(work) => {
-                self.enqueue_append(Submission { work, bytes, deadline, queued_at, reply, _permit });
+                self.enqueue_append(Submission {
+                    work,
+                    bytes,
+                    deadline,
+                    queued_at,
+                    keeps_place,
+                    reply,
+                    _permit,
+                });
             }
             WriteRequest::Single(work) => {
-                self.commands.push_back(0, Submission { work, bytes, deadline, queued_at, reply, _permit });
+                self.commands.push_back(
+                    0,
+                    Submission { work, bytes, deadline, queued_at, keeps_place, reply, _permit },
+                );
             }
         }
     }
@@ -379,6 +396,17 @@ impl SequencerTask {
             submission.reply.send(Err(self.member_outdated(needed)));
             return;
         }
+        // A save that keeps its place is judged here, and not again when its turn comes. Only saves that were admitted with
+        // it are ahead of it in its boundary, and the events of other boundaries do not lengthen its tail.
+        if submission.keeps_place
+            && submission
+                .work
+                .checked
+                .as_ref()
+                .is_some_and(|checked| has_long_tail(checked, &self.progress.borrow()))
+        {
+            return self.check_again(submission.reply);
+        }
         if let Some(key) = idempotency_key(&submission.work)
             && !seeded!(RepeatsOverlap)
         {
@@ -389,7 +417,17 @@ impl SequencerTask {
             self.repeats.insert(key, Vec::new());
         }
         self.oldest.get_or_insert_with(Instant::now);
-        self.appends.push_back(submission.work.boundary.0, submission);
+        let (lane, queued_at) = (submission.work.boundary.0, submission.queued_at);
+        if submission.keeps_place {
+            self.appends.insert(lane, submission, |other| other.keeps_place && other.queued_at <= queued_at);
+        } else {
+            self.appends.push_back(lane, submission);
+        }
+    }
+
+    fn check_again(&self, reply: Reply) {
+        self.stats.repeated_checks.fetch_add(1, Relaxed);
+        reply.send(Err(SubmitError::TailTooLong));
     }
 
     /// An attempt is over: its repeats take their turn, and apply tells them what it wrote.

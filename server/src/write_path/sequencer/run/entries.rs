@@ -17,13 +17,8 @@ use super::{CompletedEntry, EntryInFlight, ProposeError, SequencerTask, Stamp};
 use crate::write_path::{
     level_gate,
     request::SubmitError,
-    sequencer::{QueuedSave, UnstampedCommand, feature_levels},
+    sequencer::{QueuedSave, TAIL_EVENTS_MAX, UnstampedCommand, feature_levels},
 };
-
-/// A save whose context was checked more than this number of events ago is checked again before it is proposed: apply
-/// looks at everything since then. What is in flight comes on top, so the bound counts only what can be looked at
-/// outside.
-const TAIL_EVENTS_MAX: u64 = 4_096;
 
 /// Up to this number of saves in flight do not delay another entry.
 const FEW_SAVES: usize = 8;
@@ -119,7 +114,7 @@ impl SequencerTask {
                     FireOrDrop::Drop { .. } => false,
                 })
             {
-                submission.reply.send(Err(SubmitError::TailTooLong));
+                self.check_again(submission.reply);
                 continue;
             }
             let entry = Entry::of(&submission.work.command(stamp), self.raft.group_id());
@@ -154,8 +149,13 @@ impl SequencerTask {
         let (mut requests, mut submissions, mut events, mut bytes) = (Vec::new(), Vec::new(), 0, 0);
         while let Some(next) = self.appends.peek() {
             let dead = next.deadline <= now || next.reply.is_closed();
-            let is_outdated =
-                next.work.checked.as_ref().is_some_and(|checked| has_long_tail(checked, &progress));
+            let is_outdated = next.work.checked.as_ref().is_some_and(|checked| {
+                if next.keeps_place {
+                    precedes_flood(checked, &progress)
+                } else {
+                    has_long_tail(checked, &progress)
+                }
+            });
             let over = events + next.work.events.len() > self.options.entry_events
                 || bytes + next.bytes > self.options.entry_bytes;
             // A request that is larger than an entry may be has one of its own.
@@ -166,8 +166,11 @@ impl SequencerTask {
             let submission = self.appends.pop().expect("it was just looked at");
             if stays_out {
                 self.release(&submission.work);
-                let error = if dead { SubmitError::Expired } else { SubmitError::TailTooLong };
-                submission.reply.send(Err(error));
+                if dead {
+                    submission.reply.send(Err(SubmitError::Expired));
+                } else {
+                    self.check_again(submission.reply);
+                }
                 continue;
             }
             events += submission.work.events.len();
@@ -228,8 +231,12 @@ impl SequencerTask {
 }
 
 /// Whether apply would have to look at too much since a context was checked.
-fn has_long_tail(checked: &CheckedHistory, progress: &Progress) -> bool {
+pub(super) fn has_long_tail(checked: &CheckedHistory, progress: &Progress) -> bool {
     let checked_id = checked.frontier.prepare_position as u64;
-    progress.last_event_id.saturating_sub(checked_id) > TAIL_EVENTS_MAX
-        || checked.clock_ms < progress.flooded_at_ms
+    progress.last_event_id.saturating_sub(checked_id) > u64::from(TAIL_EVENTS_MAX)
+        || precedes_flood(checked, progress)
+}
+
+fn precedes_flood(checked: &CheckedHistory, progress: &Progress) -> bool {
+    checked.clock_ms < progress.flooded_at_ms
 }

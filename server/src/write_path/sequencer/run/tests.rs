@@ -54,7 +54,15 @@ async fn what_consensus_does_not_take_is_not_tried_without_a_pause() {
     let permit = Arc::new(Semaphore::new(1)).acquire_owned().await.expect("it is open");
     let (queued_at, deadline) = (Instant::now(), Instant::now() + HOUR);
     let (work, reply) = (WriteRequest::Single(UnstampedCommand::Sweep), Reply::Caller(reply));
-    run.enqueue(Submission { work, bytes: 0, deadline, queued_at, reply, _permit: permit });
+    run.enqueue(Submission {
+        work,
+        bytes: 0,
+        deadline,
+        queued_at,
+        keeps_place: false,
+        reply,
+        _permit: permit,
+    });
     raft.shutdown().await;
     run.propose_what_fits().await;
     assert_eq!(run.queued(), 1, "it is tried again later");
