@@ -82,12 +82,8 @@ fn run_on_thread(mut writer: LogWriter) {
 async fn run_as_task(mut writer: LogWriter, sync_latency: Duration) {
     let shared = writer.shared();
     loop {
-        let woken = if writer.wants_mark() {
-            tokio::time::timeout(MARK_AFTER_QUIET, shared.queue.wait_async()).await.unwrap_or(Woken::Quiet)
-        } else {
-            shared.queue.wait_async().await
-        };
-        let next = match woken {
+        let quiet = writer.wants_mark().then_some(MARK_AFTER_QUIET);
+        let next = match shared.queue.wait_async(quiet).await {
             Woken::Requests => step(&mut writer, sync_latency).await,
             Woken::Quiet => writer.mark(),
             Woken::Abandoned => Next::Ended,

@@ -77,6 +77,9 @@ struct Inner {
     bytes: u64,
     ended: Option<Arc<Error>>,
     abandoned: bool,
+    /// The writer's last wait has a timeout. Then a `Committed` does not wake it, and is written with the next request or at
+    /// the timeout.
+    has_timeout: bool,
 }
 
 impl Queue {
@@ -116,8 +119,11 @@ impl Queue {
         }
         inner.bytes += request.bytes();
         inner.requests.push_back(request);
+        let is_due = inner.woken().is_some();
         drop(inner);
-        self.wake();
+        if is_due {
+            self.wake();
+        }
         Ok(())
     }
 
@@ -168,6 +174,7 @@ impl Queue {
     /// Blocks until there is something to do, or for at most `quiet`.
     pub(super) fn wait(&self, quiet: Option<Duration>) -> Woken {
         let mut inner = self.inner.lock();
+        inner.has_timeout = quiet.is_some();
         loop {
             if let Some(woken) = inner.woken() {
                 return woken;
@@ -176,15 +183,21 @@ impl Queue {
                 None => self.arrived.wait(&mut inner),
                 Some(quiet) => {
                     if self.arrived.wait_for(&mut inner, quiet).timed_out() {
-                        return inner.woken().unwrap_or(Woken::Quiet);
+                        return inner.timed_out();
                     }
                 }
             }
         }
     }
 
-    /// As [`Queue::wait`], without blocking a thread; cancel it to stop waiting.
-    pub(super) async fn wait_async(&self) -> Woken {
+    /// As [`Queue::wait`], without blocking a thread.
+    pub(super) async fn wait_async(&self, quiet: Option<Duration>) -> Woken {
+        self.inner.lock().has_timeout = quiet.is_some();
+        let Some(quiet) = quiet else { return self.woken().await };
+        tokio::time::timeout(quiet, self.woken()).await.unwrap_or_else(|_| self.inner.lock().timed_out())
+    }
+
+    async fn woken(&self) -> Woken {
         loop {
             if let Some(woken) = self.inner.lock().woken() {
                 return woken;
@@ -201,15 +214,46 @@ impl Queue {
 }
 
 impl Inner {
+    fn timed_out(&mut self) -> Woken {
+        self.has_timeout = false;
+        self.woken().unwrap_or(Woken::Quiet)
+    }
+
     fn woken(&self) -> Option<Woken> {
+        let can_wait =
+            |request| self.has_timeout && !self.abandoned && matches!(request, &Request::Committed(_));
         if self.ended.is_some() {
             Some(Woken::Abandoned)
-        } else if !self.requests.is_empty() {
+        } else if !self.requests.iter().all(can_wait) {
             Some(Woken::Requests)
         } else if self.abandoned {
             Some(Woken::Abandoned)
         } else {
             None
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_commit_waits_for_the_next_request_or_the_timeout_but_never_for_ever() {
+        let quiet = Duration::from_millis(100);
+        for (timeout, is_followed, expected) in
+            [(Some(quiet), false, quiet), (Some(quiet), true, Duration::ZERO), (None, false, Duration::ZERO)]
+        {
+            let (queue, began) = (Queue::new(), Instant::now());
+            let (woken, ()) = tokio::join!(queue.wait_async(timeout), async {
+                queue.push(Request::Committed(None)).unwrap();
+                if is_followed {
+                    queue.push(Request::Truncate { next: 0 }).unwrap();
+                }
+            });
+            assert_eq!((woken, began.elapsed()), (Woken::Requests, expected));
         }
     }
 }
