@@ -29,7 +29,7 @@ use parking_lot::Mutex;
 use prost::Message;
 use tokio::{sync::Notify, time::Instant};
 
-use super::{messages, stall::Sending};
+use super::{commit_notices, messages, stall::Sending};
 use crate::{
     catch_up::CatchUps,
     counters::RaftCounters,
@@ -176,6 +176,8 @@ impl<RT: AsyncRuntime> Connection<RT> {
                 stream.stands_still.store(stands, Ordering::Relaxed);
                 std::future::ready(!stands)
             });
+        let reads = self.shared.contacts.follower_reads.subscribe();
+        let input = commit_notices::coalesce(input.boxed(), |request| request.entries.is_empty(), reads);
         let (contacts, sent) = (Arc::clone(&self.shared.contacts), Arc::clone(&outstanding));
         let requests = input.map(move |request| {
             let message = messages::append_request::<RT>(request, contacts.own_client_address());

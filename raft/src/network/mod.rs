@@ -3,6 +3,7 @@
 //! Simulations replace the transport and keep `client` and [`service`].
 
 pub(crate) mod client;
+mod commit_notices;
 mod connector;
 pub mod grpc;
 mod handshake;

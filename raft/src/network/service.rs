@@ -95,6 +95,8 @@ pub struct Contacts {
     pub(crate) space: Arc<Space>,
     /// Monotonic milliseconds of the last message of a leader, plus one; 0: none yet.
     leader_contact: AtomicU64,
+    /// Changes when another member asks for a read index.
+    pub(super) follower_reads: tokio::sync::watch::Sender<()>,
 }
 
 impl Contacts {
@@ -109,6 +111,7 @@ impl Contacts {
             feature_levels: Mutex::default(),
             unapplied: Mutex::default(),
             space: Arc::default(),
+            follower_reads: Default::default(),
             leader_contact: AtomicU64::new(0),
         }
     }
@@ -323,6 +326,7 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
     }
 
     async fn read_index(&self, _: peer::ReadIndexRequest) -> Result<peer::ReadIndexResponse, PeerError> {
+        self.contacts.follower_reads.send_replace(());
         let log_id =
             self.read_index.local().await.map_err(|error| PeerError::Unavailable(error.to_string()))?;
         Ok(peer::ReadIndexResponse { log_id: Some(convert::log_id_to_record(&log_id)) })

@@ -1,0 +1,111 @@
+//! Lets the commit index travel with the next entry.
+//!
+//! After each commit openraft sends every follower an append without entries. Under steady writes the next entry follows at
+//! once and carries the same commit index, so such a notice waits a moment to be replaced by it.
+
+use std::time::Duration;
+
+use futures::{Stream, StreamExt, stream};
+use tokio::{sync::watch, time::Instant};
+
+/// How long a notice waits. The timer may add another millisecond.
+const HOLD: Duration = Duration::from_millis(1);
+
+/// Writes are steady once this many notices in a row were followed by an entry within [`HOLD`].
+const STEADY_AFTER: u32 = 8;
+
+/// `requests` without the notices that a later request has replaced. A change of `reads` releases a notice: a follower has
+/// asked for a read index, and will wait for that commit.
+pub(super) fn coalesce<S: Stream + Unpin>(
+    requests: S,
+    is_notice: fn(&S::Item) -> bool,
+    reads: watch::Receiver<()>,
+) -> impl Stream<Item = S::Item> {
+    let coalescer = Coalescer { requests: requests.fuse(), is_notice, reads, notice_at: None, followed: 0 };
+    stream::unfold(coalescer, |mut coalescer| async move { Some((coalescer.next().await?, coalescer)) })
+}
+
+struct Coalescer<S: Stream> {
+    requests: stream::Fuse<S>,
+    is_notice: fn(&S::Item) -> bool,
+    reads: watch::Receiver<()>,
+    /// When the first notice after the last entry came.
+    notice_at: Option<Instant>,
+    /// See [`STEADY_AFTER`].
+    followed: u32,
+}
+
+impl<S: Stream + Unpin> Coalescer<S> {
+    async fn next(&mut self) -> Option<S::Item> {
+        let mut request = self.requests.next().await?;
+        while (self.is_notice)(&request) {
+            let until = *self.notice_at.get_or_insert_with(Instant::now) + HOLD;
+            if self.followed < STEADY_AFTER {
+                return Some(request);
+            }
+            let next = tokio::select! {
+                biased;
+                _ = self.reads.changed() => None,
+                () = tokio::time::sleep_until(until) => None,
+                next = self.requests.next() => next,
+            };
+            let Some(next) = next else {
+                self.followed = 0;
+                return Some(request);
+            };
+            request = next;
+        }
+        if let Some(notice_at) = self.notice_at.take()
+            && self.followed < STEADY_AFTER
+        {
+            self.followed = if notice_at.elapsed() <= HOLD { self.followed + 1 } else { 0 };
+        }
+        Some(request)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Sends `rounds` of an entry and a notice, with `pause` before each entry. Returns how many notices passed, and the
+    /// delay of the last one.
+    async fn passed(rounds: u32, pause: Duration, is_read: bool) -> (u32, Duration) {
+        let reads = &watch::Sender::new(());
+        let requests = stream::iter(1..=2 * rounds).then(|number| async move {
+            if number % 2 == 1 && !pause.is_zero() {
+                tokio::time::sleep(pause).await;
+            }
+            if number == 2 * rounds && is_read {
+                reads.send_replace(());
+            }
+            (number, Instant::now())
+        });
+        let requests = Box::pin(requests.chain(stream::pending()));
+        let mut sent = Box::pin(coalesce(requests, |(number, _)| number % 2 == 0, reads.subscribe()));
+        let mut counts = [0, 0];
+        loop {
+            let (number, made_at) = sent.next().await.unwrap();
+            counts[number as usize % 2] += 1;
+            if number == 2 * rounds {
+                assert_eq!(counts[1], rounds, "every entry is sent");
+                return (counts[0], made_at.elapsed());
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn steady_writes_replace_notices_and_the_last_one_is_still_sent() {
+        assert_eq!(passed(100, Duration::ZERO, false).await, (STEADY_AFTER + 1, HOLD));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn occasional_writes_are_announced_at_once() {
+        assert_eq!(passed(100, 5 * HOLD, false).await, (100, Duration::ZERO));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_read_at_a_follower_releases_the_notice() {
+        assert_eq!(passed(100, Duration::ZERO, true).await, (STEADY_AFTER + 1, Duration::ZERO));
+    }
+}
