@@ -10,6 +10,7 @@ mod founders;
 mod http_layer;
 mod join;
 mod listeners;
+mod memory;
 mod metrics_listener;
 mod options;
 mod peer_handler;

@@ -11,7 +11,7 @@ use super::{
     sites::{HostNames, Origins},
     value::{
         Address, Codec, Count, CountOrZero, Engine, Flag, HostPort, LogFormat, Members, Millis, Name,
-        Optional, Path, Size, Text,
+        Optional, Path, Size, SizeOrZero, Text,
     },
 };
 
@@ -263,8 +263,9 @@ settings! {
 
     /// The database that holds the applied state.
     storage: StorageConfig {
-        /// Memory for blocks read from the database.
-        block_cache_bytes: u64 as Size = 16 << 20;
+        /// Memory for blocks read from the database. 0: with RocksDB an eighth of the memory that this process may use,
+        /// otherwise 16 MiB.
+        block_cache_bytes: u64 as SizeOrZero = 0, shown "0: by engine and memory";
         /// Memory for events not yet written to the database's files, and as much for other rows; bounds what is replayed after a crash.
         memtable_bytes: u64 as Size = 64 << 20;
         /// How often the applied state is made durable; bounds what is replayed after a crash.

@@ -212,6 +212,21 @@ impl Codec<u64> for Size {
     }
 }
 
+/// A [`Size`], or 0.
+pub struct SizeOrZero;
+
+impl Codec<u64> for SizeOrZero {
+    const EXPECTED: &'static str = "bytes: an integer or a string like \"64 MiB\" (KiB, MiB, GiB, TiB)";
+
+    fn read(raw: &Value) -> Option<u64> {
+        Size::read(raw).or_else(|| integer(raw))
+    }
+
+    fn show(value: &u64) -> Option<Value> {
+        Size::show(value)
+    }
+}
+
 /// A whole number of at least 1.
 pub struct Count;
 

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tidemark_raft::network::grpc::GrpcOptions;
 use tidemark_storage::{EngineOptions, Mode, contract::Engine};
 
-use super::{StartError, certificate_files, descriptors::Descriptors};
+use super::{StartError, certificate_files, descriptors::Descriptors, memory};
 use crate::{
     config::{Config, Engine as EngineName},
     relay::{self, Source},
@@ -106,11 +106,15 @@ pub(super) fn engine(config: &Config) -> Result<Arc<dyn Engine>, StartError> {
         EngineName::Memory => (tidemark_storage::default_engine(), Mode::Memory),
         EngineName::RocksDb | EngineName::Sqlite => (config.engine.name(), Mode::Disk),
     };
-    let options = EngineOptions {
-        mode,
-        block_cache_bytes: bytes(config.storage.block_cache_bytes),
-        memtable_bytes: bytes(config.storage.memtable_bytes),
+    let small_cache = EngineOptions::default().block_cache_bytes;
+    let block_cache_bytes = match (config.storage.block_cache_bytes, config.engine) {
+        (0, EngineName::RocksDb) => memory::usable_bytes().map_or(small_cache, |usable| bytes(usable / 8)),
+        // Each connection to SQLite has a cache of its own, so a large one would be multiplied.
+        (0, EngineName::Sqlite | EngineName::Memory) => small_cache,
+        (chosen, _) => bytes(chosen),
     };
+    let options =
+        EngineOptions { mode, block_cache_bytes, memtable_bytes: bytes(config.storage.memtable_bytes) };
     let open_files = u32::try_from(Descriptors::of(config).database).unwrap_or(u32::MAX);
     tidemark_storage::engines::by_name_with_open_files(name, &options, open_files).map_err(StartError::Engine)
 }

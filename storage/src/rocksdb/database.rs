@@ -281,6 +281,11 @@ fn link_files(dir: &Path) -> Result<PathBuf> {
     Ok(links)
 }
 
+/// RocksDB counts every comparison of keys unless each thread turns that off. Nothing reads these counters.
+fn disable_perf_counters() {
+    rocksdb::perf::set_perf_stats(rocksdb::perf::PerfStatsLevel::Disable);
+}
+
 impl Db for RocksDb {
     fn engine(&self) -> &'static str {
         NAME
@@ -291,6 +296,7 @@ impl Db for RocksDb {
     }
 
     fn commit(&self, batch: Batch, durability: Durability) -> Result<()> {
+        disable_perf_counters();
         let mut writes = WriteBatch::with_capacity_bytes(batch.bytes() + 16 * batch.len());
         let [events, others] = [Family::Events, Family::Others].map(|family| family.handle(&self.shared.db));
         for write in batch.writes() {
@@ -324,6 +330,7 @@ impl Db for RocksDb {
     }
 
     fn snapshot(&self) -> Result<Arc<dyn Snapshot>> {
+        disable_perf_counters();
         Ok(Arc::new(RocksDbSnapshot::new(self.shared.clone())))
     }
 
