@@ -94,6 +94,13 @@ fn a_window_without_its_newest_event_misses_what_changed_last() {
 }
 
 #[test]
+fn a_leader_that_applies_other_saves_than_it_logged_is_found() {
+    let _planted = SeededFault::ProposalDiffers.plant();
+    let failure = simulation::run(0).map(drop).expect_err("the forms of a batch are compared");
+    assert!(failure.to_string().contains("other saves than it logged"), "{failure}");
+}
+
+#[test]
 fn a_holder_that_believes_forever_acts_beside_the_next_one() {
     caught_by(cut_off_holder, 0, &["holder-believes-forever"], &["one_holder"]);
 }

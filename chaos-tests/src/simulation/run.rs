@@ -62,6 +62,9 @@ const BUCKETS_MS: [u64; 4] = [1, 10, 1_000, 60_000];
 /// lease without a duty. The other two of every four enforce access, and grant and revoke rights.
 const GROUPS_EVERY: u64 = 4;
 
+/// Seeds divisible by this have no indexes.
+const UNINDEXED_EVERY: u64 = 3;
+
 /// How long things break, in simulated time.
 const SAFETY_PHASE: Duration = Duration::from_secs(25);
 
@@ -281,6 +284,10 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
         create_boundary(&cluster, GUARDED, 1).await?;
     }
 
+    if !seed.is_multiple_of(UNINDEXED_EVERY) {
+        tokio::spawn(create_indexes(cluster.clone(), Duration::from_secs(seed % 5)));
+    }
+
     let history = Arc::new(Mutex::new(History::default()));
     let until = Instant::now() + SAFETY_PHASE;
     let pause_max = Duration::from_millis([60, 200, 600][random.random_range(0..3)]);
@@ -394,6 +401,18 @@ pub(super) async fn create_boundary(
             return Err(Failure::NotConverged(format!("no boundary was created: {created:?}")));
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Creates the indexes of the workloads while those run. A fault may prevent some, which changes no outcome.
+async fn create_indexes(cluster: Cluster, after: Duration) {
+    tokio::time::sleep(after).await;
+    for definition in crate::workloads::indexes() {
+        let request = v1::CreateIndexRequest { boundary: BOUNDARY.to_owned(), definition: Some(definition) };
+        let deadline = Instant::now() + Duration::from_secs(3);
+        _ = cluster
+            .call(1, deadline, move |api| async move { api.create_index(request, deadline).await })
+            .await;
     }
 }
 

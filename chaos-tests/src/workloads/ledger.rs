@@ -17,7 +17,7 @@ const ACCOUNTS: usize = 4;
 const OPENS_WITH: i64 = 100;
 
 /// The field that says whose balance it is.
-const HOLDER_KEY: &str = "holder";
+pub(super) const HOLDER_KEY: &str = "holder";
 const TRANSFER_KEY: &str = "transfer";
 const AMOUNT_KEY: &str = "amount";
 const BALANCE_KEY: &str = "balance";

@@ -95,3 +95,12 @@ pub trait Nodes: Clone + Send + Sync + 'static {
 pub(crate) fn to_message(position: Position) -> v1::Position {
     v1::Position { commit_position: position.commit_position, prepare_position: position.prepare_position }
 }
+
+/// Indexes on the fields that the conditions of the workloads compare. Conditions take other paths with them than without.
+pub(crate) fn indexes() -> [v1::IndexDefinition; 3] {
+    [saves::ACCOUNT_KEY, ledger::HOLDER_KEY, registration::NAME_KEY].map(|key| v1::IndexDefinition {
+        name: format!("by_{key}"),
+        fields: vec![v1::IndexField { json_key: key.to_owned(), ..Default::default() }],
+        ..Default::default()
+    })
+}

@@ -16,7 +16,7 @@ const ROUND: Duration = Duration::from_millis(400);
 /// The number of rounds in which they contend for the same name.
 const ROUNDS_OF_NAME: u128 = 5;
 
-const NAME_KEY: &str = "name";
+pub(super) const NAME_KEY: &str = "name";
 const OWNER_KEY: &str = "owner";
 const REGISTERED: &str = "NameRegistered";
 const RELEASED: &str = "NameReleased";

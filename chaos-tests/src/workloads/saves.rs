@@ -9,7 +9,7 @@ use super::to_message;
 use crate::history::{Observation, PADDING, Query, TYPE_KEY, Tag};
 
 /// A field of every event.
-const ACCOUNT_KEY: &str = "account";
+pub(super) const ACCOUNT_KEY: &str = "account";
 
 /// Its values.
 const ACCOUNTS: [&str; 4] = ["a0", "a1", "a2", "a3"];

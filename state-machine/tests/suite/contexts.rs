@@ -6,11 +6,12 @@ use std::{num::NonZeroU64, sync::Arc};
 use proptest::{collection::vec, prelude::*, sample::Index};
 use tidemark_state_machine::{
     AppendOutcome, AppendRejection, Command, CreateGroupOutcome, Event, GroupDefinition, GroupLife,
-    Observation, ObservationKind, Outcome, RemoveSettledOutcome, WriteContext, WriteId,
+    IndexDefinition, IndexField, Observation, ObservationKind, Outcome, RemoveSettledOutcome, ValueType,
+    WriteContext, WriteId,
     boundary::{BoundaryDefinition, Retention},
     command::{
-        AdvanceFloors, AppendBatch, AppendRequest, CreateGroup, Due, EventToAppend, FloorAdvance,
-        RemoveSettled, Tick,
+        AdvanceFloors, AppendBatch, AppendRequest, CreateGroup, CreateIndex, Due, EventToAppend,
+        FEATURE_LEVEL_NAMES, FloorAdvance, RaiseFeatureLevel, RemoveSettled, Tick,
     },
     query::{Comparison, Criterion, Operator, Predicate, Query, Tag},
     read::{self, HistoryCheck, Unlimited, check_history},
@@ -44,6 +45,8 @@ struct Wish {
     query: Query,
     /// Takes what the checked state says, so that the history check passes.
     honest: bool,
+    /// Otherwise it names any event, or none.
+    named: Option<Index>,
     /// Asks instead that nothing match after the head of a state that is this many entries older still.
     after: Option<usize>,
 }
@@ -61,6 +64,13 @@ pub enum Step {
     Remove {
         to: Index,
     },
+    /// An index is created and built.
+    CreateIndex {
+        keys: Vec<&'static str>,
+        value_type: ValueType,
+    },
+    /// The replica loses what it remembers.
+    Restart,
 }
 
 fn tag() -> impl Strategy<Value = Tag> {
@@ -99,8 +109,14 @@ fn save() -> impl Strategy<Value = Save> {
         delay_ms,
         ttl_ms,
     });
-    let wish = (query(), prop::bool::weighted(0.9), prop::option::weighted(0.3, 0usize..3))
-        .prop_map(|(query, honest, after)| Wish { query, honest, after });
+    let one_tag = tag().prop_map(|tag| Query { criteria: vec![Criterion { tags: vec![tag] }] });
+    let wish = (
+        prop_oneof![2 => query(), 1 => one_tag],
+        prop::bool::weighted(0.85),
+        any::<Option<Index>>(),
+        prop::option::weighted(0.3, 0usize..3),
+    )
+        .prop_map(|(query, honest, named, after)| Wish { query, honest, named, after });
     (vec(event, 1..3), vec(wish, 0..3), 0usize..6).prop_map(|(events, observations, age)| Save {
         events,
         observations,
@@ -118,7 +134,10 @@ pub fn step() -> impl Strategy<Value = Step> {
         .prop_map(|(saves, elapsed_ms)| Step::Entry { saves, elapsed_ms });
     let tick = elapsed.prop_map(|elapsed_ms| Step::Tick { elapsed_ms });
     let remove = any::<Index>().prop_map(|to| Step::Remove { to });
-    prop_oneof![10 => entry, 2 => tick, 1 => remove]
+    let keys = prop::sample::select(vec![vec!["n"], vec!["t"], vec!["l.v"], vec!["t", "n"]]);
+    let value_type = prop::sample::select(vec![ValueType::Any, ValueType::Text, ValueType::Numeric]);
+    let index = (keys, value_type).prop_map(|(keys, value_type)| Step::CreateIndex { keys, value_type });
+    prop_oneof![20 => entry, 4 => tick, 2 => remove, 4 => index, 1 => Just(Step::Restart)]
 }
 
 /// The sequential reference: all events, and the clock.
@@ -217,6 +236,8 @@ impl Run {
         match step {
             Step::Entry { saves, elapsed_ms } => self.entry(saves, *elapsed_ms),
             Step::Remove { to } => self.remove(to),
+            Step::CreateIndex { keys, value_type } => self.create_index(keys, *value_type),
+            Step::Restart => self.warm.forget(),
             Step::Tick { elapsed_ms } => {
                 self.time_ms += elapsed_ms;
                 self.apply(&Command::Tick(Tick { time_ms: self.time_ms }));
@@ -230,6 +251,23 @@ impl Run {
         self.log.push(Entry::command(command));
         self.states.push(self.warm.snapshot());
         outcome
+    }
+
+    fn create_index(&mut self, keys: &[&str], value_type: ValueType) {
+        let last = read::last_event_id(&*self.warm.snapshot()).expect("readable");
+        let fields = keys.iter().map(|key| IndexField { key: (*key).to_owned(), value_type }).collect();
+        self.apply(&Command::CreateIndex(CreateIndex {
+            time_ms: self.reference.clock_ms,
+            event_id: last.checked_add(1).expect("in range"),
+            boundary: BoundaryHash::of(NAME),
+            incarnation: EventId::new(1).expect("in range"),
+            definition: IndexDefinition { name: format!("i{}", last.get()), fields, condition: None },
+        }));
+        // From this level on, indexes also serve tags by name.
+        if self.log.len().is_multiple_of(2) {
+            self.apply(&Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL_NAMES }));
+        }
+        while self.warm.fill(100) {}
     }
 
     fn remove(&mut self, to: &Index) {
@@ -298,7 +336,9 @@ impl Run {
             let latest =
                 read::latest_match(&**state, &boundary, &asked, Position::NONE, clock_ms, &mut Unlimited);
             let latest = latest.expect("readable").position().expect("nothing bounds the search");
-            let position = if wish.honest { latest } else { Position::NONE };
+            let events = &self.reference.events;
+            let named = wish.named.filter(|_| !events.is_empty()).map(|named| named.get(events).position());
+            let position = if wish.honest { latest } else { named.unwrap_or(Position::NONE) };
             (Observation { query: wish.query.clone(), position }, ObservationKind::Latest)
         };
         let observations: Vec<_> = save.observations.iter().map(observe).collect();
@@ -406,7 +446,7 @@ proptest! {
     #[test]
     fn conditional_saves_have_the_outcomes_of_one_after_another(
         steps in steps(),
-        width_ms in prop_oneof![Just(1u64), Just(10)],
+        width_ms in prop_oneof![Just(1u64), Just(10), Just(1_000)],
         chunk in 1usize..4,
     ) {
         let mut run = Run::new(width_ms);
@@ -424,6 +464,37 @@ proptest! {
     }
 }
 
+/// A match enters the tail of a save before a restart, before its index, or by coming due. The table of recent values has not
+/// seen it with a new id.
+#[test]
+pub fn a_match_that_recent_values_lack_is_still_a_conflict() {
+    let query = Query {
+        criteria: vec![Criterion {
+            tags: vec![Tag { key: "n".into(), operator: Operator::Eq, value: "1".into() }],
+        }],
+    };
+    let entry = |delay_ms, observations, age, elapsed_ms| {
+        let events = vec![NewEvent { kind: 0, field: 1, delay_ms, ttl_ms: None }];
+        Step::Entry { saves: vec![Save { events, observations, age }], elapsed_ms }
+    };
+    let write = |delay_ms| entry(delay_ms, Vec::new(), 0, 0);
+    let decide = |age, elapsed_ms| {
+        entry(0, vec![Wish { query: query.clone(), honest: true, named: None, after: None }], age, elapsed_ms)
+    };
+    let index = || Step::CreateIndex { keys: vec!["n"], value_type: ValueType::Any };
+    let tick = |elapsed_ms| Step::Tick { elapsed_ms };
+    for steps in [
+        vec![index(), write(0), Step::Restart, tick(0), decide(2, 0)],
+        vec![write(0), index(), decide(2, 0)],
+        vec![index(), write(10), decide(0, 10)],
+        vec![index(), write(10), tick(10), tick(0), decide(2, 0)],
+    ] {
+        let mut run = Run::new(1);
+        steps.iter().for_each(|step| run.step(step));
+        assert_eq!(run.conflicts, 1, "{steps:?}");
+    }
+}
+
 #[test]
 fn large_contexts_of_one_entry_are_kept_as_well() {
     let saves = (0..100).map(|number: usize| {
@@ -435,7 +506,7 @@ fn large_contexts_of_one_entry_are_kept_as_well() {
         let observations = if number.is_multiple_of(7) {
             Vec::new()
         } else {
-            vec![Wish { query, honest: true, after: None }]
+            vec![Wish { query, honest: true, named: None, after: None }]
         };
         Save { events: vec![event], observations, age: 0 }
     });

@@ -31,7 +31,7 @@ fn difference(evidence: &str) -> Option<String> {
     (0..HISTORIES_MAX).find_map(|count| {
         let steps = steps().new_tree(&mut runner).expect("generated").current();
         let history = || {
-            let mut run = Run::new([1, 10][count % 2]);
+            let mut run = Run::new([1, 10, 1_000][count % 3]);
             steps.iter().for_each(|step| run.step(step));
         };
         let panic = catch_unwind(AssertUnwindSafe(history)).err()?;
@@ -83,6 +83,26 @@ fn requests_that_do_not_see_each_other_are_found() {
 #[test]
 fn a_window_without_its_newest_event_is_found() {
     caught("window-forgets-newest", WRITTEN_AGAINST_THE_FACTS);
+}
+
+#[test]
+fn a_forward_seek_that_skips_a_list_or_the_observed_event_is_found() {
+    for name in ["first-list-only", "observed-unverified"] {
+        caught(name, "the forward seek differs from the search");
+    }
+}
+
+#[test]
+fn recent_values_that_answer_for_events_they_have_not_seen_are_found() {
+    for name in ["recent-values-ignore-start", "recent-values-ignore-new-index", "recent-values-ignore-due"] {
+        let _planted = SeededFault::named(name).expect("there is a fault of this name").plant();
+        let panic = catch_unwind(crate::contexts::a_match_that_recent_values_lack_is_still_a_conflict)
+            .expect_err(name);
+        assert!(
+            panic.downcast_ref::<String>().is_some_and(|found| found.contains("missed a match")),
+            "{name}"
+        );
+    }
 }
 
 #[test]

@@ -86,6 +86,9 @@ impl Round {
         }
         // They may have to wait until the lease of a node runs out that was there before; saves must not.
         wait_active(client, &name(""), boundaries.len() as u64).await?;
+        for index in crate::workloads::indexes().into_iter().filter(|_| random.random_bool(0.7)) {
+            client.create_index(&decided, index).await?;
+        }
         let processes = Processes::new(cluster);
         let until = Instant::now() + BREAKS;
         let history = Arc::new(Mutex::new(History::default()));
