@@ -11,6 +11,7 @@
 #   clients   Python with venv, and git, for the clients in other languages
 #   lint      Python with venv, and ShellCheck, for the checks of scripts
 #   browser   Chromium and its driver, for the tests of the console
+#   perf      perf, which counts the calls and context switches of a node
 #   peers     etcd, and what the other stores and their clients need to be installed
 #
 # Each check looks for a package in the way that the build will use it. Tests set SYSTEM_ROOT, a prefix of the searched
@@ -90,6 +91,9 @@ if [ "${1:-base}" = lint ]; then
 fi
 if [ "${1:-base}" = browser ]; then
     command -v chromedriver >/dev/null || missing+=(chromium chromium-driver fonts-dejavu-core)
+fi
+if [ "${1:-base}" = perf ]; then
+    command -v perf >/dev/null || missing+=(linux-perf)
 fi
 if [ "${1:-base}" = peers ]; then
     command -v etcd >/dev/null || missing+=(etcd-server)

@@ -1,0 +1,150 @@
+//! Counts the work that requests cause in a node. Unlike times, these counts hardly depend on the machine.
+
+use std::{alloc::System, ops::Range, time::Duration};
+
+use futures::future::join_all;
+use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
+use tidemark_proto::v1;
+use tidemark_server::{
+    config::{Address, Config, Engine},
+    node::Node,
+};
+use tokio::{sync::Mutex, time::Instant};
+
+#[global_allocator]
+static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+
+/// The allocator counts for the whole process.
+static ALONE: Mutex<()> = Mutex::const_new(());
+
+const BOUNDARY: &str = "accounts";
+
+fn deadline() -> Instant {
+    Instant::now() + Duration::from_secs(300)
+}
+
+async fn indexed_node() -> Node {
+    let config = Config { engine: Engine::Memory, listen: Address::new("127.0.0.1", 0), ..Config::default() };
+    let node = Node::start(config).await.expect("it starts");
+    node.recovered().await;
+    let definition = Some(v1::BoundaryDefinition { name: BOUNDARY.into(), ..Default::default() });
+    let request = v1::CreateBoundaryRequest { definition, ..Default::default() };
+    node.api().create_boundary(request, deadline()).await.expect("created");
+    let fields = vec![v1::IndexField { json_key: "account".into(), ..Default::default() }];
+    let definition = Some(v1::IndexDefinition { name: "by_account".into(), fields, ..Default::default() });
+    node.api()
+        .create_index(v1::CreateIndexRequest { boundary: BOUNDARY.into(), definition }, deadline())
+        .await
+        .expect("created");
+    loop {
+        let request = v1::ListIndexesRequest { boundary: BOUNDARY.into(), ..Default::default() };
+        let indexes = node.api().list_indexes(request, deadline()).await.expect("listed").indexes;
+        if indexes.iter().all(|index| index.state() == v1::IndexState::Ready) {
+            return node;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+/// One save for each account, on the condition that the account is new.
+fn openings(accounts: Range<usize>, events: usize) -> impl Iterator<Item = v1::SaveEventsRequest> {
+    accounts.map(move |number| {
+        let account = format!("a{number}");
+        let data = format!(r#"{{"account":"{account}"}}"#).into();
+        let event = v1::EventToSave { event_type: "Opened".into(), data, ..Default::default() };
+        let criteria = vec![v1::Criterion { tags: vec![v1::Tag::new("account", "", &account)] }];
+        let observation = v1::Observation {
+            query: Some(v1::Query { criteria, ..Default::default() }),
+            position: Some(v1::Position { commit_position: -1, prepare_position: -1 }),
+            ..Default::default()
+        };
+        v1::SaveEventsRequest {
+            boundary: BOUNDARY.into(),
+            events: vec![event; events],
+            consistency: vec![observation],
+            idempotency_key: account,
+            ..Default::default()
+        }
+    })
+}
+
+/// Sends all requests at once, in order, and returns the id of each one's last event.
+async fn save_all(node: &Node, requests: impl IntoIterator<Item = v1::SaveEventsRequest>) -> Vec<i64> {
+    let saves = requests.into_iter().map(|request| node.api().save_events(request, deadline()));
+    let written = join_all(saves).await.into_iter();
+    written.map(|written| written.expect("saved").log_position.expect("given").prepare_position).collect()
+}
+
+async fn repeated_checks(node: &Node) -> usize {
+    let page = node.metrics().text().await.expect("written");
+    let count = page.lines().find_map(|line| line.strip_prefix("tidemark_repeated_checks_total "));
+    count.expect("it is exported").parse().expect("a number")
+}
+
+/// The allocations of one save with an event and a condition for each of `width` accounts.
+async fn allocations(width: usize) -> usize {
+    let node = indexed_node().await;
+    // Background tasks only add to a round, so the best round is the steady figure.
+    let mut least = usize::MAX;
+    for round in 0..100 {
+        let request = openings(round * width..(round + 1) * width, 1).reduce(|mut all, next| {
+            all.events.extend(next.events);
+            all.consistency.extend(next.consistency);
+            all
+        });
+        let region = Region::new(ALLOCATOR);
+        save_all(&node, request).await;
+        least = least.min(region.change().allocations);
+    }
+    node.shutdown().await;
+    least
+}
+
+/// One save at a time, because timing decides how many concurrent ones share a snapshot and an entry. The counts leave out
+/// gRPC, and include the decoding with which a debug build checks the leader's entries.
+#[tokio::test]
+async fn a_conditional_save_stays_within_its_allocations() {
+    let _alone = ALONE.lock().await;
+    let alone = allocations(1).await;
+    let further = (allocations(65).await - alone) / 64;
+    assert!(
+        alone <= 205 && further <= 31,
+        "{alone} allocations, and {further} for each further event with a condition"
+    );
+}
+
+#[tokio::test]
+async fn a_deep_queue_does_not_outdate_its_own_checks() {
+    let _alone = ALONE.lock().await;
+    let node = indexed_node().await;
+    save_all(&node, openings(0..200, 100)).await;
+    // A thread that is descheduled in a check can still be overtaken, with the 40 saves that were admitted.
+    let repeated = repeated_checks(&node).await;
+    assert!(repeated <= 40, "{repeated} checks of 200 saves were repeated");
+    node.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_decision_keeps_its_place_in_a_bulk_load() {
+    let _alone = ALONE.lock().await;
+    let node = indexed_node().await;
+    let is_decided = std::cell::Cell::new(false);
+    let load = |client: usize| {
+        let (node, is_decided) = (&node, &is_decided);
+        async move {
+            for request in openings(client * 10..(client + 1) * 10, 100).take_while(|_| !is_decided.get()) {
+                save_all(node, [v1::SaveEventsRequest { consistency: Vec::new(), ..request }]).await;
+            }
+        }
+    };
+    let decide = async {
+        // Its turn comes when the load has filled the queue.
+        save_all(&node, openings(0..1, 1)).await;
+        let id = save_all(&node, openings(1..2, 1)).await[0];
+        is_decided.set(true);
+        id
+    };
+    let (_, id) = tokio::join!(join_all((1..=120).map(load)), decide);
+    assert!(id < 100_000, "the decision waited for {id} of the load's 120,000 events");
+    node.shutdown().await;
+}
