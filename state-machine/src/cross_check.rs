@@ -1,4 +1,4 @@
-//! Lets a test compare each shortcut of the write path with the general path that it replaces. A difference panics.
+//! Lets a test compare each shortcut of checks, reads and apply with the general path that it replaces. A difference panics.
 
 use std::cell::Cell;
 

@@ -156,11 +156,13 @@ mod planted {
         RecentValuesIgnoreDue,
         /// The leader applies the saves of an entry in another order than it logged them.
         ProposalDiffers,
+        /// A read trusts a list of an index although it holds other values, too.
+        AnyListIsExact,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 60] = [
+        pub const ALL: [(&'static str, Self); 61] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -221,6 +223,7 @@ mod planted {
             ("recent-values-ignore-new-index", Self::RecentValuesIgnoreNewIndex),
             ("recent-values-ignore-due", Self::RecentValuesIgnoreDue),
             ("proposal-differs", Self::ProposalDiffers),
+            ("any-list-is-exact", Self::AnyListIsExact),
         ];
 
         /// The fault of this name.

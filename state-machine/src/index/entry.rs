@@ -75,6 +75,11 @@ pub(super) fn put_value(value: Option<&Value<'_>>, value_type: ValueType, out: &
     out.truncate(from + VALUE_BYTES_MAX);
 }
 
+/// Whether what [`put_value`] wrote stands for one value alone.
+pub(super) fn is_one_value(encoded: &[u8]) -> bool {
+    encoded != [OTHER] && encoded.len() < VALUE_BYTES_MAX
+}
+
 /// The physical key that begins with `beginning` (index and values) and ends with `position`.
 pub(crate) fn key(beginning: &[u8], position: Position) -> Bytes {
     let (bucket, event_id) = position.parts();

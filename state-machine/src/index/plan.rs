@@ -8,7 +8,7 @@ use tidemark_storage::{KeyRange, Read, tables};
 
 use super::{
     BoundaryIndexes, IndexField, ValueType,
-    entry::{MANY, TYPICAL_LENGTH, created_prefix, put_value},
+    entry::{MANY, TYPICAL_LENGTH, created_prefix, is_one_value, put_value},
     progress::{IndexProgress, Progress},
     spans::{Span, equal_values, is_bound, is_prefix, spans},
     values::{Multiplicity, followed_by},
@@ -17,6 +17,7 @@ use crate::{
     boundary::Boundary,
     fault::Fault,
     query::{Comparison, Criterion, Query, Tag, Value, fields::StoreField},
+    seeded,
 };
 
 /// Places of one index that a criterion leads to. More are not worth their searches.
@@ -48,6 +49,15 @@ pub(crate) enum CriterionPlan {
 }
 
 impl CriterionPlan {
+    /// Whether every event that this plan proposes matches its `criterion`.
+    pub(crate) fn is_exact(&self, criterion: &Criterion) -> bool {
+        let Self::Intersect(lists) = self else { return false };
+        let is_proven = |tag| {
+            lists.iter().any(|lists| (lists.is_exact || seeded!(AnyListIsExact)) && lists.tags.contains(&tag))
+        };
+        (0..criterion.tags.len()).all(is_proven)
+    }
+
     /// How many tags lead there; one that leads into two indexes counts twice.
     pub(crate) fn tag_count(&self) -> usize {
         match self {
@@ -65,6 +75,8 @@ pub(crate) struct Lists {
     pub(crate) beginnings: Vec<Vec<u8>>,
     /// The tags of the criterion that lead there, by their places in it.
     pub(crate) tags: Vec<usize>,
+    /// Every event in these places matches those tags.
+    is_exact: bool,
 }
 
 /// Places whose entries have different values.
@@ -230,6 +242,7 @@ fn bind(criterion: &Criterion, index: &Usable, nth: usize) -> Option<(Bound, boo
     let Multiplicity { has_several, has_many, .. } = multiplicity(criterion, index);
     let many = has_many.then(|| [&index.prefix[..], &[MANY]].concat());
     let (mut places, mut tags, mut has_more) = (vec![index.prefix.clone()], Vec::new(), false);
+    let mut is_exact = !has_many;
     for field in &index.fields {
         let equal =
             || of_field(&field.key).filter(|(_, tag)| tag.operator.narrowing() == Some(Comparison::Eq));
@@ -238,6 +251,9 @@ fn bind(criterion: &Criterion, index: &Usable, nth: usize) -> Option<(Bound, boo
             if places.len() * values.len() <= PLACES_MAX {
                 places = followed_by(&places, &values);
                 tags.push(at);
+                // A list also has nested values, which a name finds and a key does not.
+                is_exact &= (tag.operator.predicate().by_name || tag.key == StoreField::EventType.key())
+                    && values.iter().all(|value| is_one_value(value));
                 has_more |= equal().nth(nth + 1).is_some();
                 continue;
             }
@@ -261,7 +277,7 @@ fn bind(criterion: &Criterion, index: &Usable, nth: usize) -> Option<(Bound, boo
         return Some((Bound::Ranges(Ranges { index: index.name.clone(), ranges, tags, strength }), has_more));
     }
     places.extend(many);
-    Some((Bound::Lists(Lists { index: index.name.clone(), beginnings: places, tags }), has_more))
+    Some((Bound::Lists(Lists { index: index.name.clone(), beginnings: places, tags, is_exact }), has_more))
 }
 
 /// What of the index's events with several values concerns `criterion`. Arrays are nothing to a key.

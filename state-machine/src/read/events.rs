@@ -216,7 +216,7 @@ impl<'a> PageBuilder<'a> {
                     self.page.next = Some(at);
                     return Ok(());
                 }
-                Found::Event(key, value, _) => {
+                Found::Event(key, value) => {
                     if self.take(key, value).is_break() {
                         return Ok(());
                     }

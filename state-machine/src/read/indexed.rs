@@ -1,4 +1,4 @@
-//! Events found through indexes: an entry proposes, the evaluator decides.
+//! Events found through indexes: an entry proposes, and the evaluator decides unless the list is exact.
 
 use std::ops::RangeInclusive;
 
@@ -8,6 +8,7 @@ use tidemark_storage::{Direction, EventId, EventKey, Position, Read, tables};
 use super::{Budget, Latest, PreparedQuery, latest};
 use crate::{
     boundary::Boundary,
+    cross_check,
     fault::Fault,
     index::{
         plan::{CriterionPlan, Planner},
@@ -31,12 +32,13 @@ pub(super) struct IndexedSearch<'s, R: Read + ?Sized> {
     is_first: bool,
     /// All tags lead to the entries, so nearly every event that is proposed matches.
     is_by_all_tags: bool,
+    /// Every event that is proposed matches.
+    is_exact: bool,
 }
 
 /// What is found next.
-#[allow(clippy::large_enum_variant, reason = "it is an event nearly always, and is not kept")]
 pub(super) enum Found {
-    Event(EventKey, Bytes, Event),
+    Event(EventKey, Bytes),
     End,
     /// The budget ended the search; it goes on at this position.
     OverBudget(Position),
@@ -57,6 +59,8 @@ impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
         let Some(plans) = plans else { return Ok(None) };
         let is_by_all_tags =
             plans.iter().map(CriterionPlan::tag_count).sum::<usize>() >= asked.query().tags().count();
+        let is_exact =
+            plans.iter().zip(&asked.query().criteria).all(|(plan, criterion)| plan.is_exact(criterion));
         let Some(search) = Search::open(source, plans, direction, budget)? else { return Ok(None) };
         let newest = Position::new(boundary.clock_bucket(clock_ms), EventId::MAX);
         let (first, last) = asked.positions(boundary);
@@ -76,6 +80,7 @@ impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
             next,
             is_first: true,
             is_by_all_tags,
+            is_exact,
         }))
     }
 
@@ -98,15 +103,21 @@ impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
             let key = EventKey::at(self.boundary.hash(), position);
             let physical_key = tables::event_key(&key);
             let Some(value) = self.source.get(&physical_key)? else { continue };
-            let event = Event::decode(key, value.clone())?;
-            if latest::is_over(event.stored.expires_at_ms, self.clock_ms) {
-                continue;
-            }
-            let matches = if self.is_by_all_tags { PreparedQuery::confirms } else { PreparedQuery::matches };
-            if matches(self.asked, &event) {
-                return Ok(Found::Event(key, value, event));
+            if !latest::is_expired(&physical_key, &value, self.clock_ms)? && self.matches(key, &value)? {
+                return Ok(Found::Event(key, value));
             }
         }
+    }
+
+    fn matches(&self, key: EventKey, value: &Bytes) -> Result<bool, Fault> {
+        if self.is_exact && !cross_check::is_enabled() {
+            return Ok(true);
+        }
+        let event = Event::decode(key, value.clone())?;
+        let matches =
+            if self.is_by_all_tags { self.asked.confirms(&event) } else { self.asked.matches(&event) };
+        assert!(matches || !self.is_exact, "an exact list names an event that does not match");
+        Ok(matches)
     }
 }
 
@@ -129,7 +140,7 @@ pub(super) fn latest_match(
         return Ok(None);
     };
     Ok(Some(match search.next(budget)? {
-        Found::Event(_, _, event) => Latest::Found(Box::new(event)),
+        Found::Event(key, value) => Latest::Found(Box::new(Event::decode(key, value)?)),
         Found::End => Latest::Nothing,
         Found::OverBudget(_) => Latest::OverBudget,
     }))

@@ -355,6 +355,17 @@ fn an_event_has_an_entry_for_each_different_value_or_one_for_all() {
 }
 
 #[test]
+fn a_list_that_other_values_share_does_not_decide_alone() {
+    let many = format!(r#"{{"n":{:?}}}"#, Vec::from_iter(100..200));
+    with_data(&[&many, r#"{"n":1}"#]).ask(&query(&[by_name("n", Comparison::Eq, "1")]), 0, 1);
+    for length in 250..260 {
+        let value = "x".repeat(length);
+        let [same, longer, with_nul] = ["", "y", "\\u0000"].map(|end| format!(r#"{{"n":"{value}{end}"}}"#));
+        with_data(&[&same, &longer, &with_nul]).ask(&query(&[by_name("n", Comparison::Eq, &value)]), 0, 1);
+    }
+}
+
+#[test]
 fn times_bound_a_search_with_and_without_an_index() {
     let mut run = with_data(&[r#"{"n":1}"#]);
     for _ in 0..300 {

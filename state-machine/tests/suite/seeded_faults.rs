@@ -35,7 +35,10 @@ fn difference(evidence: &str) -> Option<String> {
             steps.iter().for_each(|step| run.step(step));
         };
         let panic = catch_unwind(AssertUnwindSafe(history)).err()?;
-        let found = panic.downcast_ref::<String>().cloned().unwrap_or_else(|| "a fixed text".to_owned());
+        let found = panic
+            .downcast_ref::<String>()
+            .cloned()
+            .unwrap_or_else(|| panic.downcast_ref::<&str>().map(ToString::to_string).unwrap_or_default());
         Some(found).filter(|found| found.contains(evidence))
     })
 }
@@ -103,6 +106,11 @@ fn recent_values_that_answer_for_events_they_have_not_seen_are_found() {
             "{name}"
         );
     }
+}
+
+#[test]
+fn a_list_that_is_wrongly_taken_for_exact_is_found() {
+    caught("any-list-is-exact", "an exact list names an event that does not match");
 }
 
 #[test]
