@@ -18,18 +18,23 @@ static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 static ALONE: Mutex<()> = Mutex::const_new(());
 
 const BOUNDARY: &str = "accounts";
+const UNINDEXED: &str = "orders";
 
 fn deadline() -> Instant {
     Instant::now() + Duration::from_secs(300)
 }
 
 async fn indexed_node() -> Node {
-    let config = Config { engine: Engine::Memory, listen: Address::new("127.0.0.1", 0), ..Config::default() };
+    let mut config =
+        Config { engine: Engine::Memory, listen: Address::new("127.0.0.1", 0), ..Config::default() };
+    config.limits.check_scan_ms = 300_000;
     let node = Node::start(config).await.expect("it starts");
     node.recovered().await;
-    let definition = Some(v1::BoundaryDefinition { name: BOUNDARY.into(), ..Default::default() });
-    let request = v1::CreateBoundaryRequest { definition, ..Default::default() };
-    node.api().create_boundary(request, deadline()).await.expect("created");
+    for name in [BOUNDARY, UNINDEXED] {
+        let definition = Some(v1::BoundaryDefinition { name: name.into(), ..Default::default() });
+        let request = v1::CreateBoundaryRequest { definition, ..Default::default() };
+        node.api().create_boundary(request, deadline()).await.expect("created");
+    }
     let fields = vec![v1::IndexField { json_key: "account".into(), ..Default::default() }];
     let definition = Some(v1::IndexDefinition { name: "by_account".into(), fields, ..Default::default() });
     node.api()
@@ -146,5 +151,30 @@ async fn a_decision_keeps_its_place_in_a_bulk_load() {
     };
     let (_, id) = tokio::join!(join_all((1..=120).map(load)), decide);
     assert!(id < 100_000, "the decision waited for {id} of the load's 120,000 events");
+    node.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_long_fire_if_is_decided_during_a_bulk_load() {
+    let _alone = ALONE.lock().await;
+    let node = indexed_node().await;
+    let plain = |boundary: &str, request| v1::SaveEventsRequest {
+        boundary: boundary.into(),
+        consistency: Vec::new(),
+        ..request
+    };
+    save_all(&node, openings(0..10, 1_000).map(|request| plain(UNINDEXED, request))).await;
+    let mut request = openings(10..11, 1).next().expect("there is one");
+    let never = |number| v1::Criterion { tags: vec![v1::Tag::new("account", "gt", format!("z{number}"))] };
+    request.consistency[0].query =
+        Some(v1::Query { criteria: (0..500).map(never).collect(), ..Default::default() });
+    request.events[0].fire_if = request.consistency.clone();
+    request.events[0].delivery = Some(v1::event_to_save::Delivery::DelayMs(1));
+    save_all(&node, [plain(UNINDEXED, request)]).await;
+    let mut load = openings(0..500, 1_000);
+    let waiting = v1::ListScheduledRequest { boundary: UNINDEXED.into(), count: 1, ..Default::default() };
+    while !node.api().list_scheduled(&waiting, deadline()).await.expect("listed").events.is_empty() {
+        save_all(&node, [plain(BOUNDARY, load.next().expect("it is decided before the load ends"))]).await;
+    }
     node.shutdown().await;
 }

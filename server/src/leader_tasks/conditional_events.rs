@@ -10,8 +10,8 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tidemark_raft::{Handle, Leadership, environment::Environment};
 use tidemark_state_machine::{
-    CheckedHistory, Fault, ResolutionOutcome,
-    command::{AppendRequest, Resolution},
+    Fault, ResolutionOutcome,
+    command::Resolution,
     conditional::due::{self, DueEvents},
     read::HistoryCheck,
 };
@@ -41,6 +41,9 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// The pause before an event is checked again after its check exceeded the limits.
 const LONG_PAUSE: Duration = Duration::from_secs(10);
+
+/// Events whose joint check was outdated this often in a row are checked separately.
+const OUTDATED_MAX: usize = 3;
 
 /// Starts the duty on a node.
 pub fn start(raft: Handle, environment: &Environment, write_path: WritePath) {
@@ -86,8 +89,6 @@ enum Remaining {
     Nothing,
     /// Events to be looked at again, after a pause.
     Some(Duration),
-    /// Events whose checks were outdated before they could be proposed.
-    LongTail,
 }
 
 impl LeaderTask for ConditionalEvents {
@@ -99,7 +100,6 @@ impl LeaderTask for ConditionalEvents {
         }
         let pause = match self.check_all_due().await {
             Remaining::Some(pause) => Some(pause),
-            Remaining::LongTail => Some(PAUSE),
             Remaining::Nothing => None,
         };
         tokio::select! {
@@ -116,9 +116,9 @@ impl ConditionalEvents {
     /// Decides about everything that is due.
     async fn check_all_due(&mut self) -> Remaining {
         let mut from = due::look_from(self.nothing_before_ms);
-        let (mut remaining, mut began_at_ms) = (Remaining::Nothing, None);
+        let (mut remaining, mut began_at_ms, mut outdated) = (Remaining::Nothing, None, 0);
         loop {
-            let mut found = match self.read_due(from).await {
+            let mut found = match self.read_due(from.clone()).await {
                 Ok(found) => found,
                 Err(fault) => {
                     tracing::error!(%fault, "cannot read which conditional events are due");
@@ -128,11 +128,13 @@ impl ConditionalEvents {
             let began_at_ms = *began_at_ms.get_or_insert(found.clock_ms);
             if !found.resolutions.is_empty() {
                 let events: Vec<_> = found.resolutions.iter().map(|resolution| resolution.event).collect();
-                match self.checker.resolve(found.resolutions).await {
-                    Remaining::Nothing => {}
-                    // Checked together again, they might never catch up with the log.
-                    Remaining::LongTail => found.long.extend(events),
-                    some @ Remaining::Some(_) => remaining = some,
+                let resolved = self.checker.resolve(found.resolutions).await;
+                outdated = if resolved.is_some() { 0 } else { outdated + 1 };
+                match resolved {
+                    Some(Remaining::Nothing) => {}
+                    Some(some) => remaining = some,
+                    None if outdated < OUTDATED_MAX => continue,
+                    None => found.long.extend(events),
                 }
             }
             for event in found.long {
@@ -168,16 +170,14 @@ impl ConditionalEvents {
         events.insert(event);
         let (checker, long) = (self.checker.clone(), Arc::clone(&self.long));
         self.checker.environment.executor.spawn(Box::pin(async move {
-            let mut held = None;
             while checker.leads() {
                 let remaining = match long.turns.acquire().await {
-                    Ok(_turn) => checker.check_slowly(event, &mut held).await,
+                    Ok(_turn) => checker.check_slowly(event).await,
                     // The semaphore is never closed.
                     Err(_) => Remaining::Nothing,
                 };
                 match remaining {
                     Remaining::Nothing => break,
-                    Remaining::LongTail => {}
                     Remaining::Some(pause) => tokio::time::sleep(pause).await,
                 }
             }
@@ -193,30 +193,32 @@ impl ConditionChecker {
         matches!(*self.raft.leadership().borrow(), Leadership::Ready { .. })
     }
 
-    /// Looks at an event whose check takes long. `held` keeps a check whose tail grew too long meanwhile: the next one
-    /// continues from there, because under load each search of the whole history would end outdated.
-    async fn check_slowly(&self, event: ConditionalKey, held: &mut Option<CheckedHistory>) -> Remaining {
+    /// Looks at an event whose check takes long.
+    async fn check_slowly(&self, event: ConditionalKey) -> Remaining {
         let db = self.raft.database();
         let request = self.environment.blocking(move || due::request_of(&*db, &event)).await;
-        let request = match request {
-            Ok(Some(request)) => AppendRequest { checked: held.take(), ..request },
+        let mut request = match request {
+            Ok(Some(request)) => request,
             Ok(None) => return Remaining::Nothing,
             Err(fault) => {
                 tracing::error!(%fault, "cannot read a conditional event");
                 return Remaining::Some(LONG_PAUSE);
             }
         };
-        let checked = self.write_path.check_history(request.clone(), Instant::now() + STEP_TIMEOUT).await;
-        let Ok(Some(found)) = checked else {
-            return Remaining::Some(LONG_PAUSE);
-        };
-        if let Some(verdict) = due::verdict(&found) {
-            let remaining = self.resolve(vec![Resolution { event, verdict }]).await;
-            if let (Remaining::LongTail, HistoryCheck::Holds(checked)) = (remaining, found) {
-                *held = Some(checked);
+        let found = loop {
+            let checked = self.write_path.check_history(request.clone(), Instant::now() + STEP_TIMEOUT).await;
+            let Ok(Some(found)) = checked else {
+                return Remaining::Some(LONG_PAUSE);
+            };
+            let Some(verdict) = due::verdict(&found) else { break found };
+            if let Some(remaining) = self.resolve(vec![Resolution { event, verdict }]).await {
+                return remaining;
             }
-            return remaining;
-        }
+            // The next check continues from this frontier: under load, each search of the whole history would end outdated.
+            if let HistoryCheck::Holds(checked) = found {
+                request.checked = Some(checked);
+            }
+        };
         // Otherwise its boundary is being deleted.
         let HistoryCheck::OverBudget { observation_index } = found else { return Remaining::Nothing };
         tracing::warn!(
@@ -229,24 +231,27 @@ impl ConditionChecker {
         Remaining::Some(LONG_PAUSE)
     }
 
-    async fn resolve(&self, resolutions: Vec<Resolution>) -> Remaining {
-        match self
-            .write_path
-            .submit(
-                WriteRequest::Single(UnstampedCommand::Resolve(resolutions)),
-                Instant::now() + STEP_TIMEOUT,
-            )
-            .await
-        {
-            Ok(WriteAnswer::Resolved(outcomes)) if !outcomes.contains(&ResolutionOutcome::Undecided) => {
-                Remaining::Nothing
-            }
-            Ok(_) => Remaining::Some(PAUSE),
-            Err(SubmitError::TailTooLong) => Remaining::LongTail,
-            Err(error) => {
-                tracing::debug!(%error, "could not decide about conditional events");
-                Remaining::Some(PAUSE)
-            }
-        }
+    /// `None`: the tail has grown too long since the checks.
+    async fn resolve(&self, resolutions: Vec<Resolution>) -> Option<Remaining> {
+        Some(
+            match self
+                .write_path
+                .submit(
+                    WriteRequest::Single(UnstampedCommand::Resolve(resolutions)),
+                    Instant::now() + STEP_TIMEOUT,
+                )
+                .await
+            {
+                Ok(WriteAnswer::Resolved(outcomes)) if !outcomes.contains(&ResolutionOutcome::Undecided) => {
+                    Remaining::Nothing
+                }
+                Ok(_) => Remaining::Some(PAUSE),
+                Err(SubmitError::TailTooLong) => return None,
+                Err(error) => {
+                    tracing::debug!(%error, "could not decide about conditional events");
+                    Remaining::Some(PAUSE)
+                }
+            },
+        )
     }
 }
