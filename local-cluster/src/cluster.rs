@@ -16,7 +16,10 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{error::ProcessError, ports::free_ports};
+use crate::{
+    error::ProcessError,
+    ports::{PORTS, ReservedPort},
+};
 
 /// What the processes have in common.
 #[derive(Clone, Debug)]
@@ -53,23 +56,24 @@ struct NodeProcess {
     /// Overrides the cluster's binary for this node.
     program: Option<PathBuf>,
     host: Host,
-    client_port: u16,
-    peer_port: u16,
+    client_port: ReservedPort,
+    peer_port: ReservedPort,
     variables: Vec<(String, String)>,
     child: Option<Child>,
 }
 
 impl NodeProcess {
-    fn new(client_port: u16, peer_port: u16, joins: bool) -> Self {
-        Self {
+    fn new(joins: bool) -> Result<Self, ProcessError> {
+        let port = || ReservedPort::among(PORTS).ok_or(ProcessError::NoPort);
+        Ok(Self {
             joins,
             program: None,
             host: Host::default(),
-            client_port,
-            peer_port,
+            client_port: port()?,
+            peer_port: port()?,
             variables: Vec::new(),
             child: None,
-        }
+        })
     }
 
     fn peer_address(&self) -> String {
@@ -92,11 +96,9 @@ impl Cluster {
     pub fn new(options: ClusterOptions) -> Result<Self, ProcessError> {
         fs::create_dir_all(&options.directory)
             .map_err(|source| ProcessError::Prepare { path: options.directory.clone(), source })?;
-        let count = usize::try_from(options.nodes).unwrap_or(usize::MAX);
-        let ports = free_ports(count.saturating_mul(2)).ok_or(ProcessError::NoPort)?;
-        let (client_ports, peer_ports) = ports.split_at(count);
-        let node = |(client_port, peer_port): (&u16, &u16)| NodeProcess::new(*client_port, *peer_port, false);
-        let nodes = (1..=options.nodes).zip(client_ports.iter().zip(peer_ports).map(node)).collect();
+        let nodes = (1..=options.nodes)
+            .map(|id| Ok((id, NodeProcess::new(false)?)))
+            .collect::<Result<_, ProcessError>>()?;
         Ok(Self {
             nodes,
             initial_members: None,
@@ -108,9 +110,8 @@ impl Cluster {
 
     /// Adds a node that joins the others when it starts, and returns its id: the cluster assigns ids in order.
     pub fn add(&mut self, host: Host) -> Result<u64, ProcessError> {
-        let ports = free_ports(2).ok_or(ProcessError::NoPort)?;
+        let node = NodeProcess { host, ..NodeProcess::new(true)? };
         self.last_id += 1;
-        let node = NodeProcess { host, ..NodeProcess::new(ports[0], ports[1], true) };
         self.nodes.insert(self.last_id, node);
         Ok(self.last_id)
     }

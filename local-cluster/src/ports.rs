@@ -1,32 +1,15 @@
-//! Finds free ports on loopback.
+//! Reserves ports on loopback.
 
-use std::{
-    fmt, io,
-    net::{Ipv4Addr, TcpListener},
-};
+use std::{fmt, io, net::Ipv4Addr, ops::Range};
 
 use tokio::net::TcpSocket;
 
-/// Ports outside the range from which Linux takes those of outgoing connections (from 32768): the port of a node
-/// that was killed stays free until it is restarted.
-pub(crate) const PORTS: std::ops::Range<u16> = 15_000..32_000;
+/// Ports outside the range from which Linux takes those of outgoing connections (from 32768). They also stay free in the
+/// network namespace of a node, where a reservation has no effect.
+pub(crate) const PORTS: Range<u16> = 15_000..32_000;
 
-/// Distinct ports that are free at the moment. All are held until the last one is found.
-pub(crate) fn free_ports(count: usize) -> Option<Vec<u16>> {
-    // Many more tries than ports in use on any sensible machine.
-    const TRIES: usize = 2_000;
-    let mut held = Vec::new();
-    for _ in 0..TRIES {
-        if held.len() == count {
-            break;
-        }
-        let port = rand::random_range(PORTS);
-        if let Ok(listener) = TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
-            held.push((port, listener));
-        }
-    }
-    (held.len() == count).then(|| held.into_iter().map(|(port, _)| port).collect())
-}
+/// Many more than there are ports in use on any sensible machine.
+const TRIES: usize = 2_000;
 
 /// A port on loopback that Linux gives to nobody else while this exists. It refuses connections, except while a server with
 /// `SO_REUSEADDR` listens on it. It is shown as its number.
@@ -42,9 +25,18 @@ impl ReservedPort {
     /// # Errors
     /// The system has no port or descriptor left.
     pub fn new() -> io::Result<Self> {
+        Self::at(0)
+    }
+
+    pub(crate) fn among(ports: Range<u16>) -> Option<Self> {
+        (0..TRIES).find_map(|_| Self::at(rand::random_range(ports.clone())).ok())
+    }
+
+    fn at(number: u16) -> io::Result<Self> {
         let socket = TcpSocket::new_v4()?;
+        socket.bind((Ipv4Addr::LOCALHOST, number).into())?;
+        // Only after `bind`, which would otherwise succeed beside another reservation.
         socket.set_reuseaddr(true)?;
-        socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
         Ok(Self { number: socket.local_addr()?.port(), _bound: socket })
     }
 }
@@ -57,6 +49,8 @@ impl fmt::Display for ReservedPort {
 
 #[cfg(test)]
 mod tests {
+    use std::net::TcpListener;
+
     use super::*;
 
     /// A port that was only free a moment ago went to another test before its server had started, or while that was dead.
@@ -73,11 +67,10 @@ mod tests {
     }
 
     #[test]
-    fn free_ports_are_distinct_and_can_be_bound() {
-        let mut ports = free_ports(8).unwrap();
-        ports.sort_unstable();
-        ports.dedup();
-        assert_eq!(ports.len(), 8);
-        assert!(ports.iter().all(|port| PORTS.contains(port)));
+    fn a_port_is_reserved_only_once_and_a_server_can_listen_on_it() {
+        let port = ReservedPort::among(PORTS).unwrap();
+        assert!(PORTS.contains(&port.number));
+        assert!(ReservedPort::among(port.number..port.number + 1).is_none());
+        TcpListener::bind((Ipv4Addr::LOCALHOST, port.number)).unwrap();
     }
 }
