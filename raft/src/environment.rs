@@ -12,11 +12,13 @@ use std::{
 use futures::future::BoxFuture;
 
 pub use self::{
+    event_loop::EventLoop,
     executor::TokioExecutor,
     supervisor::{SupervisedRuntime, Supervisor},
 };
 use crate::{peer::Transport, vfs::Vfs};
 
+mod event_loop;
 mod executor;
 mod pool;
 mod supervisor;
@@ -50,6 +52,12 @@ pub trait Executor: Send + Sync + 'static {
 
     /// Runs `job`, which may block on disk, where it cannot starve tasks.
     fn spawn_blocking(&self, job: Box<dyn FnOnce() + Send>);
+
+    /// Like [`spawn_blocking`](Self::spawn_blocking), for work that usually takes less than a millisecond. It may run on the
+    /// thread of the tasks: see [`EventLoop`].
+    fn spawn_short(&self, job: Box<dyn FnOnce() + Send>) {
+        self.spawn_blocking(job);
+    }
 
     /// Like [`spawn_blocking`](Self::spawn_blocking), for long work of low priority: it gets the processor when
     /// that is idle, and a small share otherwise.
@@ -110,6 +118,13 @@ impl Environment {
     {
         let (job, done) = answered(job);
         self.executor.spawn_blocking(job);
+        done.await
+    }
+
+    /// As [`blocking`](Self::blocking), through [`Executor::spawn_short`].
+    pub(crate) async fn short<T: Send + 'static>(&self, job: impl FnOnce() -> T + Send + 'static) -> T {
+        let (job, done) = answered(job);
+        self.executor.spawn_short(job);
         done.await
     }
 

@@ -187,7 +187,9 @@ impl Node {
             clock,
         };
         let supervisor = Supervisor::default();
-        let executor = consensus.executor(consensus.runtime().handle().clone(), &supervisor);
+        let executor = consensus
+            .executor(consensus.runtime().clone(), &supervisor)
+            .with_event_loop(consensus.event_loop());
         let starting = Box::pin(start_group(config.clone(), group, executor.clone()));
         let (raft, environment) = tokio::select! {
             started = consensus.run(supervisor.clone().watch(starting)) => started??,

@@ -158,11 +158,13 @@ mod planted {
         ProposalDiffers,
         /// A read trusts a list of an index although it holds other values, too.
         AnyListIsExact,
+        /// The standby of the event loop does not take over from a job that blocks.
+        NoTakeover,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 61] = [
+        pub const ALL: [(&'static str, Self); 62] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -224,6 +226,7 @@ mod planted {
             ("recent-values-ignore-due", Self::RecentValuesIgnoreDue),
             ("proposal-differs", Self::ProposalDiffers),
             ("any-list-is-exact", Self::AnyListIsExact),
+            ("no-takeover", Self::NoTakeover),
         ];
 
         /// The fault of this name.

@@ -1,11 +1,13 @@
 //! The executor of a real node: runs tasks and blocking work on tokio.
 
+use std::sync::Arc;
+
 use futures::future::BoxFuture;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Executor, Supervisor,
+    EventLoop, Executor, Supervisor,
     pool::{Job, Pool},
 };
 
@@ -15,6 +17,7 @@ pub struct TokioExecutor {
     runtime: Handle,
     blocking: Pool,
     background: Pool,
+    event_loop: Option<Arc<EventLoop>>,
     stop: CancellationToken,
     supervisor: Supervisor,
 }
@@ -33,6 +36,7 @@ impl TokioExecutor {
             runtime,
             background: blocking.clone(),
             blocking,
+            event_loop: None,
             stop: CancellationToken::new(),
             supervisor: Supervisor::default(),
         }
@@ -42,6 +46,12 @@ impl TokioExecutor {
     #[must_use]
     pub fn with_background(self, background: Handle) -> Self {
         Self { background: Pool::new(background), ..self }
+    }
+
+    /// Short work is done by `event_loop`, if there is one.
+    #[must_use]
+    pub fn with_event_loop(self, event_loop: Option<Arc<EventLoop>>) -> Self {
+        Self { event_loop, ..self }
     }
 
     /// Tells `supervisor` of a task that panics, and of work for which the system starts no thread.
@@ -79,6 +89,13 @@ impl Executor for TokioExecutor {
         self.blocking.run(job);
     }
 
+    fn spawn_short(&self, job: Job) {
+        match &self.event_loop {
+            Some(event_loop) => event_loop.run(job, self.blocking.clone()),
+            None => self.blocking.run(job),
+        }
+    }
+
     fn spawn_background(&self, job: Job) {
         self.background.run(job);
     }
@@ -86,7 +103,7 @@ impl Executor for TokioExecutor {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, mpsc};
+    use std::sync::mpsc;
 
     use super::*;
 

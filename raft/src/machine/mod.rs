@@ -60,6 +60,9 @@ type RaftSnapshot = openraft::storage::Snapshot<CommittedLeaderId, NodeId, Membe
 const CHUNK_ENTRIES: usize = 256;
 const CHUNK_BYTES: usize = 8 * 1024 * 1024;
 
+/// A larger chunk gains more from a core of its own than it loses by changing threads.
+const SHORT_CHUNK_BYTES: usize = 128 * 1024;
+
 /// Events that one step of building indexes looks at: a few milliseconds, for which apply waits.
 const INDEX_STEP_ROWS: usize = 256;
 
@@ -355,7 +358,12 @@ impl<RT: AsyncRuntime> Machine<RT> {
         let Some(last) = entries.last() else { return Ok(()) };
         self.replica.log.wait_durable(last.log_id.index).await.map_err(io::Error::other)?;
         let replica = Arc::clone(&self.replica);
-        let applied = self.replica.environment.blocking(move || replica.apply(entries)).await;
+        // An index build holds the lock for milliseconds.
+        let is_short = entries.iter().map(payload_bytes).sum::<usize>() <= SHORT_CHUNK_BYTES
+            && !replica.machine.is_locked();
+        let (environment, apply) = (&self.replica.environment, move || replica.apply(entries));
+        let applied =
+            if is_short { environment.short(apply).await } else { environment.blocking(apply).await };
         let applied = applied
             .inspect_err(|fault| {
                 tracing::error!(%fault, "cannot apply: this replica stops");

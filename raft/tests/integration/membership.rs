@@ -13,7 +13,7 @@ use std::{
 use tempfile::TempDir;
 use tidemark_raft::{
     Handle, Identity, Leadership, MemberChange, Options, Retention, Timing, TokioRuntime, cluster_id,
-    environment::{Environment, SystemClock, SystemRandom, TokioExecutor},
+    environment::{Environment, EventLoop, SystemClock, SystemRandom, TokioExecutor},
     error::ChangeError,
     log::{Driver, LogIdentity, SegmentLog},
     network::grpc::{GrpcOptions, GrpcTransport, PeerIdentity, server},
@@ -23,7 +23,7 @@ use tidemark_raft::{
 };
 use tidemark_state_machine::{Command, command::Tick};
 use tidemark_storage::model::ModelDisk;
-use tokio::{runtime::Runtime, time::Instant};
+use tokio::time::Instant;
 
 use self::{
     breakable::{Breakable, Trouble},
@@ -50,13 +50,13 @@ fn options() -> GrpcOptions {
 /// A member that runs, on threads of its own, so that nothing of it is left when it is stopped.
 struct Running {
     raft: Handle,
-    runtime: Option<Runtime>,
+    event_loop: Arc<EventLoop>,
 }
 
 impl Running {
-    async fn stop(mut self) {
+    async fn stop(self) {
         self.raft.shutdown().await;
-        let runtime = self.runtime.take().expect("it is stopped once");
+        let runtime = self.event_loop.stop(PATIENCE).expect("it is stopped once");
         drop(self);
         let ended = tokio::task::spawn_blocking(move || runtime.shutdown_timeout(PATIENCE));
         ended.await.expect("the threads end");
@@ -65,7 +65,7 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
+        if let Some(runtime) = self.event_loop.stop(PATIENCE) {
             runtime.shutdown_background();
         }
     }
@@ -77,10 +77,15 @@ struct Group {
     members: BTreeMap<u64, String>,
     engines: BTreeMap<u64, Breakable>,
     running: BTreeMap<u64, Running>,
+    on_thread_start: fn(),
 }
 
 impl Group {
     async fn start() -> Self {
+        Self::start_with(|| {}).await
+    }
+
+    async fn start_with(on_thread_start: fn()) -> Self {
         // Addresses that no other test has, in this process or another one.
         let process = std::process::id();
         let host = format!("127.{}.{}.251", 1 + (process >> 8) % 250, process % 256);
@@ -89,7 +94,7 @@ impl Group {
             (1..=3).map(|id| (id, format!("{host}:{}", first_port + id))).collect();
         let engines = members.keys().map(|id| (*id, Breakable::new(ModelDisk::default()))).collect();
         let dir = TempDir::new().expect("a temporary directory");
-        let mut group = Self { dir, members, engines, running: BTreeMap::new() };
+        let mut group = Self { dir, members, engines, running: BTreeMap::new(), on_thread_start };
         for node_id in 1..=3 {
             group.start_member(node_id).await;
         }
@@ -108,14 +113,19 @@ impl Group {
         let identity = Identity::load_or_create(&*vfs, &*random, &data_dir, Some(cluster_id), node_id)
             .expect("the directory is the member's");
         let peer_identity = PeerIdentity { cluster_id, group_id: 0, node_id };
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
-        let runtime = runtime.expect("there are threads");
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let built =
+            builder.on_thread_start(self.on_thread_start).enable_all().build().expect("it starts no thread");
+        let runtime = built.handle().clone();
+        let event_loop = EventLoop::start(built).expect("there are threads");
         let environment = Environment {
             clock: Arc::new(SystemClock::default()),
             random,
             vfs,
             transport: Arc::new(GrpcTransport::new(peer_identity, options())),
-            executor: Arc::new(TokioExecutor::new(runtime.handle().clone())),
+            executor: Arc::new(
+                TokioExecutor::new(runtime.clone()).with_event_loop(Some(Arc::clone(&event_loop))),
+            ),
         };
         let options = self.options(identity, &data_dir);
         let started = runtime.spawn(tidemark_raft::start::<TokioRuntime>(options, environment));
@@ -123,7 +133,7 @@ impl Group {
         let service = server(peer_identity, raft.stores().clone(), raft.peer_service(), &self::options());
         let address = self.members[&node_id].parse().expect("an address");
         runtime.spawn(tonic::transport::Server::builder().add_service(service).serve(address));
-        self.running.insert(node_id, Running { raft, runtime: Some(runtime) });
+        self.running.insert(node_id, Running { raft, event_loop });
     }
 
     fn options(&self, identity: Identity, data_dir: &Path) -> Options {
@@ -309,4 +319,34 @@ async fn leadership_does_not_go_to_a_member_that_has_much_to_apply() {
     group.engines[&slow].has(Trouble::None);
     raft.hand_over(slow, Instant::now() + PATIENCE).await.expect("it catches up");
     until("the successor", || (group.leader() == Some(slow)).then_some(())).await;
+}
+
+/// Stalls the leader's database while it applies an entry, and tells whether another member is elected within `time`.
+async fn stall_causes_election(group: &Group, time: Duration) -> bool {
+    let leader = group.until_leader().await;
+    let term = group.raft(leader).status().term;
+    group.engines[&leader].has(Trouble::Hangs);
+    let tick = Command::Tick(Tick { time_ms: 1 }).encode(0);
+    let proposal = group.raft(leader).propose(tick, term).await.expect("it leads");
+    let deadline = Instant::now() + time;
+    let has_election = || group.running.values().any(|running| running.raft.status().term > term);
+    until("an election or the end of the stall", || {
+        (has_election() || Instant::now() > deadline).then_some(())
+    })
+    .await;
+    assert_eq!(group.raft(leader).progress().borrow().clock_ms, 0, "the entry is not applied yet");
+    group.engines[&leader].has(Trouble::None);
+    proposal.await.is_err() || has_election()
+}
+
+#[tokio::test]
+async fn a_stalled_database_holds_up_no_heartbeats() {
+    assert!(!stall_causes_election(&Group::start().await, Duration::from_secs(4)).await);
+}
+
+#[cfg(feature = "seeded-faults")]
+#[tokio::test]
+async fn without_the_standby_a_stalled_database_causes_an_election() {
+    let plant = || std::mem::forget(tidemark_state_machine::seeded_faults::SeededFault::NoTakeover.plant());
+    assert!(stall_causes_election(&Group::start_with(plant).await, PATIENCE / 2).await);
 }

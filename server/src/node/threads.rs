@@ -4,13 +4,13 @@
 use std::{
     io,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::mpsc,
+    sync::{Arc, mpsc},
     thread,
     time::Duration,
 };
 
-use tidemark_raft::environment::{Supervisor, TokioExecutor};
-use tokio::runtime::{Handle, Runtime};
+use tidemark_raft::environment::{EventLoop, Supervisor, TokioExecutor};
+use tokio::runtime::{Builder, Handle, Runtime};
 
 use super::StartError;
 
@@ -22,39 +22,68 @@ const LAST_TASKS_TIMEOUT: Duration = Duration::from_secs(3);
 const BACKGROUND_NICENESS: i32 = 10;
 
 /// Builds a runtime. tokio panics if the system refuses it a thread.
-pub fn start_runtime(builder: &mut tokio::runtime::Builder) -> io::Result<Runtime> {
-    catch_unwind(AssertUnwindSafe(|| builder.build())).unwrap_or_else(|_| {
-        Err(io::Error::other("the system refuses new threads: raise the limit of processes (`ulimit -u`)"))
-    })
+pub fn start_runtime(builder: &mut Builder) -> io::Result<Runtime> {
+    catch_unwind(AssertUnwindSafe(|| builder.build())).unwrap_or_else(|_| Err(no_threads()))
+}
+
+fn no_threads() -> io::Error {
+    io::Error::other("the system refuses new threads: raise the limit of processes (`ulimit -u`)")
 }
 
 /// The threads of consensus.
 pub(super) struct ConsensusThreads {
+    handle: Handle,
     /// Until this is dropped.
     runtimes: Option<Runtimes>,
 }
 
 struct Runtimes {
-    consensus: Runtime,
+    consensus: Consensus,
     /// Only its blocking threads are used.
     background: Runtime,
+}
+
+enum Consensus {
+    OneThread(Arc<EventLoop>),
+    Threads(Runtime),
+}
+
+impl Consensus {
+    fn start(threads: usize) -> io::Result<(Handle, Self)> {
+        let mut builder =
+            if threads == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
+        let runtime =
+            start_runtime(builder.worker_threads(threads).thread_name("tidemark-raft").enable_all())?;
+        let handle = runtime.handle().clone();
+        if threads > 1 {
+            return Ok((handle, Self::Threads(runtime)));
+        }
+        Ok((handle, Self::OneThread(EventLoop::start(runtime).ok_or_else(no_threads)?)))
+    }
+
+    fn shut_down(self, patience: Duration) {
+        let runtime = match self {
+            Self::OneThread(event_loop) => event_loop.stop(LAST_TASKS_TIMEOUT),
+            Self::Threads(runtime) => Some(runtime),
+        };
+        if let Some(runtime) = runtime {
+            runtime.shutdown_timeout(patience);
+        }
+    }
 }
 
 impl Runtimes {
     /// Waits until all tasks are gone, and with them what they hold, such as the database. Not allowed inside another runtime.
     fn end(self) {
-        self.consensus.shutdown_timeout(LAST_TASKS_TIMEOUT);
+        self.consensus.shut_down(LAST_TASKS_TIMEOUT);
         self.background.shutdown_timeout(LAST_TASKS_TIMEOUT);
     }
 }
 
 impl ConsensusThreads {
     pub(super) fn start(threads: usize) -> Result<Self, StartError> {
-        let mut builder = tokio::runtime::Builder::new_multi_thread();
-        let consensus =
-            start_runtime(builder.worker_threads(threads).thread_name("tidemark-raft").enable_all())
-                .map_err(StartError::Threads)?;
-        let background = tokio::runtime::Builder::new_current_thread()
+        let (handle, consensus) = Consensus::start(threads).map_err(StartError::Threads)?;
+        let background = Builder::new_current_thread()
             .thread_name("tidemark-copy")
             .on_thread_start(|| {
                 // Elsewhere this would be the priority of the whole process.
@@ -65,15 +94,22 @@ impl ConsensusThreads {
             })
             .build()
             .map_err(StartError::Threads)?;
-        Ok(Self { runtimes: Some(Runtimes { consensus, background }) })
+        Ok(Self { handle, runtimes: Some(Runtimes { consensus, background }) })
     }
 
     fn runtimes(&self) -> &Runtimes {
         self.runtimes.as_ref().expect("the runtimes are taken only when this is dropped")
     }
 
-    pub(super) fn runtime(&self) -> &Runtime {
-        &self.runtimes().consensus
+    pub(super) fn runtime(&self) -> &Handle {
+        &self.handle
+    }
+
+    pub(super) fn event_loop(&self) -> Option<Arc<EventLoop>> {
+        match &self.runtimes().consensus {
+            Consensus::OneThread(event_loop) => Some(Arc::clone(event_loop)),
+            Consensus::Threads(_) => None,
+        }
     }
 
     /// An executor on `runtime` whose background work runs on the threads with a low priority.
@@ -113,7 +149,7 @@ impl Drop for ConsensusThreads {
                 let _ = ending.join();
             }
             Err(_) => {
-                runtimes.consensus.shutdown_background();
+                runtimes.consensus.shut_down(Duration::ZERO);
                 runtimes.background.shutdown_background();
             }
         }

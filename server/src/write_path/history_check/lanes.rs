@@ -89,18 +89,16 @@ impl Lanes {
 
     /// Checks `request` on the short lane, and queues it if its context holds. `attempt` is told what came of it.
     pub(super) fn check(&self, request: AppendRequest, reserved: Reserved, attempt: Attempt) {
-        let needs_thread = {
-            let mut waiting = self.short.waiting.lock();
-            waiting.jobs.push_back(Job { request, attempt, reserved });
-            // A thread takes what came meanwhile, so another one helps only with more than that.
-            let needs_thread = waiting.running == 0
-                || waiting.running < self.short.threads && waiting.jobs.len() > CHECKS_PER_SNAPSHOT;
-            waiting.running += usize::from(needs_thread);
-            needs_thread
-        };
-        if needs_thread {
+        let mut waiting = self.short.waiting.lock();
+        waiting.jobs.push_back(Job { request, attempt, reserved });
+        let is_first = waiting.running == 0;
+        // A thread takes what came meanwhile, so another one helps only with more than that.
+        if is_first || waiting.running < self.short.threads && waiting.jobs.len() > CHECKS_PER_SNAPSHOT {
+            waiting.running += 1;
+            drop(waiting);
             let thread = Thread(Some(Arc::clone(&self.short)));
-            self.environment.executor.spawn_blocking(Box::new(move || thread.run()));
+            let (executor, job) = (&self.environment.executor, Box::new(move || thread.run()));
+            if is_first { executor.spawn_short(job) } else { executor.spawn_blocking(job) }
         }
     }
 
