@@ -196,6 +196,7 @@ impl Node {
             why = supervisor.fault() => return Err(GroupError::Consensus(why).into()),
         };
         let others = addresses::other_members(&config, &raft);
+        let shares_thread = others.is_empty() && threads::may_share(&config);
         expose(&mut clients, &config.listen, &others).await?;
         if let Some((listener, address)) = metrics_listener.as_mut().zip(config.metrics.listen.as_ref()) {
             expose(listener, address, &others).await?;
@@ -317,7 +318,7 @@ impl Node {
                 ended.clone(),
             )));
         }
-        let clients = tokio::spawn(supervisor.clone().watch(serve_clients(
+        let serving = Box::pin(supervisor.clone().watch(serve_clients(
             Arc::clone(&api),
             (clients, Port::of_clients(&config, certificate), config.clone()),
             listeners.clone(),
@@ -325,6 +326,11 @@ impl Node {
             readiness_receiver,
             admissions,
         )));
+        let clients = if shares_thread {
+            tokio::spawn(threads::share_while_alone(consensus.runtime().clone(), raft.clone(), serving))
+        } else {
+            tokio::spawn(serving)
+        };
         client_tasks.spawn(Box::pin(recover(raft.clone(), catalog, Arc::downgrade(&api), readiness.clone())));
         Ok(Self {
             raft,

@@ -368,3 +368,26 @@ async fn one_node_of_a_lost_cluster_goes_on_with_everything_that_it_has() {
     let joined = cluster.client(3).await;
     wait_until("the new node has everything", async || stored(&joined).await == expected(51)).await;
 }
+
+/// On a small machine, a connection that a node accepted while it was alone shares the thread of consensus.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn overload_on_a_connection_that_is_older_than_the_cluster_causes_no_election() {
+    let mut cluster = one().await;
+    let early = cluster.client(0).await;
+    create(&early, boundary("orders")).await;
+    for _ in 0..2 {
+        cluster.join(cluster.address(0).parse().expect("an address"), |_| {}).await;
+    }
+    let info = async || early.cluster_info().await.expect("it answers");
+    wait_until("all vote", async || info().await.members.iter().filter(|member| member.voter).count() == 3)
+        .await;
+    let (term, end) = (info().await.term, Instant::now() + Duration::from_secs(5));
+    let load = async |number| {
+        while Instant::now() < end {
+            early.save(numbered(number)).await.expect("saved");
+        }
+    };
+    futures::future::join_all((0..256).map(load)).await;
+    let late = cluster.client(0).await;
+    assert_eq!(late.cluster_info().await.expect("new connections are served").term, term);
+}

@@ -393,11 +393,12 @@ settings! {
 
     /// Threads and time-outs of the process.
     server: ServerConfig {
-        /// Threads that serve clients. 0: one per core that this process may use.
+        /// Threads that serve clients. 0: one per core that this process may use. With at most two cores and
+        /// `raft_threads` also 0, a node without other members serves clients on its Raft thread instead.
         runtime_threads: usize as CountOrZero = 0, shown "0: one per core";
         /// Threads that replicate and keep time, separate from those that serve clients. 0: half of the cores that this
-        /// process may use. In benchmarks on two cores, consensus took about 55 % of the processor time, and one thread
-        /// was as fast as two.
+        /// process may use. A single thread also checks conditions and applies small entries; a standby replaces it
+        /// while it waits for the disk.
         raft_threads: usize as CountOrZero = 0, shown "0: half of the cores";
         /// The deadline of a request that names none.
         request_timeout_ms: u64 as Millis = 10_000;

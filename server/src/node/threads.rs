@@ -9,10 +9,12 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use tidemark_raft::environment::{EventLoop, Supervisor, TokioExecutor};
 use tokio::runtime::{Builder, Handle, Runtime};
 
 use super::StartError;
+use crate::config::Config;
 
 /// How long a node that stops waits for its own tasks.
 const LAST_TASKS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -20,6 +22,36 @@ const LAST_TASKS_TIMEOUT: Duration = Duration::from_secs(3);
 /// What is added to the nice value of threads for background work. They get a tenth of what a thread of another kind gets that
 /// wants the processor at the same time.
 const BACKGROUND_NICENESS: i32 = 10;
+
+/// How often a node that is alone looks for other members.
+const MEMBERS_POLL: Duration = Duration::from_millis(250);
+
+/// Whether clients may be served on the thread of consensus. That saves a quarter of the processor time, but would leave the
+/// cores of a larger machine idle.
+pub(super) fn may_share(config: &Config) -> bool {
+    (config.server.runtime_threads, config.server.raft_threads) == (0, 0)
+        && thread::available_parallelism().is_ok_and(|cores| cores.get() <= 2)
+}
+
+/// Runs a listener on `consensus` while the node has no heartbeats to send, and then on the caller's runtime. A connection stays
+/// on the runtime that accepted it.
+pub(super) async fn share_while_alone(
+    consensus: Handle,
+    raft: tidemark_raft::Handle,
+    mut listener: BoxFuture<'static, ()>,
+) {
+    let shared = consensus.spawn(async move {
+        while raft.status().members.len() <= 1 {
+            if tokio::time::timeout(MEMBERS_POLL, &mut listener).await.is_ok() {
+                return None;
+            }
+        }
+        Some(listener)
+    });
+    if let Ok(Some(listener)) = shared.await {
+        listener.await;
+    }
+}
 
 /// Builds a runtime. tokio panics if the system refuses it a thread.
 pub fn start_runtime(builder: &mut Builder) -> io::Result<Runtime> {
