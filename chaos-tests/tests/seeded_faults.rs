@@ -101,6 +101,13 @@ fn a_leader_that_applies_other_saves_than_it_logged_is_found() {
 }
 
 #[test]
+fn definitions_that_stay_in_memory_after_a_change_are_found() {
+    let _planted = SeededFault::StaleDefinitions.plant();
+    let failure = simulation::run(0).map(drop).expect_err("the rows are compared");
+    assert!(failure.to_string().contains("a row in memory differs"), "{failure}");
+}
+
+#[test]
 fn a_holder_that_believes_forever_acts_beside_the_next_one() {
     caught_by(cut_off_holder, 0, &["holder-believes-forever"], &["one_holder"]);
 }

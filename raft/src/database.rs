@@ -4,6 +4,7 @@
 //! directory; the switch is an atomic rename of the pointer file, so a crash leaves the old or the new state.
 
 mod reporting;
+mod state_rows;
 
 use std::{
     path::{Path, PathBuf},

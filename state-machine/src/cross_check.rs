@@ -12,6 +12,7 @@ pub fn enable() {
     ENABLED.set(true);
 }
 
-pub(crate) fn is_enabled() -> bool {
+/// Whether the comparisons are on for the current thread.
+pub fn is_enabled() -> bool {
     ENABLED.get()
 }

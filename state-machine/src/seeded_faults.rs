@@ -160,11 +160,13 @@ mod planted {
         AnyListIsExact,
         /// The standby of the event loop does not take over from a job that blocks.
         NoTakeover,
+        /// The definitions of boundaries and indexes stay in memory after they have changed.
+        StaleDefinitions,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 62] = [
+        pub const ALL: [(&'static str, Self); 63] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -227,6 +229,7 @@ mod planted {
             ("proposal-differs", Self::ProposalDiffers),
             ("any-list-is-exact", Self::AnyListIsExact),
             ("no-takeover", Self::NoTakeover),
+            ("stale-definitions", Self::StaleDefinitions),
         ];
 
         /// The fault of this name.

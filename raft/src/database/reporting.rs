@@ -18,6 +18,8 @@ use tidemark_storage::{
 };
 use tokio::sync::watch;
 
+use super::state_rows::{Published, StateRows};
+
 /// What a database and all views of it report to.
 struct FaultReporter {
     fault: watch::Sender<Option<String>>,
@@ -52,6 +54,7 @@ pub(super) fn report(error: &Error, fault: &watch::Sender<Option<String>>) {
 /// A database whose failures are reported.
 pub(crate) struct ReportingDb {
     db: Arc<dyn Db>,
+    published: Published,
     reporter: Arc<FaultReporter>,
 }
 
@@ -65,7 +68,7 @@ impl ReportingDb {
         let reporter = Arc::new(FaultReporter { fault, is_retired: AtomicBool::new(false) });
         let listener = Arc::clone(&reporter);
         db.on_failure(Box::new(move |error| listener.report(error)));
-        Self { db, reporter }
+        Self { db, published: Published::default(), reporter }
     }
 
     /// Another database has taken its place: it reports nothing any more.
@@ -84,12 +87,12 @@ impl Db for ReportingDb {
     }
 
     fn commit(&self, batch: Batch, durability: Durability) -> Result<()> {
-        self.reporter.seen(self.db.commit(batch, durability))
+        self.reporter.seen(self.published.commit(batch, |batch| self.db.commit(batch, durability)))
     }
 
     fn snapshot(&self) -> Result<Arc<dyn Snapshot>> {
-        let view = self.reporter.seen(self.db.snapshot())?;
-        Ok(Arc::new(View { view, reporter: Arc::clone(&self.reporter) }))
+        let (view, rows) = self.reporter.seen(self.published.view(|| self.db.snapshot()))?;
+        Ok(Arc::new(View { view, rows, reporter: Arc::clone(&self.reporter) }))
     }
 
     fn flush(&self) -> Result<()> {
@@ -150,12 +153,13 @@ impl BulkLoad for Load {
 /// A view of such a database.
 struct View {
     view: Arc<dyn Snapshot>,
+    rows: Arc<StateRows>,
     reporter: Arc<FaultReporter>,
 }
 
 impl Snapshot for View {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        self.reporter.seen(self.view.get(key))
+        self.reporter.seen(self.rows.get(key, || self.view.get(key)))
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
@@ -223,7 +227,7 @@ mod tests {
         let fault = watch::Sender::new(None);
         let receiver = fault.subscribe();
         let reporter = Arc::new(FaultReporter { fault, is_retired: AtomicBool::new(false) });
-        (View { view: Arc::new(Broken(error)), reporter }, receiver)
+        (View { view: Arc::new(Broken(error)), rows: Arc::default(), reporter }, receiver)
     }
 
     /// A node whose database failed during a read once went on serving.

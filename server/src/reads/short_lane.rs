@@ -1,24 +1,19 @@
-//! Runs short reads in batches. A batch shares a thread, a snapshot and the rows that describe the state, and its answers
-//! leave together: for a read of ten events, these cost as much as its search.
+//! Runs short reads in batches. A batch shares a thread and a snapshot, and its answers leave together: for a read of ten
+//! events, these cost as much as its search.
 //!
 //! **Invariant**: a read gets a snapshot that was taken after it came.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::VecDeque,
     panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     sync::Arc,
     time::Duration,
 };
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 use tidemark_proto::ApiError;
 use tidemark_raft::{Handle, environment::Environment};
-use tidemark_storage::{
-    Direction, Error, KeyRange, ListRange, Snapshot,
-    contract::{Rows, Visit},
-    tables,
-};
+use tidemark_storage::Snapshot;
 use tokio::sync::oneshot;
 
 use crate::convert::errors;
@@ -82,12 +77,11 @@ impl ShortLane {
 
     fn work(self: &Arc<Self>, batch: Vec<Job>) {
         let snapshot = self.raft.database().snapshot().map_err(|error| errors::fault(&error.into()));
-        let snapshot = snapshot.map(|snapshot| Remembering { snapshot, rows: Mutex::default() });
         let (clock, mut answers) = (&self.environment.clock, Vec::with_capacity(batch.len()));
         let began = clock.monotonic();
         for job in batch {
             if answers.is_empty() || clock.monotonic().saturating_sub(began) < BATCH_TIME {
-                answers.push(job(snapshot.as_ref().map(|snapshot| snapshot as &dyn Snapshot)));
+                answers.push(job(snapshot.as_deref()));
             } else {
                 self.spawn(|_| vec![job]);
             }
@@ -111,39 +105,6 @@ fn job<T: Send + 'static>(
         found.unwrap_or_else(|panic| resume_unwind(panic))
     };
     (job, answered)
-}
-
-/// Looks up each row once that is no event: every read asks for the clock, its boundary and its indexes.
-struct Remembering {
-    snapshot: Arc<dyn Snapshot>,
-    rows: Mutex<BTreeMap<Box<[u8]>, Option<Bytes>>>,
-}
-
-impl Snapshot for Remembering {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        if key.first() == Some(&tables::EVENTS) {
-            return self.snapshot.get(key);
-        }
-        let mut rows = self.rows.lock();
-        if let Some(value) = rows.get(key) {
-            return Ok(value.clone());
-        }
-        let value = self.snapshot.get(key)?;
-        rows.insert(key.into(), value.clone());
-        Ok(value)
-    }
-
-    fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<(), Error> {
-        self.snapshot.scan(range, direction, visit)
-    }
-
-    fn scan_list(&self, list: &ListRange, direction: Direction, visit: Visit<'_>) -> Result<(), Error> {
-        self.snapshot.scan_list(list, direction, visit)
-    }
-
-    fn rows<'a>(&'a self, range: &KeyRange, direction: Direction) -> Result<Rows<'a>, Error> {
-        self.snapshot.rows(range, direction)
-    }
 }
 
 #[cfg(test)]
