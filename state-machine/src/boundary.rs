@@ -158,6 +158,12 @@ impl Boundary {
         bucket.get().saturating_mul(self.definition.time_bucket_ms)
     }
 
+    /// Whether checks and reads may trust indexes and recent values without the general path (ADR 031). The shortcuts end
+    /// for a boundary when its history is cut.
+    pub(crate) fn allows_shortcuts(&self) -> bool {
+        self.removed_to == Position::NONE
+    }
+
     /// Why the boundary does not take `request`, which names it.
     pub(crate) fn rejects(&self, request: &AppendRequest) -> Option<AppendRejection> {
         if self.incarnation != request.incarnation {

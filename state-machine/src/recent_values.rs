@@ -81,7 +81,8 @@ impl State<'_> {
         let table = &cache.recent_values;
         let has_old_ids = cache.upcoming.may_come_due_by(cache.clock.0)
             || boundary.clock_bucket(table.came_due_ms) > bucket;
-        if id < table.complete_after
+        if !boundary.allows_shortcuts()
+            || id < table.complete_after
             || cache.indexes_changed
             || has_old_ids && !seeded!(RecentValuesIgnoreDue)
         {

@@ -59,8 +59,8 @@ impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
         let Some(plans) = plans else { return Ok(None) };
         let is_by_all_tags =
             plans.iter().map(CriterionPlan::tag_count).sum::<usize>() >= asked.query().tags().count();
-        let is_exact =
-            plans.iter().zip(&asked.query().criteria).all(|(plan, criterion)| plan.is_exact(criterion));
+        let is_exact = boundary.allows_shortcuts()
+            && plans.iter().zip(&asked.query().criteria).all(|(plan, criterion)| plan.is_exact(criterion));
         let Some(search) = Search::open(source, plans, direction, budget)? else { return Ok(None) };
         let newest = Position::new(boundary.clock_bucket(clock_ms), EventId::MAX);
         let (first, last) = asked.positions(boundary);

@@ -29,7 +29,9 @@ pub(super) fn latest_match(
 ) -> Result<Option<Latest>, Fault> {
     let last = Position::new(boundary.clock_bucket(clock_ms), EventId::MAX);
     let first = step(after.max(observed).max(Position::START), Direction::Ascending);
-    let Some(first) = first.filter(|first| *first <= last) else { return Ok(None) };
+    let Some(first) = first.filter(|first| *first <= last && boundary.allows_shortcuts()) else {
+        return Ok(None);
+    };
     for criterion in &asked.query().criteria {
         let Some(lists) = planner.covering_lists(criterion) else { return Ok(None) };
         for list in lists.take(if seeded!(FirstListOnly) { 1 } else { usize::MAX }) {

@@ -537,3 +537,13 @@ fn random_histories_have_conflicts_as_well_as_accepted_saves() {
     }
     assert!(accepted > 200 && conflicts > 50, "{accepted} accepted, {conflicts} conflicts");
 }
+
+/// Writes an event and removes it, so long ago that no later check sees a state before that.
+#[cfg(feature = "seeded-faults")]
+pub fn cut_history() -> Vec<Step> {
+    use proptest::{strategy::ValueTree, test_runner::TestRunner};
+    let events = vec![NewEvent { kind: 0, field: 0, delay_ms: 0, ttl_ms: None }];
+    let write = Step::Entry { saves: vec![Save { events, observations: Vec::new(), age: 0 }], elapsed_ms: 0 };
+    let to = any::<Index>().new_tree(&mut TestRunner::deterministic()).expect("generated").current();
+    [vec![write, Step::Remove { to }], vec![Step::Tick { elapsed_ms: 0 }; 16]].concat()
+}

@@ -27,12 +27,16 @@ const HISTORIES_MAX: usize = 200;
 
 /// What the first history with such evidence says whose outcomes are not those of one save after another.
 fn difference(evidence: &str) -> Option<String> {
+    difference_after(&[], evidence)
+}
+
+fn difference_after(first: &[crate::contexts::Step], evidence: &str) -> Option<String> {
     let mut runner = TestRunner::deterministic();
     (0..HISTORIES_MAX).find_map(|count| {
         let steps = steps().new_tree(&mut runner).expect("generated").current();
         let history = || {
             let mut run = Run::new([1, 10, 1_000][count % 3]);
-            steps.iter().for_each(|step| run.step(step));
+            first.iter().chain(&steps).for_each(|step| run.step(step));
         };
         let panic = catch_unwind(AssertUnwindSafe(history)).err()?;
         let found = panic
@@ -111,6 +115,20 @@ fn recent_values_that_answer_for_events_they_have_not_seen_are_found() {
 #[test]
 fn a_list_that_is_wrongly_taken_for_exact_is_found() {
     caught("any-list-is-exact", "an exact list names an event that does not match");
+}
+
+#[test]
+fn a_boundary_whose_history_was_cut_takes_no_shortcut() {
+    let _planted = [
+        SeededFault::FirstListOnly,
+        SeededFault::ObservedUnverified,
+        SeededFault::AnyListIsExact,
+        SeededFault::RecentValuesIgnoreStart,
+        SeededFault::RecentValuesIgnoreNewIndex,
+        SeededFault::RecentValuesIgnoreDue,
+    ]
+    .map(SeededFault::plant);
+    assert_eq!(difference_after(&crate::contexts::cut_history(), ""), None);
 }
 
 #[test]
