@@ -37,7 +37,8 @@ impl fmt::Display for StateDigest {
 /// BLAKE3 of many small parts, several times as fast as [`blake3::Hasher`], which looks at each of them by itself.
 #[derive(Clone, Debug, Default)]
 pub struct PartsHasher {
-    hasher: blake3::Hasher,
+    /// Absent until [`HASHED_BYTES`] have come: it is larger than most requests.
+    hasher: Option<Box<blake3::Hasher>>,
     /// What is still to be hashed.
     pending: Vec<u8>,
 }
@@ -48,17 +49,23 @@ const HASHED_BYTES: usize = 64 << 10;
 impl PartsHasher {
     /// Adds the next bytes.
     pub fn update(&mut self, part: &[u8]) {
+        if self.pending.capacity() == 0 {
+            self.pending.reserve(blake3::CHUNK_LEN);
+        }
         self.pending.extend_from_slice(part);
         let whole = self.pending.len() / HASHED_BYTES * HASHED_BYTES;
         if whole > 0 {
-            self.hasher.update(&self.pending[..whole]);
+            self.hasher.get_or_insert_default().update(&self.pending[..whole]);
             self.pending.drain(..whole);
         }
     }
 
     /// The hash of all bytes so far.
     pub fn finish(&self) -> [u8; 32] {
-        self.hasher.clone().update(&self.pending).finalize().into()
+        match self.hasher.clone() {
+            Some(mut hasher) => hasher.update(&self.pending).finalize().into(),
+            None => blake3::hash(&self.pending).into(),
+        }
     }
 }
 

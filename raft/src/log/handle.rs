@@ -161,12 +161,9 @@ impl LogHandle {
 
     /// Resolves when the log has ended by a fault, with it; never after a close. The node must stop then.
     pub async fn fault(&self) -> Arc<Error> {
-        let mut progress = self.shared().progress();
-        let is_fault = |error: &Arc<Error>| !matches!(**error, Error::Closed);
-        let ended = progress.wait_for(|progress| progress.ended.as_ref().is_some_and(is_fault)).await;
-        match ended.ok().and_then(|progress| progress.ended.clone()) {
+        self.shared().has_ended.cancelled().await;
+        match self.current_fault() {
             Some(fault) => fault,
-            // The sender lives as long as this handle.
             None => std::future::pending().await,
         }
     }

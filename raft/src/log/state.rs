@@ -4,6 +4,7 @@ use std::{collections::VecDeque, path::PathBuf, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 use super::{
     BlockingWork, Error,
@@ -44,6 +45,8 @@ pub(super) struct Shared {
     pub entry_bytes_max: u64,
     pub blocking: BlockingWork,
     progress: watch::Sender<Progress>,
+    /// For those who wait only for the end, and whom `progress` would wake after each sync.
+    pub has_ended: CancellationToken,
 }
 
 /// What waiters wait for.
@@ -158,6 +161,7 @@ impl Shared {
             entry_bytes_max,
             blocking,
             progress,
+            has_ended: CancellationToken::new(),
         }
     }
 
@@ -183,6 +187,7 @@ impl Shared {
             progress.ended.get_or_insert_with(|| error.clone());
             first
         });
+        self.has_ended.cancel();
         for done in requests.into_iter().filter_map(Request::into_completion) {
             done(Err(error.clone()));
         }

@@ -406,7 +406,7 @@ impl LogWriter {
     }
 
     fn failed(&self, action: Action, bytes: u64) -> impl FnOnce(std::io::Error) -> Error {
-        Error::write(action, self.files.path_of(&self.active), bytes, &*self.files.vfs)
+        move |source| Error::write(action, self.files.path_of(&self.active), bytes, &*self.files.vfs)(source)
     }
 
     fn flush_buffer(&mut self) -> Result<(), Error> {

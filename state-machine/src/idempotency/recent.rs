@@ -26,6 +26,9 @@ const ALL_KEYS_MAX: usize = 1 << 20;
 /// Keys of one boundary. Above it the older half goes.
 const KEYS_MAX: usize = 16_384;
 
+/// A new key nearly always sorts among this many last ones.
+const NEWEST_KEYS: usize = 64;
+
 /// Keys that are older than the clock by more than this are looked up in the store. The margin covers a save's
 /// travel time from the client.
 const LAG_MS: u64 = 1_000;
@@ -61,7 +64,7 @@ impl RecentKeys {
             self.keys -= self.spans.insert(key.boundary, span).map_or(0, |earlier| earlier.keys.len());
         }
         let (span, number) = (&self.spans[&key.boundary], KeyNumber::from_be_bytes(key.key_hash));
-        Ok(!span.covers.contains(&number) || span.keys.binary_search(&number).is_ok())
+        Ok(!span.covers.contains(&number) || span.search(number).is_ok())
     }
 
     /// Notes a key whose row is being written.
@@ -110,11 +113,18 @@ impl Span {
         fault.map_or(Ok(span), |error| Err(error.into()))
     }
 
+    /// A binary search that tries the newest keys first: the others are not in the processor's cache.
+    fn search(&self, key: KeyNumber) -> Result<usize, usize> {
+        let from =
+            self.keys.len().checked_sub(NEWEST_KEYS).filter(|from| self.keys[*from] <= key).unwrap_or(0);
+        self.keys[from..].binary_search(&key).map(|at| from + at).map_err(|at| from + at)
+    }
+
     fn add(&mut self, key: KeyNumber) {
         if !self.covers.contains(&key) {
             return;
         }
-        if let Err(place) = self.keys.binary_search(&key) {
+        if let Err(place) = self.search(key) {
             self.keys.insert(place, key);
         }
         if self.keys.len() > KEYS_MAX {
