@@ -13,7 +13,10 @@ mod costly;
 mod lanes;
 mod repeats;
 
-use std::sync::Arc;
+use std::{
+    ops::ControlFlow::{Break, Continue},
+    sync::Arc,
+};
 
 use tidemark_raft::{Handle, environment::Environment};
 use tidemark_state_machine::{
@@ -26,8 +29,7 @@ use tokio::time::Instant;
 
 use self::{
     admission::Admission,
-    attempt::AttemptResult,
-    lanes::{Checked, Lanes},
+    lanes::{Lanes, ScanLimit},
     repeats::AttemptsByKey,
 };
 use super::{
@@ -36,7 +38,7 @@ use super::{
 };
 use crate::convert::errors;
 
-pub(super) use attempt::Attempt;
+pub(super) use attempt::{Attempt, AttemptResult};
 pub(crate) use costly::CostlyConditions;
 
 /// Bounds of the check; see `limits` and `sequencer` in the configuration.
@@ -55,9 +57,8 @@ pub(super) struct HistoryChecker {
     raft: Handle,
     sequencer: Sequencer,
     admission: Admission,
-    lanes: Lanes,
+    pub(super) lanes: Arc<Lanes>,
     repeats: Arc<AttemptsByKey>,
-    options: Options,
 }
 
 impl HistoryChecker {
@@ -67,31 +68,14 @@ impl HistoryChecker {
         sequencer: Sequencer,
         options: Options,
     ) -> Self {
-        let lanes = Lanes::start(&raft, environment, &sequencer, &options);
+        let lanes = Lanes::start(&raft, environment, &sequencer, options);
         let admission = Admission::new(sequencer.pipeline_events());
-        Self { raft, sequencer, admission, lanes, repeats: Arc::default(), options }
+        Self { raft, sequencer, admission, lanes, repeats: Arc::default() }
     }
 
     /// Saves that wait to be admitted to their check.
     pub(super) fn waiting(&self) -> usize {
         self.admission.waiting()
-    }
-
-    pub(super) fn costly(&self) -> &CostlyConditions {
-        self.lanes.costly()
-    }
-
-    /// Checks a context in the lane for long searches. `None`: the database cannot be read.
-    pub(super) async fn check_long(
-        &self,
-        request: AppendRequest,
-        deadline: Instant,
-    ) -> Result<Option<HistoryCheck>, SubmitError> {
-        Ok(match self.lanes.check_long(request, deadline).await?.1 {
-            Checked::Found(found) => Some(found),
-            Checked::OutOfTime { observation_index } => Some(HistoryCheck::OverBudget { observation_index }),
-            Checked::Failed => None,
-        })
     }
 
     pub(super) async fn save(
@@ -118,91 +102,62 @@ impl HistoryChecker {
             }
             let reserved = self.sequencer.reserve_for(&request, place, deadline).await?;
             let (attempt, waiting) = Attempt::new(deadline, turn.take());
-            self.lanes.check(AppendRequest::clone(&request), reserved, attempt);
-            let (told, returned) = waiting.answer().await;
+            self.lanes.check(Arc::clone(&request), reserved, attempt);
+            let (mut told, returned) = waiting.answer().await;
             turn = returned;
-            let checked = match told {
-                AttemptResult::Answered(answer) => match retry(&mut request, answer) {
-                    Some(answer) => return answer,
-                    None => {
-                        place = Some(arrived_at);
-                        continue;
-                    }
-                },
-                AttemptResult::Checked(Checked::Found(HistoryCheck::OverBudget { .. })) => {
-                    // A search of the whole history must not hold up the other saves of the boundary.
-                    admitted = admitted.filter(|_| place.is_some());
-                    let (returned, checked) =
-                        Box::pin(self.lanes.check_long(Arc::unwrap_or_clone(request), deadline)).await?;
-                    request = Arc::new(returned);
-                    checked
-                }
-                AttemptResult::Checked(checked) => checked,
-            };
-            let rejected = |rejection| WriteAnswer::Append(AppendOutcome::Rejected(rejection));
-            let refusal = match checked {
-                Checked::Found(HistoryCheck::Holds(checked)) => {
+            let mut scan_limit = ScanLimit::default();
+            if matches!(told, AttemptResult::Checked(HistoryCheck::OverBudget { .. })) {
+                // A search of the whole history must not hold up the other saves of the boundary.
+                admitted = admitted.filter(|_| request.checked.is_some());
+                let (found, limit) = Box::pin(self.lanes.check_long(Arc::clone(&request), deadline)).await?;
+                (told, scan_limit) = (AttemptResult::Checked(found.ok_or(SubmitError::Stopping)?), limit);
+            }
+            let rejected = |rejection| Break(WriteAnswer::Append(AppendOutcome::Rejected(rejection)));
+            let submitted = match told {
+                AttemptResult::Answered(answer) => Continue(answer),
+                AttemptResult::Checked(HistoryCheck::Holds(checked)) => {
                     Arc::make_mut(&mut request).checked = Some(checked);
                     let work = WriteRequest::Append(Arc::clone(&request));
-                    let answer = Box::pin(self.sequencer.submit_at(work, place, deadline)).await;
-                    match retry(&mut request, answer) {
-                        Some(answer) => return answer,
-                        None => {
-                            place = Some(arrived_at);
-                            continue;
-                        }
-                    }
+                    Continue(Box::pin(self.sequencer.submit_at(work, place, deadline)).await)
                 }
-                Checked::Found(HistoryCheck::Recorded(answer)) => return Ok(WriteAnswer::Append(answer)),
-                Checked::Found(HistoryCheck::Differs { observation_index, expected, actual }) => {
+                AttemptResult::Checked(HistoryCheck::Recorded(answer)) => {
+                    return Ok(WriteAnswer::Append(answer));
+                }
+                AttemptResult::Checked(HistoryCheck::Differs { observation_index, expected, actual }) => {
                     rejected(AppendRejection::ContextConflict { observation_index, expected, actual })
                 }
-                Checked::Found(HistoryCheck::BeyondHead { observation_index, head }) => {
-                    WriteAnswer::Refused(errors::beyond_head(errors::after_field(observation_index), head))
+                AttemptResult::Checked(HistoryCheck::BeyondHead { observation_index, head }) => Break(
+                    WriteAnswer::Refused(errors::beyond_head(errors::after_field(observation_index), head)),
+                ),
+                AttemptResult::Checked(HistoryCheck::Rejected(rejection)) => rejected(rejection),
+                AttemptResult::Checked(HistoryCheck::OverBudget { observation_index: index }) => {
+                    let ((limit, maximum), fields) = (scan_limit, fields_that_help(&request, index));
+                    return Err(SubmitError::OverBudget { limit, maximum, index, fields });
                 }
-                Checked::Found(HistoryCheck::Rejected(rejection)) => rejected(rejection),
-                Checked::Found(HistoryCheck::OverBudget { observation_index }) => {
-                    let limit = ("check_scan_keys", self.options.scan_keys);
-                    return Err(over_budget(&request, observation_index, limit));
-                }
-                Checked::OutOfTime { observation_index } => {
-                    let limit = ("check_scan_ms", self.options.scan_ms);
-                    return Err(over_budget(&request, observation_index, limit));
-                }
-                Checked::Failed => return Err(SubmitError::Stopping),
             };
-            if confirmed || seeded!(ConflictWithoutBarrier) {
-                return Ok(refusal);
+            match submitted {
+                // Looking at the new part of the history makes the tail short again.
+                Continue(Err(SubmitError::TailTooLong)) => place = Some(arrived_at),
+                // What was observed has expired meanwhile: only the history tells what is the latest now.
+                Continue(Ok(WriteAnswer::Append(AppendOutcome::Rejected(
+                    AppendRejection::ContextOutdated,
+                )))) => {
+                    place = Some(arrived_at);
+                    Arc::make_mut(&mut request).checked = None;
+                }
+                Continue(answer) => return answer,
+                Break(refusal) if confirmed || seeded!(ConflictWithoutBarrier) => return Ok(refusal),
+                Break(_) => {
+                    if let Err(error) = Box::pin(self.raft.read_barrier(deadline)).await {
+                        tracing::debug!(%error, "a conflict cannot be confirmed");
+                        return Err(SubmitError::NotLeader);
+                    }
+                    confirmed = true;
+                    Arc::make_mut(&mut request).checked = None;
+                }
             }
-            if let Err(error) = Box::pin(self.raft.read_barrier(deadline)).await {
-                tracing::debug!(%error, "a conflict cannot be confirmed");
-                return Err(SubmitError::NotLeader);
-            }
-            confirmed = true;
-            Arc::make_mut(&mut request).checked = None;
         }
     }
-}
-
-/// The answer, unless the context has to be checked again.
-fn retry(
-    request: &mut Arc<AppendRequest>,
-    answer: Result<WriteAnswer, SubmitError>,
-) -> Option<Result<WriteAnswer, SubmitError>> {
-    match answer {
-        // What was observed has expired meanwhile: only the history tells what is the latest now.
-        Ok(WriteAnswer::Append(AppendOutcome::Rejected(AppendRejection::ContextOutdated))) => {
-            Arc::make_mut(request).checked = None;
-            None
-        }
-        // Looking at the new part of the history makes the tail short again.
-        Err(SubmitError::TailTooLong) => None,
-        answer => Some(answer),
-    }
-}
-
-fn over_budget(request: &AppendRequest, index: u32, (limit, maximum): (&'static str, u64)) -> SubmitError {
-    SubmitError::OverBudget { limit, maximum, index, fields: fields_that_help(request, index) }
 }
 
 /// The fields of which an index would make the check of the observation `index` fast.

@@ -71,7 +71,7 @@ impl WritePath {
 
     /// The conditions whose checks were costly on this node.
     pub(crate) fn costly_conditions(&self) -> &CostlyConditions {
-        self.inner.history.costly()
+        &self.inner.history.lanes.costly
     }
 
     pub(crate) fn quotas(&self) -> &Quotas {
@@ -156,6 +156,6 @@ impl WritePath {
         request: AppendRequest,
         deadline: Instant,
     ) -> Result<Option<HistoryCheck>, SubmitError> {
-        self.inner.history.check_long(request, deadline).await
+        Ok(self.inner.history.lanes.check_long(Arc::new(request), deadline).await?.0)
     }
 }

@@ -20,7 +20,11 @@ use std::{
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use tidemark_proto::UnknownCause;
 use tidemark_raft::{Handle, environment::Environment};
-use tidemark_state_machine::command::{AppendRequest, EventToAppend};
+use tidemark_state_machine::{
+    CheckedHistory,
+    command::{AppendRequest, EventToAppend},
+    read::HistoryCheck,
+};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch},
     time::Instant,
@@ -29,7 +33,7 @@ use tokio::{
 use self::run::{SequencerTask, Shared};
 use super::{
     clock::{ActiveLeadership, ClockOptions, monitor},
-    history_check::Attempt,
+    history_check::{Attempt, AttemptResult},
     request::{SubmitError, WriteAnswer, WriteRequest},
 };
 use crate::telemetry::durations::seconds;
@@ -117,7 +121,7 @@ impl Reply {
     fn send(self, answer: Result<WriteAnswer, SubmitError>) {
         match self {
             Self::Caller(caller) => drop(caller.send(answer)),
-            Self::Checked(attempt) => attempt.answer(answer),
+            Self::Checked(attempt) => attempt.tell(AttemptResult::Answered(answer)),
         }
     }
 
@@ -175,6 +179,11 @@ impl<W> Submission<W> {
     fn new(work: W, room: QueueShare, place: Option<Instant>, deadline: Instant, reply: Reply) -> Self {
         let (queued_at, keeps_place) = (place.unwrap_or_else(Instant::now), place.is_some());
         Self { work, bytes: room.bytes, deadline, queued_at, keeps_place, reply, _permit: room.permit }
+    }
+
+    fn replace_work<V>(self, work: V) -> (W, Submission<V>) {
+        let Self { bytes, deadline, queued_at, keeps_place, reply, _permit, .. } = self;
+        (self.work, Submission { work, bytes, deadline, queued_at, keeps_place, reply, _permit })
     }
 }
 
@@ -279,19 +288,15 @@ impl Sequencer {
     ) -> Result<WriteAnswer, SubmitError> {
         let room = self.reserve(size(&work), deadline).await?;
         let (reply, answer) = oneshot::channel();
-        let submission = |work| Submission::new(work, room, place, deadline, Reply::Caller(reply));
-        if place.is_some() {
-            self.returning.send(submission(work)).map_err(|_| SubmitError::Stopping)?;
-        } else {
-            let slot = match self.queue.try_reserve() {
-                Ok(slot) => slot,
-                Err(_) => Box::pin(tokio::time::timeout_at(deadline, self.queue.reserve()))
-                    .await
-                    .map_err(|_| self.full("queue_requests", self.options.queue_requests, 1))?
-                    .map_err(|_| SubmitError::Stopping)?,
-            };
-            slot.send(submission(work));
-        }
+        let slot = match place.is_none().then(|| self.queue.try_reserve()).transpose() {
+            Ok(slot) => slot,
+            Err(_) => Box::pin(tokio::time::timeout_at(deadline, self.queue.reserve()))
+                .await
+                .map_err(|_| self.full("queue_requests", self.options.queue_requests, 1))?
+                .map(Some)
+                .map_err(|_| SubmitError::Stopping)?,
+        };
+        self.send(slot, Submission::new(work, room, place, deadline, Reply::Caller(reply)));
         // The queue answers at the deadline; an entry in flight answers late or never.
         match tokio::time::timeout_at(deadline + QUEUE_ANSWERS_WITHIN, answer).await {
             Ok(answer) => answer.unwrap_or(Err(SubmitError::Unknown(UnknownCause::Stopping))),
@@ -324,26 +329,37 @@ impl Sequencer {
         }
     }
 
-    /// Queues a save whose context was checked, unless the queue is full.
+    /// Queues a save whose context holds. If the queue is full, its caller is told, and waits for room.
     pub(super) fn queue_checked(
         &self,
-        request: AppendRequest,
+        request: &AppendRequest,
+        checked: CheckedHistory,
         reserved: Reserved,
         attempt: Attempt,
-    ) -> Result<(), Attempt> {
-        let submission = |attempt: Attempt| {
-            let work = WriteRequest::Append(Arc::new(request));
-            Submission::new(work, reserved.room, reserved.place, attempt.deadline(), Reply::Checked(attempt))
+    ) {
+        let Ok(slot) = reserved.place.is_none().then(|| self.queue.try_reserve()).transpose() else {
+            return attempt.tell(AttemptResult::Checked(HistoryCheck::Holds(checked)));
         };
-        if reserved.place.is_some() {
-            if let Err(unsent) = self.returning.send(submission(attempt)) {
-                unsent.0.reply.send(Err(SubmitError::Stopping));
-            }
-        } else {
-            let Ok(slot) = self.queue.try_reserve() else { return Err(attempt) };
-            slot.send(submission(attempt));
+        attempt.queued();
+        let request = AppendRequest { checked: Some(checked), ..request.clone() };
+        let (work, deadline) = (WriteRequest::Append(Arc::new(request)), attempt.deadline());
+        self.send(
+            slot,
+            Submission::new(work, reserved.room, reserved.place, deadline, Reply::Checked(attempt)),
+        );
+    }
+
+    /// A save that keeps its place needs no `slot`.
+    fn send(
+        &self,
+        slot: Option<mpsc::Permit<'_, Submission<WriteRequest>>>,
+        submission: Submission<WriteRequest>,
+    ) {
+        if let Some(slot) = slot {
+            slot.send(submission);
+        } else if let Err(unsent) = self.returning.send(submission) {
+            unsent.0.reply.send(Err(SubmitError::Stopping));
         }
-        Ok(())
     }
 
     fn full(&self, limit: &'static str, maximum: usize, more: usize) -> SubmitError {

@@ -6,19 +6,20 @@ use std::sync::{
 };
 
 use tidemark_proto::UnknownCause;
+use tidemark_state_machine::read::HistoryCheck;
 use tokio::{sync::oneshot, time::Instant};
 
-use super::{lanes::Checked, repeats::Turn};
+use super::repeats::Turn;
 use crate::write_path::{
     request::{SubmitError, WriteAnswer},
     sequencer::QUEUE_ANSWERS_WITHIN,
 };
 
 /// The outcome of an attempt.
-pub(super) enum AttemptResult {
+pub(in crate::write_path) enum AttemptResult {
     /// The check ended it, or found no room in the sequencer's queue.
-    Checked(Checked),
-    /// Its context held, and this is the sequencer's answer.
+    Checked(HistoryCheck),
+    /// The sequencer's answer, or why there is none.
     Answered(Result<WriteAnswer, SubmitError>),
 }
 
@@ -45,7 +46,7 @@ impl Attempt {
     }
 
     /// The save is about to be queued: from now on only the sequencer knows its outcome.
-    pub(super) fn queued(&self) {
+    pub(in crate::write_path) fn queued(&self) {
         self.is_queued.store(true, Ordering::Release);
     }
 
@@ -54,13 +55,9 @@ impl Attempt {
         self.told.is_closed()
     }
 
-    pub(super) fn tell(self, told: AttemptResult) {
+    pub(in crate::write_path) fn tell(self, told: AttemptResult) {
         // The caller may have gone away.
         let _ = self.told.send((told, self.turn));
-    }
-
-    pub(in crate::write_path) fn answer(self, answer: Result<WriteAnswer, SubmitError>) {
-        self.tell(AttemptResult::Answered(answer));
     }
 }
 

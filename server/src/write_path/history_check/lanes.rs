@@ -31,124 +31,24 @@ use crate::{
 /// Checks that share a snapshot.
 const CHECKS_PER_SNAPSHOT: usize = 64;
 
-/// The outcome of a check.
-pub(super) enum Checked {
-    Found(HistoryCheck),
-    /// The time of a long search was up.
-    OutOfTime {
-        observation_index: u32,
-    },
-    /// The database cannot be read; the log says why.
-    Failed,
-}
+/// The name and value of the limit that a search reaches first.
+pub(super) type ScanLimit = (&'static str, u64);
 
 struct Job {
-    request: AppendRequest,
+    request: Arc<AppendRequest>,
     attempt: Attempt,
     reserved: Reserved,
 }
 
-/// Both lanes.
-pub(super) struct Lanes {
-    short: Arc<Short>,
+/// Both lanes. The threads of the short one exist while there is something to check.
+pub(in crate::write_path) struct Lanes {
+    short: Mutex<Waiting>,
     long: Semaphore,
+    pub(in crate::write_path) costly: CostlyConditions,
     raft: Handle,
     environment: Environment,
-    scan_keys: u64,
-    scan_ms: u64,
-}
-
-impl Lanes {
-    pub(super) fn start(
-        raft: &Handle,
-        environment: &Environment,
-        sequencer: &Sequencer,
-        options: &Options,
-    ) -> Self {
-        let short = Short {
-            waiting: Mutex::default(),
-            threads: options.threads,
-            raft: raft.clone(),
-            sequencer: sequencer.clone(),
-            costly: CostlyConditions::default(),
-            scan_keys: options.scan_keys,
-        };
-        Self {
-            short: Arc::new(short),
-            long: Semaphore::new(options.threads),
-            raft: raft.clone(),
-            environment: environment.clone(),
-            scan_keys: options.scan_keys,
-            scan_ms: options.scan_ms,
-        }
-    }
-
-    pub(super) fn costly(&self) -> &CostlyConditions {
-        &self.short.costly
-    }
-
-    /// Checks `request` on the short lane, and queues it if its context holds. `attempt` is told what came of it.
-    pub(super) fn check(&self, request: AppendRequest, reserved: Reserved, attempt: Attempt) {
-        let mut waiting = self.short.waiting.lock();
-        waiting.jobs.push_back(Job { request, attempt, reserved });
-        let is_first = waiting.running == 0;
-        // A thread takes what came meanwhile, so another one helps only with more than that.
-        if is_first || waiting.running < self.short.threads && waiting.jobs.len() > CHECKS_PER_SNAPSHOT {
-            waiting.running += 1;
-            drop(waiting);
-            let thread = Thread(Some(Arc::clone(&self.short)));
-            let (executor, job) = (&self.environment.executor, Box::new(move || thread.run()));
-            if is_first { executor.spawn_short(job) } else { executor.spawn_blocking(job) }
-        }
-    }
-
-    /// Checks `request`, for which the short lane has no time, and gives it back.
-    pub(super) async fn check_long(
-        &self,
-        request: AppendRequest,
-        deadline: Instant,
-    ) -> Result<(AppendRequest, Checked), SubmitError> {
-        let permit = tokio::time::timeout_at(deadline, self.long.acquire()).await;
-        let _permit = permit.map_err(|_| SubmitError::Expired)?.map_err(|_| SubmitError::Stopping)?;
-        let db = self.raft.database();
-        let clock = Arc::clone(&self.environment.clock);
-        // No caller waits for a search after the deadline.
-        let patience = deadline.saturating_duration_since(Instant::now()).as_millis();
-        let (keys, ms) = (self.scan_keys, self.scan_ms.min(u64::try_from(patience).unwrap_or(u64::MAX)));
-        let (short, scan_ms, now) = (Arc::clone(&self.short), self.scan_ms, Instant::now());
-        let job = move || {
-            let mut budget = ScanBudget::new(clock, keys, ms);
-            let found = db.snapshot().map_err(Fault::from).and_then(|view| {
-                let found = check_history(&*view, &request, &mut budget);
-                short.costly.note(
-                    &*view,
-                    &request,
-                    &[(budget.keys(), keys), (budget.elapsed_ms(), scan_ms)],
-                    now,
-                );
-                found
-            });
-            let checked = match found {
-                Ok(HistoryCheck::OverBudget { observation_index }) if budget.is_out_of_time() => {
-                    Checked::OutOfTime { observation_index }
-                }
-                found => told(found),
-            };
-            (request, checked)
-        };
-        Ok(self.environment.blocking(job).await)
-    }
-}
-
-/// The short lane. Its threads exist while there is something to check.
-struct Short {
-    waiting: Mutex<Waiting>,
-    threads: usize,
-    raft: Handle,
     sequencer: Sequencer,
-    /// Of both lanes.
-    costly: CostlyConditions,
-    scan_keys: u64,
+    options: Options,
 }
 
 #[derive(Default)]
@@ -158,85 +58,127 @@ struct Waiting {
     running: usize,
 }
 
-impl Waiting {
-    /// The next jobs for a thread; without any its work is over, and the next job needs a new one.
-    fn next_batch(&mut self) -> Vec<Job> {
-        let count = self.jobs.len().min(CHECKS_PER_SNAPSHOT);
-        self.running -= usize::from(count == 0);
-        self.jobs.drain(..count).collect()
+impl Lanes {
+    pub(super) fn start(
+        raft: &Handle,
+        environment: &Environment,
+        sequencer: &Sequencer,
+        options: Options,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            short: Mutex::default(),
+            long: Semaphore::new(options.threads),
+            costly: CostlyConditions::default(),
+            raft: raft.clone(),
+            environment: environment.clone(),
+            sequencer: sequencer.clone(),
+            options,
+        })
     }
-}
 
-/// A thread of the short lane, until it has found nothing more to do.
-struct Thread(Option<Arc<Short>>);
+    /// Checks `request` on the short lane, and queues it if its context holds. `attempt` is told what came of it.
+    pub(super) fn check(self: &Arc<Self>, request: Arc<AppendRequest>, reserved: Reserved, attempt: Attempt) {
+        let mut waiting = self.short.lock();
+        waiting.jobs.push_back(Job { request, attempt, reserved });
+        let is_first = waiting.running == 0;
+        // A thread takes what came meanwhile, so another one helps only with more than that.
+        if is_first || waiting.running < self.options.threads && waiting.jobs.len() > CHECKS_PER_SNAPSHOT {
+            waiting.running += 1;
+            drop(waiting);
+            let lanes = Arc::clone(self);
+            let (executor, job) = (&self.environment.executor, Box::new(move || lanes.work()));
+            if is_first { executor.spawn_short(job) } else { executor.spawn_blocking(job) }
+        }
+    }
 
-impl Thread {
-    fn run(mut self) {
-        while let Some(short) = &self.0 {
-            let batch = short.waiting.lock().next_batch();
-            if batch.is_empty() {
-                self.0 = None;
-                return;
-            }
-            let checked = check_on_snapshot(short, &batch).unwrap_or_else(|fault| {
-                tracing::error!(%fault, "cannot take a snapshot for checks");
-                batch.iter().map(|_| Checked::Failed).collect()
+    /// Checks `request`, for which the short lane has no time. `None`: the database cannot be read.
+    pub(in crate::write_path) async fn check_long(
+        self: &Arc<Self>,
+        request: Arc<AppendRequest>,
+        deadline: Instant,
+    ) -> Result<(Option<HistoryCheck>, ScanLimit), SubmitError> {
+        let permit = tokio::time::timeout_at(deadline, self.long.acquire()).await;
+        let _permit = permit.map_err(|_| SubmitError::Expired)?.map_err(|_| SubmitError::Stopping)?;
+        let (lanes, now, Options { scan_keys, scan_ms, .. }) =
+            (Arc::clone(self), Instant::now(), self.options.clone());
+        // No caller waits for a search after the deadline.
+        let left_ms = u64::try_from(deadline.saturating_duration_since(now).as_millis()).unwrap_or(u64::MAX);
+        let job = move || {
+            let mut budget =
+                ScanBudget::new(Arc::clone(&lanes.environment.clock), scan_keys, scan_ms.min(left_ms));
+            let found = lanes.raft.database().snapshot().map_err(Fault::from).and_then(|view| {
+                let found = check_history(&*view, &request, &mut budget);
+                let used = [(budget.keys(), scan_keys), (budget.elapsed_ms(), scan_ms)];
+                lanes.costly.note(&*view, &request, &used, now);
+                found
             });
-            batch.into_iter().zip(checked).for_each(|(job, checked)| pass_on(&short.sequencer, job, checked));
+            let limit = if budget.is_out_of_time() {
+                ("check_scan_ms", scan_ms)
+            } else {
+                ("check_scan_keys", scan_keys)
+            };
+            (logged(found), limit)
+        };
+        Ok(self.environment.blocking(job).await)
+    }
+
+    fn work(&self) {
+        let mut thread = Thread(Some(self));
+        while let Some(batch) = thread.next_batch() {
+            // A job without a result is dropped, which tells its caller that the node stops.
+            let found = logged(self.check_on_snapshot(&batch)).unwrap_or_default();
+            for (Job { request, attempt, reserved }, found) in batch.into_iter().zip(found) {
+                match found {
+                    Some(HistoryCheck::Holds(checked)) => {
+                        self.sequencer.queue_checked(&request, checked, reserved, attempt)
+                    }
+                    Some(found) => attempt.tell(AttemptResult::Checked(found)),
+                    None => {}
+                }
+            }
         }
+    }
+
+    fn check_on_snapshot(&self, batch: &[Job]) -> Result<Vec<Option<HistoryCheck>>, Fault> {
+        let snapshot = self.raft.database().snapshot()?;
+        let (mut view, now) = (HistoryView::new(&*snapshot)?, Instant::now());
+        let check = |job: &Job| {
+            let mut budget = RowBudget(SHORT_SEARCH_KEYS);
+            let found = view.check_for_apply(&job.request, &mut budget);
+            // One that the long lane repeats is noted there.
+            if !matches!(found, Ok(HistoryCheck::OverBudget { .. })) {
+                let used = [(SHORT_SEARCH_KEYS - budget.0, self.options.scan_keys)];
+                self.costly.note(&*snapshot, &job.request, &used, now);
+            }
+            logged(found)
+        };
+        Ok(batch.iter().map(check).collect())
     }
 }
 
-impl Drop for Thread {
+/// Counts as a running thread of the short lane, until it has found nothing more to do or has panicked.
+struct Thread<'a>(Option<&'a Lanes>);
+
+impl Thread<'_> {
+    fn next_batch(&mut self) -> Option<Vec<Job>> {
+        let mut waiting = self.0?.short.lock();
+        let count = waiting.jobs.len().min(CHECKS_PER_SNAPSHOT);
+        if count == 0 {
+            waiting.running -= 1;
+            self.0 = None;
+        }
+        self.0.map(|_| waiting.jobs.drain(..count).collect())
+    }
+}
+
+impl Drop for Thread<'_> {
     fn drop(&mut self) {
-        // It panicked, or never began because the node stops.
-        if let Some(short) = self.0.take() {
-            short.waiting.lock().running -= 1;
+        if let Some(lanes) = self.0 {
+            lanes.short.lock().running -= 1;
         }
     }
 }
 
-fn check_on_snapshot(short: &Short, batch: &[Job]) -> Result<Vec<Checked>, Fault> {
-    let db = short.raft.database();
-    let snapshot = db.snapshot()?;
-    let (mut view, now) = (HistoryView::new(&*snapshot)?, Instant::now());
-    let check = |job: &Job| {
-        let mut budget = RowBudget(SHORT_SEARCH_KEYS);
-        let found = view.check_for_apply(&job.request, &mut budget);
-        // One that the long lane repeats is noted there.
-        if !matches!(found, Ok(HistoryCheck::OverBudget { .. })) {
-            short.costly.note(
-                &*snapshot,
-                &job.request,
-                &[(SHORT_SEARCH_KEYS - budget.0, short.scan_keys)],
-                now,
-            );
-        }
-        found
-    };
-    Ok(batch.iter().map(check).map(told).collect())
-}
-
-/// To the sequencer if the context holds, else back to the caller.
-fn pass_on(sequencer: &Sequencer, job: Job, checked: Checked) {
-    let Job { mut request, attempt, reserved } = job;
-    let Checked::Found(HistoryCheck::Holds(history)) = checked else {
-        return attempt.tell(AttemptResult::Checked(checked));
-    };
-    request.checked = Some(history.clone());
-    attempt.queued();
-    if let Err(attempt) = sequencer.queue_checked(request, reserved, attempt) {
-        // The caller waits for room.
-        attempt.tell(AttemptResult::Checked(Checked::Found(HistoryCheck::Holds(history))));
-    }
-}
-
-fn told(found: Result<HistoryCheck, Fault>) -> Checked {
-    match found {
-        Ok(found) => Checked::Found(found),
-        Err(fault) => {
-            tracing::error!(%fault, "cannot check the context of a save");
-            Checked::Failed
-        }
-    }
+fn logged<T>(found: Result<T, Fault>) -> Option<T> {
+    found.inspect_err(|fault| tracing::error!(%fault, "cannot check the context of a save")).ok()
 }

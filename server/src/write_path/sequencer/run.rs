@@ -367,25 +367,9 @@ impl SequencerTask {
             submission.reply.send(Err(SubmitError::NotLeader));
             return;
         }
-        let Submission { work, bytes, deadline, queued_at, keeps_place, reply, _permit } = submission;
-        match work {
-            WriteRequest::Append(work) => {
-                self.enqueue_append(Submission {
-                    work,
-                    bytes,
-                    deadline,
-                    queued_at,
-                    keeps_place,
-                    reply,
-                    _permit,
-                });
-            }
-            WriteRequest::Single(work) => {
-                self.commands.push_back(
-                    0,
-                    Submission { work, bytes, deadline, queued_at, keeps_place, reply, _permit },
-                );
-            }
+        match submission.replace_work(()) {
+            (WriteRequest::Append(work), rest) => self.enqueue_append(rest.replace_work(work).1),
+            (WriteRequest::Single(work), rest) => self.commands.push_back(0, rest.replace_work(work).1),
         }
     }
 
