@@ -155,8 +155,8 @@ bench: release ## Measures saves per second and their latency on this machine (A
 bench-peers: release ## Compares Tidemark with those of Tephra, UmaDB, etcd and NATS that are installed; takes 20 minutes (PEERS=install installs them)
 	scripts/bench-peers.sh $(ARGS) peers --engine $(engine)
 
-measure: release ## Measures a table of docs/benchmarks.md (TABLE=conditions, counts, growth, operations, console or soak)
-	$(if $(TABLE),,$(error name a table: make measure TABLE=conditions, counts, growth, operations, console or soak))
+measure: release ## Measures a table of docs/benchmarks.md (TABLE=builds, conditions, counts, growth, operations, console or soak)
+	$(if $(TABLE),,$(error name a table: make measure TABLE=builds, conditions, counts, growth, operations, console or soak))
 	$(if $(filter counts,$(TABLE)),@scripts/system-packages.sh perf)
 	scripts/measure.py --tidemark $(target_dir)/release/tidemark $(TABLE) --engine $(engine) $(ARGS)
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the tables of docs/benchmarks.md, and prints them as Markdown. Progress goes to standard error.
 
-    scripts/measure.py [--runs 5] [--seconds 3] peers|conditions|counts|growth|operations|console|soak [--help]
+    scripts/measure.py [--runs 5] [--seconds 3] peers|builds|conditions|counts|growth|operations|console|soak [--help]
 
 All servers listen on loopback and keep their data in a temporary directory, which is removed at the end.
 """
@@ -12,7 +12,16 @@ import sys
 import tempfile
 from pathlib import Path
 
-from benchmarks import conditions, console, counts, growth, operations, peers, soak
+from benchmarks import (
+    builds,
+    conditions,
+    console,
+    counts,
+    growth,
+    operations,
+    peers,
+    soak,
+)
 from benchmarks.figures import Settings
 
 
@@ -23,7 +32,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=int, default=3, help="of each run, after one second of warm-up")
     parser.add_argument("--directory", type=Path, help="on the disk to measure [default: the temporary directory]")
     tables = parser.add_subparsers(required=True)
-    for table in (peers, conditions, counts, growth, operations, console, soak):
+    for table in (peers, builds, conditions, counts, growth, operations, console, soak):
         own = tables.add_parser(table.__name__.split(".")[-1], help=table.__doc__, description=table.__doc__)
         own.add_argument("--engine", choices=["rocksdb", "sqlite"], default="rocksdb")
         table.add_arguments(own)

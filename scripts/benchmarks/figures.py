@@ -46,6 +46,7 @@ class Run:
     p99_ms: float
     cpu_us: float
     """Of the servers and the generator together, for each request."""
+    server_cpu_us: float
     fsync_ms: float | None
 
 
@@ -54,7 +55,7 @@ def observe(generator: subprocess.Popen[bytes], servers: Sequence[int]) -> Run:
     moments, used = [], []
     while generator.poll() is None:
         with suppress(FileNotFoundError, ProcessLookupError):
-            used.append(cpu_seconds([generator.pid, *servers]))
+            used.append((cpu_seconds([generator.pid]), cpu_seconds(servers)))
             moments.append(time.time())
         time.sleep(SAMPLE_SECONDS)
     printed = generator.communicate()[0]
@@ -65,10 +66,11 @@ def observe(generator: subprocess.Popen[bytes], servers: Sequence[int]) -> Run:
         sys.exit(f"{generator.args!r} had {report['errors']} errors")
     first = bisect(moments, report["began_unix_seconds"])
     last = bisect(moments, report["began_unix_seconds"] + report["seconds"]) - 1
-    cores = (used[last] - used[first]) / (moments[last] - moments[first])
     requests = report["operations"] / report["seconds"]
+    sampled = requests * (moments[last] - moments[first])
+    client, server = ((end - start) * 1e6 / sampled for start, end in zip(used[first], used[last], strict=True))
     latencies = report["p50_ms"], report["p99_ms"]
-    return Run(report["events_per_second"], requests, *latencies, cores * 1e6 / requests, report.get("fsync_p50_ms"))
+    return Run(report["events_per_second"], requests, *latencies, client + server, server, report.get("fsync_p50_ms"))
 
 
 class Runs:
@@ -88,12 +90,12 @@ class Runs:
         """The rate, and the processor time of a request."""
         return f"{self.median(cell):,.0f} ({self.median(cell, 'cpu_us'):,.0f} µs)" if cell in self.cells else "–"
 
-    def ratio(self, cell: Hashable, other: Hashable) -> str:
-        """Of requests per second: the median of the turns."""
+    def ratio(self, cell: Hashable, other: Hashable, figure: str = "requests_per_second") -> str:
+        """The median of the turns."""
         if cell not in self.cells or other not in self.cells:
             return "–"
         pairs = zip(self.cells[cell], self.cells[other], strict=True)
-        return f"{median(one.requests_per_second / two.requests_per_second for one, two in pairs):.2f}"
+        return f"{median(getattr(one, figure) / getattr(two, figure) for one, two in pairs):.2f}"
 
     def fsync(self) -> str:
         probes = [run.fsync_ms for runs in self.cells.values() for run in runs if run.fsync_ms is not None]
