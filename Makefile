@@ -173,11 +173,13 @@ security: ## Measures revocations, the time of refusals, and saves beside slow c
 release: ## Builds the optimised binary with both engines: target/release/tidemark
 	scripts/with-rocksdb.sh cargo build --locked --release -p tidemark-node --features rocksdb
 
-packages: release ## Writes the wheels and npm packages of the clients and the server into target/packages
+packages: program = $(target_dir)/release/tidemark$(if $(filter no,$(PGO)),,-pgo)
+packages: ## Writes the wheels and npm packages of the clients and the server into target/packages (PGO=no is quicker)
+	$(if $(filter no,$(PGO)),$(MAKE) release,scripts/with-rocksdb.sh scripts/build-pgo.py $(program))
 	@scripts/system-packages.sh clients
 	scripts/clients.sh build
 	scripts/clients.sh package $(target_dir)/packages
-	strip -o $(target_dir)/release/tidemark-stripped $(target_dir)/release/tidemark
+	strip -o $(target_dir)/release/tidemark-stripped $(program)
 	scripts/package-server.py $(target_dir)/release/tidemark-stripped $(target_dir)/packages
 
 release-check: ## Checks source compatibility, a rolling upgrade and the installation
