@@ -12,12 +12,16 @@ use std::{
 
 use crate::exit::{CliError, file_error};
 
+/// The file is synced in steps of this size. One sync of all of it would stall the log of a node on the same disk.
+const SYNC_BYTES: usize = 2 << 20;
+
 /// An unfinished backup; removed unless it is finished.
 pub struct PartFile {
     target: PathBuf,
     part: PathBuf,
     /// Locked, so that a second command does not write into it.
     file: File,
+    unsynced_bytes: usize,
     finished: bool,
 }
 
@@ -42,7 +46,13 @@ impl PartFile {
             // The previous holder of the lock may just have renamed the file; then it must not be emptied.
             if is_at(&file, &part).map_err(file_error("look at", &part))? {
                 file.set_len(0).map_err(file_error("write", &part))?;
-                return Ok(Self { target: target.to_owned(), part, file, finished: false });
+                return Ok(Self {
+                    target: target.to_owned(),
+                    part,
+                    file,
+                    unsynced_bytes: 0,
+                    finished: false,
+                });
             }
         }
     }
@@ -54,7 +64,13 @@ impl PartFile {
 
     /// Adds the next bytes.
     pub fn write(&mut self, data: &[u8]) -> Result<(), CliError> {
-        self.file.write_all(data).map_err(file_error("write", &self.part))
+        self.file.write_all(data).map_err(file_error("write", &self.part))?;
+        self.unsynced_bytes += data.len();
+        if self.unsynced_bytes >= SYNC_BYTES {
+            self.unsynced_bytes = 0;
+            self.sync()?;
+        }
+        Ok(())
     }
 
     /// Puts everything written on stable storage.
