@@ -30,7 +30,7 @@ mod planted {
     use std::{
         cell::Cell,
         marker::PhantomData,
-        sync::atomic::{AtomicU64, Ordering},
+        sync::atomic::{AtomicBool, Ordering},
     };
 
     /// One broken rule.
@@ -162,11 +162,15 @@ mod planted {
         NoTakeover,
         /// The definitions of boundaries and indexes stay in memory after they have changed.
         StaleDefinitions,
+        /// A commit index waits for the log's next request without a timeout.
+        CommitNeverWritten,
+        /// The notice of a commit waits for the next entry without a timeout.
+        NoticeNeverSent,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 63] = [
+        pub const ALL: [(&'static str, Self); 65] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -230,6 +234,8 @@ mod planted {
             ("any-list-is-exact", Self::AnyListIsExact),
             ("no-takeover", Self::NoTakeover),
             ("stale-definitions", Self::StaleDefinitions),
+            ("commit-never-written", Self::CommitNeverWritten),
+            ("notice-never-sent", Self::NoticeNeverSent),
         ];
 
         /// The fault of this name.
@@ -245,19 +251,19 @@ mod planted {
 
         /// Plants it on all threads for good: in a server that is to be broken.
         pub fn plant_everywhere(self) {
-            EVERYWHERE.fetch_or(self.bit(), Ordering::Relaxed);
+            EVERYWHERE[self as usize].store(true, Ordering::Relaxed);
         }
 
-        fn bit(self) -> u64 {
+        fn bit(self) -> u128 {
             1 << self as u32
         }
     }
 
-    static EVERYWHERE: AtomicU64 = AtomicU64::new(0);
+    static EVERYWHERE: [AtomicBool; u128::BITS as usize] = [const { AtomicBool::new(false) }; _];
 
     thread_local! {
         /// Of one thread: a simulation runs on one, so that several may run side by side.
-        static PLANTED: Cell<u64> = const { Cell::new(0) };
+        static PLANTED: Cell<u128> = const { Cell::new(0) };
     }
 
     /// Keeps a fault planted on the thread that it was made on.
@@ -276,6 +282,6 @@ mod planted {
 
     /// Whether `fault` is planted on this thread, or on all.
     pub fn is_planted(fault: SeededFault) -> bool {
-        (PLANTED.get() | EVERYWHERE.load(Ordering::Relaxed)) & fault.bit() != 0
+        PLANTED.get() & fault.bit() != 0 || EVERYWHERE[fault as usize].load(Ordering::Relaxed)
     }
 }

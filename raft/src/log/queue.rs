@@ -3,6 +3,7 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use parking_lot::{Condvar, Mutex};
+use tidemark_state_machine::seeded;
 use tokio::sync::Notify;
 
 use super::{Error, QUEUE_BYTES_MAX};
@@ -215,7 +216,7 @@ impl Queue {
 
 impl Inner {
     fn timed_out(&mut self) -> Woken {
-        self.has_timeout = false;
+        self.has_timeout = seeded!(CommitNeverWritten);
         self.woken().unwrap_or(Woken::Quiet)
     }
 
@@ -240,20 +241,31 @@ mod tests {
 
     use super::*;
 
+    const QUIET: Duration = Duration::from_millis(100);
+
+    /// Why and when a writer wakes after a commit.
+    async fn after_commit(timeout: Option<Duration>, is_followed: bool) -> (Woken, Duration) {
+        let (queue, began) = (Queue::new(), Instant::now());
+        let (woken, ()) = tokio::join!(queue.wait_async(timeout), async {
+            queue.push(Request::Committed(None)).unwrap();
+            if is_followed {
+                queue.push(Request::Truncate { next: 0 }).unwrap();
+            }
+        });
+        (woken, began.elapsed())
+    }
+
     #[tokio::test(start_paused = true)]
     async fn a_commit_waits_for_the_next_request_or_the_timeout_but_never_for_ever() {
-        let quiet = Duration::from_millis(100);
-        for (timeout, is_followed, expected) in
-            [(Some(quiet), false, quiet), (Some(quiet), true, Duration::ZERO), (None, false, Duration::ZERO)]
-        {
-            let (queue, began) = (Queue::new(), Instant::now());
-            let (woken, ()) = tokio::join!(queue.wait_async(timeout), async {
-                queue.push(Request::Committed(None)).unwrap();
-                if is_followed {
-                    queue.push(Request::Truncate { next: 0 }).unwrap();
-                }
-            });
-            assert_eq!((woken, began.elapsed()), (Woken::Requests, expected));
-        }
+        assert_eq!(after_commit(Some(QUIET), false).await, (Woken::Requests, QUIET));
+        assert_eq!(after_commit(Some(QUIET), true).await, (Woken::Requests, Duration::ZERO));
+        assert_eq!(after_commit(None, false).await, (Woken::Requests, Duration::ZERO));
+    }
+
+    #[cfg(feature = "seeded-faults")]
+    #[tokio::test(start_paused = true)]
+    async fn a_commit_that_is_never_written_is_found() {
+        let _planted = tidemark_state_machine::seeded_faults::SeededFault::CommitNeverWritten.plant();
+        assert_eq!(after_commit(Some(QUIET), false).await.0, Woken::Quiet);
     }
 }

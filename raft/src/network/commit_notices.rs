@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use futures::{Stream, StreamExt, stream};
+use tidemark_state_machine::seeded;
 use tokio::{sync::watch, time::Instant};
 
 /// How long a notice waits. The timer may add another millisecond.
@@ -46,7 +47,7 @@ impl<S: Stream + Unpin> Coalescer<S> {
             let next = tokio::select! {
                 biased;
                 _ = self.reads.changed() => None,
-                () = tokio::time::sleep_until(until) => None,
+                () = tokio::time::sleep_until(until), if !seeded!(NoticeNeverSent) => None,
                 next = self.requests.next() => next,
             };
             let Some(next) = next else {
@@ -107,5 +108,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_read_at_a_follower_releases_the_notice() {
         assert_eq!(passed(100, Duration::ZERO, true).await, (STEADY_AFTER + 1, Duration::ZERO));
+    }
+
+    #[cfg(feature = "seeded-faults")]
+    #[tokio::test(start_paused = true)]
+    async fn a_notice_that_is_never_sent_is_found() {
+        let _planted = tidemark_state_machine::seeded_faults::SeededFault::NoticeNeverSent.plant();
+        assert!(tokio::time::timeout(1_000 * HOLD, passed(100, Duration::ZERO, false)).await.is_err());
     }
 }
