@@ -111,8 +111,11 @@ impl Planner {
     }
 
     /// The beginnings of lists that together name every match of `criterion`, found by one `eq` tag with an index of its own.
-    /// The event type does not count, because its lists change all the time.
-    pub(crate) fn covering_lists(&self, criterion: &Criterion) -> Option<impl Iterator<Item = Vec<u8>>> {
+    /// The event type does not count, because its lists change all the time. With each list comes whether all of its events match.
+    pub(crate) fn covering_lists(
+        &self,
+        criterion: &Criterion,
+    ) -> Option<impl Iterator<Item = (Vec<u8>, bool)>> {
         let mut tags = criterion.tags.iter().filter(|tag| {
             tag.operator.narrowing() == Some(Comparison::Eq) && tag.key != StoreField::EventType.key()
         });
@@ -129,7 +132,10 @@ impl Planner {
             let mut list = Vec::with_capacity(TYPICAL_LENGTH);
             list.extend_from_slice(&index.prefix);
             put_value(Some(&value), index.fields[0].value_type, &mut list);
-            list
+            let is_exact = criterion.tags.len() == 1
+                && tag.operator.predicate().by_name
+                && is_one_value(&list[index.prefix.len()..]);
+            (list, is_exact || seeded!(AnyListIsExact))
         }))
     }
 }

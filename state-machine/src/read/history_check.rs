@@ -161,19 +161,24 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
                 None => (Position::NONE, (Position::NONE, None)),
             };
             let search = |budget: &mut dyn Budget| {
-                latest_planned(source, planner, boundary, &asked, after, clock_ms, budget)
+                latest_planned(source, planner, boundary, &asked, after, clock_ms, budget).map(|found| {
+                    match found {
+                        Latest::Found(event) => Some(Some((event.position(), event.stored.expires_at_ms))),
+                        Latest::Nothing => Some(None),
+                        Latest::OverBudget => None,
+                    }
+                })
             };
             let positions = (after, observation.position);
             let shortcut =
                 unchanged::latest_match(source, planner, boundary, &asked, positions, clock_ms, budget)?;
-            if let Some(found) = shortcut.as_ref().filter(|_| cross_check::is_enabled()) {
-                assert_eq!(*found, search(&mut Unlimited)?, "the forward seek differs from the search");
+            if shortcut.is_some() && cross_check::is_enabled() {
+                assert_eq!(shortcut, search(&mut Unlimited)?, "the forward seek differs from the search");
             }
-            let (actual, expires_at_ms) = match shortcut.map_or_else(|| search(budget), Ok)? {
-                Latest::Found(event) => (event.position(), event.stored.expires_at_ms),
-                Latest::Nothing => otherwise,
-                Latest::OverBudget => return Ok(HistoryCheck::OverBudget { observation_index }),
+            let Some(found) = (if shortcut.is_some() { shortcut } else { search(budget)? }) else {
+                return Ok(HistoryCheck::OverBudget { observation_index });
             };
+            let (actual, expires_at_ms) = found.unwrap_or(otherwise);
             if actual != observation.position {
                 let expected = observation.position;
                 return Ok(HistoryCheck::Differs { observation_index, expected, actual });

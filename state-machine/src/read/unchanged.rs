@@ -7,14 +7,17 @@ use std::ops::ControlFlow;
 
 use tidemark_storage::{Direction, EventId, EventKey, ListRange, Position, Read, tables};
 
-use super::{Budget, Latest, PreparedQuery, latest};
+use super::{Budget, PreparedQuery, latest};
 use crate::{
     boundary::Boundary,
     fault::Fault,
     index::{entry, plan::Planner, search::step},
     seeded,
-    stored_event::Event,
+    stored_event::{self, Event},
 };
+
+/// The position of an event, and when it expires.
+pub(super) type Match = (Position, Option<u64>);
 
 /// The latest match after `after`, if it is the one at `observed`, or if there is none and `observed` is not after `after`.
 /// `None`: a search has to tell.
@@ -26,19 +29,30 @@ pub(super) fn latest_match(
     (after, observed): (Position, Position),
     clock_ms: u64,
     budget: &mut dyn Budget,
-) -> Result<Option<Latest>, Fault> {
+) -> Result<Option<Option<Match>>, Fault> {
     let last = Position::new(boundary.clock_bucket(clock_ms), EventId::MAX);
-    let first = step(after.max(observed).max(Position::START), Direction::Ascending);
-    let Some(first) = first.filter(|first| *first <= last && boundary.allows_shortcuts()) else {
+    let first = if observed > after {
+        Some(observed)
+    } else {
+        step(after.max(Position::START), Direction::Ascending)
+    };
+    let Some(first) =
+        first.filter(|first| (Position::START..=last).contains(first) && boundary.allows_shortcuts())
+    else {
         return Ok(None);
     };
+    let mut is_proven = false;
     for criterion in &asked.query().criteria {
         let Some(lists) = planner.covering_lists(criterion) else { return Ok(None) };
-        for list in lists.take(if seeded!(FirstListOnly) { 1 } else { usize::MAX }) {
+        for (list, is_exact) in lists.take(if seeded!(FirstListOnly) { 1 } else { usize::MAX }) {
             // The key of a row names the last of its events, which share a bucket.
-            let later = ListRange { first: entry::key(&list, first), last: entry::key(&list, last) };
+            let rows = ListRange { first: entry::key(&list, first), last: entry::key(&list, last) };
             let mut has_later = false;
-            source.scan_list(&later, Direction::Ascending, &mut |_, _| {
+            source.scan_list(&rows, Direction::Ascending, &mut |key, _| {
+                if observed > after && key == rows.first {
+                    is_proven |= is_exact;
+                    return ControlFlow::Continue(());
+                }
                 has_later = true;
                 ControlFlow::Break(())
             })?;
@@ -48,14 +62,16 @@ pub(super) fn latest_match(
         }
     }
     if observed <= after {
-        return Ok(Some(Latest::Nothing));
+        return Ok(Some(None));
     }
     if !budget.spend() {
         return Ok(None);
     }
     let key = EventKey::at(boundary.hash(), observed);
-    let Some(value) = source.get(&tables::event_key(&key))? else { return Ok(None) };
-    let event = Event::decode(key, value)?;
-    let is_match = !latest::is_over(event.stored.expires_at_ms, clock_ms) && asked.confirms(&event);
-    Ok((is_match || seeded!(ObservedUnverified)).then(|| Latest::Found(Box::new(event))))
+    let physical = tables::event_key(&key);
+    let Some(value) = source.get(&physical)? else { return Ok(None) };
+    let expires_at_ms = stored_event::expires_at_ms(&physical, &value)?;
+    let is_match = !latest::is_over(expires_at_ms, clock_ms)
+        && (is_proven || asked.confirms(&Event::decode(key, value)?));
+    Ok((is_match || seeded!(ObservedUnverified)).then_some(Some((key.position(), expires_at_ms))))
 }
