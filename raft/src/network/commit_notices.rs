@@ -12,8 +12,10 @@ use tokio::{sync::watch, time::Instant};
 /// How long a notice waits. The timer may add another millisecond.
 const HOLD: Duration = Duration::from_millis(1);
 
-/// Writes are steady once this many notices in a row were followed by an entry within [`HOLD`].
+/// Writes are steady from this score on. A notice adds one if an entry follows it soon, and takes [`MISS`] otherwise.
 const STEADY_AFTER: u32 = 8;
+const SCORE_MAX: u32 = 2 * STEADY_AFTER;
+const MISS: u32 = 2;
 
 /// `requests` without the notices that a later request has replaced. A change of `reads` releases a notice: a follower has
 /// asked for a read index, and will wait for that commit.
@@ -22,7 +24,14 @@ pub(super) fn coalesce<S: Stream + Unpin>(
     is_notice: fn(&S::Item) -> bool,
     reads: watch::Receiver<()>,
 ) -> impl Stream<Item = S::Item> {
-    let coalescer = Coalescer { requests: requests.fuse(), is_notice, reads, notice_at: None, followed: 0 };
+    let coalescer = Coalescer {
+        requests: requests.fuse(),
+        is_notice,
+        reads,
+        entry_at: Instant::now(),
+        notice_at: None,
+        score: 0,
+    };
     stream::unfold(coalescer, |mut coalescer| async move { Some((coalescer.next().await?, coalescer)) })
 }
 
@@ -30,10 +39,11 @@ struct Coalescer<S: Stream> {
     requests: stream::Fuse<S>,
     is_notice: fn(&S::Item) -> bool,
     reads: watch::Receiver<()>,
+    entry_at: Instant,
     /// When the first notice after the last entry came.
     notice_at: Option<Instant>,
     /// See [`STEADY_AFTER`].
-    followed: u32,
+    score: u32,
 }
 
 impl<S: Stream + Unpin> Coalescer<S> {
@@ -41,26 +51,31 @@ impl<S: Stream + Unpin> Coalescer<S> {
         let mut request = self.requests.next().await?;
         while (self.is_notice)(&request) {
             let until = *self.notice_at.get_or_insert_with(Instant::now) + HOLD;
-            if self.followed < STEADY_AFTER {
+            if self.score < STEADY_AFTER {
                 return Some(request);
             }
             let next = tokio::select! {
                 biased;
-                _ = self.reads.changed() => None,
+                _ = self.reads.changed() => {
+                    self.score = 0;
+                    None
+                }
                 () = tokio::time::sleep_until(until), if !seeded!(NoticeNeverSent) => None,
                 next = self.requests.next() => next,
             };
             let Some(next) = next else {
-                self.followed = 0;
                 return Some(request);
             };
             request = next;
         }
-        if let Some(notice_at) = self.notice_at.take()
-            && self.followed < STEADY_AFTER
-        {
-            self.followed = if notice_at.elapsed() <= HOLD { self.followed + 1 } else { 0 };
+        let now = Instant::now();
+        if let Some(notice_at) = self.notice_at.take() {
+            // The timer's extra millisecond counts only where a commit takes that long anyway.
+            let is_soon = now - notice_at <= (notice_at - self.entry_at).clamp(HOLD, 2 * HOLD);
+            self.score =
+                if is_soon { SCORE_MAX.min(self.score + 1) } else { self.score.saturating_sub(MISS) };
         }
+        self.entry_at = now;
         Some(request)
     }
 }
@@ -72,8 +87,17 @@ mod tests {
     /// Sends `rounds` of an entry and a notice, with `pause` before each entry. Returns how many notices passed, and the
     /// delay of the last one.
     async fn passed(rounds: u32, pause: Duration, is_read: bool) -> (u32, Duration) {
+        passed_with(rounds, |_| pause, is_read).await
+    }
+
+    async fn passed_with(
+        rounds: u32,
+        pause: impl Fn(u32) -> Duration + Copy,
+        is_read: bool,
+    ) -> (u32, Duration) {
         let reads = &watch::Sender::new(());
         let requests = stream::iter(1..=2 * rounds).then(|number| async move {
+            let pause = pause(number / 2);
             if number % 2 == 1 && !pause.is_zero() {
                 tokio::time::sleep(pause).await;
             }
@@ -103,6 +127,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn occasional_writes_are_announced_at_once() {
         assert_eq!(passed(100, 5 * HOLD, false).await, (100, Duration::ZERO));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_single_pause_does_not_end_steady_writes_and_many_do() {
+        let every_tenth = |round| if round % 10 == 9 { 5 * HOLD } else { Duration::ZERO };
+        assert!(passed_with(100, every_tenth, false).await.0 < 25);
+        let slowing = |round| if round >= 90 { 5 * HOLD } else { Duration::ZERO };
+        assert_eq!(passed_with(100, slowing, false).await.1, Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]
