@@ -49,6 +49,11 @@ const CLIENT_CONNECTION_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
 const PEER_STREAM_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
 const PEER_CONNECTION_WINDOW_BYTES: u32 = 1024 * 1024 * 1024;
 
+/// The largest HTTP/2 frames that others may send. Each frame costs its sender a system call and may wake this node, and the
+/// default of 16 KiB holds only 30 small saves.
+const CLIENT_FRAME_BYTES: u32 = 64 * 1024;
+const PEER_FRAME_BYTES: u32 = 256 * 1024;
+
 /// Calls of one connection that its client may give up before the node has looked at them; further ones end the connection
 /// (CVE-2023-44487). Nothing bounds the calls that a client has open, and it gives all of them up together when the node stood still
 /// beyond their deadlines. So this is eight times what the queue of saves holds.
@@ -70,6 +75,7 @@ pub(super) async fn serve_peers(
     let server = tonic::transport::Server::builder()
         .initial_stream_window_size(PEER_STREAM_WINDOW_BYTES)
         .initial_connection_window_size(PEER_CONNECTION_WINDOW_BYTES)
+        .max_frame_size(PEER_FRAME_BYTES)
         // A member that is gone without a word would keep its streams, and the consumers that they carry.
         .http2_keepalive_interval(Some(grpc.keep_alive))
         .http2_keepalive_timeout(Some(grpc.keep_alive))
@@ -133,6 +139,7 @@ pub(super) async fn serve_clients(
         .max_concurrent_streams(config.limits.connection_calls)
         .initial_stream_window_size(CLIENT_STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CLIENT_CONNECTION_WINDOW_BYTES)
+        .max_frame_size(CLIENT_FRAME_BYTES)
         .http2_keepalive_interval(Some(Duration::from_secs(10)))
         .http2_max_pending_accept_reset_streams(Some(GIVEN_UP_CALLS_MAX));
     if cfg!(feature = "console") && config.http.enabled && config.console.enabled {
