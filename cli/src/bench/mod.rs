@@ -225,7 +225,12 @@ async fn measure(
     boundaries.create(&client, args.work.needs_index()).await?;
     let history = match args.fill.unwrap_or(if args.work == WorkName::Update { BLOCK_EVENTS } else { 0 }) {
         0 => History::default(),
-        events => History::fill(&client, &boundaries, events).await?,
+        events => {
+            let history = History::fill(&client, &boundaries, events).await?;
+            // A new cluster builds its indexes again once its members have agreed on the feature level.
+            boundaries.create(&client, args.work.needs_index()).await?;
+            history
+        }
     };
     if args.work == WorkName::Update && history.accounts < args.clients.get() as u64 {
         return Err(CliError::Usage(
