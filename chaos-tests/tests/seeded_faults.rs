@@ -75,7 +75,7 @@ fn a_key_that_is_looked_up_last_makes_a_save_conflict_with_itself() {
 
 #[test]
 fn a_conflict_without_a_barrier_comes_from_a_state_that_is_too_old() {
-    caught(5, &["conflict-without-barrier"], &["conflicts_true"]);
+    caught(27, &["conflict-without-barrier"], &["conflicts_true"]);
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn a_cursor_that_is_one_event_ahead_leaves_that_event_out() {
 
 #[test]
 fn a_subscription_without_a_barrier_calls_itself_caught_up_too_early() {
-    caught(1, &["subscribes-without-barrier"], &["caught_up_is_fresh"]);
+    caught(7, &["subscribes-without-barrier"], &["caught_up_is_fresh"]);
 }
 
 #[test]
@@ -197,7 +197,7 @@ fn an_event_that_is_shown_before_its_time_is_found() {
 
 #[test]
 fn an_event_that_stays_where_it_was_moved_from_happens_twice() {
-    caught(0, &["moves-copy"], &["scheduled_happen_once"]);
+    caught(3, &["moves-copy"], &["scheduled_happen_once"]);
 }
 
 #[test]
