@@ -264,7 +264,7 @@ async fn a_member_that_was_not_restored_takes_no_part() {
     };
     wait_until("the source has a nonce", async || !nonce(&client).await.is_empty()).await;
     let file = take(&client, None).await;
-    let cluster = Cluster::start(3, |config| {
+    let cluster = Cluster::launch(3, |config| {
         if config.node_id() != 3 {
             restore_for(config, &file);
         }

@@ -33,8 +33,18 @@ pub fn own_host() -> String {
 }
 
 impl Cluster {
-    /// Starts `size` nodes whose configuration `adjust` may change.
+    /// Starts `size` nodes whose configuration `adjust` may change, and waits until all of them serve. Before that, local
+    /// reads, health checks and the console answer at once from an empty state.
     pub async fn start(size: u64, adjust: impl Fn(&mut Config)) -> Self {
+        let cluster = Self::launch(size, adjust).await;
+        for node in cluster.nodes.iter().flatten() {
+            tokio::time::timeout(PATIENCE, node.recovered()).await.expect("the node recovers");
+        }
+        cluster
+    }
+
+    /// As [`start`](Self::start), without waiting.
+    pub async fn launch(size: u64, adjust: impl Fn(&mut Config)) -> Self {
         let dir = TempDir::new().expect("a temporary directory");
         let host = own_host();
         let address = |base: u16, id: u64| Address::new(&host, base + u16::try_from(id).expect("few nodes"));
