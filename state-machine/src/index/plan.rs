@@ -132,9 +132,7 @@ impl Planner {
             let mut list = Vec::with_capacity(TYPICAL_LENGTH);
             list.extend_from_slice(&index.prefix);
             put_value(Some(&value), index.fields[0].value_type, &mut list);
-            let is_exact = criterion.tags.len() == 1
-                && tag.operator.predicate().by_name
-                && is_one_value(&list[index.prefix.len()..]);
+            let is_exact = criterion.tags.len() == 1 && lists_only_matches(tag, &list[index.prefix.len()..]);
             (list, is_exact || seeded!(AnyListIsExact))
         }))
     }
@@ -257,9 +255,7 @@ fn bind(criterion: &Criterion, index: &Usable, nth: usize) -> Option<(Bound, boo
             if places.len() * values.len() <= PLACES_MAX {
                 places = followed_by(&places, &values);
                 tags.push(at);
-                // A list also has nested values, which a name finds and a key does not.
-                is_exact &= (tag.operator.predicate().by_name || tag.key == StoreField::EventType.key())
-                    && values.iter().all(|value| is_one_value(value));
+                is_exact &= values.iter().all(|value| lists_only_matches(tag, value));
                 has_more |= equal().nth(nth + 1).is_some();
                 continue;
             }
@@ -284,6 +280,12 @@ fn bind(criterion: &Criterion, index: &Usable, nth: usize) -> Option<(Bound, boo
     }
     places.extend(many);
     Some((Bound::Lists(Lists { index: index.name.clone(), beginnings: places, tags, is_exact }), has_more))
+}
+
+/// Whether all events in the list of the encoded `value` match the `eq` tag that leads to it.
+fn lists_only_matches(tag: &Tag, value: &[u8]) -> bool {
+    // A list also has nested values, which a name finds and a key does not.
+    (tag.operator.predicate().by_name || tag.key == StoreField::EventType.key()) && is_one_value(value)
 }
 
 /// What of the index's events with several values concerns `criterion`. Arrays are nothing to a key.
