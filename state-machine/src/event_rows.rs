@@ -81,13 +81,18 @@ impl State<'_> {
             return Ok(());
         }
         // A window keeps the event, and must not keep the shared buffer alive with it.
-        let kept = if has_window { Bytes::copy_from_slice(value) } else { value.clone() };
-        let event = Event::decode(key, kept)?;
+        let event = if has_window {
+            Event::decode(key, Bytes::copy_from_slice(value))?
+        } else {
+            Event::decode_into(std::mem::take(&mut self.spare_event), key, value.clone())?
+        };
         let mut fields = LazyFields::of(&event);
         self.index_fields(boundary, &event, &mut fields, now_ms, entries)?;
         if let Some(known_values) = self.cache.windows.known_values(boundary, &mut fields) {
             // Before the row is there, or a window that looks for what came due would find it twice.
             self.cache.windows.add(&self.overlay, boundary, event, known_values, now_ms)?;
+        } else {
+            self.spare_event = event.stored;
         }
         Ok(())
     }

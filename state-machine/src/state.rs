@@ -119,6 +119,8 @@ pub(crate) struct State<'a> {
     pub(crate) touched: BTreeSet<BoundaryHash>,
     /// Whether the readers of all boundaries may see something new.
     pub(crate) all_touched: bool,
+    /// The event that was indexed last. The next one reuses its allocations.
+    pub(crate) spare_event: tidemark_proto::record::StoredEvent,
 }
 
 impl<'a> State<'a> {
@@ -139,6 +141,7 @@ impl<'a> State<'a> {
             counted: BTreeSet::new(),
             touched: BTreeSet::new(),
             all_touched: false,
+            spare_event: Default::default(),
         })
     }
 

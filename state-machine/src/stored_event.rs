@@ -153,8 +153,13 @@ pub struct Event {
 impl Event {
     /// Decodes the value under `key`.
     pub fn decode(key: EventKey, value: Bytes) -> Result<Self, Fault> {
-        let stored =
-            StoredEvent::decode(value).map_err(|source| corrupt(&tables::event_key(&key), source))?;
+        Self::decode_into(StoredEvent::default(), key, value)
+    }
+
+    /// As [`decode`](Self::decode), and reuses the allocations of `stored`.
+    pub(crate) fn decode_into(mut stored: StoredEvent, key: EventKey, value: Bytes) -> Result<Self, Fault> {
+        stored.clear();
+        stored.merge(value).map_err(|source| corrupt(&tables::event_key(&key), source))?;
         Ok(Self { key, stored })
     }
 
@@ -302,6 +307,13 @@ mod tests {
             bucket: Bucket::new(40).expect("in range"),
             event_id: EventId::new(12).expect("in range"),
         }
+    }
+
+    #[test]
+    fn a_reused_event_keeps_nothing_of_the_earlier_one() {
+        let stored = StoredEvent { event_type: "B".into(), ..StoredEvent::default() };
+        let event = Event::decode_into(from_sequencer(), key(), stored.encode_to_vec().into()).unwrap();
+        assert_eq!(event.stored, stored);
     }
 
     #[test]

@@ -101,7 +101,7 @@ pub struct Idempotency {
 impl AppendBatch {
     /// The number of ids that the batch takes.
     pub fn event_count(&self) -> u64 {
-        self.requests.iter().map(|request| request.events.len() as u64).sum()
+        event_count(&self.requests)
     }
 
     /// Encodes a batch for the log of group `group_id`, as [`Command::encode`](super::Command::encode) does, from requests that
@@ -128,6 +128,10 @@ impl AppendBatch {
     }
 }
 
+fn event_count<R: Borrow<AppendRequest>>(requests: &[R]) -> u64 {
+    requests.iter().map(|request| request.borrow().events.len() as u64).sum()
+}
+
 /// Checks what the leader adds to valid requests.
 pub(super) fn check_batch<R: Borrow<AppendRequest>>(
     time_ms: u64,
@@ -136,9 +140,8 @@ pub(super) fn check_batch<R: Borrow<AppendRequest>>(
 ) -> Result<(), Malformed> {
     checked_time(time_ms)?;
     requests.iter().try_for_each(|request| request.borrow().check_history())?;
-    let events = requests.iter().map(|request| request.borrow().events.len() as u64).sum();
     // The id after the last event must exist too, so that apply can step past the batch.
-    first_event_id.checked_add(events).map(drop).ok_or(Malformed::EventIdTooLarge)
+    first_event_id.checked_add(event_count(requests)).map(drop).ok_or(Malformed::EventIdTooLarge)
 }
 
 impl AppendRequest {
@@ -218,10 +221,7 @@ impl AppendRequest {
             boundary_hash: self.boundary.0,
             incarnation: self.incarnation.get(),
             events: self.events.iter().map(EventToAppend::to_record).collect(),
-            idempotency: self.idempotency.map(|idempotency| record::Idempotency {
-                key_hash: Bytes::copy_from_slice(&idempotency.key_hash),
-                request_digest: Bytes::copy_from_slice(&idempotency.request_digest),
-            }),
+            idempotency: self.idempotency.map(Idempotency::to_record),
             context: self.context.as_ref().map(|context| context.encoded().clone()).unwrap_or_default(),
             checked: self.checked.as_ref().map(CheckedHistory::to_record),
             tracking: self.tracking.as_ref().map(|tracking| record::Tracking {
@@ -293,6 +293,14 @@ impl EventToAppend {
 }
 
 impl Idempotency {
+    fn to_record(self) -> record::Idempotency {
+        // prost clones what it encodes, and the first clone of a copied slice would allocate again.
+        record::Idempotency {
+            key_hash: Bytes::from_owner(self.key_hash),
+            request_digest: Bytes::from_owner(self.request_digest),
+        }
+    }
+
     fn from_record(idempotency: record::Idempotency) -> Result<Self, Malformed> {
         let key_hash = idempotency.key_hash.as_ref().try_into().map_err(|_| Malformed::KeyHashLength)?;
         let request_digest =

@@ -3,6 +3,8 @@
 //! The values at the root always have their entry, as in releases that knew no others. So such a release can still use
 //! the index, and a search by keys need not care about arrays.
 
+use smallvec::SmallVec;
+
 use super::{
     ValueType,
     entry::{MANY, put_value},
@@ -38,7 +40,7 @@ impl Multiplicity {
 #[derive(Debug, Default)]
 pub(crate) struct Entries {
     /// Index and values of those for the values at the root.
-    pub(crate) of_keys: Vec<Vec<u8>>,
+    pub(crate) of_keys: SmallVec<[Vec<u8>; 4]>,
     /// Index and values of all others.
     pub(crate) of_names: Vec<Vec<u8>>,
     /// The indexes in which the event has several values, by their prefixes.

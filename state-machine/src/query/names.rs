@@ -4,6 +4,8 @@
 
 use std::{collections::BTreeSet, ops::Range};
 
+use smallvec::SmallVec;
+
 use crate::{
     query::{
         LazyFields, Value,
@@ -138,7 +140,7 @@ impl Names {
         }
         let mut selection = Selection { names: self, leaves: Vec::new(), source: Source::Root };
         let members = fields.members().iter().rev();
-        let mut wanted: Vec<_> = members.filter(|(key, _)| selection.enters(key)).collect();
+        let mut wanted: SmallVec<[_; 8]> = members.filter(|(key, _)| selection.enters(key)).collect();
         // Of equal keys the last one counts.
         wanted.sort_by(|(left, _), (right, _)| left.cmp(right));
         wanted.dedup_by(|(left, _), (right, _)| left == right);
