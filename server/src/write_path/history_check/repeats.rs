@@ -16,7 +16,7 @@ use crate::write_path::sequencer::IdempotencyKey;
 /// The keys that an attempt is under way for, with those who wait for their turn.
 #[derive(Default)]
 pub(super) struct AttemptsByKey {
-    waiting: Mutex<HashMap<IdempotencyKey, Vec<oneshot::Sender<()>>>>,
+    waiting: Mutex<HashMap<IdempotencyKey, Vec<oneshot::Sender<Turn>>>>,
 }
 
 /// The turn of one attempt. Dropping it lets the next one go on.
@@ -32,7 +32,7 @@ impl AttemptsByKey {
         if seeded!(RepeatsOverlap) {
             return Some(own());
         }
-        let mut turn = {
+        let turn = {
             let mut waiting = self.waiting.lock();
             match waiting.get_mut(&key) {
                 None => {
@@ -46,15 +46,7 @@ impl AttemptsByKey {
                 }
             }
         };
-        match tokio::time::timeout_at(deadline, &mut turn).await {
-            Ok(Ok(())) => Some(own()),
-            Ok(Err(_)) => None,
-            Err(_) => {
-                turn.close();
-                // It may have come in the last moment; then it is to be handed on.
-                turn.try_recv().ok().map(|()| own())
-            }
-        }
+        tokio::time::timeout_at(deadline, turn).await.ok()?.ok()
     }
 }
 
@@ -62,12 +54,15 @@ impl Drop for Turn {
     fn drop(&mut self) {
         let mut waiting = self.repeats.waiting.lock();
         let Some(others) = waiting.get_mut(&self.key) else { return };
-        while !others.is_empty() {
-            if others.remove(0).send(()).is_ok() {
-                return;
-            }
+        others.retain(|other| !other.is_closed());
+        if others.is_empty() {
+            waiting.remove(&self.key);
+            return;
         }
-        waiting.remove(&self.key);
+        let next = others.remove(0);
+        drop(waiting);
+        // If the next attempt is cancelled before it takes the turn, dropping the channel passes it on.
+        let _ = next.send(Self { repeats: Arc::clone(&self.repeats), key: self.key });
     }
 }
 
@@ -112,5 +107,16 @@ mod tests {
         };
         let (turn, ()) = tokio::join!(waiting, release);
         assert!(turn.is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_attempt_that_is_cancelled_as_its_turn_comes_releases_the_key() {
+        let repeats = Arc::new(AttemptsByKey::default());
+        let first = repeats.enter(KEY, soon()).await.expect("nobody is there");
+        let mut second = Box::pin(repeats.enter(KEY, soon()));
+        assert!(futures::poll!(&mut second).is_pending());
+        drop(first);
+        drop(second);
+        assert!(repeats.enter(KEY, soon()).await.is_some());
     }
 }
