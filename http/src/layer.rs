@@ -24,7 +24,6 @@ use tower::{Layer as _, ServiceBuilder, ServiceExt, service_fn, util::BoxCloneSy
 use tower_http::{
     compression::{CompressionLayer, CompressionLevel, Predicate, predicate::SizeAbove},
     cors::{AllowOrigin, CorsLayer},
-    decompression::RequestDecompressionLayer,
 };
 
 use crate::{
@@ -32,7 +31,7 @@ use crate::{
     descriptors::API,
     expect,
     guard::Guard,
-    health,
+    gzip, health,
     linger::Lingering,
     protocol::{self, Protocol},
     refusal::Refusal,
@@ -101,12 +100,16 @@ impl Layer {
         if request.method() != Method::POST {
             return Err(Refusal::header(StatusCode::METHOD_NOT_ALLOWED, "method", "must be POST"));
         }
-        // The layer that unpacks has removed the header if it knows the encoding.
-        if request.headers().get(CONTENT_ENCODING).is_some_and(|encoding| encoding != "identity") {
-            let status = StatusCode::UNSUPPORTED_MEDIA_TYPE;
-            return Err(Refusal::header(status, "Content-Encoding", "must be gzip or identity"));
-        }
+        let is_compressed = match request.headers().get(CONTENT_ENCODING).map(|name| name.as_bytes()) {
+            None | Some(b"identity") => false,
+            Some(b"gzip") => true,
+            Some(_) => {
+                let status = StatusCode::UNSUPPORTED_MEDIA_TYPE;
+                return Err(Refusal::header(status, "Content-Encoding", "must be gzip or identity"));
+            }
+        };
         let request = expect::invite_body(request).await;
+        let request = if is_compressed { gzip::decompressed(request) } else { request };
         if protocol::is_grpc_web(request.headers()) {
             let Ok(response) = GrpcWebLayer::new().layer(grpc).oneshot(request).await;
             return Ok(response);
@@ -157,8 +160,8 @@ where
 
     fn layer(&self, grpc: S) -> Service<S> {
         let (layer, called) = (self.clone(), Handler::new(grpc.clone()));
-        let answer = service_fn(move |request: Request<_>| {
-            let answer = layer.clone().answer(called.clone(), request.map(Body::new));
+        let answer = service_fn(move |request: Request<Body>| {
+            let answer = layer.clone().answer(called.clone(), request);
             answer.map(|answer| Ok::<_, Infallible>(answer.unwrap_or_else(Refusal::into_response)))
         });
         // A packed stream would hold messages back.
@@ -171,8 +174,6 @@ where
             .layer(self.cors())
             .map_response(|response: Response<_>| response.map(Body::new))
             .layer(compression)
-            .map_response(|response: Response<_>| response.map(Body::new))
-            .layer(RequestDecompressionLayer::new().pass_through_unaccepted(true))
             .service(answer);
         let (http, console) = (Handler::new(http), self.console.clone());
         Service { grpc, others: Arc::new(Others { http, console, guard: Arc::clone(&self.guard) }) }

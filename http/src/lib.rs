@@ -9,6 +9,7 @@ mod connect;
 mod descriptors;
 mod expect;
 mod guard;
+mod gzip;
 mod health;
 pub mod json;
 mod layer;

@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use flate2::read::GzDecoder;
+use flate2::read::MultiGzDecoder;
 use serde::Deserialize;
 use serde_json::Value;
 use tidemark_client::EventToSave;
@@ -60,7 +60,7 @@ impl Recorded {
 /// The first events of the file, at most `count`.
 pub fn read_log(path: &Path, count: usize) -> Result<Vec<Recorded>, LogError> {
     let failed = |source| LogError::File { path: path.to_owned(), source };
-    let lines = BufReader::new(GzDecoder::new(File::open(path).map_err(failed)?)).lines();
+    let lines = BufReader::new(MultiGzDecoder::new(File::open(path).map_err(failed)?)).lines();
     let read = |(index, line): (usize, io::Result<String>)| {
         serde_json::from_str(&line.map_err(failed)?)
             .map_err(|source| LogError::Line { number: index + 1, source })

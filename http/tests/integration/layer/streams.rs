@@ -118,3 +118,17 @@ async fn a_stream_ends_at_its_deadline() {
     assert_eq!((&lines[0], &lines[1]["error"]["code"]), (&id(1), &json!("deadline_exceeded")));
     assert_eq!(began.elapsed().as_secs(), 5);
 }
+
+#[tokio::test]
+async fn every_gzip_member_is_read_and_other_trailing_bytes_are_an_error() {
+    let headers = [LINES, ("content-encoding", "gzip")];
+    let members = [1, 2, 3].map(|number| gzip(format!("{}\n", id(number)))).concat();
+    for piece_bytes in [1, 7, 1_000] {
+        let answer = Echo::default().ask(post(SAVES, &headers, cut(&members, piece_bytes))).await;
+        assert_eq!(answer.lines(), [id(1), id(2), id(3)]);
+        for damaged in [&[&members[..], b"{}"].concat(), &members[..members.len() - 3]] {
+            let answer = Echo::default().ask(post(SAVES, &headers, cut(damaged, piece_bytes))).await;
+            assert!(answer.lines().last().unwrap().to_string().contains("cannot be read"));
+        }
+    }
+}

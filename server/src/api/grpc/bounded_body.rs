@@ -49,6 +49,7 @@ pub(super) struct BoundedBody {
     state: State,
     /// Bytes until the state ends.
     left: usize,
+    has_begun: bool,
 }
 
 enum State {
@@ -68,16 +69,20 @@ impl BoundedBody {
             held: Vec::new(),
             state: State::Prefix,
             left: PREFIX_BYTES,
+            has_begun: false,
         }
     }
 
     /// Takes some of what is unread, and gives what may go on to the decoder.
     fn step(&mut self) -> Result<Bytes, ApiError> {
-        if matches!(self.state, State::Prefix)
-            && self.held.is_empty()
-            && let small @ 1.. = self.small_messages()
-        {
-            (self.state, self.left) = (State::Passing, small);
+        if matches!(self.state, State::Prefix) && self.held.is_empty() {
+            // tonic would answer the first message and discard the others.
+            if mem::replace(&mut self.has_begun, true) && self.bounds.takes_one_message {
+                return Err(ApiError::invalid("body", "must hold exactly one message"));
+            }
+            if let small @ 1.. = self.small_messages() {
+                (self.state, self.left) = (State::Passing, small);
+            }
         }
         let piece = self.unread.split_to(self.left.min(self.unread.len()));
         self.left -= piece.len();
@@ -104,6 +109,7 @@ impl BoundedBody {
         let mut bytes = 0;
         while let Some(length) = self.unread.get(bytes..bytes + PREFIX_BYTES).map(length_in)
             && length <= SMALL_BYTES
+            && (bytes == 0 || !self.bounds.takes_one_message)
             && self.bounds.check_length(length as u64).is_ok()
         {
             bytes += PREFIX_BYTES + length;
@@ -230,6 +236,16 @@ mod tests {
             );
             assert_eq!(refusals.take(2), Some(ApiError::too_large("max_events_per_save", 4_096, 35_000)));
             assert!(refusals.take(3).is_some() && refusals.take(u64::MAX).is_some());
+        }
+    }
+
+    #[tokio::test]
+    async fn a_unary_call_with_a_second_message_is_refused() {
+        for (messages, is_valid) in [(1, true), (2, false)] {
+            let body = Body::new(axum::body::Body::from(framed(&[]).repeat(messages)));
+            let call = Request::post("/tidemark.v1.EventStore/SaveEvents").body(body).expect("a call");
+            let body = axum::body::Body::new(RequestBounds::new(Limits::DEFAULT).apply(call).into_body());
+            assert_eq!(axum::body::to_bytes(body, usize::MAX).await.is_ok(), is_valid);
         }
     }
 }

@@ -29,6 +29,7 @@ pub(super) struct Bounds {
     limits: Limits,
     takes_events: bool,
     is_save_stream: bool,
+    pub(super) takes_one_message: bool,
     fields: Vec<Field>,
 }
 
@@ -61,6 +62,7 @@ impl RequestBounds {
                     limits,
                     takes_events: matches!(service.name(), "EventStore" | "Backups"),
                     is_save_stream: method.name() == "SaveEventsStream",
+                    takes_one_message: !method.client_streaming(),
                     fields: fields_of(&files, method.input_type()),
                 };
                 methods
