@@ -8,8 +8,8 @@ use tidemark_client::{Client, Error};
 use tidemark_proto::{
     ApiError,
     v1::{
-        CreateGroupRequest, Group, GroupDefinition, ListParkedRequest, ListParkedResponse, ParkedEvent,
-        Position, PurgeParkedRequest, ReplayParkedRequest, ReplayParkedResponse,
+        CreateGroupRequest, Group, GroupDefinition, ListParkedRequest, ParkedEvent, Position,
+        PurgeParkedRequest, ReplayParkedRequest, ReplayParkedResponse,
     },
 };
 
@@ -177,18 +177,37 @@ pub async fn run(client: &Client, command: GroupCommand, output: Output) -> Resu
             }
         }
         GroupCommand::Parked { name, from, limit } => {
-            let request = ListParkedRequest {
+            let mut request = ListParkedRequest {
                 boundary: name.boundary.clone(),
                 group: name.name.clone(),
                 from_position: from.map(Position::from),
                 count: limit,
                 consistency: None,
             };
-            let found = client.list_parked(request).await.map_err(|error| name.explain(error))?;
-            parked(&found, output)?;
-            match found.next_position {
+            let mut rows = Vec::new();
+            loop {
+                let page = client.list_parked(request.clone()).await.map_err(|error| name.explain(error))?;
+                for event in &page.events {
+                    request.count = request.count.saturating_sub(1);
+                    match output.form() {
+                        Form::Json => output.json(&parked_json(event)?)?,
+                        Form::Human => rows.push(parked_row(event)),
+                    }
+                }
+                request.from_position = page.next_position;
+                if request.count == 0 || page.next_position.is_none() {
+                    break;
+                }
+            }
+            if !rows.is_empty() {
+                let mut table =
+                    Table::new(["position", "parked", "attempts", "type", "event id", "reason"]).numeric([2]);
+                rows.into_iter().for_each(|row| table.row(row));
+                table.print(&output)?;
+            }
+            match request.from_position {
                 Some(next) => note(format!("there are more: --from {}", shown(Some(&next)))),
-                None if found.events.is_empty() => note("nothing is parked"),
+                None if request.count == limit => note("nothing is parked"),
                 None => {}
             }
             Ok(())
@@ -348,27 +367,17 @@ fn show(group: &Group, output: Output) -> Result<(), CliError> {
     table.print(&output)
 }
 
-fn parked(found: &ListParkedResponse, output: Output) -> Result<(), CliError> {
-    if output.form() == Form::Json {
-        return found.events.iter().try_for_each(|event| output.json(&parked_json(event)?));
-    }
-    if found.events.is_empty() {
-        return Ok(());
-    }
-    let mut table = Table::new(["position", "parked", "attempts", "type", "event id", "reason"]).numeric([2]);
-    for parked in &found.events {
-        let event = parked.event.as_ref();
-        table.row([
-            shown(parked.position.as_ref()),
-            or_dash(parked.parked_at.as_ref().map(timestamp).unwrap_or_default()),
-            parked.attempts.to_string(),
-            event.map_or_else(|| "(expired)".to_owned(), |event| event.event_type.clone()),
-            or_dash(event.map(|event| event.event_id.clone()).unwrap_or_default()),
-            // A reason is whatever a program has said; a table has one line for it.
-            or_dash(parked.reason.split_whitespace().collect::<Vec<_>>().join(" ")),
-        ]);
-    }
-    table.print(&output)
+fn parked_row(parked: &ParkedEvent) -> [String; 6] {
+    let event = parked.event.as_ref();
+    [
+        shown(parked.position.as_ref()),
+        or_dash(parked.parked_at.as_ref().map(timestamp).unwrap_or_default()),
+        parked.attempts.to_string(),
+        event.map_or_else(|| "(expired)".to_owned(), |event| event.event_type.clone()),
+        or_dash(event.map(|event| event.event_id.clone()).unwrap_or_default()),
+        // A reason is whatever a program has said; a table has one line for it.
+        or_dash(parked.reason.split_whitespace().collect::<Vec<_>>().join(" ")),
+    ]
 }
 
 fn replayed(answer: ReplayParkedResponse, output: Output) -> Result<(), CliError> {

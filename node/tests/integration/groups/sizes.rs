@@ -6,7 +6,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_events_and_long_reasons_fit_the_usual_limit_of_a_receiver() {
-    let (_cluster, client, mut groups) = one_node().await;
+    let (cluster, client, mut groups) = one_node().await;
     create_group(&mut groups, billing()).await;
     for _ in 0..5 {
         let large = EventToSave::new("Scanned", format!(r#"{{"page":"{}"}}"#, "x".repeat(1_000_000)));
@@ -34,6 +34,13 @@ async fn large_events_and_long_reasons_fit_the_usual_limit_of_a_receiver() {
         (from_position, listed) = (page.next_position, listed + page.events.len());
     }
     assert_eq!(listed, 50);
+
+    for (limit, lines) in [("--limit=1000", 50), ("--limit=7", 7)] {
+        let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_tidemark"));
+        command.args(["group", "parked", "orders", "billing", "--json", limit, "--url", &cluster.address(0)]);
+        let printed = command.output().await.expect("it runs").stdout;
+        assert_eq!(String::from_utf8_lossy(&printed).lines().count(), lines);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
