@@ -1,6 +1,6 @@
 //! Converts a tree to criteria: an `or` of `and`s without duplicates.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     NOT, STORE_FIELDS,
@@ -56,9 +56,17 @@ pub(super) fn of(Parsed { tree, is_flat }: &Parsed) -> Result<Vec<Criterion<'_>>
 pub(super) fn minimal(criteria: Vec<Criterion<'_>>) -> Vec<Criterion<'_>> {
     let sets: Vec<BTreeSet<Tag<'_>>> =
         criteria.iter().map(|criterion| criterion.iter().copied().collect()).collect();
+    let mut uses = BTreeMap::<Tag<'_>, usize>::new();
+    sets.iter().flatten().for_each(|tag| *uses.entry(*tag).or_default() += 1);
+    // A criterion can only contain those whose rarest tag it has, which spares comparing all pairs.
+    let mut by_rarest = BTreeMap::<_, BTreeSet<_>>::new();
+    for set in &sets {
+        by_rarest.entry(set.iter().min_by_key(|tag| uses[*tag])).or_default().insert(set);
+    }
     let mut seen = BTreeSet::new();
     let needed = criteria.into_iter().zip(&sets).filter(|(_, own)| {
-        seen.insert(*own) && !sets.iter().any(|other| other.len() < own.len() && other.is_subset(own))
+        let mut others = own.iter().map(Some).chain([None]).filter_map(|tag| by_rarest.get(&tag)).flatten();
+        seen.insert(*own) && !others.any(|other| other.len() < own.len() && other.is_subset(own))
     });
     needed.map(|(criterion, _)| criterion).collect()
 }
@@ -112,7 +120,7 @@ fn expand(tree: &Tree, negated: bool) -> Vec<Criterion<'_>> {
 fn can_be(criterion: &Criterion<'_>) -> bool {
     STORE_FIELDS.iter().all(|(_, name)| {
         let wants = |(comparison, negated): &&Tag<'_>| {
-            comparison.name == *name && comparison.operator == "eq" && !negated
+            *comparison.name == **name && comparison.operator == "eq" && !negated
         };
         criterion.iter().filter(wants).count() < 2
     })
@@ -122,7 +130,7 @@ fn can_be(criterion: &Criterion<'_>) -> bool {
 pub(super) fn to_query(criteria: Vec<Criterion<'_>>) -> v1::Query {
     let tag = |(Comparison { name, operator, value }, negated): Tag<'_>| {
         let not = if negated { NOT } else { "" };
-        v1::Tag::new(name.as_str(), format!("{not}{operator}"), value.as_str())
+        v1::Tag::new(&**name, format!("{not}{operator}"), value.as_str())
     };
     let criterion = |tags: Criterion<'_>| v1::Criterion { tags: tags.into_iter().map(tag).collect() };
     criteria.into_iter().map(criterion).collect()

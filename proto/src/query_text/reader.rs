@@ -59,14 +59,10 @@ impl<'a> Reader<'a> {
     pub(super) fn word(&mut self, stands: Stands) -> Token {
         self.next();
         let (rest, begin) = (self.rest(), self.at);
-        let mut word = &rest[..rest.find(|c| !in_word(c)).unwrap_or(rest.len())];
-        match stands {
-            Stands::Alone => {}
-            Stands::BeforeOperator if rest[word.len()..].starts_with('=') => {
-                word = word.strip_suffix('^').unwrap_or(word);
-            }
-            Stands::BeforeOperator => {}
-            Stands::InList => word = word.split_once(',').map_or(word, |(first, _)| first),
+        let is_end = |c| !in_word(c) || (c == ',' && stands == Stands::InList);
+        let mut word = &rest[..rest.find(is_end).unwrap_or(rest.len())];
+        if stands == Stands::BeforeOperator && rest[word.len()..].starts_with('=') {
+            word = word.strip_suffix('^').unwrap_or(word);
         }
         self.at += word.len();
         Token { text: word.to_owned(), span: (begin, self.at), is_quoted: false }

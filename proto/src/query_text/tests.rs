@@ -149,3 +149,11 @@ fn a_mistake_reaches_clients_in_its_parts() {
         assert_eq!(super::QueryTextError::of_refusal(&sent.into()), Some(mistake));
     }
 }
+
+/// Far above the limit of a text, where quadratic time would take hours and a copy of the name for each value 20 GB.
+#[test]
+fn a_list_is_parsed_in_linear_time_and_memory() {
+    let text = format!("{} in ({}1)", "a".repeat(100_000), "1,".repeat(199_999));
+    let tree = super::tree::parse(&text, false).expect("it is well formed").tree;
+    assert!(matches!(tree, super::tree::Tree::Any(values) if values.len() == 200_000));
+}

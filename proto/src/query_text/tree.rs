@@ -1,5 +1,7 @@
 //! Parses a text into a tree of comparisons.
 
+use std::rc::Rc;
+
 use super::{
     STORE_FIELDS, STORE_POSITIONS, criteria,
     error::{QueryTextError, QueryTextErrorKind as Kind},
@@ -23,7 +25,8 @@ pub(super) enum Tree {
 /// A condition on one field.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Comparison {
-    pub(super) name: String,
+    /// Shared by the values of a list.
+    pub(super) name: Rc<str>,
     /// The operator's name on the wire, or `exists`.
     pub(super) operator: &'static str,
     pub(super) value: String,
@@ -40,7 +43,7 @@ pub(super) struct Parsed {
 pub(super) fn parse(text: &str, suggests: bool) -> Result<Parsed, QueryTextError> {
     if text.trim() == "*" {
         let everything =
-            Comparison { name: STORE_POSITIONS[0].to_owned(), operator: "gte", value: "0".to_owned() };
+            Comparison { name: STORE_POSITIONS[0].into(), operator: "gte", value: "0".to_owned() };
         return Ok(Parsed { tree: Tree::Comparison(everything), is_flat: true });
     }
     let mut parser = Parser::new(text, suggests);
@@ -164,8 +167,9 @@ impl<'a> Parser<'a> {
             };
             return Err(self.reader.error(Kind::Operator, begin, why));
         };
+        let name = Rc::<str>::from(name);
         let comparison =
-            |operator, value| Tree::Comparison(Comparison { name: name.clone(), operator, value });
+            |operator, value| Tree::Comparison(Comparison { name: Rc::clone(&name), operator, value });
         match operator {
             "exists" => Ok(comparison(operator, String::new())),
             "in" => {

@@ -5,12 +5,13 @@ use std::{
     io::{self, BufRead, Read},
 };
 
-use super::MAX_LINE_BYTES;
+use super::{MAX_LINE_BYTES, Unreadable};
 
 /// How far the parser has read.
 #[derive(Debug, Default)]
 pub struct Place {
     line: Cell<u64>,
+    event_line: Cell<Option<u64>>,
     event_bytes: Cell<usize>,
     has_ended: Cell<bool>,
 }
@@ -21,6 +22,12 @@ impl Place {
         self.line.get().max(1)
     }
 
+    /// An event that is too long is reported where it begins, because that is where a quote or a bracket was left open.
+    pub(super) fn unreadable(&self, error: io::Error) -> Unreadable {
+        let begin = self.event_line.get().filter(|_| error.kind() == io::ErrorKind::FileTooLarge);
+        Unreadable::io(begin.unwrap_or(self.line()), error)
+    }
+
     /// Whether the parser has asked for more than there is.
     pub fn has_ended(&self) -> bool {
         self.has_ended.get()
@@ -28,6 +35,7 @@ impl Place {
 
     /// The parser has finished an event of these `parts`: gives the line in which it began.
     pub fn finish<'a>(&self, parts: impl IntoIterator<Item = &'a [u8]>) -> u64 {
+        self.event_line.set(None);
         self.event_bytes.set(0);
         let breaks = parts.into_iter().flatten().filter(|byte| **byte == b'\n').count();
         self.line().saturating_sub(breaks as u64).max(1)
@@ -62,6 +70,9 @@ impl<R: BufRead> Read for Counted<'_, R> {
         let length = piece.len();
         if self.last == b'\n' || (self.last == b'\r' && piece[0] != b'\n') {
             self.place.line.update(|line| line + 1);
+        }
+        if self.place.event_line.get().is_none() && !matches!(piece.trim_ascii(), b"" | b"," | b"[") {
+            self.place.event_line.set(Some(self.place.line()));
         }
         self.last = piece[length - 1];
         self.place.event_bytes.update(|bytes| bytes + length);

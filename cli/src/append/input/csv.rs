@@ -17,6 +17,9 @@ use super::{
 /// The last one wins a tie.
 const SEPARATORS: [u8; 4] = [b'|', b'\t', b';', b','];
 
+/// Four times the columns of a spreadsheet. Each cell takes memory, however short it is.
+const CELLS_MAX: usize = 1 << 16;
+
 /// Columns that are fields of the event itself.
 const TEXT_FIELDS: [&str; 4] = ["event_id", "event_type", "content_type", "data_base64"];
 const JSON_FIELDS: [&str; 6] = ["delay_ms", "deliver_at_ms", "ttl_ms", "fire_if", "metadata", "attributes"];
@@ -77,6 +80,8 @@ pub enum CsvError {
         "the header has one column, but this row seems to have more: remove a title above the header, or give --separator"
     )]
     OneColumn,
+    #[error("the row has more than {CELLS_MAX} cells: check its line ends and --separator")]
+    TooWide,
     #[error("a quote is not closed")]
     OpenQuote,
     #[error("column {column}: {cell:?} {why}; or keep it as it is with --text {column:?}")]
@@ -97,7 +102,7 @@ pub(super) fn read(mut text: impl BufRead, options: &CsvArgs, take: Take<'_>) ->
         match rows.read_byte_record(&mut row).map_err(::csv::Error::into_kind) {
             Ok(true) => {}
             Ok(false) => return Ok(()),
-            Err(ErrorKind::Io(error)) => return Err(Unreadable::io(place.line(), error)),
+            Err(ErrorKind::Io(error)) => return Err(place.unreadable(error)),
             Err(other) => {
                 return Err(Unreadable {
                     line: place.line(),
@@ -111,6 +116,9 @@ pub(super) fn read(mut text: impl BufRead, options: &CsvArgs, take: Take<'_>) ->
         }
         if row.iter().all(|cell| cell.trim_ascii().is_empty()) {
             continue;
+        }
+        if row.len() > CELLS_MAX {
+            return Err(Unreadable { line, reason: CsvError::TooWide.into() });
         }
         let cells = row.iter().map(str::from_utf8).collect::<Result<Vec<_>, _>>();
         let cells = cells.map_err(|_| Unreadable { line, reason: LineError::NotUtf8 })?;
@@ -136,13 +144,15 @@ pub(super) fn read(mut text: impl BufRead, options: &CsvArgs, take: Take<'_>) ->
 fn head(text: &mut impl BufRead, given: Option<u8>) -> Result<(Vec<u8>, u8), Unreadable> {
     let mut head = Vec::new();
     let mut bounded = text.take(MAX_LINE_BYTES as u64);
+    let mut blank_bytes = 0;
     while bounded.read_until(b'\n', &mut head).map_err(|error| Unreadable::io(1, error))? > 0 {
-        if head.starts_with(BYTE_ORDER_MARK) {
+        if blank_bytes == 0 && head.starts_with(BYTE_ORDER_MARK) {
             head.drain(..BYTE_ORDER_MARK.len());
         }
-        if !head.trim_ascii_end().is_empty() {
+        if !head[blank_bytes..].trim_ascii_end().is_empty() {
             break;
         }
+        blank_bytes = head.len();
     }
     if head.starts_with(b"PK\x03\x04") {
         return Err(Unreadable { line: 1, reason: LineError::Workbook });
@@ -162,6 +172,8 @@ fn head(text: &mut impl BufRead, given: Option<u8>) -> Result<(Vec<u8>, u8), Unr
 struct Header<'a> {
     /// Absent: the column has no name.
     columns: Vec<Option<Column>>,
+    /// Up to the last one with a name.
+    required_cells: usize,
     options: &'a CsvArgs,
     conventions: Conventions,
 }
@@ -231,11 +243,12 @@ impl<'a> Header<'a> {
         }
         let conventions =
             Conventions { decimal: options.decimal, dates: options.dates, has_semicolons: separator == b';' };
-        Ok(Self { columns, options, conventions })
+        let required_cells = columns.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
+        Ok(Self { columns, required_cells, options, conventions })
     }
 
     fn event(&self, cells: &[&str]) -> Result<EventToSave, LineError> {
-        let expected = self.columns.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
+        let expected = self.required_cells;
         if cells.len() < expected {
             return Err(CsvError::Short { found: cells.len(), expected }.into());
         }

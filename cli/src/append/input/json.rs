@@ -119,7 +119,7 @@ fn read_values(text: impl BufRead, layout: Layout, take: Take<'_>) -> Result<(),
             Err(_) => Box::<RawValue>::deserialize(&mut parser).map(|value| values.hand_over(&value)),
         };
         match read {
-            Err(error) if error.is_io() => return Err(Unreadable::io(place.line(), error.into())),
+            Err(error) if error.is_io() => return Err(place.unreadable(error.into())),
             Err(error) if values.wants_more => {
                 return Err(Unreadable {
                     line: place.line(),

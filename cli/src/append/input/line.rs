@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
+use prost::Message;
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{error::Category, value::RawValue};
 use tidemark_proto::v1::{Attribute, EventToSave, attribute, event_to_save::Delivery};
 
-use super::CsvError;
+use super::{CsvError, MAX_LINE_BYTES};
 use crate::arguments::query::{Expectation, TextError};
 
 /// Why a line is not a valid event.
@@ -76,6 +77,9 @@ pub enum LineError {
     /// The line is too long to be an event.
     #[error("the line is longer than {0} bytes")]
     TooLong(usize),
+    /// The event is too large, although its line is not.
+    #[error("written out, its attributes and conditions have more than {MAX_LINE_BYTES} bytes")]
+    Expands,
 }
 
 impl LineError {
@@ -165,30 +169,38 @@ pub fn parse(line: &[u8]) -> Result<EventToSave, LineError> {
     }
     let parsed: Line<'_> = serde_json::from_slice(line).map_err(|error| explain(&error, line))?;
     let data = data(&parsed)?;
-    let attributes = parsed.attributes.into_iter();
-    let attributes = attributes
-        .flat_map(|(key, values)| values.into_vec().into_iter().map(move |value| (key.clone(), value)));
-    let attributes = attributes.map(|(key, value)| {
-        let value = match value {
-            Value::Integer(number) => attribute::Value::Integer(number),
-            Value::Text(text) => attribute::Value::Text(text),
-        };
-        Attribute { key, value: Some(value) }
-    });
+    // Each value gets a copy of its key, and a condition is multiplied out, so an event can be far larger than its line.
+    let mut room = MAX_LINE_BYTES;
+    let mut reserve =
+        |bytes: usize| room.checked_sub(bytes).map(|left| room = left).ok_or(LineError::Expands);
+    let mut attributes = Vec::new();
+    for (key, values) in parsed.attributes {
+        for value in values.into_vec() {
+            reserve(key.len() + size_of::<Attribute>())?;
+            let value = match value {
+                Value::Integer(number) => attribute::Value::Integer(number),
+                Value::Text(text) => attribute::Value::Text(text),
+            };
+            attributes.push(Attribute { key: key.clone(), value: Some(value) });
+        }
+    }
     let delivery = match (parsed.delay_ms, parsed.deliver_at_ms) {
         (None, None) => None,
         (Some(delay_ms), None) => Some(Delivery::DelayMs(delay_ms)),
         (None, Some(deliver_at_ms)) => Some(Delivery::DeliverAtMs(deliver_at_ms)),
         (Some(_), Some(_)) => return Err(LineError::TwoTimes),
     };
-    let fire_if = parsed.fire_if.iter().map(|text| text.parse().map(|Expectation(fact)| fact));
+    let fire_if = parsed.fire_if.iter().map(|text| {
+        let Expectation(fact) = text.parse()?;
+        reserve(fact.encoded_len()).map(|()| fact)
+    });
     Ok(EventToSave {
         event_id: parsed.event_id,
         event_type: parsed.event_type,
         data,
         content_type: parsed.content_type,
         metadata: object("metadata", parsed.metadata)?.unwrap_or_default(),
-        attributes: attributes.collect(),
+        attributes,
         delivery,
         ttl_ms: parsed.ttl_ms,
         fire_if: fire_if.collect::<Result<_, _>>()?,

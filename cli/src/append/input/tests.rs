@@ -161,3 +161,15 @@ fn an_event_without_an_end_is_refused_before_it_fills_the_memory() {
         assert!(matches!(read.unwrap_err().reason, LineError::TooLong(_)));
     }
 }
+
+#[test]
+fn oversized_input_is_cheap_and_named_where_it_begins() {
+    let (found, stopped) = records(("\n".repeat(500_000) + "event_type\nA\n").as_bytes(), csv);
+    assert_eq!((found[0].0, &*stopped), (500_002, ""));
+    let wide = records(format!("event_type\nA{}\n", ",".repeat(70_000)).as_bytes(), csv).1;
+    assert!(wide.starts_with("f:2: the row has more than"), "{wide}");
+    let open = format!("event_type\nA\n\n\"B\n{}", ("x".repeat(1 << 20) + "\n").repeat(65));
+    assert!(records(open.as_bytes(), csv).1.starts_with("f:4: "));
+    let line = serde_json::json!({"event_type": "A", "attributes": {"k".repeat(1 << 20): vec![1; 100]}});
+    assert!(matches!(line::parse(line.to_string().as_bytes()), Err(LineError::Expands)));
+}
