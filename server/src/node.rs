@@ -160,6 +160,7 @@ impl Node {
         let memory_dir = memory_dir(&config)?;
         let data_dir = memory_dir.clone().unwrap_or_else(|| config.data_dir.clone());
         disk::check_space(&config, &data_dir)?;
+        security::warn_if_shared(&data_dir);
         let engine = engine(&config)?;
         let descriptors = Descriptors::of(&config);
         let connections = descriptors.clients.connections;
@@ -505,7 +506,7 @@ fn memory_dir(config: &Config) -> Result<Option<PathBuf>, StartError> {
         return Ok(None);
     }
     let path = PathBuf::from("/dev/shm").join(format!("tidemark-{}", uuid::Uuid::new_v4()));
-    std::fs::create_dir_all(&path)
+    tidemark_storage::create_private_directory(&path)
         .map(|()| Some(path.clone()))
         .map_err(|source| StartError::MemoryDirectory { path, source })
 }

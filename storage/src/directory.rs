@@ -25,7 +25,8 @@ impl DirectoryLock {
         if exists(dir)? {
             return Err(Usage::NotEmpty(dir.to_path_buf()).into());
         }
-        fs::create_dir_all(dir).map_err(|error| Error::io("create the directory", dir, error))?;
+        crate::create_private_directory(dir)
+            .map_err(|error| Error::io("create the directory", dir, error))?;
         let lock = Self::acquire(dir)?;
         if let Some(parent) = dir.parent() {
             sync(parent)?;
@@ -125,6 +126,7 @@ pub(crate) use private::PrivateDirectory;
 #[cfg(feature = "sqlite")]
 mod private {
     use std::{
+        os::unix::fs::DirBuilderExt,
         process,
         sync::atomic::{AtomicU64, Ordering},
     };
@@ -153,7 +155,7 @@ mod private {
                 let own = format!("{}-{number}", process::id());
                 let new = root.join(format!("{PREFIX_NEW}{own}"));
                 let path = root.join(format!("{PREFIX}{own}"));
-                match fs::create_dir(&new) {
+                match fs::DirBuilder::new().mode(0o700).create(&new) {
                     Ok(()) => {}
                     // Left by a killed process that had the same id.
                     Err(error) if error.kind() == io::ErrorKind::AlreadyExists => continue,

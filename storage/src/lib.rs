@@ -15,6 +15,7 @@ pub mod key;
 pub mod metadata;
 pub mod model;
 pub mod overlay;
+mod private;
 pub mod tables;
 
 mod bulk_load;
@@ -47,3 +48,4 @@ pub use key::{BoundaryHash, Bucket, EventId, EventKey, Position};
 #[doc(hidden)]
 pub use metadata as event_repository;
 pub use overlay::{Overlay, Read};
+pub use private::create_private_directory;

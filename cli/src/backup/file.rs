@@ -6,7 +6,7 @@
 use std::{
     fs::{self, File, OpenOptions, TryLockError},
     io::{self, Write},
-    os::unix::fs::MetadataExt,
+    os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 
@@ -14,6 +14,8 @@ use crate::exit::{CliError, file_error};
 
 /// The file is synced in steps of this size. One sync of all of it would stall the log of a node on the same disk.
 const SYNC_BYTES: usize = 2 << 20;
+
+const OWNER_ONLY: u32 = 0o600;
 
 /// An unfinished backup; removed unless it is finished.
 pub struct PartFile {
@@ -36,7 +38,8 @@ impl PartFile {
         let part = PathBuf::from(part);
         loop {
             // What a killed command left there is written over.
-            let opened = OpenOptions::new().create(true).truncate(false).write(true).open(&part);
+            let opened =
+                OpenOptions::new().create(true).truncate(false).write(true).mode(OWNER_ONLY).open(&part);
             let file = opened.map_err(file_error("write", &part))?;
             match file.try_lock() {
                 Ok(()) => {}
@@ -45,6 +48,8 @@ impl PartFile {
             }
             // The previous holder of the lock may just have renamed the file; then it must not be emptied.
             if is_at(&file, &part).map_err(file_error("look at", &part))? {
+                // For a file that was left over. Some file systems have no modes.
+                let _ = file.set_permissions(fs::Permissions::from_mode(OWNER_ONLY));
                 file.set_len(0).map_err(file_error("write", &part))?;
                 return Ok(Self {
                     target: target.to_owned(),

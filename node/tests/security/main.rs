@@ -3,6 +3,7 @@
 mod commands;
 mod credentials;
 mod figures;
+mod files;
 mod jwts;
 mod limits;
 mod lists;

@@ -1,5 +1,8 @@
 //! Real nodes in this process, on loopback, for tests.
 
+#[allow(dead_code)] // Each test binary uses a part of it.
+pub mod shell;
+
 use std::{
     collections::BTreeMap,
     sync::atomic::{AtomicU32, Ordering},

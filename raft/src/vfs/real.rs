@@ -3,7 +3,7 @@
 use std::{
     fs::{File, OpenOptions},
     io,
-    os::unix::fs::FileExt,
+    os::unix::fs::{FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -12,7 +12,7 @@ use rustix::{
     fs::{Advice, FallocateFlags, FlockOperation},
     io::retry_on_intr,
 };
-use tidemark_storage::error::uninterrupted;
+use tidemark_storage::{create_private_directory, error::uninterrupted};
 
 use super::{Access, Vfs, VfsFile, VfsLock, parent_of};
 
@@ -20,11 +20,17 @@ use super::{Access, Vfs, VfsFile, VfsLock, parent_of};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealVfs;
 
+fn private() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.read(true).write(true).mode(0o600);
+    options
+}
+
 impl Vfs for RealVfs {
     fn create_directory(&self, directory: &Path) -> io::Result<()> {
         let missing: Vec<PathBuf> =
             directory.ancestors().take_while(|path| !path.exists()).map(Path::to_path_buf).collect();
-        uninterrupted(|| std::fs::create_dir_all(directory))?;
+        uninterrupted(|| create_private_directory(directory))?;
         // Outermost first: a directory is reachable only once its parent's entry is durable.
         for created in missing.iter().rev().filter(|path| !path.as_os_str().is_empty()) {
             // The next call would take directories that exist for durable.
@@ -40,7 +46,7 @@ impl Vfs for RealVfs {
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
-        Ok(Arc::new(RealFile(OpenOptions::new().read(true).write(true).create_new(true).open(path)?)))
+        Ok(Arc::new(RealFile(private().create_new(true).open(path)?)))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -70,7 +76,7 @@ impl Vfs for RealVfs {
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn VfsLock>> {
-        let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
+        let file = private().create(true).truncate(false).open(path)?;
         retry_on_intr(|| rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive))?;
         Ok(Box::new(RealLock { file }))
     }

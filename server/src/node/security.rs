@@ -3,7 +3,7 @@
 use std::{
     fs,
     io::{self, Write},
-    os::unix::fs::OpenOptionsExt,
+    os::unix::fs::{MetadataExt, OpenOptionsExt},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -73,6 +73,13 @@ fn oidc_options(config: &Config) -> Option<OidcOptions> {
         None => KeySource::File(oidc.keys?.into()),
     };
     Some(OidcOptions { issuer: oidc.issuer?, audience: oidc.audience?, keys, roles_claim: oidc.roles_claim })
+}
+
+/// An existing directory keeps its mode, because a backup agent may rely on it.
+pub(super) fn warn_if_shared(data_dir: &Path) {
+    if fs::metadata(data_dir).is_ok_and(|found| found.mode() & 0o077 != 0) {
+        tracing::warn!(path = %data_dir.display(), "other accounts can access the data directory: restrict it with chmod 700");
+    }
 }
 
 /// The file `admin.token`, which goes when this is dropped.
