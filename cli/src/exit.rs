@@ -12,6 +12,9 @@ use tidemark_server::{certificate_authority::CertificateError, config::ConfigErr
 
 use crate::{api::is_unavailable_or_unknown, boundary::valid_name, index::create_command};
 
+/// How long a server that has failed waits for a stalled standard error to take the reason.
+const REASON_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
+
 /// What `tidemark --help` says about exit codes.
 pub const EXIT_CODES: &str = "\
 Exit codes:
@@ -290,12 +293,11 @@ impl CliError {
 
     /// Reports the error on standard error and gives the exit code. A reader that closed our output, as `head`
     /// does, has what it wanted: that is no error.
-    #[expect(clippy::print_stderr, reason = "the command's own error message")]
     pub fn report(&self) -> ExitCode {
         match self {
             Self::Output(source) if source.kind() == std::io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
             _ => {
-                eprintln!("tidemark: {self}");
+                tidemark_server::telemetry::logging::finish(&format!("tidemark: {self}\n"), REASON_TIMEOUT);
                 ExitCode::from(self.code())
             }
         }

@@ -115,6 +115,15 @@ fn flag(key: &'static Key) -> Arg {
     }
 }
 
+/// Flushes the log, also after a panic.
+struct LastLines;
+
+impl Drop for LastLines {
+    fn drop(&mut self) {
+        logging::finish("", LEFTOVERS_TIMEOUT);
+    }
+}
+
 /// Runs the command.
 pub fn run(args: ServerArgs, output: Output) -> Result<(), CliError> {
     if args.config_reference {
@@ -129,6 +138,8 @@ pub fn run(args: ServerArgs, output: Output) -> Result<(), CliError> {
     }
     let config = effective.config;
     logging::init(&config.log)?;
+    logging::detach();
+    let _last_lines = LastLines;
     raise_descriptor_limit();
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.enable_all().thread_name("tidemark");
@@ -172,11 +183,15 @@ async fn serve(
         () = &mut parent_gone => return Ok(()),
     };
     let address = node.client_address();
-    match output.form() {
-        Form::Json => output.json(&serde_json::json!({ "serving": address.to_string() }))?,
-        Form::Human => output.line(format!("serving clients on {address}"))?,
-    }
+    // Standard output may be the same full pipe as the log.
+    let announced = tokio::task::spawn_blocking(move || {
+        output.result(
+            &serde_json::json!({ "serving": address.to_string() }),
+            format!("serving clients on {address}"),
+        )
+    });
     let fault = tokio::select! {
+        Ok(Err(error)) = announced => return Err(error),
         reason = node.stopped() => Some(match reason {
             StopReason::Fault(why) | StopReason::Listener(why) => why,
         }),

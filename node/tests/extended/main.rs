@@ -1,6 +1,7 @@
 //! More tests of real nodes, for `make test-rust`: slow ones, operations, relays to NATS, and compatibility with earlier releases.
 
 mod backup;
+mod blocked_log;
 mod conditional_appends;
 mod earlier_programs;
 mod fire_if;

@@ -26,6 +26,7 @@ use crate::{
     lease_holder::LeaseHolder,
     reads::Readiness,
     relay_status::RelayStates,
+    telemetry::stderr,
 };
 
 /// The parts of a node that metrics are about.
@@ -132,6 +133,11 @@ impl Readings {
         )?;
         let started = self.started_ms as f64 / 1e3;
         page.gauge("process_start_time_seconds", "When the node started, seconds since 1970", started)?;
+        page.counter(
+            "tidemark_dropped_log_lines",
+            "Log lines that standard error did not accept in time",
+            stderr::dropped_lines(),
+        )?;
         let serving = *self.sources.readiness.borrow() == Readiness::Serving;
         page.gauge(
             "tidemark_serving",

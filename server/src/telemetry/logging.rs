@@ -4,7 +4,8 @@ use std::io::IsTerminal;
 
 use tracing_subscriber::{EnvFilter, fmt, layer::SubscriberExt, util::SubscriberInitExt};
 
-use super::{log_targets, repeats::Repeats};
+pub use super::stderr::{detach, finish};
+use super::{log_targets, repeats::Repeats, stderr::Lines};
 use crate::config::{LogConfig, LogFormat};
 
 /// Why logging could not be set up.
@@ -31,11 +32,11 @@ pub fn init(config: &LogConfig) -> Result<(), LoggingError> {
     let registry = tracing_subscriber::registry().with(filter).with(Repeats::default());
     match config.format {
         LogFormat::Text => {
-            let layer = fmt::layer().with_writer(std::io::stderr).with_ansi(std::io::stderr().is_terminal());
+            let layer = fmt::layer().with_writer(|| Lines).with_ansi(std::io::stderr().is_terminal());
             registry.with(layer).try_init()?;
         }
         LogFormat::Json => {
-            let layer = fmt::layer().json().flatten_event(true).with_writer(std::io::stderr);
+            let layer = fmt::layer().json().flatten_event(true).with_writer(|| Lines);
             registry.with(layer).try_init()?;
         }
     }

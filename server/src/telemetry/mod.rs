@@ -4,3 +4,4 @@ pub(crate) mod durations;
 mod log_targets;
 pub mod logging;
 mod repeats;
+pub(crate) mod stderr;
