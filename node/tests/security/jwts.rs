@@ -1,6 +1,6 @@
 //! JWTs of an issuer that the tests play, with keys from a file and from a server on loopback.
 
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 
 use jsonwebtoken::{Algorithm, EncodingKey, Header, jwk::Jwk};
 use serde_json::{Value, json};
@@ -8,6 +8,8 @@ use tidemark_proto::v1::AccessRole;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpListener,
+    sync::mpsc::{UnboundedReceiver, unbounded_channel},
+    time::{sleep, timeout},
 };
 
 use super::*;
@@ -48,7 +50,12 @@ fn now() -> u64 {
 }
 
 async fn start(keys: String) -> Secured {
+    start_with(keys, "aud").await
+}
+
+async fn start_with(keys: String, audience_claim: &str) -> Secured {
     Secured::start(1, |config| {
+        config.oidc.audience_claim = audience_claim.to_owned();
         config.oidc.issuer = Some("https://issuer.invalid".into());
         (config.oidc.audience, config.oidc.keys) = (Some("tidemark".into()), Some(keys.clone()));
     })
@@ -133,27 +140,51 @@ async fn each_algorithm_verifies_what_another_library_has_signed() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn keys_come_from_a_url_once_however_many_unknown_keys_are_named() {
-    let (key, listener) =
-        (Key::new(Algorithm::ES256, "one"), TcpListener::bind("127.0.0.1:0").await.unwrap());
-    let (url, body) = (
-        format!("http://{}/keys", listener.local_addr().unwrap()),
-        json!({"keys": [key.public()]}).to_string(),
-    );
-    let (asked, mut times) = tokio::sync::mpsc::unbounded_channel();
+/// A provider that has `first` once and `later` from then on, after two seconds. Gives its URL and the times of its requests.
+async fn provider(first: &Key, later: &Key) -> (String, UnboundedReceiver<Instant>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let url = format!("http://{}/keys", listener.local_addr().expect("its address"));
+    let [first, later] = [first, later].map(|key| json!({"keys": [key.public()]}).to_string());
+    let (asked, times) = unbounded_channel();
     tokio::spawn(async move {
-        while let Ok((mut stream, _)) = listener.accept().await {
-            assert!(stream.read(&mut [0; 4_096]).await.unwrap() > 0);
-            asked.send(std::time::Instant::now()).unwrap();
-            stream
-                .write_all(
-                    format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len()).as_bytes(),
-                )
-                .await
-                .unwrap();
+        for (body, seconds) in [(first, 0)].into_iter().chain(std::iter::repeat((later, 2))) {
+            let (mut stream, _) = listener.accept().await.expect("a connection");
+            assert!(stream.read(&mut [0; 4_096]).await.expect("a request") > 0);
+            asked.send(Instant::now()).expect("the test waits");
+            sleep(Duration::from_secs(seconds)).await;
+            let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+            let _ = stream.write_all(response.as_bytes()).await;
         }
     });
+    (url, times)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_caller_that_gives_up_does_not_cancel_the_fetch_of_a_new_key() {
+    let (old, new) = (Key::new(Algorithm::ES256, "old"), Key::new(Algorithm::ES256, "new"));
+    let (url, _times) = provider(&old, &new).await;
+    let (secured, jwt) = (start(url).await, new.sign("17", json!({})));
+    support::wait_until("the new key works", async || {
+        timeout(Duration::from_secs(1), secured.client(0, &jwt).ping("")).await.is_ok_and(|ping| ping.is_ok())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_jwt_can_have_32_kib_and_its_audience_in_another_claim() {
+    let key = Key::new(Algorithm::ES256, "one");
+    let (url, _times) = provider(&key, &key).await;
+    let secured = start_with(url, "client_id").await;
+    let large = key.sign("17", json!({"aud": null, "client_id": "tidemark", "groups": "x".repeat(24 << 10)}));
+    assert!(large.len() > 32 << 10);
+    secured.client(0, &large).ping("").await.unwrap();
+    refusal(secured.client(0, &key.sign("17", json!({"client_id": "other"}))).ping("").await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_come_from_a_url_once_however_many_unknown_keys_are_named() {
+    let key = Key::new(Algorithm::ES256, "one");
+    let (url, mut times) = provider(&key, &key).await;
     let secured = start(url).await;
     secured.client(0, &key.sign("17", json!({}))).ping("").await.unwrap();
     for _ in 0..5 {

@@ -11,7 +11,7 @@ use quick_cache::sync::Cache;
 use serde_json::Value;
 use tidemark_proto::with_causes;
 use tidemark_raft::{environment::Environment, network::tls::system_roots};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{KeySource, OidcOptions};
 
@@ -47,19 +47,21 @@ struct KeySet {
 
 pub(super) struct Issuer {
     options: OidcOptions,
+    audience_claim: String,
     environment: Environment,
     keys: RwLock<Arc<KeySet>>,
     /// When the keys were last asked for. Held while they are.
-    asked: tokio::sync::Mutex<Option<Instant>>,
+    asked: Arc<tokio::sync::Mutex<Option<Instant>>>,
     logged: Mutex<Option<Instant>>,
 }
 
 impl Issuer {
     /// Reads the keys again and again, until the executor stops.
-    pub(super) fn start(options: OidcOptions, environment: Environment) -> Arc<Self> {
+    pub(super) fn start(options: OidcOptions, audience_claim: String, environment: Environment) -> Arc<Self> {
         let keys = RwLock::new(KeySet::new(Vec::new()));
         let issuer = Arc::new(Self {
             options,
+            audience_claim,
             environment,
             keys,
             asked: Default::default(),
@@ -76,7 +78,7 @@ impl Issuer {
     }
 
     /// Nothing unless the issuer has signed `jwt` for this audience. Only the log says why. It may have expired.
-    pub(super) async fn verify(&self, jwt: &str) -> Option<Arc<Claims>> {
+    pub(super) async fn verify(self: &Arc<Self>, jwt: &str) -> Option<Arc<Claims>> {
         let verified = self.claims(jwt).await.inspect_err(|why| {
             let mut logged = self.logged.lock();
             if logged.is_none_or(|at| at.elapsed() >= LOG_EVERY) {
@@ -87,7 +89,7 @@ impl Issuer {
         verified.ok()
     }
 
-    async fn claims(&self, jwt: &str) -> Result<Arc<Claims>, String> {
+    async fn claims(self: &Arc<Self>, jwt: &str) -> Result<Arc<Claims>, String> {
         let hash = *blake3::hash(jwt.as_bytes()).as_bytes();
         if let Some(claims) = self.keys.read().verified.get(&hash) {
             return Ok(claims);
@@ -99,27 +101,42 @@ impl Issuer {
         if self.keys.read().named(header.kid.as_deref()).next().is_none() {
             self.read_keys().await;
         }
-        let (keys, options, jwt) = (Arc::clone(&self.keys.read()), self.options.clone(), jwt.to_owned());
+        let (keys, issuer, jwt) = (Arc::clone(&self.keys.read()), Arc::clone(self), jwt.to_owned());
         let now_ms = self.environment.clock.wall_ms();
         let verify = move || {
+            let Self { options, audience_claim, .. } = &*issuer;
             let mut verified = Err("oidc.keys does not have its key".to_owned());
             for key in keys.named(header.kid.as_deref()) {
-                verified = verified.or_else(|_| signed_by(&jwt, header.alg, key, &options));
+                verified = verified.or_else(|_| signed_by(&jwt, header.alg, key, options));
             }
-            let claims = Arc::new(claims_in(&verified?, &options.roles_claim, now_ms)?);
+            let payload = verified?;
+            if !strings(&payload, audience_claim).any(|audience| audience == options.audience) {
+                return Err(format!("its claim {audience_claim} does not have oidc.audience"));
+            }
+            let claims = Arc::new(claims_in(&payload, &options.roles_claim, now_ms)?);
             keys.verified.insert(hash, Arc::clone(&claims));
             Ok(claims)
         };
         self.environment.blocking(verify).await
     }
 
-    /// If that fails, the present keys stay.
-    async fn read_keys(&self) {
-        let mut asked = self.asked.lock().await;
+    /// The read has a task of its own, so that a caller that gives up does not cancel it.
+    async fn read_keys(self: &Arc<Self>) {
+        let mut asked = Arc::clone(&self.asked).lock_owned().await;
         if asked.is_some_and(|at| at.elapsed() < READ_PAUSE_MIN) {
             return;
         }
         *asked = Some(Instant::now());
+        let issuer = Arc::clone(self);
+        self.environment.executor.spawn(Box::pin(async move {
+            issuer.replace_keys().await;
+            drop(asked);
+        }));
+        drop(self.asked.lock().await);
+    }
+
+    /// If that fails, the present keys stay.
+    async fn replace_keys(&self) {
         match self.key_set().await.and_then(|bytes| parse_keys(&bytes)) {
             Ok(keys) if keys == self.keys.read().keys => {}
             Ok(keys) => *self.keys.write() = KeySet::new(keys),
@@ -132,7 +149,8 @@ impl Issuer {
     async fn key_set(&self) -> Result<Vec<u8>, Box<dyn Error + Send + Sync>> {
         let url = match self.options.keys.clone() {
             KeySource::File(path) => {
-                return Ok(self.environment.blocking(move || std::fs::read(path)).await?);
+                let read = self.environment.blocking(move || std::fs::read(path));
+                return Ok(timeout(FETCH_TIMEOUT, read).await??);
             }
             KeySource::Url(url) => url,
         };
@@ -188,8 +206,9 @@ pub(super) fn signed_by(
 ) -> Result<Value, String> {
     let mut validation = Validation::new(algorithm);
     validation.set_issuer(&[&options.issuer]);
-    validation.set_audience(&[&options.audience]);
-    validation.set_required_spec_claims(&["iss", "aud", "sub"]);
+    // The caller checks it, in the configured claim.
+    validation.validate_aud = false;
+    validation.set_required_spec_claims(&["iss", "sub"]);
     // The node's clock decides, at every check.
     validation.validate_exp = false;
     let decoded = DecodingKey::from_jwk(key).and_then(|key| decode(jwt, &key, &validation));
@@ -201,19 +220,30 @@ pub(super) fn claims_in(payload: &Value, roles_claim: &str, now_ms: u64) -> Resu
     if time_ms("nbf").is_some_and(|from| from > now_ms + NOT_BEFORE_LEEWAY_MS) {
         return Err("it is not valid yet (nbf)".to_owned());
     }
-    // A name with dots is a path unless there is such a claim: Keycloak has `realm_access.roles`, Auth0 has URLs as names.
-    let roles = payload
-        .get(roles_claim)
-        .unwrap_or_else(|| roles_claim.split('.').fold(payload, |value, name| &value[name]));
-    let roles = roles.as_array().map_or(std::slice::from_ref(roles), Vec::as_slice);
+    let mut roles: Vec<_> = strings(payload, roles_claim).collect();
+    // Only scopes are separated by spaces (RFC 8693, section 4.2): the group "Former admins" is not "admins".
+    if matches!(roles_claim, "scope" | "scp")
+        && let [scopes] = roles[..]
+        && scopes.contains(' ')
+    {
+        roles.extend(scopes.split_ascii_whitespace());
+    }
     Ok(Claims {
         identity: format!(
             "oidc:{}",
             payload["sub"].as_str().filter(|sub| !sub.is_empty()).ok_or("it has no subject (sub)")?
         ),
-        roles: roles.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
+        roles: roles.into_iter().map(str::to_owned).collect(),
         expires_at_ms: time_ms("exp").ok_or("it never expires (exp)")?,
     })
+}
+
+/// The values of a claim that is a string or a list.
+fn strings<'p>(payload: &'p Value, claim: &str) -> impl Iterator<Item = &'p str> {
+    // A name with dots is a path unless there is such a claim: Keycloak has `realm_access.roles`, Auth0 has URLs as names.
+    let value =
+        payload.get(claim).unwrap_or_else(|| claim.split('.').fold(payload, |value, name| &value[name]));
+    value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice).iter().filter_map(Value::as_str)
 }
 
 #[cfg(test)]
@@ -241,5 +271,12 @@ mod tests {
             parse_keys(set.to_string().as_bytes()).unwrap_err().to_string(),
             "it has no public key for signatures"
         );
+    }
+
+    #[test]
+    fn only_scopes_are_split_at_spaces() {
+        let payload = json!({"sub": "s", "exp": 2, "scope": "a b", "group": "a b"});
+        assert_eq!(claims_in(&payload, "scope", 0).unwrap().roles, ["a b", "a", "b"]);
+        assert_eq!(claims_in(&payload, "group", 0).unwrap().roles, ["a b"]);
     }
 }

@@ -61,6 +61,8 @@ pub struct Options {
     pub admin_token: Option<AdminToken>,
     /// Whose JWTs it takes.
     pub oidc: Option<OidcOptions>,
+    /// The claim that has the audience, if it is not `aud`.
+    pub oidc_audience_claim: Option<String>,
     /// What it shows its clients.
     pub certificate: Option<ServerCertificate>,
     /// What it shows the other members.
@@ -125,12 +127,13 @@ impl AccessControl {
         environment: Environment,
     ) -> Arc<Self> {
         let places = options.subscriptions_max.unwrap_or(usize::MAX).min(Semaphore::MAX_PERMITS);
+        let audience_claim = options.oidc_audience_claim.clone().unwrap_or_else(|| "aud".to_owned());
         let access = Arc::new(Self {
             raft: reads.raft().clone(),
             router,
             catalog,
             reads,
-            issuer: options.oidc.clone().map(|oidc| Issuer::start(oidc, environment.clone())),
+            issuer: options.oidc.clone().map(|oidc| Issuer::start(oidc, audience_claim, environment.clone())),
             passwords: Arc::new(Passwords::new(environment.clone())),
             environment,
             options,

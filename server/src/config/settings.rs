@@ -226,12 +226,15 @@ settings! {
     oidc: OidcConfig {
         /// What the claim `iss` must be.
         issuer: Option<String> as Optional<Text> = None, shown "none: no JWT is valid";
-        /// What the claim `aud` must have.
+        /// What the audience claim must have.
         audience: Option<String> as Optional<Text> = None, shown "none";
         /// The provider's keys (JWKS): a file, or its `jwks_uri`. A URL needs `https`, except on loopback.
         keys: Option<String> as Optional<Text> = None, shown "none";
-        /// The claim that is compared with the `claims` of roles: a text or a list. Dots lead into objects.
+        /// The claim that is compared with the `claims` of roles: a text or a list. Dots lead into objects. The claims
+        /// `scope` and `scp` are split at spaces.
         roles_claim: String as Text = "roles".to_owned();
+        /// The claim that has the audience, for example `client_id` or `azp` if access tokens have no `aud`.
+        audience_claim: String as Text = "aud".to_owned();
     }
 
     /// Replication: timing, the log, snapshots.

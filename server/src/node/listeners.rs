@@ -54,6 +54,9 @@ const PEER_CONNECTION_WINDOW_BYTES: u32 = 1024 * 1024 * 1024;
 const CLIENT_FRAME_BYTES: u32 = 64 * 1024;
 const PEER_FRAME_BYTES: u32 = 256 * 1024;
 
+/// A JWT that lists many groups exceeds the default of 16 KiB.
+const CLIENT_HEADER_BYTES: u32 = 40 * 1024;
+
 /// Calls of one connection that its client may give up before the node has looked at them; further ones end the connection
 /// (CVE-2023-44487). Nothing bounds the calls that a client has open, and it gives all of them up together when the node stood still
 /// beyond their deadlines. So this is eight times what the queue of saves holds.
@@ -140,6 +143,7 @@ pub(super) async fn serve_clients(
         .initial_stream_window_size(CLIENT_STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CLIENT_CONNECTION_WINDOW_BYTES)
         .max_frame_size(CLIENT_FRAME_BYTES)
+        .http2_max_header_list_size(CLIENT_HEADER_BYTES)
         .http2_keepalive_interval(Some(Duration::from_secs(10)))
         .http2_max_pending_accept_reset_streams(Some(GIVEN_UP_CALLS_MAX));
     if cfg!(feature = "console") && config.http.enabled && config.console.enabled {
