@@ -7,7 +7,7 @@
 #   addresses `ip`, for tests that have a network namespace of their own
 #   network   tools that give each node its own host and cut it off
 #   disks     tools that give each node its own disk without root
-#   http      curl, jq and Python, which the examples for HTTP use
+#   http      curl, jq, OpenSSL and Python, which the examples for HTTP and the tests of TLS use
 #   clients   Python with venv, and git, for the clients in other languages
 #   lint      Python with venv, and ShellCheck, for the checks of scripts
 #   browser   Chromium and its driver, for the tests of the console
@@ -79,7 +79,7 @@ if [ "${1:-base}" = disks ] && [ "$(id -u)" != 0 ]; then
     command -v fusermount3 >/dev/null || missing+=(fuse3)
 fi
 if [ "${1:-base}" = http ]; then
-    for program in curl jq python3; do command -v "$program" >/dev/null || missing+=("$program"); done
+    for program in curl jq openssl python3; do command -v "$program" >/dev/null || missing+=("$program"); done
 fi
 if [ "${1:-base}" = clients ]; then
     python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tidemark_proto::ApiError;
+use tidemark_proto::tls::{Verifier, unsupported};
 use tokio::time::Instant;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
+use tokio_rustls::rustls::{ClientConfig, crypto};
 
 use crate::options::Tls;
 
@@ -87,14 +88,10 @@ impl Contents {
     fn parse(&self) -> Result<ClientConfig, Box<dyn std::error::Error>> {
         let certificates =
             |pem: &str| CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(match &self.ca {
+        let authorities = match &self.ca {
             Some(ca) => certificates(ca)?,
             None => rustls_native_certs::load_native_certs().certs,
-        });
-        if roots.is_empty() {
-            return Err("there is no certificate of an authority".into());
-        }
+        };
         #[expect(
             deprecated,
             reason = "it lacks post-quantum key exchange; the alternative needs another library in C"
@@ -102,10 +99,16 @@ impl Contents {
         let provider = crypto::CryptoProvider::get_default()
             .cloned()
             .unwrap_or_else(|| crypto::ring::default_provider().into());
-        let builder = ClientConfig::builder_with_provider(provider)
+        let verifier = Verifier::new(authorities, &[], Arc::clone(&provider))
+            .map_err(|_| "there is no certificate of an authority")?;
+        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()?
-            .with_root_certificates(roots);
+            .dangerous()
+            .with_custom_certificate_verifier(verifier);
         let Some((certificate, key)) = &self.identity else { return Ok(builder.with_no_client_auth()) };
+        if let Some(why) = unsupported(certificate.as_bytes(), key.as_bytes(), &provider) {
+            return Err(why.into());
+        }
         Ok(builder.with_client_auth_cert(
             certificates(certificate)?,
             PrivateKeyDer::from_pem_slice(key.as_bytes())?,

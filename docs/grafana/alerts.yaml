@@ -76,3 +76,11 @@ groups:
         for: 15m
         annotations:
           summary: A subscriber reads more slowly than others write.
+      - alert: TidemarkCertificateExpires
+        expr: tidemark_tls_expiry_time_seconds - time() < 30 * 86400
+        annotations:
+          summary: A certificate or CA expires within 30 days. Renew it.
+      - alert: TidemarkTokenExpires
+        expr: tidemark_token_expiry_time_seconds - time() < 7 * 86400
+        annotations:
+          summary: An API token expires within 7 days. The log names it.

@@ -26,6 +26,9 @@ mod status;
 pub mod text;
 #[cfg(feature = "grpc")]
 mod timeout;
+#[cfg(feature = "tls")]
+#[doc(hidden)]
+pub mod tls;
 
 #[cfg(feature = "grpc")]
 pub use causes::with_causes;

@@ -35,6 +35,9 @@ impl std::fmt::Debug for Issued {
 }
 
 impl Authority {
+    /// What each [name](Self::name) begins with.
+    pub const NAME_PREFIX: &str = "Tidemark authority ";
+
     /// A new authority.
     ///
     /// # Errors
@@ -58,11 +61,15 @@ impl Authority {
         self.key.serialize_pem()
     }
 
+    /// Its common name. Authorities of different keys have different names, so that "unknown issuer" is what a stranger's
+    /// certificate gets.
+    pub fn name(&self) -> String {
+        format!("{}{}", Self::NAME_PREFIX, &blake3::hash(self.key.der_bytes()).to_hex()[..16])
+    }
+
     fn params(&self) -> CertificateParams {
         let mut params = CertificateParams::default();
-        // Authorities of different keys have different names, so that "unknown issuer" is what a stranger's certificate gets.
-        let id = blake3::hash(self.key.der_bytes()).to_hex();
-        params.distinguished_name.push(DnType::CommonName, format!("Tidemark authority {}", &id[..16]));
+        params.distinguished_name.push(DnType::CommonName, self.name());
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::DigitalSignature];
         params

@@ -219,7 +219,7 @@ impl Node {
             }
         }));
         if let Some(certificates) = grpc.certificates.clone() {
-            certificate_files::follow_for_members(&config, certificates, &environment);
+            certificate_files::follow_for_members(&config, certificates, raft.clone(), &environment);
         }
         if let Some(certificate) = certificate.clone() {
             certificate_files::follow_for_clients(&config, certificate, advertised.clone(), &environment);
@@ -265,6 +265,10 @@ impl Node {
             security::access_options(&config, (certificate.clone(), grpc.certificates.clone()), admin_token),
         ));
         raft.set_peer_handler(Arc::new(NodePeerHandler { api: Arc::downgrade(&api) }));
+        client_tasks.spawn(Box::pin({
+            let api = Arc::clone(&api);
+            async move { api.access().warn_of_expiries().await }
+        }));
         let sources = metrics::Sources {
             raft: raft.clone(),
             api: Arc::clone(&api),

@@ -1,5 +1,6 @@
 //! Callers, rights and encrypted connections, on real nodes on loopback.
 
+mod certificates;
 mod commands;
 mod credentials;
 mod figures;

@@ -13,6 +13,7 @@ use arc_swap::ArcSwap;
 use futures::StreamExt;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use tidemark_proto::tls::{Verifier, unsupported};
 use tokio::{
     io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader},
     net::{TcpListener, TcpStream},
@@ -22,9 +23,10 @@ use tokio_rustls::{
     TlsAcceptor, TlsConnector,
     rustls::{
         self, ClientConfig, RootCertStore, ServerConfig,
+        client::danger::ServerCertVerifier,
         crypto::{CryptoProvider, ring},
-        pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
-        server::WebPkiClientVerifier,
+        pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
+        server::danger::ClientCertVerifier,
     },
     server::TlsStream,
 };
@@ -95,12 +97,36 @@ pub enum CertificateError {
     /// Callers could not be checked.
     #[error("cannot verify members with the certificate of the authority: {0}")]
     Verifier(#[source] rustls::client::VerifierBuilderError),
+    /// The certificate or its key is of an unsupported kind.
+    #[error("{0}")]
+    Unsupported(&'static str),
+    /// Members with the same authorities would not accept this one.
+    #[error(
+        "other members would reject peer_tls.certificate ({0}): it must be signed by peer_tls.ca and not by tls.client_ca, be valid now, name this node's host, and allow serverAuth and clientAuth"
+    )]
+    Rejected(#[source] rustls::Error),
 }
 
 struct Loaded {
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
+    verifier: Arc<Verifier>,
+    chain: Vec<CertificateDer<'static>>,
     expires_at_ms: Option<u64>,
+    authority_expires_at_ms: Option<u64>,
+}
+
+impl Loaded {
+    fn check(&self, host: Option<&str>) -> Result<(), CertificateError> {
+        let ((leaf, rest), now) =
+            (self.chain.split_first().expect("a key fits no empty chain"), UnixTime::now());
+        self.verifier.verify_client_cert(leaf, rest, now).map_err(CertificateError::Rejected)?;
+        let Some(name) = host.and_then(|host| ServerName::try_from(host).ok()) else { return Ok(()) };
+        self.verifier
+            .verify_server_cert(leaf, rest, &name, &[], now)
+            .map(drop)
+            .map_err(CertificateError::Rejected)
+    }
 }
 
 /// The certificates of this member. They can be exchanged: connections that are made later use the new ones.
@@ -123,7 +149,19 @@ impl Certificates {
     ///
     /// [`CertificateError`] if they are invalid. Whether they are still valid shows when others see them.
     pub fn new(pem: &Pem) -> Result<Self, CertificateError> {
-        Ok(Self { loaded: Arc::new(ArcSwap::from_pointee(load(pem)?)), are_optional: false })
+        Self::distrusting(pem, &[])
+    }
+
+    /// As [`new`](Self::new). What `client_authority`, in PEM, has signed is no member, even if it is under the members' root.
+    ///
+    /// # Errors
+    ///
+    /// As [`new`](Self::new).
+    pub fn distrusting(pem: &Pem, client_authority: &[u8]) -> Result<Self, CertificateError> {
+        Ok(Self {
+            loaded: Arc::new(ArcSwap::from_pointee(load(pem, client_authority)?)),
+            are_optional: false,
+        })
     }
 
     /// The same, for a cluster in which some members have none yet: connections to those are not encrypted.
@@ -158,8 +196,26 @@ impl Certificates {
     ///
     /// [`CertificateError`]; the present ones stay in use.
     pub fn replace(&self, pem: &Pem) -> Result<(), CertificateError> {
-        self.loaded.store(Arc::new(load(pem)?));
+        self.loaded.store(Arc::new(load(pem, &[])?));
         Ok(())
+    }
+
+    /// Uses `new` from now on, unless members would reject them at `host` and accept the present ones.
+    ///
+    /// # Errors
+    ///
+    /// [`CertificateError::Rejected`], also if the present ones were no better and are replaced.
+    pub fn reload(&self, new: &Self, host: Option<&str>) -> Result<(), CertificateError> {
+        let checked = new.loaded.load().check(host);
+        if checked.is_ok() || self.loaded.load().check(host).is_err() {
+            self.loaded.store(new.loaded.load_full());
+        }
+        checked
+    }
+
+    /// When the first of the authorities expires, milliseconds since 1970.
+    pub fn authority_expires_at_ms(&self) -> Option<u64> {
+        self.loaded.load().authority_expires_at_ms
     }
 
     /// Makes the connections of a gRPC channel to another member.
@@ -344,6 +400,9 @@ fn identity(
     certificate: &[u8],
     key: &[u8],
 ) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), CertificateError> {
+    if let Some(why) = unsupported(certificate, key, &provider()) {
+        return Err(CertificateError::Unsupported(why));
+    }
     let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<Vec<_>, _>>();
     Ok((
         chain.map_err(CertificateError::Certificate)?,
@@ -351,30 +410,45 @@ fn identity(
     ))
 }
 
-fn load(pem: &Pem) -> Result<Loaded, CertificateError> {
-    let (provider, roots) = (provider(), roots(&pem.authority)?);
-    let (chain, key) = identity(&pem.certificate, &pem.key)?;
-    let own = chain.first().and_then(|leaf| ClientCertificate::parse(leaf));
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
-    let verifier = verifier.build().map_err(CertificateError::Verifier)?;
+fn certificates_in(pem: &[u8]) -> Vec<CertificateDer<'static>> {
+    CertificateDer::pem_slice_iter(pem).map_while(Result::ok).collect()
+}
+
+fn earliest_expiry_ms(pem: &[u8]) -> Option<u64> {
+    certificates_in(pem).iter().filter_map(|one| Some(ClientCertificate::parse(one)?.expires_at_ms)).min()
+}
+
+fn load(pem: &Pem, client_authority: &[u8]) -> Result<Loaded, CertificateError> {
+    roots(&pem.authority)?;
+    let (provider, (chain, key)) = (provider(), identity(&pem.certificate, &pem.key)?);
+    let verifier = Verifier::new(
+        certificates_in(&pem.authority),
+        &certificates_in(client_authority),
+        Arc::clone(&provider),
+    );
+    let verifier = verifier.map_err(CertificateError::Verifier)?;
     let server =
         ServerConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
     let mut server = server
         .map_err(CertificateError::Mismatch)?
-        .with_client_cert_verifier(verifier)
+        .with_client_cert_verifier(verifier.clone())
         .with_single_cert(chain.clone(), key.clone_key())
         .map_err(CertificateError::Mismatch)?;
     server.alpn_protocols = vec![HTTP2.to_vec()];
     let client = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let mut client = client
         .map_err(CertificateError::Mismatch)?
-        .with_root_certificates(roots)
-        .with_client_auth_cert(chain, key)
+        .dangerous()
+        .with_custom_certificate_verifier(verifier.clone())
+        .with_client_auth_cert(chain.clone(), key)
         .map_err(CertificateError::Mismatch)?;
     client.alpn_protocols = vec![HTTP2.to_vec()];
     Ok(Loaded {
         server: Arc::new(server),
         client: Arc::new(client),
-        expires_at_ms: own.map(|own| own.expires_at_ms),
+        verifier,
+        chain,
+        expires_at_ms: earliest_expiry_ms(&pem.certificate),
+        authority_expires_at_ms: earliest_expiry_ms(&pem.authority),
     })
 }

@@ -10,6 +10,7 @@ mod audit;
 mod authorization;
 mod caller;
 pub(crate) mod credentials;
+mod expiry;
 #[cfg(fuzzing)]
 pub mod fuzzing;
 mod gate;

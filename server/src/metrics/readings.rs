@@ -175,6 +175,17 @@ impl Readings {
             "tidemark_certificate_expiry_time_seconds",
             "When the server certificate expires, seconds since 1970",
             expiry,
+        )?;
+        page.gauges(
+            "tidemark_tls_expiry_time_seconds",
+            "When the first certificate in a file expires, by setting, seconds since 1970",
+            "setting",
+            access.certificate_expiries_ms().map(|(setting, at_ms)| (setting, at_ms as f64 / 1e3)),
+        )?;
+        page.optional(
+            "tidemark_token_expiry_time_seconds",
+            "When the next API token expires that was issued for more than a week, seconds since 1970",
+            access.next_token_to_expire().map(|(at_ms, _)| at_ms as f64 / 1e3),
         )
     }
 

@@ -1,13 +1,13 @@
 //! Reads the certificates that a node shows members and clients, and notices when their files change.
 
 use std::{
-    error::Error,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
 
 use tidemark_raft::{
+    Handle,
     environment::Environment,
     network::tls::{CertificateError, Certificates, ClientsPem, Pem, ServerCertificate},
 };
@@ -18,10 +18,8 @@ use crate::config::{Address, Config};
 /// How often the files are read.
 const READ_EVERY: Duration = Duration::from_secs(2);
 
-const DAY: Duration = Duration::from_secs(86_400);
-
-/// The log warns once a day of a certificate that has fewer days left.
-const DAYS_LEFT_MIN: u64 = 30;
+/// An error is repeated every ten minutes.
+const READS_PER_ERROR: u32 = 300;
 
 /// Why what `tls` names cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -45,8 +43,8 @@ pub enum TlsError {
     SharedAuthority,
 }
 
-/// Nothing if members show each other no certificates.
-fn read_for_members(config: &Config) -> Result<Option<Pem>, StartError> {
+/// With the authority of clients. Nothing if members show each other no certificates.
+fn read_for_members(config: &Config) -> Result<Option<(Pem, Vec<u8>)>, StartError> {
     let tls = &config.peer_tls;
     let (Some(authority), Some(certificate), Some(key)) = (&tls.ca, &tls.certificate, &tls.key) else {
         return Ok(None);
@@ -55,11 +53,11 @@ fn read_for_members(config: &Config) -> Result<Option<Pem>, StartError> {
         std::fs::read(path).map_err(|source| StartError::CertificateFile { path: path.clone(), source })
     };
     let pem = Pem { authority: read(authority)?, certificate: read(certificate)?, key: read(key)? };
-    let clients = read_unchecked(config).ok().flatten();
-    if clients.is_some_and(|clients| clients.shares_authority_with(&pem.authority)) {
+    let clients = read_unchecked(config)?;
+    if clients.as_ref().is_some_and(|clients| clients.shares_authority_with(&pem.authority)) {
         return Err(TlsError::SharedAuthority.into());
     }
-    Ok(Some(pem))
+    Ok(Some((pem, clients.and_then(|clients| clients.client_authority).unwrap_or_default())))
 }
 
 /// Nothing if clients do not encrypt.
@@ -78,7 +76,9 @@ fn read_unchecked(config: &Config) -> Result<Option<ClientsPem>, TlsError> {
 
 /// The certificates for members to begin with.
 pub(super) fn load(config: &Config) -> Result<Option<Certificates>, StartError> {
-    let certificates = read_for_members(config)?.as_ref().map(Certificates::new).transpose()?;
+    let certificates = read_for_members(config)?
+        .map(|(pem, clients)| Certificates::distrusting(&pem, &clients))
+        .transpose()?;
     Ok(certificates
         .map(|certificates| if config.peer_tls.optional { certificates.optional() } else { certificates }))
 }
@@ -93,8 +93,18 @@ pub(super) fn load_for_clients(config: &Config) -> Result<Option<ServerCertifica
 }
 
 /// Takes over what the files of `peer_tls` say whenever they change, until the node stops.
-pub(super) fn follow_for_members(config: &Config, certificates: Certificates, environment: &Environment) {
-    follow(config, environment, read_for_members, move |pem| certificates.replace(pem));
+pub(super) fn follow_for_members(
+    config: &Config,
+    certificates: Certificates,
+    raft: Handle,
+    environment: &Environment,
+) {
+    follow(config, environment, read_for_members, move |(pem, clients)| {
+        let own = raft.status().members.into_iter().find(|member| member.node_id == raft.identity().node_id);
+        let address = own.and_then(|own| own.peer_address.parse::<Address>().ok());
+        certificates
+            .reload(&Certificates::distrusting(pem, clients)?, address.as_ref().map(|address| &*address.host))
+    });
 }
 
 /// The same for `tls`. The log says what clients will not accept.
@@ -104,7 +114,6 @@ pub(super) fn follow_for_clients(
     advertised: Address,
     environment: &Environment,
 ) {
-    let (watched, clock) = (certificate.clone(), Arc::clone(&environment.clock));
     follow(config, environment, read_for_clients, move |pem| {
         certificate.replace(pem)?;
         if !certificate.is_for(&advertised.host) {
@@ -113,47 +122,36 @@ pub(super) fn follow_for_clients(
                 advertised.host
             );
         }
-        Ok::<_, CertificateError>(())
+        Ok(())
     });
-    environment.executor.spawn(Box::pin(async move {
-        loop {
-            let left = Duration::from_millis(
-                watched.expires_at_ms().unwrap_or(u64::MAX).saturating_sub(clock.wall_ms()),
-            );
-            let days_left = left.as_secs() / DAY.as_secs();
-            if days_left < DAYS_LEFT_MIN {
-                tracing::warn!(
-                    days_left,
-                    "tls.certificate expires soon or has expired: replace its files, the node reads them by itself"
-                );
-            }
-            tokio::time::sleep(DAY).await;
-        }
-    }));
 }
 
-fn follow<P: PartialEq + Send + 'static, E: Error>(
+fn follow<P: PartialEq + Send + 'static>(
     config: &Config,
     environment: &Environment,
     read: fn(&Config) -> Result<Option<P>, StartError>,
-    replace: impl Fn(&P) -> Result<(), E> + Send + 'static,
+    replace: impl Fn(&P) -> Result<(), CertificateError> + Send + 'static,
 ) {
     let (config, blocking) = (Arc::new(config.clone()), environment.clone());
     environment.executor.spawn(Box::pin(async move {
-        let (mut known, mut is_readable) = (None, true);
+        let (mut known, mut is_readable, mut failures) = (None, true, 0_u32);
         loop {
             let config = Arc::clone(&config);
             let read = blocking.blocking(move || read(&config)).await;
             let was_readable = std::mem::replace(&mut is_readable, read.is_ok());
             match read {
-                Ok(Some(pem)) if known.as_ref() != Some(&pem) => {
-                    // Files are exchanged one after another, so that for a moment they may not belong together.
-                    match replace(&pem) {
-                        Ok(()) if known.is_some() => {
-                            tracing::info!("new connections use the new certificates")
+                // A certificate that was refused may only be waiting for its validity to begin.
+                Ok(Some(pem)) if known.as_ref() != Some(&pem) || failures > 0 => {
+                    let earlier = if known.as_ref() == Some(&pem) { failures } else { 0 };
+                    let replaced = replace(&pem);
+                    failures = if replaced.is_ok() { 0 } else { earlier + 1 };
+                    match replaced {
+                        Ok(()) if known.is_some() => tracing::info!("new connections use the new certificates"),
+                        // Not at the first read: files are exchanged one after another, and for a moment do not belong together.
+                        Err(error) if earlier % READS_PER_ERROR == 1 => {
+                            tracing::error!(%error, "cannot use the certificate files: correct them before the next restart");
                         }
-                        Ok(()) => {}
-                        Err(error) => tracing::warn!(%error, "cannot use the new certificates yet"),
+                        Ok(()) | Err(_) => {}
                     }
                     known = Some(pem);
                 }

@@ -12,8 +12,8 @@ use tokio_rustls::rustls::{
 };
 
 use super::{
-    Accepted, CertificateError, ClientCertificate, Entrance, HTTP2, accepted::accept_all, identity, provider,
-    roots,
+    Accepted, CertificateError, Entrance, HTTP2, accepted::accept_all, earliest_expiry_ms, identity,
+    provider, roots,
 };
 use crate::network::listener::Connection;
 
@@ -43,6 +43,8 @@ impl ClientsPem {
 struct Loaded {
     config: Arc<ServerConfig>,
     leaf: CertificateDer<'static>,
+    expires_at_ms: Option<u64>,
+    client_authority_expires_at_ms: Option<u64>,
 }
 
 /// What a node shows its clients. It can be exchanged: connections that are made later get the new one.
@@ -71,7 +73,12 @@ impl ServerCertificate {
 
     /// The end of its validity, milliseconds since 1970.
     pub fn expires_at_ms(&self) -> Option<u64> {
-        ClientCertificate::parse(&self.0.load().leaf).map(|parsed| parsed.expires_at_ms)
+        self.0.load().expires_at_ms
+    }
+
+    /// The same for the first of the authorities of clients.
+    pub fn client_authority_expires_at_ms(&self) -> Option<u64> {
+        self.0.load().client_authority_expires_at_ms
     }
 
     /// Whether a client that calls `host` accepts it.
@@ -112,7 +119,12 @@ fn load(pem: &ClientsPem) -> Result<Loaded, CertificateError> {
     let mut config = builder.with_single_cert(chain.clone(), key).map_err(CertificateError::Mismatch)?;
     config.alpn_protocols = vec![HTTP2.to_vec()];
     let leaf = chain.into_iter().next().expect("a key fits no empty chain");
-    Ok(Loaded { config: Arc::new(config), leaf })
+    Ok(Loaded {
+        config: Arc::new(config),
+        leaf,
+        expires_at_ms: earliest_expiry_ms(&pem.certificate),
+        client_authority_expires_at_ms: pem.client_authority.as_deref().and_then(earliest_expiry_ms),
+    })
 }
 
 /// For connections of the node to servers that the authorities of the system vouch for. Blocks on disk.

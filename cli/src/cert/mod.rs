@@ -1,18 +1,23 @@
 //! `tidemark cert`: creates a certificate authority and certificates for the nodes of a cluster and for its clients.
 
+mod authority;
+mod files;
+mod renew;
+
 use std::{
-    fs::OpenOptions,
-    io::{ErrorKind, Write},
+    io::ErrorKind,
     net::IpAddr,
-    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
     time::Duration,
 };
 
-use clap::Args;
+use clap::{Args, Subcommand};
 use serde_json::json;
-use tidemark_server::certificate_authority::Authority;
 
+use self::{
+    authority::{CLIENTS, Ca, NODES},
+    files::{CERTIFICATE_MODE, KEY_MODE, write_new},
+};
 use crate::{
     exit::{CliError, file_error},
     output::{Form, Output},
@@ -21,12 +26,15 @@ use crate::{
 /// Creates TLS certificates for nodes, or for clients
 ///
 /// The first run creates a certificate authority (ca.pem and ca.key); later runs reuse it. Each node needs ca.pem and
-/// its own certificate and key. ca.key can sign certificates for new members, so keep it off the servers. Existing
-/// files are never overwritten. A node's certificate serves both for other nodes (peer_tls) and for clients (tls).
+/// its own certificate and key. ca.key can sign certificates for new members, so keep it off the servers. Only renew
+/// and rotate overwrite files. A node's certificate serves both for other nodes (peer_tls) and for clients (tls).
 ///
 /// With --client another authority signs (clients-ca.pem and clients-ca.key), so that no client can pose as a node.
 #[derive(Args, Debug)]
+#[command(subcommand_negates_reqs = true, disable_help_subcommand = true)]
 pub struct CertArgs {
+    #[command(subcommand)]
+    command: Option<CertCommand>,
     /// One argument per node: the host names and IP addresses at which other nodes reach it, separated by commas. The
     /// node's files are named after the first.
     #[arg(required_unless_present = "client", conflicts_with = "client", value_name = "HOST,…")]
@@ -35,11 +43,29 @@ pub struct CertArgs {
     #[arg(long, value_name = "NAME")]
     client: Option<String>,
     /// The directory for the files.
-    #[arg(long, default_value = "certificates", value_name = "DIR")]
+    #[arg(long, global = true, default_value = "certificates", value_name = "DIR")]
     dir: PathBuf,
     /// How long the certificates are valid.
-    #[arg(long, default_value_t = 3650, value_parser = clap::value_parser!(u16).range(1..), value_name = "DAYS")]
+    #[arg(long, global = true, default_value_t = 3650, value_parser = clap::value_parser!(u16).range(1..), value_name = "DAYS")]
     days: u16,
+}
+
+#[derive(Debug, Subcommand)]
+enum CertCommand {
+    /// Replaces certificates and their keys by new ones for the same names.
+    Renew {
+        /// File names without .pem, such as db1 or client-ben [default: all].
+        names: Vec<String>,
+    },
+    /// Creates a new CA, and keeps the old one trusted until --finish.
+    Rotate {
+        /// Removes the old CA, once all certificates are renewed.
+        #[arg(long)]
+        finish: bool,
+        /// Rotates the CA of clients instead of that of nodes.
+        #[arg(long)]
+        clients: bool,
+    },
 }
 
 /// The files of one node.
@@ -60,7 +86,7 @@ impl Files {
             ));
         }
         let name = &hosts[0];
-        if ["ca", "clients-ca"].contains(&&**name) {
+        if [NODES, CLIENTS].contains(&&**name) {
             return Err(CliError::Usage(
                 "ca is the name of the authority: put another name of the node first",
             ));
@@ -73,6 +99,18 @@ impl Files {
 /// Runs the command.
 pub fn run(args: &CertArgs, output: Output) -> Result<(), CliError> {
     let lifetime = Duration::from_secs(u64::from(args.days) * 86_400);
+    match &args.command {
+        Some(CertCommand::Renew { names }) => return renew::renew(&args.dir, names, lifetime, output),
+        Some(CertCommand::Rotate { finish, clients }) => {
+            let ca = Ca::open(&args.dir, if *clients { CLIENTS } else { NODES })?;
+            return if *finish {
+                renew::finish_rotation(&args.dir, &ca, output)
+            } else {
+                renew::rotate(ca, lifetime, output)
+            };
+        }
+        None => {}
+    }
     if let Some(name) = &args.client {
         return for_client(&args.dir, name, lifetime, output);
     }
@@ -85,8 +123,8 @@ pub fn run(args: &CertArgs, output: Output) -> Result<(), CliError> {
         }
     }
     std::fs::create_dir_all(&args.dir).map_err(file_error("create", &args.dir))?;
-    let (ca, ca_key) = (args.dir.join("ca.pem"), args.dir.join("ca.key"));
-    let authority = authority(&ca, &ca_key, lifetime)?;
+    let (Ca { authority, certificate: ca, key: ca_key, .. }, lifetime) =
+        Ca::for_issuing(&args.dir, NODES, lifetime)?;
     for node in &nodes {
         let issued = authority.issue(&node.hosts, lifetime).map_err(CliError::Certificate)?;
         write_new(&node.key, &issued.key, KEY_MODE)?;
@@ -124,15 +162,14 @@ fn for_client(dir: &Path, name: &str, lifetime: Duration, output: Output) -> Res
     if name.is_empty() || !name.bytes().all(fits) {
         return Err(CliError::Usage("the name of a client has letters, digits and _ . @ - only"));
     }
-    let [certificate, key, ca, ca_key] =
-        [&format!("client-{name}.pem"), &format!("client-{name}.key"), "clients-ca.pem", "clients-ca.key"]
-            .map(|file| dir.join(file));
+    let [certificate, key] = ["pem", "key"].map(|ending| dir.join(format!("client-{name}.{ending}")));
     if let Some(path) = [&certificate, &key].into_iter().find(|path| path.exists()) {
         return Err(file_error("write", path)(ErrorKind::AlreadyExists.into()));
     }
     std::fs::create_dir_all(dir).map_err(file_error("create", dir))?;
-    let issued =
-        authority(&ca, &ca_key, lifetime)?.issue_for_client(name, lifetime).map_err(CliError::Certificate)?;
+    let (Ca { authority, certificate: ca, key: ca_key, .. }, lifetime) =
+        Ca::for_issuing(dir, CLIENTS, lifetime)?;
+    let issued = authority.issue_for_client(name, lifetime).map_err(CliError::Certificate)?;
     write_new(&key, &issued.key, KEY_MODE)?;
     write_new(&certificate, &issued.certificate, CERTIFICATE_MODE)?;
     let identity = format!("certificate:{name}");
@@ -149,36 +186,6 @@ fn for_client(dir: &Path, name: &str, lifetime: Duration, output: Output) -> Res
     )
 }
 
-/// Only the owner reads keys.
-const KEY_MODE: u32 = 0o600;
-
-const CERTIFICATE_MODE: u32 = 0o644;
-
-/// The authority of an earlier run, or a new one.
-fn authority(certificate: &Path, key: &Path, lifetime: Duration) -> Result<Authority, CliError> {
-    if key.exists() {
-        let pem = std::fs::read_to_string(key).map_err(file_error("read", key))?;
-        // Nodes need the authority's certificate to trust what its key signs.
-        std::fs::metadata(certificate).map_err(file_error("read", certificate))?;
-        return Authority::from_key(&pem).map_err(CliError::Certificate);
-    }
-    let authority = Authority::new().map_err(CliError::Certificate)?;
-    // Write the certificate first: if one exists, its key is kept elsewhere, and a new key must not appear beside it.
-    write_new(
-        certificate,
-        &authority.certificate(lifetime).map_err(CliError::Certificate)?,
-        CERTIFICATE_MODE,
-    )?;
-    write_new(key, &authority.key(), KEY_MODE)?;
-    Ok(authority)
-}
-
-fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), CliError> {
-    let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
-    let written = file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
-    written.map_err(file_error("write", path))
-}
-
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::PermissionsExt;
@@ -187,7 +194,10 @@ mod tests {
 
     fn make(dir: &Path, nodes: &[&str]) -> Result<(), CliError> {
         let nodes = nodes.iter().map(|node| (*node).to_owned()).collect();
-        run(&CertArgs { nodes, client: None, dir: dir.to_owned(), days: 2 }, Output::new(Form::Json))
+        run(
+            &CertArgs { command: None, nodes, client: None, dir: dir.to_owned(), days: 2 },
+            Output::new(Form::Json),
+        )
     }
 
     #[test]
