@@ -10,7 +10,7 @@
 #   http      curl, jq, OpenSSL and Python, which the examples for HTTP and the tests of TLS use
 #   clients   Python with venv, and git, for the clients in other languages
 #   lint      Python with venv, and ShellCheck, for the checks of scripts
-#   browser   Chromium and its driver, for the tests of the console
+#   browser   Chromium, its driver and nginx, for the tests of the console
 #   perf      perf, which counts the calls and context switches of a node
 #   peers     etcd, and what the other stores and their clients need to be installed
 #
@@ -91,6 +91,7 @@ if [ "${1:-base}" = lint ]; then
 fi
 if [ "${1:-base}" = browser ]; then
     command -v chromedriver >/dev/null || missing+=(chromium chromium-driver fonts-dejavu-core)
+    command -v nginx >/dev/null || missing+=(nginx-light)
 fi
 if [ "${1:-base}" = perf ]; then
     command -v perf >/dev/null || missing+=(linux-perf)

@@ -5,7 +5,7 @@ use cookie::{Cookie, SameSite};
 use tidemark_proto::ApiError;
 use tonic::metadata::AsciiMetadataValue;
 
-use crate::Visitor;
+use crate::visit::Visit;
 
 /// Browsers keep cookies of 4,096 bytes, name included (RFC 6265, section 6.1).
 const SECRET_BYTES_MAX: usize = 4_000;
@@ -51,11 +51,12 @@ impl Login {
 }
 
 /// The value of `Set-Cookie` that keeps `login` until the browser closes, or that forgets the last one.
-pub(crate) fn set_cookie(login: Option<&Login>, host: &Authority, visitor: Visitor) -> HeaderValue {
+pub(crate) fn set_cookie(login: Option<&Login>, visit: &Visit) -> HeaderValue {
     let value = login.map(|login| format!("{}:{}", login.session_id, login.secret)).unwrap_or_default();
-    let cookie = Cookie::build((name(host), value)).path("/console").http_only(true);
+    let cookie =
+        Cookie::build((name(&visit.host), value)).path(format!("{}/console", visit.prefix())).http_only(true);
     // Not `Strict`, so that a colleague's link works.
-    let mut cookie = cookie.same_site(SameSite::Lax).secure(visitor.is_encrypted).build();
+    let mut cookie = cookie.same_site(SameSite::Lax).secure(visit.is_https()).build();
     if login.is_none() {
         cookie.make_removal();
     }

@@ -7,7 +7,7 @@ use axum::{
     body::{Body, to_bytes},
     extract::{RawPathParams, Request},
     http::{Method, StatusCode, header::SET_COOKIE, request::Parts},
-    middleware::map_response,
+    middleware::{from_fn, map_response},
     response::{IntoResponse, Redirect, Response},
     routing::{MethodFilter, get, on},
 };
@@ -29,7 +29,7 @@ use crate::{
     },
     params::Params,
     parts::layout::Answer,
-    tail,
+    proxy, tail,
     visit::{Visit, call},
 };
 
@@ -124,7 +124,9 @@ pub fn router(api: Api, credentials: Credentials) -> Router {
     let unknown =
         move |request: Request| async move { console.serve(unknown, Params::default(), request).await };
     let router = router.method_not_allowed_fallback(unknown.clone()).fallback(unknown);
-    router.layer(map_response(async |response: Response| guard::with_headers(response)))
+    router
+        .layer(from_fn(proxy::prefix_redirects))
+        .layer(map_response(async |response: Response| guard::with_headers(response)))
 }
 
 struct Console {
@@ -156,7 +158,7 @@ impl Console {
         let answer = answer.unwrap_or_else(|error| failure::page(&visit, &error));
         let mut response = answer.into_response(&visit);
         if had_login && visit.login.is_none() && !response.headers().contains_key(SET_COOKIE) {
-            response.headers_mut().insert(SET_COOKIE, caller::set_cookie(None, &visit.host, visit.visitor()));
+            response.headers_mut().insert(SET_COOKIE, caller::set_cookie(None, &visit));
         }
         response
     }

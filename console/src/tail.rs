@@ -59,14 +59,18 @@ pub(crate) async fn follow(visit: &Visit) -> Result<Answer, ApiError> {
         Err(status) => stream::iter([Err(status)]).boxed(),
     };
     let (boundary, query) = (visit.boundary().to_owned(), visit.params.trimmed("q").to_owned());
-    let events = throttled(answers).map(move |news| Ok::<_, Infallible>(to_event(news, &boundary, &query)));
-    Ok(Answer::Other(Sse::new(events).keep_alive(KeepAlive::default()).into_response()))
+    let prefix = visit.prefix().to_owned();
+    let events =
+        throttled(answers).map(move |news| Ok::<_, Infallible>(to_event(news, &boundary, &query, &prefix)));
+    // Without it nginx holds rows back until its buffer is full.
+    let unbuffered = [("x-accel-buffering", "no")];
+    Ok(Answer::Other((unbuffered, Sse::new(events).keep_alive(KeepAlive::default())).into_response()))
 }
 
-fn to_event(news: News, boundary: &str, query: &str) -> Event {
+fn to_event(news: News, boundary: &str, query: &str, prefix: &str) -> Event {
     // The format has no way to carry a CR.
     let row = |position, row: Markup| {
-        Event::default().id(observed_text(position)).data(row.into_string().replace('\r', " "))
+        Event::default().id(observed_text(position)).data(crate::html::finish(row, prefix).replace('\r', " "))
     };
     match news {
         News::Event(event) => row(event.position.as_ref(), event_row::row(boundary, &event)),

@@ -9,7 +9,7 @@ use tidemark_proto::{
 };
 use tonic::{Request, Response, Status};
 
-use crate::{Api, Credentials, Visitor, caller::Login, params::Params};
+use crate::{Api, Credentials, Visitor, caller::Login, params::Params, proxy};
 
 /// How long one part of a page may take.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -101,6 +101,15 @@ impl Visit {
         self.extensions.get().copied().unwrap_or_default()
     }
 
+    /// In the browser, whether the node or a proxy terminates TLS.
+    pub(crate) fn is_https(&self) -> bool {
+        self.visitor().is_encrypted || proxy::is_https(&self.headers)
+    }
+
+    pub(crate) fn prefix(&self) -> &str {
+        proxy::prefix(&self.headers)
+    }
+
     /// The boundary that the path names.
     pub(crate) fn boundary(&self) -> &str {
         self.params.text("boundary")
@@ -132,8 +141,8 @@ impl Visit {
     pub(crate) fn api_url(&self) -> String {
         match &self.credentials {
             Credentials::OfConnection { url } => url.clone(),
-            Credentials::OfVisitor if self.visitor().is_encrypted => format!("https://{}", self.host),
-            Credentials::OfVisitor => format!("http://{}", self.host),
+            Credentials::OfVisitor if self.is_https() => format!("https://{}{}", self.host, self.prefix()),
+            Credentials::OfVisitor => format!("http://{}{}", self.host, self.prefix()),
         }
     }
 }

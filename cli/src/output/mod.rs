@@ -5,7 +5,10 @@
 pub mod event_lines;
 mod table;
 
-use std::io::{self, IsTerminal, Write};
+use std::{
+    io::{self, IsTerminal, Write},
+    sync::LazyLock,
+};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use rustix::{
@@ -14,6 +17,7 @@ use rustix::{
 };
 use serde::Serialize;
 pub use tidemark_proto::text::figures::{bytes, counted, duration_ms, grouped};
+use tidemark_proto::text::invisible;
 
 pub use self::table::Table;
 use crate::exit::CliError;
@@ -66,9 +70,11 @@ impl Output {
         tcgetwinsize(io::stdout()).ok().map(|size| size.ws_col.into()).filter(|columns| *columns > 0)
     }
 
-    /// One line.
+    /// One line. A pipe gets it byte for byte.
     pub fn line(&self, text: impl AsRef<str>) -> Result<(), CliError> {
-        writeln!(io::stdout().lock(), "{}", text.as_ref()).map_err(CliError::Output)
+        static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
+        let text = if *IS_TERMINAL { invisible::escaped(text.as_ref()) } else { text.as_ref().into() };
+        writeln!(io::stdout().lock(), "{text}").map_err(CliError::Output)
     }
 
     /// One JSON document on one line.
@@ -112,7 +118,7 @@ pub fn warn(text: impl AsRef<str>) {
 pub fn printable(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
-        if character.is_control() {
+        if character.is_control() || invisible::affects_neighbours(character) {
             shown.extend(character.escape_default());
         } else {
             shown.push(character);

@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn a_cell_sends_no_commands_to_the_terminal() {
         let mut table = Table::new(["type"]);
-        table.row(["a\n\u{1b}[2Jb".to_owned()]);
-        assert_eq!(table.lines(None)[1], "a\\n\\u{1b}[2Jb");
+        table.row(["a\n\u{1b}[2Jb\u{202e}".to_owned()]);
+        assert_eq!(table.lines(None)[1], "a\\n\\u{1b}[2Jb\\u{202e}");
     }
 }

@@ -94,7 +94,12 @@ async fn health(visit: &Visit) -> Markup {
     found.extend(groups.iter().flat_map(|page| problems::of_groups(&page.groups)));
     found.extend(leases.iter().flat_map(|page| problems::of_relays(&page.leases)));
     let unchecked = [
-        unchecked("The members", &cluster, problems::has_figures, "that needs the right OBSERVE"),
+        unchecked(
+            "The members",
+            &cluster,
+            |cluster| !problems::lacks_permission(cluster),
+            "that needs the right OBSERVE",
+        ),
         unchecked("Scheduled events", &node, |_| true, ""),
         unchecked("Some groups", &groups, |page| page.next_name.is_empty(), "there are too many"),
         unchecked("Some relays", &leases, |page| page.next_token.is_empty(), "there are too many"),

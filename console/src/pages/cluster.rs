@@ -87,7 +87,7 @@ fn summary(visit: &Visit, cluster: &v1::GetClusterInfoResponse) -> String {
         id if id > 0 && visit.has_leader() => format!("node {id} leads in term {}", cluster.term),
         _ => "no leader".to_owned(),
     };
-    if !problems::has_figures(cluster) {
+    if problems::lacks_permission(cluster) {
         return format!("{leader} · figures need the right OBSERVE");
     }
     let mut versions: Vec<_> =

@@ -74,7 +74,7 @@ fn next(visit: &Visit) -> &str {
 }
 
 fn redirect(visit: &Visit, link: &str, login: Option<&Login>) -> Answer {
-    let cookie = caller::set_cookie(login, &visit.host, visit.visitor());
+    let cookie = caller::set_cookie(login, visit);
     Answer::Other(([(SET_COOKIE, cookie)], Redirect::to(link)).into_response())
 }
 

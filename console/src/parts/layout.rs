@@ -49,7 +49,9 @@ impl Answer {
 
     pub(crate) fn into_response(self, visit: &Visit) -> Response {
         match self {
-            Self::Page(page) => (page.status, Html(page.render(visit).into_string())).into_response(),
+            Self::Page(page) => {
+                (page.status, Html(crate::html::finish(page.render(visit), visit.prefix()))).into_response()
+            }
             Self::Other(response) => response,
         }
     }

@@ -70,6 +70,11 @@ pub(crate) fn has_figures(cluster: &v1::GetClusterInfoResponse) -> bool {
     cluster.members.iter().any(|member| member.reachable)
 }
 
+/// A node that is still joining has no figures either, because it knows no members.
+pub(crate) fn lacks_permission(cluster: &v1::GetClusterInfoResponse) -> bool {
+    !cluster.members.is_empty() && !has_figures(cluster)
+}
+
 pub(crate) fn free_percent(member: &MemberInfo) -> Option<u64> {
     member.free_bytes?.saturating_mul(100).checked_div(member.disk_bytes)
 }

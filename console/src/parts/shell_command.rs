@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use serde_json::Value;
+use tidemark_proto::text::invisible::affects_neighbours;
 use tidemark_proto::v1::Right;
 
 use crate::visit::Visit;
@@ -55,7 +56,8 @@ impl Same {
         let call = [format!("{url}/tidemark.v1.{}", self.method), "-d".to_owned(), self.request.to_string()];
         let curl =
             quoted(&call).map(|call| format!("curl -sS -H 'Content-Type: application/json'{token} {call}"));
-        let Self { mut words, arguments, .. } = self.flag("--url", &url);
+        let Self { mut words, arguments, .. } =
+            self.flag("--url", url.strip_suffix(visit.prefix()).unwrap_or(&url));
         words.extend(arguments.iter().any(|argument| argument.starts_with('-')).then(|| "--".to_owned()));
         let command = quoted(&[words, arguments].concat()).map(|words| format!("tidemark {words}"));
         html! {
@@ -75,5 +77,5 @@ pub(crate) fn to_copy(line: &str) -> Markup {
 /// Nothing if a word has a control character: a terminal may obey it even inside quotes.
 fn quoted(words: &[String]) -> Option<String> {
     let line = shlex::try_join(words.iter().map(String::as_str)).ok()?;
-    (!line.contains(char::is_control)).then_some(line)
+    (!line.contains(char::is_control) && !line.contains(affects_neighbours)).then_some(line)
 }

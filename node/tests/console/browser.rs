@@ -50,11 +50,23 @@ async fn assert_quiet(browser: &Chromium, origin: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_alone_find_open_follow_replay_and_delete() {
     let Some(browser) = Chromium::start().await else { return };
-    let mut shop = Shop::start(1, |_| {}).await;
+    let shop = Shop::start(1, |_| {}).await;
+    tour(browser, &shop.visitor.origin.clone(), shop).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_same_works_behind_nginx() {
+    let Some(browser) = Chromium::start().await else { return };
+    let shop = Shop::start(1, |_| {}).await;
+    let Some(nginx) = nginx::Nginx::before(&shop).await else { return };
+    tour(browser, &nginx.url, shop).await;
+}
+
+async fn tour(browser: Chromium, url: &str, mut shop: Shop) {
     shop.save_types(["Placed", "Paid", "Other"]).await;
     shop.park(json!({"name": "billing", "query": "@type=Paid"}), 1, "card refused").await;
     shop.api.tell("Access/SetAccess", json!({"mode": "ACCESS_MODE_REPORTED"})).await;
-    browser.client.goto(&shop.visitor.origin).await.unwrap();
+    browser.client.goto(&format!("{url}/")).await.unwrap();
     tab_to(&browser, "token").await;
     browser.press(&format!("{}{ENTER}", shop.admin_token.trim())).await;
     browser.shows("What is wrong right now").await;
@@ -91,7 +103,7 @@ async fn keys_alone_find_open_follow_replay_and_delete() {
     tab_to(&browser, "confirm").await;
     browser.press(&format!("shop{ENTER}")).await;
     browser.shows("The boundary is deleted.").await;
-    assert_quiet(&browser, &shop.visitor.origin).await;
+    assert_quiet(&browser, url).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -69,6 +69,7 @@ impl Chromium {
         // Chromium does not start as root with its sandbox.
         flags.extend(geteuid().is_root().then_some("--no-sandbox"));
         let wanted = json!({
+            "acceptInsecureCerts": true,
             "goog:chromeOptions": {"args": flags}, "goog:loggingPrefs": {"browser": "ALL", "performance": "ALL"}
         });
         let client = ClientBuilder::new(HttpConnector::new())

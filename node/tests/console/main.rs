@@ -14,6 +14,7 @@ mod fixture;
 #[allow(dead_code)] // Each test binary uses a part of it.
 #[path = "../support/http.rs"]
 mod http;
+mod nginx;
 mod operations;
 mod page;
 #[path = "../support/skip.rs"]

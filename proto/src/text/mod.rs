@@ -4,3 +4,4 @@
 pub mod figures;
 pub mod grant;
 pub mod index;
+pub mod invisible;
