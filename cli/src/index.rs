@@ -98,6 +98,9 @@ async fn create(client: &Client, args: CreateArgs, output: Output) -> Result<(),
         return Err(CliError::Usage("an index needs a name and at least one --field")
             .advise(format!("try: {command}")));
     }
+    if args.fields.iter().any(|field| field.value_type == tidemark_proto::v1::IndexValueType::Timestamptz) {
+        output::note(tidemark_proto::text::times::HINT);
+    }
     let fields = args
         .fields
         .into_iter()

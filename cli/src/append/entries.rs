@@ -71,11 +71,21 @@ impl Entries {
         let (sender, chunks) = mpsc::channel(READ_AHEAD);
         tokio::task::spawn_blocking(move || {
             let (mut chunk, mut stopped, mut has_warned) = (Chunk::default(), Ok(()), false);
+            let mut has_padded_type = false;
             let read = input.read(&mut |Record { line, event, prefix }| {
                 let place = || format!("{}:{line}", input.source.label());
                 match (event, invalid) {
                     (Ok(event), _) => {
                         has_warned = has_warned || warn_of_seconds(&event, place);
+                        if event.event_type.trim() != event.event_type
+                            && !std::mem::replace(&mut has_padded_type, true)
+                        {
+                            output::warn(format!(
+                                "{}: the type {:?} has spaces around it, which queries must match too",
+                                place(),
+                                event.event_type
+                            ));
+                        }
                         let entry = Entry::new(event, line, prefix);
                         chunk.bytes += entry.bytes;
                         chunk.entries.push(entry);

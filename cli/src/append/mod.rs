@@ -72,6 +72,8 @@ const RESTARTS_MAX: u32 = 100;
 /// ttl_ms after it happens. You can append the output of `tidemark read`: each copy is a new event, and its ttl_ms
 /// starts again.
 ///
+/// Names in camelCase, CloudEvents and KurrentDB's JSON are recognised too.
+///
 /// A file that is repeated, grown, moved or renamed writes what is new and nothing twice. Standard input is new each
 /// time, unless you give --key. docs/importing.md has the rules.
 #[derive(Args, Debug)]
@@ -101,6 +103,9 @@ pub struct AppendArgs {
     /// The encoding of the input, for example windows-1252. UTF-16 is recognised without it.
     #[arg(long, default_value = "utf-8", value_name = "NAME", value_parser = encoding)]
     encoding: &'static Encoding,
+    /// Converts the times in these root fields of data to UTC with nine decimals, so that queries compare them correctly.
+    #[arg(long, value_name = "FIELD,…", value_delimiter = ',')]
+    utc: Vec<String>,
     /// Records in FILE.BOUNDARY.progress how many lines of JSON are saved, and skips these without asking the cluster.
     #[arg(long)]
     resume: bool,
@@ -140,7 +145,7 @@ impl AppendArgs {
 
     fn input(&self) -> Input {
         let csv = self.csv.csv.then(|| self.csv.clone());
-        Input { source: Source::new(&self.file), encoding: self.encoding, csv }
+        Input { source: Source::new(&self.file), encoding: self.encoding, csv, utc: self.utc.clone() }
     }
 
     fn entries(&self) -> Entries {

@@ -1,6 +1,6 @@
 //! Queries on the command line, and the facts that a save depends on. The language is that of `tidemark_proto::query_text`.
 
-use std::{ffi::OsStr, str::FromStr};
+use std::{ffi::OsStr, str::FromStr, sync::Once};
 
 use clap::{
     Arg, Command,
@@ -9,6 +9,7 @@ use clap::{
 };
 use tidemark_proto::{
     query_text::{GRAMMAR, parse_observation, parse_query},
+    text::times,
     v1,
 };
 
@@ -38,7 +39,10 @@ impl FromStr for QueryText {
     type Err = TextError;
 
     fn from_str(text: &str) -> Result<Self, TextError> {
-        parse_query(text).map(Self).map_err(|error| TextError::Query { before: 0, error })
+        parse_query(text)
+            .inspect(hint_at_times)
+            .map(Self)
+            .map_err(|error| TextError::Query { before: 0, error })
     }
 }
 
@@ -46,7 +50,14 @@ impl FromStr for Expectation {
     type Err = TextError;
 
     fn from_str(text: &str) -> Result<Self, TextError> {
-        parse_observation(text).map(Self)
+        parse_observation(text).inspect(|fact| fact.query.iter().for_each(hint_at_times)).map(Self)
+    }
+}
+
+fn hint_at_times(query: &v1::Query) {
+    static HINTED: Once = Once::new();
+    if times::orders_by_time(query) {
+        HINTED.call_once(|| crate::output::note(times::HINT));
     }
 }
 

@@ -6,6 +6,7 @@ use tidemark_proto::{
     ApiError,
     query_text::{QueryTextError, name_text, observed_text, parse_redundant_query, query_text},
     text::figures::counted,
+    text::times,
     v1::{
         self, Direction, Position, Tag, boundaries_client::BoundariesClient,
         event_store_client::EventStoreClient,
@@ -65,6 +66,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
     };
     let request = search.request(query.clone()).await?;
     let same = same(&request);
+    let orders_by_time = query.as_ref().is_some_and(times::orders_by_time);
     let (page, plan) =
         tokio::join!(call!(visit, EventStoreClient.get_events, request), explain(visit, query));
     if let Err(error) = &page
@@ -80,6 +82,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
     let body = html! {
         (search.form(head))
         @if let Some(plan) = &plan { (search.plan(plan)) }
+        @if orders_by_time { p.muted { "Note: " (times::HINT) "." } }
         (failure::part(visit, page, |page| search.rows(page)))
     };
     Ok(Page::new("Events", body).same_as(same))

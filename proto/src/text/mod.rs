@@ -5,3 +5,4 @@ pub mod figures;
 pub mod grant;
 pub mod index;
 pub mod invisible;
+pub mod times;

@@ -12,6 +12,8 @@ use super::{
     cell::{self, Ambiguity, Conventions, DateOrder, DecimalMark},
     counted::{Counted, Place},
     line::{Draft, Section, string},
+    members::Members,
+    suspicions::Suspicions,
 };
 
 /// The last one wins a tie.
@@ -35,6 +37,15 @@ pub struct CsvArgs {
     /// The type of the events whose row names none.
     #[arg(long = "type", value_name = "TYPE", requires = "csv")]
     pub event_type: Option<String>,
+    /// The column that has the event type.
+    #[arg(long, value_name = "COLUMN", requires = "csv")]
+    pub type_column: Option<String>,
+    /// The column that has the event id.
+    #[arg(long, value_name = "COLUMN", requires = "csv")]
+    pub id_column: Option<String>,
+    /// The column that has all data as a JSON object. The columns that would be data become metadata.
+    #[arg(long, value_name = "COLUMN", requires = "csv")]
+    pub data_column: Option<String>,
     /// The character between cells, or "tab" [default: the most frequent of , ; tab | in the header].
     #[arg(long, value_name = "CHARACTER", requires = "csv", value_parser = separator)]
     pub separator: Option<u8>,
@@ -49,6 +60,19 @@ pub struct CsvArgs {
     pub text: Vec<String>,
 }
 
+impl CsvArgs {
+    /// Each flag that names a column, the field of the event that it stands for, and the column.
+    fn named_columns(&self) -> impl Iterator<Item = (&'static str, &'static str, &String)> {
+        [
+            ("--type-column", "event_type", &self.type_column),
+            ("--id-column", "event_id", &self.id_column),
+            ("--data-column", "data", &self.data_column),
+        ]
+        .into_iter()
+        .filter_map(|(flag, field, title)| Some((flag, field, title.as_ref()?)))
+    }
+}
+
 fn separator(text: &str) -> Result<u8, &'static str> {
     match text.as_bytes() {
         b"tab" | b"\\t" => Ok(b'\t'),
@@ -61,15 +85,15 @@ fn separator(text: &str) -> Result<u8, &'static str> {
 #[derive(Debug, thiserror::Error)]
 pub enum CsvError {
     #[error(
-        "the header has no column event_type: add one, or give --type TYPE; no title may stand above the header"
+        "the header has no column event_type: add one, or give --type TYPE or --type-column COLUMN; no title may stand above the header"
     )]
     NoTypeColumn,
     #[error("event_type is empty: fill it in, or give --type TYPE")]
     NoType,
     #[error("the header has the column {0:?} twice: rename one of them")]
     Twice(String),
-    #[error("--text names {0:?}, but the header has no such column")]
-    NoColumn(String),
+    #[error("{0} names {1:?}, but the header has no such column; no title may stand above the header")]
+    NoColumn(&'static str, String),
     #[error(
         "cell {0} has no name in the header: name it, or put quotes around a cell that contains the separator; no title may stand above the header"
     )]
@@ -98,10 +122,14 @@ pub(super) fn read(mut text: impl BufRead, options: &CsvArgs, take: Take<'_>) ->
     let mut rows =
         ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(text);
     let (mut row, mut header) = (ByteRecord::new(), None::<Header<'_>>);
+    let mut suspicions = Suspicions::default();
     loop {
         match rows.read_byte_record(&mut row).map_err(::csv::Error::into_kind) {
             Ok(true) => {}
-            Ok(false) => return Ok(()),
+            Ok(false) => {
+                suspicions.warn();
+                return Ok(());
+            }
             Err(ErrorKind::Io(error)) => return Err(place.unreadable(error)),
             Err(other) => {
                 return Err(Unreadable {
@@ -123,7 +151,10 @@ pub(super) fn read(mut text: impl BufRead, options: &CsvArgs, take: Take<'_>) ->
         let cells = row.iter().map(str::from_utf8).collect::<Result<Vec<_>, _>>();
         let cells = cells.map_err(|_| Unreadable { line, reason: LineError::NotUtf8 })?;
         let event = match &header {
-            Some(header) => header.event(&cells),
+            Some(header) => {
+                suspicions.begin_row(line, &cells);
+                header.event(&cells, &mut suspicions)
+            }
             None => {
                 let read = Header::read(&cells, options, separator);
                 header = Some(read.map_err(|reason| Unreadable { line, reason: reason.into() })?);
@@ -187,15 +218,23 @@ struct Column {
 }
 
 impl Column {
-    fn new(title: &str, options: &CsvArgs) -> Self {
+    fn new(title: &str, options: &CsvArgs, is_camel_case: bool) -> Self {
         let plain = title.to_ascii_lowercase().replace([' ', '-'], "_");
-        let (section, name) = match title.split_once('.') {
-            Some(("data", name)) => (Section::Data, name),
-            Some(("metadata", name)) => (Section::Metadata, name),
-            Some(("attributes", name)) => (Section::Attributes, name),
-            _ if TEXT_FIELDS.iter().chain(&JSON_FIELDS).any(|field| *field == plain) => {
-                (Section::Event, &*plain)
-            }
+        let named = options
+            .named_columns()
+            .find(|(.., named)| named.eq_ignore_ascii_case(title))
+            .map(|(_, field, _)| field);
+        let usual = TEXT_FIELDS
+            .into_iter()
+            .chain(JSON_FIELDS)
+            .find(|field| *field == plain || (is_camel_case && field.replace('_', "") == plain))
+            .filter(|field| options.named_columns().all(|(_, taken, _)| taken != *field));
+        let (section, name) = match (named.or(usual), title.split_once('.')) {
+            (Some(field), _) => (Section::Event, field),
+            (_, Some(("metadata", name))) => (Section::Metadata, name),
+            (_, Some(("attributes", name))) => (Section::Attributes, name),
+            _ if options.data_column.is_some() => (Section::Metadata, title),
+            (_, Some(("data", name))) => (Section::Data, name),
             _ => (Section::Data, title),
         };
         let is_text = options.text.iter().any(|text| text == title);
@@ -220,7 +259,20 @@ impl Column {
 
 impl<'a> Header<'a> {
     fn read(titles: &[&str], options: &'a CsvArgs, separator: u8) -> Result<Self, CsvError> {
-        let column = |title: &&str| (!title.trim().is_empty()).then(|| Column::new(title.trim(), options));
+        let named = options.named_columns().map(|(flag, _, named)| (flag, named));
+        let named =
+            named.filter(|(_, named)| !titles.iter().any(|title| title.trim().eq_ignore_ascii_case(named)));
+        let texts = options.text.iter().filter(|text| titles.iter().all(|title| title.trim() != *text));
+        if let Some((flag, missing)) = named.chain(texts.map(|text| ("--text", text))).next() {
+            return Err(CsvError::NoColumn(flag, missing.clone()));
+        }
+        // In a file that has a type otherwise, `eventType` and `eventId` are fields of data.
+        let is_type = |column: Column| (column.section, &*column.name) == (Section::Event, "event_type");
+        let is_camel_case = options.event_type.is_none()
+            && !titles.iter().any(|title| is_type(Column::new(title.trim(), options, false)));
+        let column = |title: &&str| {
+            (!title.trim().is_empty()).then(|| Column::new(title.trim(), options, is_camel_case))
+        };
         let mut columns: Vec<Option<Column>> = titles.iter().map(column).collect();
         // A database exports the whole data as one column of JSON.
         let mut of_data = columns.iter_mut().flatten().filter(|column| column.section == Section::Data);
@@ -237,17 +289,13 @@ impl<'a> Header<'a> {
         if options.event_type.is_none() && !names.contains(&(Section::Event, "event_type")) {
             return Err(CsvError::NoTypeColumn);
         }
-        let is_missing = |text: &&String| columns.iter().flatten().all(|column| column.title != **text);
-        if let Some(missing) = options.text.iter().find(is_missing) {
-            return Err(CsvError::NoColumn(missing.clone()));
-        }
         let conventions =
             Conventions { decimal: options.decimal, dates: options.dates, has_semicolons: separator == b';' };
         let required_cells = columns.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
         Ok(Self { columns, required_cells, options, conventions })
     }
 
-    fn event(&self, cells: &[&str]) -> Result<EventToSave, LineError> {
+    fn event(&self, cells: &[&str], suspicions: &mut Suspicions) -> Result<EventToSave, LineError> {
         let expected = self.required_cells;
         if cells.len() < expected {
             return Err(CsvError::Short { found: cells.len(), expected }.into());
@@ -260,11 +308,20 @@ impl<'a> Header<'a> {
             let column =
                 self.columns.get(index).and_then(Option::as_ref).ok_or(CsvError::Unnamed(index + 1))?;
             has_type |= column.section == Section::Event && column.name == "event_type";
-            draft.set(
-                column.section,
-                &column.name,
-                &column.json(&cell.replace("\r\n", "\n"), self.conventions)?,
-            );
+            let json = column.json(&cell.replace("\r\n", "\n"), self.conventions)?;
+            if column.section == Section::Data && !column.is_text {
+                suspicions.cell(&column.title, cell, &json);
+            }
+            // Other columns become metadata beside its members.
+            let is_merged = self.options.data_column.is_some()
+                && (column.section, &*column.name) == (Section::Event, "metadata");
+            match is_merged.then(|| Members::parse(json.as_bytes())).flatten() {
+                Some(members) => {
+                    members.0.iter().for_each(|(name, json)| draft.set(Section::Metadata, name, json))
+                }
+                None if is_merged && json == "null" => {}
+                None => draft.set(column.section, &column.name, &json),
+            }
         }
         if !has_type {
             let event_type = self.options.event_type.as_ref().ok_or(CsvError::NoType)?;

@@ -14,7 +14,7 @@ use serde_json::value::RawValue;
 use super::{
     BYTE_ORDER_MARK, Input, LineError, MAX_LINE_BYTES, Record, Take, Unreadable,
     counted::{Counted, Place},
-    line,
+    foreign, line,
 };
 use crate::exit::CliError;
 
@@ -75,7 +75,7 @@ fn read_lines(mut text: impl BufRead, take: Take<'_>) -> Result<(), Unreadable> 
             continue;
         }
         let prefix = Some(Prefix { lines: number, digest: hasher.finalize() });
-        if !take(Record { line: number, event: line::parse(event), prefix }) {
+        if !take(Record { line: number, event: foreign::parse(event), prefix }) {
             break;
         }
     }
@@ -142,7 +142,8 @@ impl Values<'_> {
     fn hand_over(&mut self, value: &RawValue) {
         let json = value.get().as_bytes();
         // Indentation and line ends belong to the file, not to the data.
-        let event = if json.contains(&b'\n') { line::parse(&line::compact(json)) } else { line::parse(json) };
+        let event =
+            if json.contains(&b'\n') { foreign::parse(&line::compact(json)) } else { foreign::parse(json) };
         let event = event.map_err(LineError::without_column);
         self.wants_more = (self.take)(Record { line: self.place.finish([json]), event, prefix: None });
     }

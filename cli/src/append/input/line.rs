@@ -98,37 +98,42 @@ impl LineError {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Line<'a> {
-    #[serde(default)]
+    #[serde(default, alias = "eventId")]
     event_id: String,
+    #[serde(alias = "eventType")]
     event_type: String,
     #[serde(borrow)]
     data: Option<&'a RawValue>,
-    #[serde(default)]
+    #[serde(default, alias = "contentType")]
     content_type: String,
     /// The data byte for byte, of any content type.
+    #[serde(alias = "dataBase64")]
     data_base64: Option<String>,
     #[serde(borrow)]
     metadata: Option<&'a RawValue>,
     #[serde(default)]
     attributes: BTreeMap<String, Values>,
     /// The event happens this many milliseconds after it is appended.
+    #[serde(alias = "delayMs")]
     delay_ms: Option<u64>,
     /// It happens then, in milliseconds since 1970.
+    #[serde(alias = "deliverAtMs")]
     deliver_at_ms: Option<i64>,
     /// The event expires this many milliseconds after it happens.
+    #[serde(alias = "ttlMs")]
     ttl_ms: Option<u64>,
     /// It happens only if all of these hold when its time has come; as `--expect` takes them.
-    #[serde(default)]
+    #[serde(default, alias = "fireIf")]
     fire_if: Vec<String>,
-    #[serde(rename = "expires_at")]
+    #[serde(rename = "expires_at", alias = "expiresAt")]
     _expires_at: Option<IgnoredAny>,
     #[serde(rename = "handle")]
     _handle: Option<IgnoredAny>,
     #[serde(rename = "position")]
     _position: Option<IgnoredAny>,
-    #[serde(rename = "write_id")]
+    #[serde(rename = "write_id", alias = "writeId")]
     _write_id: Option<IgnoredAny>,
-    #[serde(rename = "date")]
+    #[serde(rename = "date", alias = "dateCreated")]
     _date: Option<IgnoredAny>,
 }
 

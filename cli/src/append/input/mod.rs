@@ -3,11 +3,15 @@
 mod cell;
 mod counted;
 mod csv;
+mod foreign;
 mod json;
 pub mod line;
+mod members;
 mod source;
+mod suspicions;
 #[cfg(test)]
 mod tests;
+mod times;
 
 use std::io;
 
@@ -38,6 +42,8 @@ pub struct Input {
     pub encoding: &'static Encoding,
     /// Absent: it is JSON.
     pub csv: Option<CsvArgs>,
+    /// The root fields of data whose times are converted to UTC.
+    pub utc: Vec<String>,
 }
 
 /// One event of the input, or what stands in its place.
@@ -64,7 +70,7 @@ struct Unreadable {
 impl Input {
     /// JSON in UTF-8 or UTF-16.
     pub fn json(source: Source) -> Self {
-        Self { source, encoding: encoding_rs::UTF_8, csv: None }
+        Self { source, encoding: encoding_rs::UTF_8, csv: None, utc: Vec::new() }
     }
 
     /// Hands the records to `take`. Blocks on the input.
@@ -73,11 +79,15 @@ impl Input {
     /// The input cannot be opened, or is damaged so that its remaining events cannot be told apart.
     pub fn read(&self, take: Take<'_>) -> Result<(), CliError> {
         let text = self.source.open_text(self.encoding)?;
+        let mut times = times::Times::new(&self.utc);
+        let take = &mut |record: Record| {
+            take(Record { event: record.event.and_then(|event| times.convert(event)), ..record })
+        };
         let read = match &self.csv {
             Some(options) => csv::read(text, options, take),
             None => json::read(text, take),
         };
-        read.map_err(|unreadable| unreadable.of(&self.source))
+        read.map(|()| times.warn_of_unseen()).map_err(|unreadable| unreadable.of(&self.source))
     }
 }
 

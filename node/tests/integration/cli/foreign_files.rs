@@ -1,0 +1,56 @@
+//! Tables of other programs, and what `append` says about them.
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_table_of_another_store_is_searchable_by_its_times() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let shell = Shell::new(&cluster).await;
+    let table = "seq|ID|Type|body|metadata\n\
+        1|a|Due|{\"at\":\"2026-03-01T11:30:00+02:00\"}|null\n\
+        2|b|Due|{\"at\":\"2026-03-01 06:00:00-05\"}|{\"by\":\"x\"}\n";
+    shell
+        .ok(
+            &[
+                "append",
+                "shop",
+                "--csv",
+                "--type-column=type",
+                "--id-column=id",
+                "--data-column=body",
+                "--utc=at",
+            ],
+            table,
+        )
+        .await;
+    let read = shell.run(&["read", "shop", "--query", "at>=2026-03-01T10:00"], "").await;
+    let event: Value = serde_json::from_slice(&read.stdout).unwrap();
+    assert_eq!((&event["event_id"], &event["metadata"]), (&json!("b"), &json!({"seq": 2, "by": "x"})));
+    assert!(text(&read.stderr).contains("compared as text"));
+    let missing = shell.fails(&["append", "shop", "--csv", "--type-column=kind"], table).await.1;
+    assert!(missing.contains("--type-column names \"kind\""), "{missing}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn likely_mistakes_get_a_warning_and_clean_tables_none() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let shell = Shell::new(&cluster).await;
+    for (flags, input, warning) in [
+        ("--csv", "eventType,n\nA,1\nA,1\nA,1\nA,3\n", None),
+        ("--csv --type=A --text=n", "n\n1\n2\nx\n", None),
+        ("--csv --type=A", "n\n300\n4\n1\u{a0}200\n", Some("in line 4")),
+        ("--csv --type=A", "item,n\na,1\nTotal:,1\n", Some("line 3 looks like a totals row")),
+        ("--csv --type=A", "item,n\na,1\nb,2\nc,4\n,7\n", Some("line 5 looks like a totals row")),
+        ("--csv --type=A", "n,data\n1,{}\n", Some("--data-column \"data\"")),
+        ("--csv --type=A --utc=at", "n\n1\n", Some("--utc names \"at\"")),
+        ("-", r#"{"event_type":"A "}"#, Some("spaces around it")),
+    ] {
+        let words: Vec<_> = ["append", "shop", "--dry-run"].into_iter().chain(flags.split(' ')).collect();
+        let output = shell.run(&words, input).await;
+        let said = text(&output.stderr);
+        assert!(
+            output.status.success() && said.contains(warning.unwrap_or("warning")) == warning.is_some(),
+            "{input}: {said}"
+        );
+    }
+}

@@ -1,0 +1,18 @@
+//! The hint for queries that compare times in data.
+
+use crate::{query_text::NOT, v1::Query};
+
+/// Stored conditions must keep their meaning, so the comparison itself cannot change.
+pub const HINT: &str = "times in data are compared as text, which is right only if all have the same zone and the same number of \
+    decimals; `tidemark append --utc FIELD` stores them so";
+
+/// Whether `query` orders a field of the event by a date with a time of day.
+pub fn orders_by_time(query: &Query) -> bool {
+    query.criteria.iter().flat_map(|criterion| &criterion.tags).any(|tag| {
+        let shape: String =
+            tag.value.chars().take(16).map(|c| if c.is_ascii_digit() { '0' } else { c }).collect();
+        matches!(&*shape, "0000-00-00T00:00" | "0000-00-00 00:00")
+            && matches!(tag.operator.trim_start_matches(NOT), "gt" | "gte" | "lt" | "lte")
+            && !tag.name().starts_with("__")
+    })
+}
