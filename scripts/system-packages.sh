@@ -11,6 +11,7 @@
 #   clients   Python with venv, and git, for the clients in other languages
 #   lint      Python with venv, and ShellCheck, for the checks of scripts
 #   browser   Chromium, its driver and nginx, for the tests of the console
+#   alerts    promtool, which tests the alerting rules
 #   perf      perf, which counts the calls and context switches of a node
 #   peers     etcd, and what the other stores and their clients need to be installed
 #
@@ -93,6 +94,9 @@ if [ "${1:-base}" = browser ]; then
     command -v chromedriver >/dev/null || missing+=(chromium chromium-driver fonts-dejavu-core)
     command -v nginx >/dev/null || missing+=(nginx-light)
 fi
+if [ "${1:-base}" = alerts ]; then
+    command -v promtool >/dev/null || missing+=(prometheus)
+fi
 if [ "${1:-base}" = perf ]; then
     command -v perf >/dev/null || missing+=(linux-perf)
 fi
@@ -114,5 +118,7 @@ if [ "$(id -u)" -ne 0 ]; then
     echo "missing system packages; run as root: apt-get install -y ${missing[*]}" >&2
     exit 1
 fi
+# Prometheus recommends exporters and their daemons.
+[ "${1:-base}" != alerts ] || missing+=(--no-install-recommends)
 apt-get update -qq
 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "${missing[@]}" >&2

@@ -145,6 +145,7 @@ tier_test-rust() {
     install_nats
     scripts/system-packages.sh http
     scripts/system-packages.sh addresses
+    scripts/system-packages.sh alerts
     scripts/system-packages.sh disks
     scripts/system-packages.sh browser || skip "the console's browser tests need Chromium"
     TYPESCRIPT_EXAMPLE=$(scripts/typescript-example.sh)

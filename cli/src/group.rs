@@ -22,7 +22,8 @@ use crate::{
     },
     exit::CliError,
     output::{
-        Form, Output, Table, Tone, counted, duration_ms, event_lines::ndjson, grouped, note, or_dash, warn,
+        Form, Output, Table, Tone, counted, duration_ms, event_lines::ndjson, grouped, note, or_dash, up_to,
+        warn,
     },
 };
 
@@ -312,7 +313,7 @@ fn list(boundary: Option<&str>, groups: &[Group], output: Output) -> Result<(), 
                 format!("{}/{}", group.boundary, definition.name)
             },
             or_dash(definition.query.as_ref().map(query_text).unwrap_or_default()),
-            format!("{}{}", up_to(group), grouped(group.backlog)),
+            format!("{}{}", up_to(group.backlog, group.backlog_is_exact), grouped(group.backlog)),
             waited(group),
             grouped(group.in_flight),
             grouped(group.retrying),
@@ -321,11 +322,6 @@ fn list(boundary: Option<&str>, groups: &[Group], output: Output) -> Result<(), 
         ]);
     }
     table.print(&output)
-}
-
-/// What stands before a backlog that the node has not counted to its end.
-fn up_to(group: &Group) -> &'static str {
-    if group.backlog_is_exact || group.backlog == 0 { "" } else { "up to " }
 }
 
 fn show(group: &Group, output: Output) -> Result<(), CliError> {
@@ -344,7 +340,10 @@ fn show(group: &Group, output: Output) -> Result<(), CliError> {
     row("backoff", format!("{} to {}", exact_ms(shortest), exact_ms(longest)));
     row("created", or_dash(group.created_at.as_ref().map(timestamp).unwrap_or_default()));
     row("settled up to", or_dash(shown(group.floor.as_ref())));
-    row("behind", format!("{}{}", up_to(group), counted(group.backlog, "event")));
+    row(
+        "behind",
+        format!("{}{}", up_to(group.backlog, group.backlog_is_exact), counted(group.backlog, "event")),
+    );
     row("oldest waits for", waited(group));
     row("in flight", format!("{} of {}", grouped(group.in_flight), grouped(definition.max_in_flight.into())));
     row("retrying", grouped(group.retrying));

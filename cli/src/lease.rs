@@ -8,7 +8,7 @@ use tidemark_proto::v1::{Lease, LeaseKind, RelayMode, RelayState, RelayStatus};
 use crate::{
     arguments::position::shown,
     exit::CliError,
-    output::{Form, Output, Table, duration_ms, grouped, note, or_dash},
+    output::{Form, Output, Table, duration_ms, grouped, note, or_dash, up_to},
 };
 
 /// Shows leases: each gives one node at a time the right to run a duty.
@@ -63,7 +63,7 @@ fn list(leases: &[Lease], output: Output) -> Result<(), CliError> {
             mode(relay).to_owned(),
             state(relay).to_owned(),
             or_dash(shown(relay.position.as_ref())),
-            grouped(relay.lag_events),
+            format!("{}{}", up_to(relay.lag_events, relay.lag_is_exact), grouped(relay.lag_events)),
             if relay.lag_events > 0 { duration_ms(relay.lag_ms) } else { "-".to_owned() },
             grouped(relay.published),
             or_dash(relay.last_error.clone()),
@@ -117,6 +117,7 @@ fn as_json(lease: &Lease) -> serde_json::Value {
             "position": relay.position.as_ref().map(|position| shown(Some(position))),
             "lag_events": relay.lag_events,
             "lag_ms": relay.lag_ms,
+            "lag_is_exact": relay.lag_is_exact,
             "published": relay.published,
             "last_error": relay.last_error,
         })),

@@ -8,7 +8,7 @@ use tidemark_proto::v1::{ListSubscriptionsResponse, Subscription};
 use crate::{
     arguments::{position::shown, query::query_text},
     exit::CliError,
-    output::{Form, Output, Table, Tone, duration_ms, grouped, note, or_dash},
+    output::{Form, Output, Table, Tone, duration_ms, grouped, note, or_dash, up_to},
 };
 
 /// Shows running subscriptions and stored positions.
@@ -70,7 +70,7 @@ fn table(subscriptions: &[Subscription]) -> Table {
             if one.node_id == 0 { "-".to_owned() } else { one.node_id.to_string() },
             or_dash(one.query.as_ref().map(query_text).unwrap_or_default()),
             or_dash(shown(one.position.as_ref())),
-            grouped(one.lag_events),
+            format!("{}{}", up_to(one.lag_events, one.lag_is_exact), grouped(one.lag_events)),
             if lagging { duration_ms(one.lag_ms) } else { "-".to_owned() },
             or_dash(shown(one.committed_position.as_ref())),
             grouped(one.events_sent),
@@ -91,6 +91,7 @@ fn as_json(one: &Subscription) -> serde_json::Value {
         "committed_position": position(one.committed_position.as_ref()),
         "lag_events": one.lag_events,
         "lag_ms": one.lag_ms,
+        "lag_is_exact": one.lag_is_exact,
         "events_sent": one.events_sent,
     })
 }

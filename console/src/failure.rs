@@ -123,7 +123,9 @@ fn advice(visit: &Visit, error: &ApiError) -> Option<Markup> {
         _ if error.is_about_caller() => html! {
             "Run " code { "tidemark login" } " or choose another profile, and start " code { "tidemark console" } " again."
         },
-        ApiError::Recovering if visit.caller.is_none() && visit.credentials == Credentials::OfVisitor => {
+        ApiError::Recovering | ApiError::NoQuorum
+            if visit.caller.is_none() && visit.credentials == Credentials::OfVisitor =>
+        {
             html! {
                 "Until it has found a leader, " a href=(links::LOGIN) { "log in" }
                 " with the file " code { "admin.token" } " from its data directory."

@@ -23,14 +23,14 @@ groups:
         annotations:
           summary: The disk is full. Saves are refused, or will be with the next such node.
       - alert: TidemarkScheduleLate
-        expr: time() - tidemark_next_due_time_seconds > 10
+        expr: timestamp(tidemark_next_due_time_seconds) - tidemark_next_due_time_seconds > 10
         for: 1m
         annotations:
           summary: Scheduled events should have happened and have not.
   - name: tidemark-ticket
     rules:
       - alert: TidemarkEventsUndecided
-        expr: time() - tidemark_undecided_since_time_seconds > 60
+        expr: timestamp(tidemark_undecided_since_time_seconds) - tidemark_undecided_since_time_seconds > 60
         for: 1m
         annotations:
           summary: The conditions of due events take too long to check. An index may help.
@@ -76,6 +76,35 @@ groups:
         for: 15m
         annotations:
           summary: A subscriber reads more slowly than others write.
+      - alert: TidemarkGroupStalled
+        expr: max without (instance) (tidemark_group_backlog_age_seconds) > 900
+        for: 5m
+        annotations:
+          summary: An event has waited for a consumer group for more than 15 minutes. `tidemark group show` says why.
+      - alert: TidemarkGroupsUnmeasured
+        expr: tidemark_unmeasured_groups > 0
+        for: 15m
+        annotations:
+          summary: There are too many groups to measure, so some could stall unnoticed. Check `tidemark group list`.
+      - alert: TidemarkSubscriberStalled
+        expr: max without (instance) (tidemark_subscriber_backlog_age_seconds) > 3600
+        for: 5m
+        annotations:
+          summary: A named subscriber is disconnected or slow, and more than an hour behind.
+      - alert: TidemarkRelayBehind
+        expr: max without (instance) (tidemark_relay_backlog_age_seconds) > 300
+        for: 5m
+        annotations:
+          summary: Events wait for NATS. `tidemark lease list` shows the relay's latest error.
+      - alert: TidemarkNatsUnreachable
+        expr: tidemark_nats_unreachable == 1
+        for: 5m
+        annotations:
+          summary: The node cannot reach NATS. If no node can, nothing is relayed.
+      - alert: TidemarkLogDropped
+        expr: increase(tidemark_dropped_log_lines_total[1h]) > 0
+        annotations:
+          summary: Log lines were dropped. Check what reads the node's standard error.
       - alert: TidemarkCertificateExpires
         expr: tidemark_tls_expiry_time_seconds - time() < 30 * 86400
         annotations:

@@ -156,7 +156,7 @@ fn status_table(info: &GetClusterInfoResponse) -> Table {
     ];
     let mut table = Table::new(headings).numeric([0, 4, 5, 6, 7, 8, 9, 10, 11, 14, 15, 16, 17]);
     for member in &info.members {
-        table.row([
+        let mut cells = [
             member.node_id.to_string(),
             role_name(member).to_owned(),
             if member.client_address.is_empty() { &member.peer_address } else { &member.client_address }
@@ -176,7 +176,11 @@ fn status_table(info: &GetClusterInfoResponse) -> Table {
             member.clock_offset_ms.map_or_else(|| "?".to_owned(), |ahead_ms| format!("{ahead_ms:+} ms")),
             duration_ms(member.uptime_ms),
             member.free_bytes.map_or_else(|| "?".to_owned(), bytes),
-        ]);
+        ];
+        if !member.reachable {
+            cells[4..].fill("?".to_owned());
+        }
+        table.row(cells);
     }
     table
 }

@@ -152,6 +152,11 @@ pub fn progress(total: Option<u64>, what: &'static str) -> ProgressBar {
     bar.with_style(style).with_prefix(what)
 }
 
+/// What stands before a backlog that the node has not counted to its end.
+pub fn up_to(backlog: u64, is_exact: bool) -> &'static str {
+    if is_exact || backlog == 0 { "" } else { "up to " }
+}
+
 /// A cell of a table: a dash where there is nothing.
 pub fn or_dash(text: String) -> String {
     if text.is_empty() { "-".to_owned() } else { text }

@@ -116,7 +116,7 @@ fn lease(lease: &v1::Lease) -> [Markup; 6] {
         },
         { (lease.node_id) },
         { (duration_ms(lease.held_ms)) },
-        { @if let Some(relay) = &lease.relay { (lag(relay.lag_events, relay.lag_ms)) } },
+        { @if let Some(relay) = &lease.relay { (lag(relay.lag_events, relay.lag_ms, relay.lag_is_exact)) } },
     ]
 }
 
@@ -126,14 +126,14 @@ fn subscriber(one: &v1::Subscription) -> [Markup; 5] {
         { a data-row href=(links::boundary(&one.boundary)) { (one.boundary) } },
         { @if one.node_id > 0 { (one.node_id) } @else { "not connected" } },
         { (grouped(one.events_sent)) },
-        { (lag(one.lag_events, one.lag_ms)) },
+        { (lag(one.lag_events, one.lag_ms, one.lag_is_exact)) },
     ]
 }
 
-fn lag(events: u64, lag_ms: u64) -> String {
+fn lag(events: u64, lag_ms: u64, is_exact: bool) -> String {
     if events == 0 {
         "nothing".to_owned()
     } else {
-        format!("{} · ≤ {}", duration_ms(lag_ms), counted(events, "event"))
+        format!("{} · {}{}", duration_ms(lag_ms), if is_exact { "" } else { "≤ " }, counted(events, "event"))
     }
 }

@@ -1,5 +1,6 @@
 //! More tests of real nodes, for `make test-rust`: slow ones, operations, relays to NATS, and compatibility with earlier releases.
 
+mod alerts;
 mod backup;
 mod blocked_log;
 mod conditional_appends;

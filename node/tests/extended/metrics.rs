@@ -11,7 +11,7 @@ use tokio::{
     net::TcpStream,
 };
 
-use crate::support::{Cluster, boundary, create, wait_until};
+use crate::support::{Cluster, boundary, create, shell::Shell, wait_until};
 
 async fn cluster(size: u64) -> Cluster {
     Cluster::start(size, |config| config.metrics.listen = Some(Address::new("127.0.0.1", 0))).await
@@ -293,4 +293,56 @@ async fn the_dashboard_and_the_alerts_ask_for_what_is_served() {
     for query in queries.into_iter().chain(variables.iter().map(|variable| text(&variable["query"]))) {
         assert_eq!(missing(&query, &pages), [""; 0], "{query}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backlogs_count_their_own_events_and_only_the_oldest_have_series() {
+    let cluster = cluster(1).await;
+    let (client, address) = (cluster.client(0).await, metrics_of(&cluster, 0));
+    let save = async |name, events| {
+        client.save(SaveRequest::new(name).events((0..events).map(order))).await.unwrap()
+    };
+    let create_group = async |boundary: &str, name: String| {
+        let definition = Some(v1::GroupDefinition { name, ..Default::default() });
+        client
+            .create_group(v1::CreateGroupRequest {
+                boundary: boundary.into(),
+                definition,
+                after_position: None,
+            })
+            .await
+            .unwrap();
+    };
+    for name in ["orders", "other", "idle"] {
+        create(&client, boundary(name)).await;
+    }
+    save("orders", 1).await;
+    create_group("orders", "billing".into()).await;
+    let shell = Shell::new();
+    shell
+        .ok(&format!(
+            "tidemark subscribe orders --name mail --all --resume --limit 1 --url {}",
+            cluster.address(0)
+        ))
+        .await;
+    let began = std::time::Instant::now();
+    for (name, events) in [("orders", 4), ("other", 1_000), ("orders", 5)] {
+        save(name, events).await;
+    }
+    let of_mail =
+        |unit| format!(r#"tidemark_subscriber_backlog_{unit}{{boundary="orders",subscriber="mail"}}"#);
+    wait_until("the subscriber is gone", async || {
+        scrape(address).await.0.get(&of_mail("events")) == Some(&9.0)
+    })
+    .await;
+    for number in 0..100 {
+        create_group("idle", format!("g{number}")).await;
+    }
+    let page = scrape(address).await;
+    assert_eq!(page.value(r#"tidemark_group_backlog_events{boundary="orders",group="billing"}"#), 9.0);
+    assert!((0.001..began.elapsed().as_secs_f64() + 1.0).contains(&page.value(&of_mail("age_seconds"))));
+    assert_eq!(
+        page.0.keys().filter(|series| series.starts_with("tidemark_group_backlog_events")).count(),
+        100
+    );
 }

@@ -168,7 +168,7 @@ async fn a_node_that_was_down_admits_only_its_administrator_until_it_has_caught_
     let mut request = with_token(&issued.secret, read.clone());
     request.set_timeout(Duration::from_secs(3));
     let early = EventStoreClient::new(secured.channel(2)).get_events(request).await.unwrap_err();
-    assert_eq!(ApiError::from(early), ApiError::Recovering);
+    assert_eq!(ApiError::from(early), ApiError::NoQuorum);
     let token_file = Credentials::token_file(admin_token(&secured.cluster, 2));
     client(&secured.cluster.address(2), token_file).get_events(read.clone()).await.unwrap();
     secured.cluster.start_node(0).await;

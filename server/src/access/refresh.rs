@@ -84,7 +84,7 @@ impl AccessControl {
         timeout_at(deadline, freshness.wait_for(|known| *known >= wanted))
             .await
             .map(drop)
-            .map_err(|_| ApiError::Recovering)
+            .map_err(|_| self.reads.not_ready())
     }
 
     /// Takes over all changes that were acknowledged before the call.

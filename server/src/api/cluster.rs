@@ -131,6 +131,11 @@ impl Api {
         for member in members.iter_mut().filter(|member| member.reachable) {
             member.lag_entries = last.saturating_sub(member.applied_index);
         }
+        for member in members.iter_mut().filter(|member| !member.reachable) {
+            let known = status.members.iter().find(|known| known.node_id == member.node_id);
+            member.lag_entries =
+                last.saturating_sub(known.and_then(|known| known.matched_index).unwrap_or(0));
+        }
         v1::GetClusterInfoResponse {
             cluster_id: identity.cluster_id.to_vec().into(),
             cluster_identity: self.reads.cluster_identity().to_string(),

@@ -60,9 +60,7 @@ pub(crate) fn describe(
         backlog += further;
     }
     if let Some(next) = uncounted {
-        let last = read::last(source, boundary)?.map_or(0, |last| last.prepare_position);
-        let ids = u64::try_from(last.saturating_sub(next.prepare_position)).unwrap_or(0) + 1;
-        backlog = counters(source, boundary.hash())?.events.min(backlog + ids).max(backlog);
+        backlog = upper_bound(source, boundary, backlog, next)?;
     }
     let retry = match found.progress.retries {
         0 => None,
@@ -79,6 +77,18 @@ pub(crate) fn describe(
         backlog_is_exact: uncounted.is_none(),
         oldest_unsettled_ms,
     }))
+}
+
+/// What a backlog can be at most, of which `counted` events are before `next`.
+pub(crate) fn upper_bound(
+    source: &(impl Read + ?Sized),
+    boundary: &Boundary,
+    counted: u64,
+    next: Position,
+) -> Result<u64, Fault> {
+    let last = read::last(source, boundary)?.map_or(0, |last| last.prepare_position);
+    let ids = u64::try_from(last.saturating_sub(next.prepare_position)).unwrap_or(0) + 1;
+    Ok(counters(source, boundary.hash())?.events.min(counted + ids).max(counted))
 }
 
 /// Counts the matches after `cursor` between the settled ranges; also gives where the budget ended that.

@@ -567,7 +567,7 @@ impl DeliveryTracker {
 const NOBODY: ConsumerId = 0;
 
 /// The next place after `position`.
-pub(super) fn just_after(position: Position) -> Position {
+pub(crate) fn just_after(position: Position) -> Position {
     Position { prepare_position: position.prepare_position.saturating_add(1), ..position }
 }
 

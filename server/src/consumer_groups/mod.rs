@@ -44,7 +44,8 @@ use self::{
 };
 use crate::write_path::{ActiveLeadership, LeaderClock, WritePath};
 
-pub(crate) use backlog::describe;
+pub(crate) use backlog::{describe, upper_bound};
+pub(crate) use deliveries::just_after;
 pub(crate) use fetch::event_at;
 pub(crate) use session::{ConsumeStream, HEARTBEAT, Opening, Requests};
 pub(crate) use stats::GroupStats;

@@ -2,9 +2,10 @@
 //!
 //! Each part counts its own work, in atomics and histograms. Everything else is read at each scrape.
 //!
-//! **Invariant**: labels have a fixed set of values, or one for each member. Nothing that clients choose is one, so the page
-//! does not grow with what is stored.
+//! **Invariant**: labels have a fixed set of values, or one for each member. Only backlogs have names that clients choose,
+//! and their number is capped, so the page does not grow with what is stored.
 
+mod backlogs;
 mod page;
 mod readings;
 
@@ -45,7 +46,7 @@ impl Metrics {
     /// The metrics of the node that consists of `sources`.
     pub fn new(sources: Sources, environment: Environment) -> Self {
         let (raft, in_quorum) = (sources.raft.clone(), Arc::<AtomicBool>::default());
-        let readings = Readings::new(sources, Arc::clone(&in_quorum), &*environment.clock);
+        let readings = Readings::new(sources, Arc::clone(&in_quorum), Arc::clone(&environment.clock));
         let mut registry = Registry::default();
         registry.register_collector(Box::new(readings));
         Self { registry: Arc::new(registry), raft, in_quorum, environment, turn: Mutex::default() }

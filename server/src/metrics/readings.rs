@@ -19,7 +19,7 @@ use tidemark_state_machine::{
 };
 use tokio::sync::watch;
 
-use super::page::Page;
+use super::{backlogs::Backlogs, page::Page};
 use crate::{
     api::{Api, Deliveries},
     consumer_groups::GroupStats,
@@ -49,6 +49,7 @@ pub(super) struct Readings {
     /// Found out before each page.
     in_quorum: Arc<AtomicBool>,
     started_ms: u64,
+    clock: Arc<dyn Clock>,
 }
 
 impl fmt::Debug for Readings {
@@ -62,6 +63,7 @@ struct Stored {
     counters: Counters,
     /// Leases of the cluster by kind.
     leases: [(LeaseKind, u64); 3],
+    backlogs: Backlogs,
     deliveries: Deliveries,
     bytes: u64,
     /// Since when an event waits for its decision.
@@ -97,13 +99,14 @@ impl Collector for Readings {
         subscriptions(&mut page, &stored.deliveries)?;
         groups(&mut page, self.sources.api.group_stats())?;
         self.relays(&mut page, &stored.deliveries)?;
+        stored.backlogs.write(&mut page)?;
         self.schedule(&mut page, &stored)
     }
 }
 
 impl Readings {
-    pub(super) fn new(sources: Sources, in_quorum: Arc<AtomicBool>, clock: &dyn Clock) -> Self {
-        Self { sources, in_quorum, started_ms: clock.wall_ms() }
+    pub(super) fn new(sources: Sources, in_quorum: Arc<AtomicBool>, clock: Arc<dyn Clock>) -> Self {
+        Self { sources, in_quorum, started_ms: clock.wall_ms(), clock }
     }
 
     fn stored(&self) -> Result<Stored, Fault> {
@@ -111,10 +114,12 @@ impl Readings {
         let snapshot = db.snapshot()?;
         let leases = lease::leases(&*snapshot)?.leases;
         let count = |kind| leases.iter().filter(|(name, _)| name.kind() == kind).count() as u64;
+        let deliveries = self.sources.api.deliveries()?;
         Ok(Stored {
             counters: counters::total(&*snapshot)?,
             leases: LEASE_KINDS.map(|kind| (kind, count(kind))),
-            deliveries: self.sources.api.deliveries()?,
+            backlogs: Backlogs::read(&self.sources, &*snapshot, &deliveries, &self.clock)?,
+            deliveries,
             bytes: db.disk_bytes()?,
             undecided_since_ms: due::longest_due_ms(&*snapshot)?,
         })
@@ -355,11 +360,7 @@ impl Readings {
         page.gauges("tidemark_relays", "Relays that this node has, by state", "state", counts)?;
         let lags = relays.iter().map(|relay| (relay.lag_events, relay.lag_ms));
         let (events, seconds) = largest(lags);
-        page.gauge(
-            "tidemark_relay_lag_events",
-            "Event ids by which the slowest of these relays lags",
-            events,
-        )?;
+        page.gauge("tidemark_relay_lag_events", "Events by which the slowest of these relays lags", events)?;
         page.gauge("tidemark_relay_lag_seconds", "Time by which the slowest of these relays lags", seconds)?;
         page.counter(
             "tidemark_relay_messages",
@@ -406,7 +407,7 @@ fn subscriptions(page: &mut Page<'_>, deliveries: &Deliveries) -> fmt::Result {
     page.gauge("tidemark_subscriptions", "Subscriptions that this node serves", all.len() as u64)?;
     page.gauge(
         "tidemark_subscription_lag_events",
-        "Event ids by which the slowest of these subscriptions lags",
+        "Events by which the slowest of these subscriptions lags",
         events,
     )?;
     page.gauge(
@@ -437,7 +438,7 @@ fn groups(page: &mut Page<'_>, stats: &GroupStats) -> fmt::Result {
     page.counter("tidemark_group_parked_events", "Events that were parked", stats.parked())
 }
 
-/// The largest number of event ids and, for itself, the longest time in seconds.
+/// The largest number of events and, for itself, the longest time in seconds.
 fn largest(lags: impl Iterator<Item = (u64, u64)>) -> (u64, f64) {
     let (events, ms) = lags.fold((0, 0), |(events, ms), lag| (lag.0.max(events), lag.1.max(ms)));
     (events, ms as f64 / 1e3)

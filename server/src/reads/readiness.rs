@@ -42,7 +42,12 @@ impl StateReader {
         match tokio::time::timeout_at(deadline, serving).await {
             Ok(Ok(readiness)) if *readiness == Readiness::Serving => Ok(()),
             Ok(_) => Err(ApiError::Stopping),
-            Err(_) => Err(ApiError::Recovering),
+            Err(_) => Err(self.not_ready()),
         }
+    }
+
+    /// Waiting does not help a node that has heard from no majority since its start, so that is not called recovering.
+    pub(crate) fn not_ready(&self) -> ApiError {
+        self.raft().since_quorum_contact().map_or(ApiError::NoQuorum, |_| ApiError::Recovering)
     }
 }

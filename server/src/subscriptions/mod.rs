@@ -131,6 +131,7 @@ impl Subscriptions {
         let listener = self.reads.raft().listen(subject.hash());
         let after = self.begin(wanted, &subject, deadline).await?;
         self.check_current(&subject, deadline).await?;
+        let asked = wanted.query.clone().map(|query| Arc::new(PreparedQuery::new(query)));
         let registration = Registration::new(
             Arc::clone(&self.registry),
             registry::Description {
@@ -139,13 +140,14 @@ impl Subscriptions {
                 epoch: name.as_ref().map_or(0, |name| name.lease().epoch().get()),
                 started_at_ms: self.reads.clock().wall_ms(),
                 query: request.query.clone(),
+                asked: asked.clone(),
             },
             after,
         );
         let reader = Reader {
             reads: Arc::clone(&self.reads),
             subject,
-            asked: wanted.query.clone().map(|query| Arc::new(PreparedQuery::new(query))),
+            asked,
             cursor: after.map_or(Cursor::Latest, Cursor::after),
             listener,
             name,

@@ -10,7 +10,7 @@ use std::{
 
 use parking_lot::Mutex;
 use tidemark_proto::v1;
-use tidemark_state_machine::LeaseName;
+use tidemark_state_machine::{LeaseName, read::PreparedQuery};
 use tidemark_storage::Position;
 
 use super::SubscribedBoundary;
@@ -54,6 +54,7 @@ pub(crate) struct Description {
     pub(crate) epoch: u64,
     pub(crate) started_at_ms: u64,
     pub(crate) query: Option<v1::Query>,
+    pub(crate) asked: Option<Arc<PreparedQuery>>,
 }
 
 /// How far it has come.

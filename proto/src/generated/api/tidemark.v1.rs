@@ -5994,7 +5994,7 @@ pub struct MemberInfo {
     pub clock_ms: u64,
     #[prost(uint64, tag = "20")]
     pub uptime_ms: u64,
-    /// Number of entries by which the member lags, compared with the leader's last entry.
+    /// Number of entries by which the member lags, compared with the leader's last entry. An upper bound if it is unreachable.
     #[prost(uint64, tag = "21")]
     pub lag_entries: u64,
     #[prost(uint64, tag = "22")]
@@ -6037,6 +6037,9 @@ pub struct MemberInfo {
     pub certificate_expires_at_ms: ::core::option::Option<u64>,
     #[prost(uint64, optional, tag = "35")]
     pub peer_certificate_expires_at_ms: ::core::option::Option<u64>,
+    /// Set while the member's disk is stalled, or far slower than those of a majority.
+    #[prost(string, tag = "36")]
+    pub disk_problem: ::prost::alloc::string::String,
 }
 /// Checks of one boundary's conditions that used more than a tenth of the scan budget. As the boundary grows, such
 /// conditions will be refused.
@@ -6751,10 +6754,10 @@ pub struct RelayStatus {
     /// Everything up to here was published; mode event only.
     #[prost(message, optional, tag = "5")]
     pub position: ::core::option::Option<Position>,
-    /// Upper bound of the events after that position. It counts event ids of the whole cluster.
+    /// The events after that position; an upper bound unless `lag_is_exact`.
     #[prost(uint64, tag = "6")]
     pub lag_events: u64,
-    /// Time from that position to now. 0: all events were published.
+    /// The age of the oldest of them. 0: all events were published.
     #[prost(uint64, tag = "7")]
     pub lag_ms: u64,
     /// Number of messages published since the holder acquired the lease.
@@ -6763,6 +6766,9 @@ pub struct RelayStatus {
     /// Empty if there was no error.
     #[prost(string, tag = "9")]
     pub last_error: ::prost::alloc::string::String,
+    /// False if counting the events would have taken too long.
+    #[prost(bool, tag = "10")]
+    pub lag_is_exact: bool,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -7946,11 +7952,11 @@ pub struct Subscription {
     pub committed_position: ::core::option::Option<Position>,
     #[prost(message, optional, tag = "8")]
     pub committed_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// Upper bound of the events after the subscriber's position. It counts event ids of the whole cluster. 0: none is
-    /// missing.
+    /// The matching events after the subscriber's position; an upper bound unless `lag_is_exact`. A stored position has no
+    /// filter, so all events count while nobody is connected.
     #[prost(uint64, tag = "9")]
     pub lag_events: u64,
-    /// Time from the subscriber's position to now. 0: no event is missing.
+    /// The age of the oldest of them. 0: no event is missing.
     #[prost(uint64, tag = "10")]
     pub lag_ms: u64,
     /// Number of events sent since the subscription started.
@@ -7962,6 +7968,9 @@ pub struct Subscription {
     /// Unique among the subscriptions of one node. 0: no subscriber is connected.
     #[prost(uint64, tag = "13")]
     pub id: u64,
+    /// False if counting the events would have taken too long.
+    #[prost(bool, tag = "14")]
+    pub lag_is_exact: bool,
 }
 /// Generated client implementations.
 pub mod subscriptions_client {

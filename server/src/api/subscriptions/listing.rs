@@ -1,6 +1,6 @@
 //! Lists the subscriptions of all nodes with their lag, and the stored positions.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -10,9 +10,10 @@ use tidemark_raft::{MemberStatus, peer::PeerError};
 use tidemark_state_machine::{
     Boundary, BoundaryState, CommittedPosition, Fault, PositionReader, positions, read,
 };
-use tidemark_storage::{BoundaryHash, Position, Snapshot, contract::Db};
+use tidemark_storage::BoundaryHash;
 use tokio::time::Instant;
 
+use super::lag::{Lag, Lags};
 use crate::{
     api::{Api, page::PageSize, validate},
     config::RelayMode,
@@ -59,8 +60,8 @@ impl Api {
                 Err(error) => unanswered.push(v1::UnansweredNode { node_id, problem: error.to_string() }),
             }
         }
-        let (db, only) = (self.raft.database(), request.boundary.clone());
-        let stored = self.environment.blocking(move || stored(&*db, &only)).await;
+        let (lags, only) = (self.lags(), request.boundary.clone());
+        let stored = self.environment.blocking(move || stored(&lags()?, &only)).await;
         let mut stored = stored.map_err(|fault| errors::fault(&fault))?;
         let end = ends.into_iter().filter(|end| !end.is_empty()).min();
         if let Some(end) = &end {
@@ -127,9 +128,10 @@ impl Api {
             !request.only_relays && (request.boundary.is_empty() || *of == request.boundary)
         });
         let relays = if request.only_relays { self.relays.all() } else { Vec::new() };
-        let (db, node_id) = (self.raft.database(), self.raft.identity().node_id);
+        let (lags, node_id) = (self.lags(), self.raft.identity().node_id);
         let described = self.environment.blocking(move || {
-            Ok::<_, Fault>((describe(&*db, node_id, &all)?, describe_relays(&*db, relays)?))
+            let lags = lags()?;
+            Ok::<_, Fault>((describe(&lags, node_id, &all)?, describe_relays(&lags, relays)?))
         });
         let (subscriptions, relays) =
             described.await.map_err(|fault| PeerError::Unavailable(errors::fault(&fault).to_string()))?;
@@ -184,13 +186,26 @@ pub(crate) struct Deliveries {
 }
 
 impl Api {
+    /// Opening a view may block, so that is left to the caller's thread.
+    fn lags(&self) -> impl FnOnce() -> Result<Lags, Fault> + Send + use<> {
+        let (db, clock) = (self.raft.database(), Arc::clone(&self.environment.clock));
+        move || Lags::new(&*db, &clock)
+    }
+
+    /// The stored positions of all subscribers, as if none were connected. Blocks on the database.
+    pub(crate) fn stored_subscribers(&self) -> Result<Vec<v1::Subscription>, Fault> {
+        let mut all = Vec::new();
+        add_stored(&mut all, stored(&self.lags()()?, "")?);
+        Ok(all)
+    }
+
     /// What this node sends to others now. Blocks on the database.
     pub(crate) fn deliveries(&self) -> Result<Deliveries, Fault> {
-        let (db, registry) = (self.raft.database(), self.subscriptions.registry());
+        let (lags, registry) = (self.lags()()?, self.subscriptions.registry());
         Ok(Deliveries {
-            subscriptions: describe(&*db, self.raft.identity().node_id, &registry.all())?,
+            subscriptions: describe(&lags, self.raft.identity().node_id, &registry.all())?,
             events_sent: registry.events_sent(),
-            relays: describe_relays(&*db, self.relays.all())?,
+            relays: describe_relays(&lags, self.relays.all())?,
         })
     }
 }
@@ -200,27 +215,10 @@ fn decoded<M: Message + Default>(encoded: Vec<Bytes>) -> Result<Vec<M>, PeerErro
     decoded.map_err(|error| PeerError::Unavailable(format!("its answer cannot be read: {error}")))
 }
 
-/// The width of a bucket and the last event of an active boundary.
-fn end(snapshot: &dyn Snapshot, name: &str) -> Result<Option<(u64, Position)>, Fault> {
-    let boundary = read::boundary_by_name(snapshot, name)?;
-    let Some(boundary) = boundary.filter(|boundary| boundary.state == BoundaryState::Active) else {
-        return Ok(None);
-    };
-    let last = read::last(snapshot, &boundary)?;
-    Ok(last.map(|last| (boundary.definition.time_bucket_ms, last)))
-}
-
 /// The relays of this node with the lag of each.
-fn describe_relays(db: &dyn Db, relays: Vec<(String, relay::State)>) -> Result<Vec<v1::RelayStatus>, Fault> {
-    if relays.is_empty() {
-        return Ok(Vec::new());
-    }
-    let snapshot = db.snapshot()?;
-    let clock_ms = read::clock_ms(&*snapshot)?;
+fn describe_relays(lags: &Lags, relays: Vec<(String, relay::State)>) -> Result<Vec<v1::RelayStatus>, Fault> {
     let described = relays.into_iter().map(|(boundary, relay)| {
-        let end = end(&*snapshot, &boundary)?;
-        let lag = end.and_then(|(width_ms, last)| lag(relay.position?, last, width_ms, clock_ms));
-        let (lag_events, lag_ms) = lag.unwrap_or_default();
+        let lag = lags.after(&boundary, relay.position, None)?;
         let mode = match relay.mode {
             RelayMode::Hint => v1::RelayMode::Hint,
             RelayMode::Event => v1::RelayMode::Event,
@@ -231,8 +229,9 @@ fn describe_relays(db: &dyn Db, relays: Vec<(String, relay::State)>) -> Result<V
             mode: mode.into(),
             state: relay.state.into(),
             position: relay.position.map(position_to_message),
-            lag_events,
-            lag_ms,
+            lag_events: lag.events,
+            lag_ms: lag.age_ms,
+            lag_is_exact: lag.is_exact,
             published: relay.published,
             last_error: relay.last_error,
         })
@@ -242,24 +241,16 @@ fn describe_relays(db: &dyn Db, relays: Vec<(String, relay::State)>) -> Result<V
 
 /// The subscriptions of this node with the lag of each.
 fn describe(
-    db: &dyn Db,
+    lags: &Lags,
     node_id: u64,
-    all: &[std::sync::Arc<ActiveSubscription>],
+    all: &[Arc<ActiveSubscription>],
 ) -> Result<Vec<v1::Subscription>, Fault> {
-    let snapshot = db.snapshot()?;
-    let clock_ms = read::clock_ms(&*snapshot)?;
-    // The width of a bucket and the last event, by boundary; several may be subscribed to the same.
-    let mut ends = BTreeMap::<String, Option<(u64, Position)>>::new();
     let mut described = Vec::with_capacity(all.len());
     for active in all {
         let description = &active.description;
         let name = &description.subject.boundary;
-        if !ends.contains_key(name) {
-            ends.insert(name.clone(), end(&*snapshot, name)?);
-        }
         let state = active.state();
-        let lag = ends[name].and_then(|(width_ms, last)| lag(state.position?, last, width_ms, clock_ms));
-        let (lag_events, lag_ms) = lag.unwrap_or_default();
+        let lag = lags.after(name, state.position, description.asked.as_deref())?;
         described.push(v1::Subscription {
             boundary: name.clone(),
             subscriber_name: description.subscriber.clone(),
@@ -269,8 +260,9 @@ fn describe(
             position: state.position.map(position_to_message),
             committed_position: None,
             committed_at: None,
-            lag_events,
-            lag_ms,
+            lag_events: lag.events,
+            lag_ms: lag.age_ms,
+            lag_is_exact: lag.is_exact,
             events_sent: state.events_sent,
             query: description.query.clone(),
             id: active.id + 1,
@@ -279,54 +271,37 @@ fn describe(
     Ok(described)
 }
 
-/// By how many ids and milliseconds a subscriber at `position` lags, if the last event is after it.
-fn lag(position: Position, last: Position, width_ms: u64, clock_ms: u64) -> Option<(u64, u64)> {
-    if last <= position {
-        return None;
-    }
-    let ids = last.prepare_position.saturating_sub(position.prepare_position).max(1).unsigned_abs();
-    let reached_ms = position.commit_position.max(0).unsigned_abs().saturating_mul(width_ms);
-    Some((ids, clock_ms.saturating_sub(reached_ms)))
-}
-
 /// A position that the store keeps for a subscriber.
 struct Stored {
     boundary: String,
     subscriber: String,
     committed: CommittedPosition,
-    lag: Option<(u64, u64)>,
+    lag: Lag,
 }
 
-fn stored(db: &dyn Db, only: &str) -> Result<Vec<Stored>, Fault> {
-    let snapshot = db.snapshot()?;
-    let clock_ms = read::clock_ms(&*snapshot)?;
+fn stored(lags: &Lags, only: &str) -> Result<Vec<Stored>, Fault> {
+    let snapshot = &*lags.snapshot;
     let mut found = Vec::new();
     let mut of = |boundary: &Boundary| {
         if boundary.state != BoundaryState::Active {
             return Ok(());
         }
-        let committed = positions::all_committed(&*snapshot, boundary.hash())?;
-        if committed.is_empty() {
-            return Ok(());
-        }
-        let last = read::last(&*snapshot, boundary)?;
-        for (reader, committed) in committed {
+        for (reader, committed) in positions::all_committed(snapshot, boundary.hash())? {
             let PositionReader::Subscriber(subscriber) = reader else { continue };
-            let width_ms = boundary.definition.time_bucket_ms;
-            let lag = last.and_then(|last| lag(committed.position, last, width_ms, clock_ms));
+            let lag = lags.after(&boundary.definition.name, Some(committed.position), None)?;
             found.push(Stored { boundary: boundary.definition.name.clone(), subscriber, committed, lag });
         }
         Ok::<_, Fault>(())
     };
     if !only.is_empty() {
-        if let Some(boundary) = read::boundary_by_name(&*snapshot, only)? {
+        if let Some(boundary) = read::boundary_by_name(snapshot, only)? {
             of(&boundary)?;
         }
         return Ok(found);
     }
     let mut from: Option<BoundaryHash> = None;
     loop {
-        let page = read::boundaries(&*snapshot, from, BOUNDARIES_AT_ONCE)?;
+        let page = read::boundaries(snapshot, from, BOUNDARIES_AT_ONCE)?;
         page.boundaries.iter().try_for_each(&mut of)?;
         match page.next {
             Some(next) => from = Some(next),
@@ -352,15 +327,15 @@ fn add_stored(subscriptions: &mut Vec<v1::Subscription>, stored: Vec<Stored>) {
             active.committed_at = at;
             continue;
         }
-        let (lag_events, lag_ms) = lag.unwrap_or_default();
         subscriptions.push(v1::Subscription {
             boundary,
             subscriber_name: subscriber,
             position,
             committed_position: position,
             committed_at: at,
-            lag_events,
-            lag_ms,
+            lag_events: lag.events,
+            lag_ms: lag.age_ms,
+            lag_is_exact: lag.is_exact,
             ..v1::Subscription::default()
         });
     }
@@ -368,20 +343,12 @@ fn add_stored(subscriptions: &mut Vec<v1::Subscription>, stored: Vec<Stored>) {
 
 #[cfg(test)]
 mod tests {
+    use tidemark_storage::Position;
+
     use super::*;
 
     fn at(commit_position: i64, prepare_position: i64) -> Position {
         Position { commit_position, prepare_position }
-    }
-
-    #[test]
-    fn lag_counts_ids_and_time_up_to_now_and_is_none_for_who_has_everything() {
-        assert_eq!(lag(at(10, 4), at(20, 9), 1, 25), Some((5, 15)));
-        assert_eq!(lag(at(2, 4), at(3, 9), 1_000, 3_500), Some((5, 1_500)));
-        assert_eq!(lag(at(20, 9), at(20, 9), 1, 25), None);
-        assert_eq!(lag(at(21, 12), at(20, 9), 1, 25), None);
-        // An event that was scheduled earlier than the one that was seen has a smaller id.
-        assert_eq!(lag(at(20, 9), at(21, 3), 1, 25), Some((1, 5)));
     }
 
     #[test]
@@ -396,7 +363,7 @@ mod tests {
             boundary: "b".to_owned(),
             subscriber: subscriber.to_owned(),
             committed: CommittedPosition { position: at(1, 2), committed_at_ms: 3_000 },
-            lag: Some((7, 8)),
+            lag: Lag { events: 7, age_ms: 8, is_exact: true },
         };
         let mut all = vec![active];
         add_stored(&mut all, vec![stored("s"), stored("t")]);

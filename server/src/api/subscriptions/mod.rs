@@ -1,5 +1,6 @@
 //! The calls of subscribers: subscribe, commit a position, list.
 
+mod lag;
 mod listing;
 
 pub(crate) use listing::Deliveries;

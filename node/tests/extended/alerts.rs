@@ -1,0 +1,73 @@
+//! Runs each alerting rule through `promtool`, for a node that has the problem and one that does not.
+
+use serde_json::{Value, json};
+
+use crate::support::shell::Shell;
+
+const RULES: &str = include_str!("../../../docs/grafana/alerts.yaml");
+
+/// The alert, a series, and its value per minute on the healthy and on the sick node: a constant, or a start and a step.
+const CASES: &str = r#"
+NodeDown            up{}                                                    1          0
+NoQuorum            tidemark_in_quorum{}                                    1          0
+SavesFail           tidemark_saves_total{result="unknown",}                 7          0+1
+SavesFail           tidemark_saves_total{result="conflict",}                0+9        0
+DiskFull            tidemark_disk_free_bytes{}                              101        99
+DiskFull            tidemark_disk_min_free_bytes{}                          100        100
+ScheduleLate        tidemark_next_due_time_seconds{}                        1+60       -11+60
+EventsUndecided     tidemark_undecided_since_time_seconds{}                 -50+60     0
+CostlyConditions    tidemark_costly_checks_total{}                          7          0+1
+MemberBehind        tidemark_raft_peer_lag_entries{}                        64         20000
+DiskFillsUp         tidemark_disk_free_bytes{}                              9000-1     9000-4
+DiskFillsUp         tidemark_disk_min_free_bytes{}                          100        100
+SlowDisk            tidemark_log_sync_duration_seconds_bucket{le="0.01",}   0+100      0+50
+SlowDisk            tidemark_log_sync_duration_seconds_bucket{le="1",}      0+100      0+100
+SlowDisk            tidemark_log_sync_duration_seconds_bucket{le="+Inf",}   0+100      0+100
+ClockWrong          tidemark_clock_offset_seconds{}                         0.1        -0.6
+LeaderUnstable      tidemark_raft_leader_changes_total{}                    9          0+1
+RelayStopped        tidemark_relays{state="stopped",}                       0          1
+RelayStopped        tidemark_relays{state="running",}                       1          0
+EventsParked        tidemark_group_parked_events_total{}                    7          0+1
+SubscriberBehind    tidemark_subscription_lag_seconds{}                     5          0+60
+GroupStalled        tidemark_group_backlog_age_seconds{}                    60         0+60
+GroupsUnmeasured    tidemark_unmeasured_groups{}                            0          1
+SubscriberStalled   tidemark_subscriber_backlog_age_seconds{}               60         3600+60
+RelayBehind         tidemark_relay_backlog_age_seconds{}                    5          0+60
+NatsUnreachable     tidemark_nats_unreachable{}                             0          1
+LogDropped          tidemark_dropped_log_lines_total{}                      7          0+1
+CertificateExpires  tidemark_tls_expiry_time_seconds{}                      2700000    2500000
+TokenExpires        tidemark_token_expiry_time_seconds{}                    700000     500000
+"#;
+
+fn scenario(alert: &str, fires: bool) -> Value {
+    let rows = CASES
+        .lines()
+        .map(|line| Vec::from_iter(line.split_whitespace()))
+        .filter(|row| row.first() == Some(&alert));
+    let series = rows.map(|row| {
+        let values = row[2 + usize::from(fires)];
+        let step = if values[1..].contains(['+', '-']) { "" } else { "+0" };
+        json!({"series": row[1].replace('}', r#"job="tidemark",instance="n"}"#), "values": format!("{values}{step}x45")})
+    });
+    // A healthy node does not even get a pending alert, however old its sample is at the evaluation.
+    let state = if fires { "firing" } else { ".*" };
+    let expr =
+        format!(r#"count(count_over_time(ALERTS{{alertname="Tidemark{alert}",alertstate=~"{state}"}}[1h]))"#);
+    let expected = Vec::from_iter(fires.then(|| json!({"labels": "{}", "value": 1})));
+    json!({
+        "interval": "1m", "input_series": Vec::from_iter(series),
+        "promql_expr_test": [{"expr": expr, "eval_time": "45m", "exp_samples": expected}],
+    })
+}
+
+#[tokio::test]
+async fn each_rule_fires_for_its_problem_and_is_silent_without_it() {
+    let shell = Shell::new();
+    let alerts = RULES.lines().filter_map(|line| line.trim().strip_prefix("- alert: Tidemark"));
+    let tests = Vec::from_iter(alerts.flat_map(|alert| [scenario(alert, false), scenario(alert, true)]));
+    assert_eq!(tests.len(), 2 * RULES.matches("expr:").count());
+    let file = json!({"rule_files": ["rules"], "evaluation_interval": "30s", "tests": tests});
+    std::fs::write(shell.dir.path().join("rules"), RULES).unwrap();
+    std::fs::write(shell.dir.path().join("tests"), file.to_string()).unwrap();
+    shell.ok("promtool test rules tests").await;
+}
