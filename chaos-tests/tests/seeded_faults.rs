@@ -65,12 +65,12 @@ fn a_missing_tail_check_gives_one_name_to_two() {
 
 #[test]
 fn a_frontier_that_is_one_event_ahead_hides_that_event() {
-    caught(2, &["frontier-late"], &["contexts_held"]);
+    caught(7, &["frontier-late"], &["contexts_held"]);
 }
 
 #[test]
 fn a_key_that_is_looked_up_last_makes_a_save_conflict_with_itself() {
-    caught(0, &["key-after-observations"], &["rejected_absent"]);
+    caught(1, &["key-after-observations"], &["rejected_absent"]);
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_conflict_without_a_barrier_comes_from_a_state_that_is_too_old() {
 
 #[test]
 fn repeats_that_do_not_wait_share_an_entry_with_their_first_attempt() {
-    caught(0, &["repeats-overlap"], &["one_attempt_per_entry"]);
+    caught(3, &["repeats-overlap"], &["one_attempt_per_entry"]);
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn a_holder_that_believes_by_its_wall_clock_acts_beside_the_next_one() {
 #[test]
 fn a_leader_that_stamps_wall_time_ends_leases_early() {
     let simulation = |seed| holder_in_trouble(seed, Trouble::LeaderClock);
-    caught_by(simulation, 1, &["stamps-wall-time"], &["leases_run_their_time"]);
+    caught_by(simulation, 3, &["stamps-wall-time"], &["leases_run_their_time"]);
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn lease_time_that_jumps_with_the_next_leader_ends_leases_early() {
 #[test]
 fn a_new_leader_that_does_not_move_the_clock_lengthens_leases() {
     let simulation = |seed| holder_in_trouble(seed, Trouble::LeaderClock);
-    caught_by(simulation, 0, &["lease-time-sleeps"], &["leases_run_their_time"]);
+    caught_by(simulation, 11, &["lease-time-sleeps"], &["leases_run_their_time"]);
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn a_cursor_that_is_one_event_ahead_leaves_that_event_out() {
 
 #[test]
 fn a_subscription_without_a_barrier_calls_itself_caught_up_too_early() {
-    caught(7, &["subscribes-without-barrier"], &["caught_up_is_fresh"]);
+    caught(11, &["subscribes-without-barrier"], &["caught_up_is_fresh"]);
 }
 
 #[test]
@@ -212,7 +212,7 @@ fn an_expired_event_that_is_shown_is_found() {
 
 #[test]
 fn an_acknowledgement_that_is_not_kept_is_found_by_the_next_leader() {
-    caught(0, &["settled-forgotten"], &["settled_for_good"]);
+    caught(4, &["settled-forgotten"], &["settled_for_good"]);
 }
 
 #[test]
@@ -222,7 +222,7 @@ fn an_attempt_that_is_not_counted_is_made_again() {
 
 #[test]
 fn a_failure_that_is_said_twice_counts_twice_if_any_attempt_does() {
-    caught(0, &["any-attempt-counts"], &["attempts_counted"]);
+    caught(8, &["any-attempt-counts"], &["attempts_counted"]);
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn events_of_one_value_that_are_with_several_consumers_come_out_of_order() {
 
 #[test]
 fn a_position_that_goes_back_is_not_kept() {
-    caught(0, &["positions-go-back"], &["positions_are_kept"]);
+    caught(1, &["positions-go-back"], &["positions_are_kept"]);
 }
 
 #[test]

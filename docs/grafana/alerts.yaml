@@ -22,6 +22,11 @@ groups:
         for: 1m
         annotations:
           summary: The disk is full. Saves are refused, or will be with the next such node.
+      - alert: TidemarkDiskUnhealthy
+        expr: tidemark_disk_unhealthy == 1
+        for: 1m
+        annotations:
+          summary: The disk is stalled or very slow. Saves go on only while a majority has healthy disks.
       - alert: TidemarkScheduleLate
         expr: timestamp(tidemark_next_due_time_seconds) - tidemark_next_due_time_seconds > 10
         for: 1m
@@ -90,7 +95,7 @@ groups:
         expr: max without (instance) (tidemark_subscriber_backlog_age_seconds) > 3600
         for: 5m
         annotations:
-          summary: A named subscriber is disconnected or slow, and more than an hour behind.
+          summary: A named subscriber is disconnected or slow, and more than an hour behind. Silence this for a retired name.
       - alert: TidemarkRelayBehind
         expr: max without (instance) (tidemark_relay_backlog_age_seconds) > 300
         for: 5m

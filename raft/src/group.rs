@@ -1,6 +1,7 @@
 //! Starts one Raft group on this node.
 
 mod adapter;
+mod disk_monitor;
 mod duties;
 mod log_cutter;
 mod members;
@@ -14,12 +15,14 @@ use std::{
     time::Duration,
 };
 
+use futures::{FutureExt, future::join};
 use openraft::{AsyncRuntime, SnapshotPolicy, errors::RaftError};
 use tidemark_state_machine::Fault;
 use tidemark_storage::contract::Engine;
 
 use self::{
     adapter::OpenraftConsensus,
+    disk_monitor::DiskMonitor,
     duties::run_duties,
     members::Members,
     observe::{count_elections, watch_fault, watch_leadership, watch_stores, watch_vote},
@@ -267,7 +270,14 @@ fn assemble<RT: AsyncRuntime>(
     let identity = options.identity;
     let fault = watch_fault(&environment, &raft, &replica, &stores);
     let (progress, faulty) = (replica.progress.subscribe(), fault.clone());
-    let leadership = watch_leadership(&environment, identity.node_id, &raft, progress, faulty);
+    let leadership = watch_leadership(
+        &environment,
+        identity.node_id,
+        &raft,
+        progress,
+        faulty,
+        contacts.disks.is_withdrawn.subscribe(),
+    );
     let vote = watch_vote(&environment, identity.node_id, &raft);
     let round_timeout = Duration::from_millis(options.timing.election_max_ms);
     let own_round = Arc::new(LeaderReadIndex {
@@ -296,7 +306,16 @@ fn assemble<RT: AsyncRuntime>(
         turn: tokio::sync::Mutex::default(),
         replica: Arc::clone(&replica),
     });
-    environment.executor.spawn(Box::pin(Arc::clone(&members).attend(leadership.clone())));
+    let disk_monitor = DiskMonitor {
+        raft: raft.clone(),
+        own_id: identity.node_id,
+        replica: Arc::clone(&replica),
+        contacts: Arc::clone(&contacts),
+        timing: options.timing,
+    };
+    environment
+        .executor
+        .spawn(join(Arc::clone(&members).attend(leadership.clone()), disk_monitor.run()).map(drop).boxed());
 
     let peer_handler: Arc<OnceLock<Arc<dyn PeerHandler>>> = Arc::default();
     let receiver = snapshot::Receiver::new(

@@ -293,6 +293,31 @@ impl Handle {
     /// [`BarrierError`] if that cannot be shown before `deadline`: on a partitioned or removed member it never
     /// can. A leader that is cut off does not wait for the deadline.
     pub async fn read_barrier(&self, deadline: Instant) -> Result<(), BarrierError> {
+        tokio::select! {
+            biased;
+            passed = self.pass_barrier(deadline) => passed,
+            () = self.withdrawn() => Err(BarrierError::NoQuorum),
+        }
+    }
+
+    /// What is wrong with this member's disk, if anything.
+    pub fn disk_problem(&self) -> Option<crate::disk_health::DiskProblem> {
+        self.inner.contacts.disks.known.lock().problem
+    }
+
+    /// Whether this member sends its clients to others, whose disks are healthy.
+    pub fn is_withdrawn(&self) -> bool {
+        *self.inner.contacts.disks.is_withdrawn.borrow()
+    }
+
+    /// Waits until it [is withdrawn](Self::is_withdrawn).
+    pub async fn withdrawn(&self) {
+        // The sender is in `self`.
+        let _ =
+            self.inner.contacts.disks.is_withdrawn.subscribe().wait_for(|is_withdrawn| *is_withdrawn).await;
+    }
+
+    async fn pass_barrier(&self, deadline: Instant) -> Result<(), BarrierError> {
         let mut asking = pin!(self.read_index(deadline));
         let log_id = loop {
             let look_at = deadline.min(Instant::now() + QUORUM_LOOK_EVERY);

@@ -12,6 +12,7 @@ pub mod clocks;
 mod convert;
 mod counters;
 mod database;
+pub mod disk_health;
 pub mod environment;
 pub mod error;
 pub mod examination;

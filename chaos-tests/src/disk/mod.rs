@@ -67,6 +67,7 @@ pub enum MountError {
 #[derive(Debug)]
 pub struct MountedDisk {
     disk: Arc<Mutex<Disk>>,
+    sync_takes: Arc<Mutex<Duration>>,
     path: PathBuf,
     session: Option<BackgroundSession>,
 }
@@ -86,7 +87,12 @@ impl MountedDisk {
         if !Self::is_possible() {
             return Err(MountError::NoFuse);
         }
-        let mut mounted = Self { disk: Arc::new(Mutex::new(disk)), path: path.to_owned(), session: None };
+        let mut mounted = Self {
+            disk: Arc::new(Mutex::new(disk)),
+            path: path.to_owned(),
+            sync_takes: Arc::new(Mutex::new(SYNC_TAKES)),
+            session: None,
+        };
         mounted.connect()?;
         Ok(mounted)
     }
@@ -96,7 +102,7 @@ impl MountedDisk {
         let below = self.path.metadata().map_err(failed)?;
         let server = Server {
             disk: Arc::clone(&self.disk),
-            sync_takes: SYNC_TAKES,
+            sync_takes: Arc::clone(&self.sync_takes),
             listings: Mutex::default(),
             owner: Owner { uid: below.uid(), gid: below.gid() },
         };
@@ -111,6 +117,22 @@ impl MountedDisk {
     /// The disk itself. Requests wait while it is held.
     pub fn disk(&self) -> MutexGuard<'_, Disk> {
         self.disk.lock()
+    }
+
+    /// Answers no request for this long.
+    pub(crate) async fn stall(&self, lasts: Duration) {
+        let disk = Arc::clone(&self.disk);
+        let stalled = tokio::task::spawn_blocking(move || {
+            let _held = disk.lock();
+            std::thread::sleep(lasts);
+        });
+        stalled.await.expect("sleeping does not panic");
+    }
+
+    pub(crate) async fn slow_down(&self, sync_takes: Duration, lasts: Duration) {
+        *self.sync_takes.lock() = sync_takes;
+        tokio::time::sleep(lasts).await;
+        *self.sync_takes.lock() = SYNC_TAKES;
     }
 
     /// Forgets what was not synced, apart from what survives by chance, and works again. Nothing may use the disk meanwhile.

@@ -37,7 +37,7 @@ type Listing = Vec<(u64, Kind, OsString)>;
 pub(super) struct Server {
     pub(super) disk: Arc<Mutex<Disk>>,
     /// How long a sync takes, as on disks that do what they say.
-    pub(super) sync_takes: Duration,
+    pub(super) sync_takes: Arc<Mutex<Duration>>,
     pub(super) listings: Mutex<BTreeMap<u64, Listing>>,
     /// Whom everything belongs to.
     pub(super) owner: Owner,
@@ -292,12 +292,14 @@ impl Filesystem for Server {
 
     fn fsync(&self, _: &Request, inode: INodeNo, _: FileHandle, _datasync: bool, reply: ReplyEmpty) {
         let began = self.disk.lock().begin_sync(inode.0);
-        std::thread::sleep(self.sync_takes);
+        let takes = *self.sync_takes.lock();
+        std::thread::sleep(takes);
         done(began.and_then(|began| self.disk.lock().sync(inode.0, began)), reply);
     }
 
     fn fsyncdir(&self, _: &Request, inode: INodeNo, _: FileHandle, _datasync: bool, reply: ReplyEmpty) {
-        std::thread::sleep(self.sync_takes);
+        let takes = *self.sync_takes.lock();
+        std::thread::sleep(takes);
         done(self.disk.lock().sync_directory(inode.0), reply);
     }
 

@@ -6,12 +6,18 @@ use std::{
     pin::pin,
     sync::Arc,
     task::{Context, Poll, Waker},
+    time::Duration,
 };
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use tidemark_raft::{SimulatedRuntime, environment::Executor, log::SpawnTask};
+use tidemark_raft::{
+    SimulatedRuntime,
+    environment::Executor,
+    log::{Driver, SpawnTask},
+};
+use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 /// Runs tasks until the node crashes. Blocking work is done at once: disks have simulated latency of their own.
@@ -21,6 +27,8 @@ pub struct SimulatedExecutor {
     seeds: Arc<Mutex<SmallRng>>,
     crashed: CancellationToken,
     gate: Arc<Mutex<Gate>>,
+    /// How much longer syncs take, and until when.
+    slow_disk: Arc<Mutex<Option<(Duration, Instant)>>>,
 }
 
 /// Holds tasks up while the process is stopped.
@@ -44,7 +52,7 @@ impl SimulatedExecutor {
     /// An executor for one life of a node.
     pub fn new(seed: u64) -> Self {
         let seeds = Arc::new(Mutex::new(SmallRng::seed_from_u64(seed)));
-        Self { seeds, crashed: CancellationToken::new(), gate: Arc::default() }
+        Self { seeds, crashed: CancellationToken::new(), gate: Arc::default(), slow_disk: Arc::default() }
     }
 
     /// Ends every task at its next await point.
@@ -87,6 +95,27 @@ impl SimulatedExecutor {
     pub fn surviving(&self) -> SpawnTask {
         let executor = self.clone();
         Arc::new(move |task| drop(tokio::spawn(executor.seeded(task))))
+    }
+
+    /// For the time `lasts`, each sync of the log takes `delay` longer. If the two are equal, the disk stalls.
+    pub fn slow_disk(&self, delay: Duration, lasts: Duration) {
+        *self.slow_disk.lock() = Some((delay, Instant::now() + lasts));
+    }
+
+    pub(super) fn log_driver(&self, sync_latency: Duration) -> Driver {
+        let executor = self.clone();
+        let sync = move || -> BoxFuture<'static, ()> {
+            let (slow, crashed) = (*executor.slow_disk.lock(), executor.crashed.clone());
+            Box::pin(async move {
+                if let Some((delay, until)) = slow {
+                    let _ = timeout_at(until.min(Instant::now() + delay), crashed.cancelled()).await;
+                }
+                if !sync_latency.is_zero() {
+                    sleep(sync_latency).await;
+                }
+            })
+        };
+        Driver::VaryingTask { spawn: self.surviving(), sync: Arc::new(sync) }
     }
 
     fn seeded<F: Future>(&self, task: F) -> impl Future<Output = F::Output> + use<F> {

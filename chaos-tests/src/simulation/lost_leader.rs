@@ -56,7 +56,7 @@ pub fn leader_full(seed: u64) -> Result<Duration, Failure> {
 }
 
 /// A cluster in which nothing is wrong, and its leader.
-async fn begin(seed: u64) -> Result<(Cluster, u64), Failure> {
+pub(super) async fn begin(seed: u64) -> Result<(Cluster, u64), Failure> {
     let mut random = SmallRng::seed_from_u64(seed);
     let cluster = Cluster::new(NODES, random.random(), &profile(&mut random), &Trace::begin());
     cluster.start_all();

@@ -20,6 +20,8 @@ mod node;
 mod nodes;
 mod panics;
 mod run;
+#[cfg(test)]
+mod slow_disks;
 mod snapshot;
 mod stub;
 pub mod sweep;

@@ -15,12 +15,14 @@ const SYNC_LATENCIES_MS: [u64; 6] = [0, 1, 1, 5, 20, 150];
 pub struct Nemesis {
     cluster: Cluster,
     random: SmallRng,
+    /// Only in some runs, because little else happens while disks stand still.
+    slows_disks: bool,
 }
 
 impl Nemesis {
     /// A nemesis of `cluster`.
     pub fn new(seed: u64, cluster: Cluster) -> Self {
-        Self { cluster, random: SmallRng::seed_from_u64(seed) }
+        Self { cluster, random: SmallRng::seed_from_u64(seed), slows_disks: seed.is_multiple_of(4) }
     }
 
     /// Works until `until`, and leaves things as they are then.
@@ -36,6 +38,7 @@ impl Nemesis {
                 45..70 => self.heal(),
                 70..80 => self.weather(),
                 80..85 => self.jump_clock(),
+                85..95 if self.slows_disks => self.slow_disk(),
                 _ => {}
             }
             self.start_some();
@@ -117,6 +120,15 @@ impl Nemesis {
         };
         self.note(format!("{quality:?}"));
         self.cluster.network.set_quality(quality);
+    }
+
+    fn slow_disk(&mut self) {
+        let node =
+            self.cluster.leader().filter(|_| self.random.random_bool(0.7)).unwrap_or_else(|| self.any_node());
+        let lasts = self.random.random_range(Duration::from_secs(2)..Duration::from_secs(8));
+        let delay = if self.random.random_bool(0.5) { lasts } else { Duration::from_millis(700) };
+        self.note(format!("syncs of node {node} take {delay:?} longer for {lasts:?}"));
+        self.cluster.nodes[&node].running().inspect(|running| running.executor.slow_disk(delay, lasts));
     }
 
     fn jump_clock(&mut self) {

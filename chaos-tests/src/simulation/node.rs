@@ -27,7 +27,6 @@ use tidemark_proto::peer;
 use tidemark_raft::{
     Handle, Identity, Leadership, Retention, Role, SimulatedRuntime, Timing, cluster_id,
     environment::{Environment, Executor},
-    log::Driver,
     network::service::PeerHandler,
     peer::{PeerError, Stream},
     vfs::SimulatedDisk,
@@ -331,7 +330,7 @@ impl Node {
                 bytes_per_second: profile.snapshot_bytes_per_second,
             },
             feature_level: tidemark_state_machine::command::FEATURE_LEVEL,
-            log_driver: Driver::Task { spawn: executor.surviving(), sync_latency },
+            log_driver: executor.log_driver(sync_latency),
         }
     }
 

@@ -213,7 +213,7 @@ fn status_json(info: &GetClusterInfoResponse, verdict: &Verdict) -> serde_json::
             "becomes_voter": member.becomes_voter, "store_id": hex(&member.store_id),
             "clock_offset_ms": member.clock_offset_ms, "stamp_offset_ms": member.stamp_offset_ms,
             "feature_level": member.feature_level, "free_bytes": member.free_bytes,
-            "min_free_bytes": member.min_free_bytes,
+            "min_free_bytes": member.min_free_bytes, "disk_problem": member.disk_problem,
             "costly_conditions": member.costly_conditions.iter().map(costly).collect::<Vec<_>>(),
         })
     });

@@ -110,6 +110,9 @@ fn problem(member: &MemberInfo, leader: &MemberInfo) -> Option<String> {
         return Some(unreachable(member));
     }
     let id = member.node_id;
+    if !member.disk_problem.is_empty() {
+        return Some(format!("the disk of node {id} is unhealthy: {}", member.disk_problem));
+    }
     if leader.first_log_index > member.last_log_index + 1 {
         return Some(format!("node {id} is behind the leader's log and needs a snapshot"));
     }

@@ -103,9 +103,16 @@ pub(crate) fn of_cluster(cluster: &v1::GetClusterInfoResponse, now_ms: u64) -> V
     }));
     for member in &cluster.members {
         problems.extend(
-            [absence(member), lag(member), disk(member), clock(member, cluster), nats(member)]
-                .into_iter()
-                .flatten(),
+            [
+                absence(member),
+                unhealthy_disk(member),
+                lag(member),
+                disk(member),
+                clock(member, cluster),
+                nats(member),
+            ]
+            .into_iter()
+            .flatten(),
         );
         problems.extend(certificates(member, now_ms));
         problems.extend(member.costly_conditions.iter().take(LISTED_MAX).map(costly));
@@ -128,12 +135,18 @@ fn absence(member: &MemberInfo) -> Option<Problem> {
     (!member.reachable).then(|| problem(format!("Node {} does not answer.", member.node_id), next))
 }
 
+fn unhealthy_disk(member: &MemberInfo) -> Option<Problem> {
+    let what = format!("The disk of node {} is unhealthy: {}.", member.node_id, member.disk_problem);
+    let next = html! { "Check its volume. The node catches up by itself once the disk recovers." };
+    (!member.disk_problem.is_empty()).then(|| problem(what, next))
+}
+
 fn lag(member: &MemberInfo) -> Option<Problem> {
     let what = format!("Node {} lags by {} entries.", member.node_id, grouped(member.lag_entries));
     let next = html! {
         "It catches up by itself. If the number grows, compare its sync time with that of the others, and check its network."
     };
-    (member.lag_entries > LAG_ENTRIES).then(|| warning(what, next))
+    (member.reachable && member.lag_entries > LAG_ENTRIES).then(|| warning(what, next))
 }
 
 fn disk(member: &MemberInfo) -> Option<Problem> {

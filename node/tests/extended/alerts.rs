@@ -14,6 +14,7 @@ SavesFail           tidemark_saves_total{result="unknown",}                 7   
 SavesFail           tidemark_saves_total{result="conflict",}                0+9        0
 DiskFull            tidemark_disk_free_bytes{}                              101        99
 DiskFull            tidemark_disk_min_free_bytes{}                          100        100
+DiskUnhealthy       tidemark_disk_unhealthy{}                               0          1
 ScheduleLate        tidemark_next_due_time_seconds{}                        1+60       -11+60
 EventsUndecided     tidemark_undecided_since_time_seconds{}                 -50+60     0
 CostlyConditions    tidemark_costly_checks_total{}                          7          0+1

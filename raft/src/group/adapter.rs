@@ -80,8 +80,10 @@ impl<RT: AsyncRuntime> Consensus for OpenraftConsensus<RT> {
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
         let voters: BTreeSet<NodeId> = membership.voter_ids().collect();
+        let is_withdrawn = *self.members.contacts.disks.is_withdrawn.borrow();
         Status {
             role: match metrics.state {
+                ServerState::Leader if is_withdrawn => Role::Follower,
                 ServerState::Leader => Role::Leader,
                 ServerState::Follower => Role::Follower,
                 ServerState::Candidate => Role::Candidate,
@@ -89,7 +91,7 @@ impl<RT: AsyncRuntime> Consensus for OpenraftConsensus<RT> {
                 ServerState::Shutdown => Role::Stopped,
             },
             term: metrics.current_term,
-            leader: metrics.current_leader,
+            leader: metrics.current_leader.filter(|_| !is_withdrawn),
             last_log_index: metrics.last_log_index.unwrap_or(0),
             committed_index: metrics.local_committed.map_or(0, |log_id| log_id.index),
             members: membership

@@ -17,13 +17,16 @@ pub(super) fn watch_leadership<RT: AsyncRuntime>(
     raft: &Raft<RT>,
     mut progress: watch::Receiver<Progress>,
     mut fault: watch::Receiver<Option<String>>,
+    mut is_withdrawn: watch::Receiver<bool>,
 ) -> watch::Receiver<Leadership> {
     let mut server = raft.server_metrics();
     let (sender, receiver) = watch::channel(Leadership::Unknown);
     environment.executor.spawn(Box::pin(async move {
         loop {
             let metrics = server.borrow_watched().clone();
-            let leadership = if metrics.state == ServerState::Leader && metrics.vote.is_committed() {
+            let leadership = if *is_withdrawn.borrow_and_update() {
+                Leadership::Unknown
+            } else if metrics.state == ServerState::Leader && metrics.vote.is_committed() {
                 let term = metrics.vote.leader_id().term;
                 let applied = progress.borrow_and_update().log_id;
                 match applied {
@@ -44,6 +47,7 @@ pub(super) fn watch_leadership<RT: AsyncRuntime>(
             let goes_on = tokio::select! {
                 changed = server.changed() => changed.is_ok(),
                 changed = progress.changed(), if leadership == Leadership::Preparing => changed.is_ok(),
+                changed = is_withdrawn.changed() => changed.is_ok(),
                 // Consensus does not say that it leads no more when it ends.
                 _ = fault.wait_for(Option::is_some) => false,
             };

@@ -13,6 +13,8 @@ use super::{
 /// Starts a task that runs beside the caller.
 pub type SpawnTask = Arc<dyn Fn(BoxFuture<'static, ()>) + Send + Sync>;
 
+type WaitForSync = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
+
 /// Where the writer runs.
 #[derive(Clone)]
 pub enum Driver {
@@ -25,12 +27,20 @@ pub enum Driver {
         /// How long each sync takes in simulated time.
         sync_latency: Duration,
     },
+    /// As [`Task`](Self::Task), on a disk whose speed changes.
+    VaryingTask {
+        /// Starts the task.
+        spawn: SpawnTask,
+        /// Waits as long as one sync takes.
+        sync: WaitForSync,
+    },
 }
 
 impl fmt::Debug for Driver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Thread => f.write_str("Thread"),
+            Self::VaryingTask { .. } => f.write_str("VaryingTask"),
             Self::Task { sync_latency, .. } => {
                 f.debug_struct("Task").field("sync_latency", sync_latency).finish_non_exhaustive()
             }
@@ -57,7 +67,17 @@ impl Driver {
                     .map_err(Error::io(Action::StartWriter, directory))
             }
             Self::Task { spawn, sync_latency } => {
-                spawn(Box::pin(run_as_task(writer, sync_latency)));
+                let sync: WaitForSync = Arc::new(move || {
+                    Box::pin(async move {
+                        if !sync_latency.is_zero() {
+                            tokio::time::sleep(sync_latency).await;
+                        }
+                    })
+                });
+                Self::VaryingTask { spawn, sync }.start(writer)
+            }
+            Self::VaryingTask { spawn, sync } => {
+                spawn(Box::pin(run_as_task(writer, sync)));
                 Ok(())
             }
         }
@@ -68,7 +88,9 @@ fn run_on_thread(mut writer: LogWriter) {
     let shared = writer.shared();
     loop {
         let quiet = writer.wants_mark().then_some(MARK_AFTER_QUIET);
-        let next = match shared.queue.wait(quiet) {
+        let woken = shared.queue.wait(quiet);
+        let _work = shared.stopwatch.start();
+        let next = match woken {
             Woken::Requests => writer.step(),
             Woken::Quiet => writer.mark(),
             Woken::Abandoned => Next::Ended,
@@ -79,12 +101,14 @@ fn run_on_thread(mut writer: LogWriter) {
     }
 }
 
-async fn run_as_task(mut writer: LogWriter, sync_latency: Duration) {
+async fn run_as_task(mut writer: LogWriter, sync: WaitForSync) {
     let shared = writer.shared();
     loop {
         let quiet = writer.wants_mark().then_some(MARK_AFTER_QUIET);
-        let next = match shared.queue.wait_async(quiet).await {
-            Woken::Requests => step(&mut writer, sync_latency).await,
+        let woken = shared.queue.wait_async(quiet).await;
+        let _work = shared.stopwatch.start();
+        let next = match woken {
+            Woken::Requests => step(&mut writer, &sync).await,
             Woken::Quiet => writer.mark(),
             Woken::Abandoned => Next::Ended,
         };
@@ -95,13 +119,11 @@ async fn run_as_task(mut writer: LogWriter, sync_latency: Duration) {
 }
 
 /// As [`LogWriter::step`], but a sync takes simulated time, in which the next batch gathers.
-async fn step(writer: &mut LogWriter, sync_latency: Duration) -> Next {
+async fn step(writer: &mut LogWriter, sync: &WaitForSync) -> Next {
     let Some(mut batch) = writer.take() else { return Next::Continue };
     let mut result = writer.write(&mut batch);
     if result.is_ok() && batch.durability() == Durability::Synced {
-        if !sync_latency.is_zero() {
-            tokio::time::sleep(sync_latency).await;
-        }
+        sync().await;
         result = writer.sync();
     }
     writer.finish(batch, result)

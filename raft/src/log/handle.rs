@@ -67,6 +67,10 @@ impl LogHandle {
         &self.writer_guard.0
     }
 
+    pub(crate) fn stopwatch(&self) -> &crate::disk_health::Stopwatch {
+        &self.shared().stopwatch
+    }
+
     /// Index of the last entry that is durable here, or up to which the log was purged.
     pub fn durable_index(&self) -> Option<u64> {
         self.shared().state.lock().durable_next.checked_sub(1)

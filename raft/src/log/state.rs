@@ -47,6 +47,8 @@ pub(super) struct Shared {
     progress: watch::Sender<Progress>,
     /// For those who wait only for the end, and whom `progress` would wake after each sync.
     pub has_ended: CancellationToken,
+    /// Runs while the writer works, with a lap at each sync.
+    pub stopwatch: crate::disk_health::Stopwatch,
 }
 
 /// What waiters wait for.
@@ -162,6 +164,7 @@ impl Shared {
             blocking,
             progress,
             has_ended: CancellationToken::new(),
+            stopwatch: Default::default(),
         }
     }
 

@@ -172,6 +172,7 @@ impl LogWriter {
         let latency = (self.clock)().saturating_sub(started);
         self.active.synced = self.active.end;
         self.active.content_synced = self.active.content_end;
+        self.shared.stopwatch.lap();
         self.shared.state.lock().counters.synced(latency);
         Ok(())
     }

@@ -43,6 +43,7 @@ use crate::{
     catch_up::CatchUps,
     convert,
     database::Databases,
+    disk_health::Stopwatch,
     environment::Environment,
     log::LogHandle,
     progress::Progress,
@@ -91,6 +92,7 @@ pub(crate) struct Replica {
     /// For whom the log waits.
     pub(crate) catch_ups: Arc<CatchUps>,
     pub(crate) proposals: Proposals,
+    pub(crate) applying: Stopwatch,
     /// Why nothing more is applied, in our own words.
     fault: OnceLock<String>,
     group_id: u32,
@@ -128,6 +130,7 @@ impl Replica {
             wake_ups: Arc::default(),
             catch_ups: Arc::default(),
             proposals: Proposals::default(),
+            applying: Stopwatch::default(),
             fault: OnceLock::new(),
             machine: Mutex::new(StateMachine::new()),
             environment,
@@ -358,6 +361,7 @@ impl<RT: AsyncRuntime> Machine<RT> {
         let Some(last) = entries.last() else { return Ok(()) };
         self.replica.log.wait_durable(last.log_id.index).await.map_err(io::Error::other)?;
         let replica = Arc::clone(&self.replica);
+        let _work = self.replica.applying.start();
         // An index build holds the lock for milliseconds.
         let is_short = entries.iter().map(payload_bytes).sum::<usize>() <= SHORT_CHUNK_BYTES
             && !replica.machine.is_locked();

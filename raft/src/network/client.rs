@@ -225,7 +225,8 @@ impl<RT: AsyncRuntime> Connection<RT> {
         option: RPCOption,
     ) -> Result<StreamAppendResult<Types<RT>>, RPCError<Types<RT>>> {
         let committed = request.leader_commit.map_or(0, |log_id| log_id.index);
-        let message = messages::append_request::<RT>(request, self.shared.contacts.own_client_address());
+        let mut message = messages::append_request::<RT>(request, self.shared.contacts.own_client_address());
+        message.majority_disk_latency_ms = self.shared.contacts.disks.known.lock().announced_ms;
         let range = messages::previous_and_last(&message);
         let asked = self.shared.contacts.ask();
         let answer = self.within(RPCTypes::AppendEntries, &option, self.control.heartbeat(message)).await?;
@@ -234,6 +235,15 @@ impl<RT: AsyncRuntime> Connection<RT> {
         self.shared.contacts.learn_store(self.target, &answer.store_id);
         self.shared.contacts.learn_feature_level(self.target, answer.feature_level);
         self.shared.contacts.space.learn(self.target, answer.disk);
+        if let Some(latency) = answer.disk_latency_ms {
+            self.shared
+                .contacts
+                .disks
+                .known
+                .lock()
+                .latencies_ms
+                .insert(self.target, (Instant::now(), latency));
+        }
         if let Some(applied) = answer.applied_index {
             self.shared.contacts.learn_unapplied(self.target, committed.saturating_sub(applied));
         }

@@ -49,6 +49,7 @@ pub(crate) fn append_request<RT: AsyncRuntime>(
         entries: request.entries.into_iter().map(entry).collect(),
         leader_commit: request.leader_commit.as_ref().map(convert::log_id_to_record),
         client_address,
+        majority_disk_latency_ms: None,
     }
 }
 
@@ -114,6 +115,7 @@ pub(crate) fn append_answer<RT: AsyncRuntime>(
         feature_level: 0,
         applied_index: None,
         disk: None,
+        disk_latency_ms: None,
     }
 }
 

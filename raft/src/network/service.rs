@@ -22,6 +22,7 @@ use crate::{
     clocks::Readings,
     convert,
     counters::RaftCounters,
+    disk_health::DiskHealth,
     environment::{Clock, Environment},
     machine::{Digests, Machine},
     peer::{Peer, PeerError, Stream},
@@ -93,6 +94,7 @@ pub struct Contacts {
     feature_levels: Mutex<BTreeMap<NodeId, u32>>,
     unapplied: Mutex<BTreeMap<NodeId, u64>>,
     pub(crate) space: Arc<Space>,
+    pub(crate) disks: DiskHealth,
     /// Monotonic milliseconds of the last message of a leader, plus one; 0: none yet.
     leader_contact: AtomicU64,
     /// Changes when another member asks for a read index.
@@ -111,6 +113,7 @@ impl Contacts {
             feature_levels: Mutex::default(),
             unapplied: Mutex::default(),
             space: Arc::default(),
+            disks: DiskHealth::default(),
             follower_reads: Default::default(),
             leader_contact: AtomicU64::new(0),
         }
@@ -228,6 +231,9 @@ impl<RT: AsyncRuntime> Service<RT> {
         message: peer::AppendEntriesRequest,
     ) -> Result<AppendEntriesRequest<Types<RT>>, PeerError> {
         contacts.heard_leader();
+        if let Some(latency) = message.majority_disk_latency_ms {
+            contacts.disks.known.lock().majority_ms = Some((tokio::time::Instant::now(), latency));
+        }
         if let Some(vote) = &message.vote {
             contacts.learn(vote.node_id, &message.client_address);
         }
@@ -277,6 +283,7 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
             feature_level: self.contacts.own_feature_level(),
             applied_index: Some(applied.map_or(0, |log_id| log_id.index)),
             disk: self.contacts.space.own(),
+            disk_latency_ms: Some(self.contacts.disks.known.lock().own_latency_ms),
             ..answer
         })
     }
@@ -298,6 +305,10 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         request: peer::TransferLeaderRequest,
     ) -> Result<peer::TransferLeaderResponse, PeerError> {
         let request = messages::transfer_request_from::<RT>(request).map_err(malformed)?;
+        let problem = self.contacts.disks.known.lock().problem;
+        if let Some(problem) = problem.filter(|_| request.to_node_id() == self.raft.node_id()) {
+            return Err(PeerError::Unavailable(format!("the member cannot lead: {problem}")));
+        }
         let answer = self.raft.handle_transfer_leader(request).await.map_err(|error| stopped(&error))?;
         Ok(messages::transfer_answer::<RT>(answer))
     }

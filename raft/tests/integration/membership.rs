@@ -321,32 +321,40 @@ async fn leadership_does_not_go_to_a_member_that_has_much_to_apply() {
     until("the successor", || (group.leader() == Some(slow)).then_some(())).await;
 }
 
-/// Stalls the leader's database while it applies an entry, and tells whether another member is elected within `time`.
-async fn stall_causes_election(group: &Group, time: Duration) -> bool {
+/// Stalls `count` databases, the leader's first, while they apply an entry. Tells whether the remaining member stops hearing
+/// this leader within `time`.
+async fn stall_loses_leader(group: &Group, count: usize, time: Duration) -> bool {
     let leader = group.until_leader().await;
     let term = group.raft(leader).status().term;
-    group.engines[&leader].has(Trouble::Hangs);
+    let (stalled, healthy) = (&[leader, leader % 3 + 1][..count], group.raft((leader + 1) % 3 + 1));
+    stalled.iter().for_each(|id| group.engines[id].has(Trouble::Hangs));
     let tick = Command::Tick(Tick { time_ms: 1 }).encode(0);
     let proposal = group.raft(leader).propose(tick, term).await.expect("it leads");
     let deadline = Instant::now() + time;
-    let has_election = || group.running.values().any(|running| running.raft.status().term > term);
-    until("an election or the end of the stall", || {
-        (has_election() || Instant::now() > deadline).then_some(())
+    let is_lost = until("the loss of the leader or the end of the stall", || {
+        let is_lost = healthy.status().term > term
+            || healthy.contacts().since_leader_contact() > Some(Duration::from_secs(2));
+        (is_lost || Instant::now() > deadline).then_some(is_lost)
     })
     .await;
     assert_eq!(group.raft(leader).progress().borrow().clock_ms, 0, "the entry is not applied yet");
-    group.engines[&leader].has(Trouble::None);
-    proposal.await.is_err() || has_election()
+    stalled.iter().for_each(|id| group.engines[id].has(Trouble::None));
+    proposal.await.is_err() || is_lost
+}
+
+#[tokio::test]
+async fn a_leader_that_alone_cannot_apply_hands_over() {
+    assert!(stall_loses_leader(&Group::start().await, 1, PATIENCE / 2).await);
 }
 
 #[tokio::test]
 async fn a_stalled_database_holds_up_no_heartbeats() {
-    assert!(!stall_causes_election(&Group::start().await, Duration::from_secs(4)).await);
+    assert!(!stall_loses_leader(&Group::start().await, 2, Duration::from_secs(4)).await);
 }
 
 #[cfg(feature = "seeded-faults")]
 #[tokio::test]
-async fn without_the_standby_a_stalled_database_causes_an_election() {
+async fn without_the_standby_a_stalled_database_holds_up_heartbeats() {
     let plant = || std::mem::forget(tidemark_state_machine::seeded_faults::SeededFault::NoTakeover.plant());
-    assert!(stall_causes_election(&Group::start_with(plant).await, PATIENCE / 2).await);
+    assert!(stall_loses_leader(&Group::start_with(plant).await, 2, PATIENCE / 2).await);
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use tidemark_proto::{ApiError, peer, v1};
-use tidemark_raft::{MemberStatus, Role, clocks::Clocks, peer::PeerError};
+use tidemark_raft::{MemberStatus, Role, clocks::Clocks, disk_health::DiskProblem, peer::PeerError};
 use tidemark_state_machine::conditional::due;
 use tokio::time::Instant;
 
@@ -32,10 +32,16 @@ impl Api {
         let log = self.raft.log().stats();
         let (raft, db) = (self.raft.clone(), self.raft.database());
         let (write_path, now) = (self.write_path().clone(), Instant::now());
+        let disk_problem = self.raft.disk_problem();
         let on_disk = self.environment.blocking(move || {
             (raft.durable_applied_index(), db.disk_bytes(), write_path.costly_conditions().recent(&*db, now))
         });
-        let (durable, database_bytes, costly_conditions) = on_disk.await;
+        let (durable, database_bytes, costly_conditions) =
+            if matches!(disk_problem, Some(DiskProblem::Stalled(_))) {
+                (Ok(0), Ok(0), Vec::new())
+            } else {
+                on_disk.await
+            };
         let stamp_offset_ms = self.stamp_offset_ms(&self.raft.clocks());
         peer::DescribeResponse {
             node_id: self.raft.identity().node_id,
@@ -62,6 +68,7 @@ impl Api {
             feature_level: self.raft.contacts().own_feature_level(),
             disk: self.raft.space().own(),
             costly_conditions,
+            disk_problem: disk_problem.map(|problem| problem.to_string()).unwrap_or_default(),
             disk_bytes: self.raft.space().disk_bytes().unwrap_or(0),
             certificate_expires_at_ms: self.access.certificate_expires_at_ms(),
             peer_certificate_expires_at_ms: self.access.peer_certificate_expires_at_ms(),
@@ -136,13 +143,20 @@ impl Api {
             member.lag_entries =
                 last.saturating_sub(known.and_then(|known| known.matched_index).unwrap_or(0));
         }
+        // A stalled disk keeps this node from storing the new term, so only the others know who leads.
+        let leaders =
+            members.iter().filter(|member| member.role() == v1::Role::Leader && self.raft.is_withdrawn());
+        let (term, leader_id) = leaders
+            .map(|member| (member.term, member.node_id))
+            .max()
+            .unwrap_or((status.term, status.leader.unwrap_or(0)));
         v1::GetClusterInfoResponse {
             cluster_id: identity.cluster_id.to_vec().into(),
             cluster_identity: self.reads.cluster_identity().to_string(),
             group_id: self.raft.group_id(),
             node_id: identity.node_id,
-            leader_id: status.leader.unwrap_or(0),
-            term: status.term,
+            leader_id,
+            term,
             members,
             max_clock_offset_ms: self.write_path().clock_options().offset_max_ms(),
             feature_level: self.raft.progress().borrow().feature_level,
@@ -204,6 +218,7 @@ impl Api {
                 free_bytes: described.disk.map(|disk| disk.free_bytes),
                 min_free_bytes: described.disk.map_or(0, |disk| disk.min_free_bytes),
                 costly_conditions: described.costly_conditions.into_iter().map(costly_condition).collect(),
+                disk_problem: described.disk_problem,
                 disk_bytes: described.disk_bytes,
                 certificate_expires_at_ms: described.certificate_expires_at_ms,
                 peer_certificate_expires_at_ms: described.peer_certificate_expires_at_ms,

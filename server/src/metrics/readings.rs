@@ -10,7 +10,7 @@ use std::{
 
 use prometheus_client::{collector::Collector, encoding::DescriptorEncoder, metrics::info::Info};
 use tidemark_proto::v1::RelayState;
-use tidemark_raft::{Handle, Role, environment::Clock};
+use tidemark_raft::{Handle, Role, disk_health::DiskProblem, environment::Clock};
 use tidemark_state_machine::{
     Fault,
     conditional::due,
@@ -83,12 +83,16 @@ const RELAY_STATES: [(&str, RelayState); 4] = [
 
 impl Collector for Readings {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let mut page = Page(encoder);
+        self.node(&mut page)?;
+        if matches!(self.sources.raft.disk_problem(), Some(DiskProblem::Stalled(_))) {
+            // Reading the database would hang, and hide the alert.
+            return self.requests(&mut page).and_then(|()| self.consensus(&mut page));
+        }
         let stored = self.stored().map_err(|fault| {
             tracing::error!(%fault, "cannot read the database for metrics");
             fmt::Error
         })?;
-        let mut page = Page(encoder);
-        self.node(&mut page)?;
         self.requests(&mut page)?;
         self.access(&mut page)?;
         self.entries(&mut page)?;
@@ -142,6 +146,11 @@ impl Readings {
             "tidemark_dropped_log_lines",
             "Log lines that standard error did not accept in time",
             stderr::dropped_lines(),
+        )?;
+        page.gauge(
+            "tidemark_disk_unhealthy",
+            "1 if the disk is stalled, or far slower than those of a majority",
+            u64::from(raft.disk_problem().is_some()),
         )?;
         let serving = *self.sources.readiness.borrow() == Readiness::Serving;
         page.gauge(

@@ -28,6 +28,7 @@ use tidemark_raft::{
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
+use tonic_health::ServingStatus;
 use tower::{Layer, ServiceExt};
 
 use super::{http_layer, security::Port};
@@ -61,6 +62,9 @@ const CLIENT_HEADER_BYTES: u32 = 40 * 1024;
 /// (CVE-2023-44487). Nothing bounds the calls that a client has open, and it gives all of them up together when the node stood still
 /// beyond their deadlines. So this is eight times what the queue of saves holds.
 const GIVEN_UP_CALLS_MAX: usize = 32 * 1024;
+
+/// How often the health status follows the disk.
+const DISK_POLL: Duration = Duration::from_millis(500);
 
 pub(super) async fn serve_peers(
     api: Weak<Api>,
@@ -160,7 +164,7 @@ pub(super) async fn serve_clients(
     };
     let served = tokio::select! {
         biased;
-        never = report_health(reporter, readiness) => match never {},
+        never = report_health(reporter, readiness, api.reads().raft()) => match never {},
         served = served => served,
     };
     report(served, "clients", &stop, &ended);
@@ -192,16 +196,19 @@ fn health_names() -> Vec<String> {
 async fn report_health(
     reporter: tonic_health::server::HealthReporter,
     mut readiness: watch::Receiver<Readiness>,
+    raft: &Handle,
 ) -> std::convert::Infallible {
+    let mut reported = None;
     loop {
-        let status = match *readiness.borrow_and_update() {
-            Readiness::Serving => tonic_health::ServingStatus::Serving,
-            Readiness::Recovering | Readiness::Stopping => tonic_health::ServingStatus::NotServing,
-        };
-        for service in health_names() {
-            reporter.set_service_status(service, status).await;
+        let is_serving =
+            *readiness.borrow_and_update() == Readiness::Serving && raft.disk_problem().is_none();
+        if reported.replace(is_serving) != Some(is_serving) {
+            let status = if is_serving { ServingStatus::Serving } else { ServingStatus::NotServing };
+            for service in health_names() {
+                reporter.set_service_status(service, status).await;
+            }
         }
-        if readiness.changed().await.is_err() {
+        if let Ok(Err(_)) = tokio::time::timeout(DISK_POLL, readiness.changed()).await {
             return std::future::pending().await;
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidemark_proto::{ApiError, LeaderHint, LimitKind};
+use tidemark_proto::{ApiError, LeaderHint, LimitKind, UnknownCause};
 use tidemark_raft::{Handle, Leadership, environment::Environment};
 use tokio::{sync::watch, time::Instant};
 
@@ -54,7 +54,12 @@ impl Router {
         loop {
             let current = *leadership.borrow_and_update();
             let submitted = match current {
-                Leadership::Ready { .. } => self.write_path.submit(request.clone(), deadline).await,
+                _ if self.raft.is_withdrawn() => return Err(ApiError::NotLeader { leader: None }),
+                Leadership::Ready { .. } => tokio::select! {
+                    biased;
+                    submitted = self.write_path.submit(request.clone(), deadline) => submitted,
+                    () = self.raft.withdrawn() => Err(SubmitError::Unknown(UnknownCause::LeadershipLost)),
+                },
                 Leadership::Following { leader } => {
                     Box::pin(self.forwarder.submit(leader, request.clone(), deadline)).await
                 }

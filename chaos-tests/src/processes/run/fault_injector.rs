@@ -41,6 +41,9 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 /// A change that other faults block is postponed after this time.
 const CHANGES_WITHIN: Duration = Duration::from_secs(5);
 
+/// Longer than saves may stand still, so that only a new leader passes.
+const UNHEALTHY_FOR: Duration = Duration::from_secs(9);
+
 /// The largest error of a node's clock.
 const CLOCK_MS_MAX: i64 = 600_000;
 
@@ -216,6 +219,19 @@ impl FaultInjector {
             Nemesis::AllDisksFull => {
                 holds.nearly_full = self.fill_all_disks(cluster, is_alone).await?;
                 "all disks nearly full".to_owned()
+            }
+            Nemesis::DiskStall | Nemesis::DiskSlow => {
+                let leader = cluster.wait_leader(Duration::from_secs(1)).await.unwrap_or(victim);
+                if self.disks().among(&[leader]).is_empty() {
+                    return Ok(());
+                }
+                if nemesis == Nemesis::DiskStall {
+                    self.disks().of(leader).stall(UNHEALTHY_FOR).await;
+                    format!("the disk of leader {leader} stalled")
+                } else {
+                    self.disks().of(leader).slow_down(Duration::from_millis(700), UNHEALTHY_FOR).await;
+                    format!("the disk of leader {leader} slow")
+                }
             }
             Nemesis::Power => {
                 holds.down = cluster.ids();

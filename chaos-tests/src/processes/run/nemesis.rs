@@ -34,6 +34,10 @@ pub(super) enum Nemesis {
     DiskFull,
     /// The disks of all nodes are nearly full: saves are refused, and no node stops.
     AllDisksFull,
+    /// The leader's disk answers no request.
+    DiskStall,
+    /// The leader's syncs take 700 ms.
+    DiskSlow,
     /// The power of all nodes goes at one moment, and what was not synced with it.
     Power,
     /// A node joins and another one, perhaps the leader, is removed; or leadership is handed over.
@@ -48,7 +52,16 @@ impl Nemesis {
 
     /// Whether nodes need disks of their own for it.
     pub(super) fn needs_disks(self) -> bool {
-        matches!(self, Self::DiskFull | Self::AllDisksFull | Self::Power)
+        matches!(self, Self::DiskFull | Self::AllDisksFull | Self::DiskStall | Self::DiskSlow | Self::Power)
+    }
+
+    /// How long saves may stand still. A disk must first be told from one that only hesitates.
+    pub(super) fn silence_max(self) -> Duration {
+        if matches!(self, Self::DiskStall | Self::DiskSlow) {
+            Duration::from_secs(8)
+        } else {
+            super::SILENCE_MAX
+        }
     }
 
     /// Whether a majority is up, connected and has room all the time, so that writes go on.

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{
-    Args, SILENCE_MAX, Workload,
+    Args, Workload,
     nemesis::{Fault, Nemesis},
     page,
     round::Round,
@@ -63,7 +63,10 @@ impl Report {
                     silences.as_ref().and_then(|silences| silences.iter().map(length).max())
                 };
                 let time = longest(&|silence| silence.end - silence.start);
-                if args.time_limits.too_late(longest(&|silence| fault.unchanged(silence)), SILENCE_MAX) {
+                if args
+                    .time_limits
+                    .too_late(longest(&|silence| fault.unchanged(silence)), fault.nemesis.silence_max())
+                {
                     let time = time.map_or_else(|| "ever".to_owned(), |time| format!("{} ms", millis(time)));
                     problems
                         .push(format!("round {number}: {}: no save was acknowledged for {time}", fault.what));

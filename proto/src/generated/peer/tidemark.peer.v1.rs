@@ -94,6 +94,9 @@ pub struct AppendEntriesRequest {
     /// Where clients reach the sender.
     #[prost(string, tag = "5")]
     pub client_address: ::prost::alloc::string::String,
+    /// The `disk_latency_ms` that a majority of the voters stays within; only in heartbeats, and only if it is known.
+    #[prost(uint64, optional, tag = "6")]
+    pub majority_disk_latency_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppendEntriesResponse {
@@ -115,6 +118,9 @@ pub struct AppendEntriesResponse {
     /// Only in answers to heartbeats. Older releases omit it.
     #[prost(message, optional, tag = "9")]
     pub disk: ::core::option::Option<DiskSpace>,
+    /// The longest of the follower's latest log syncs and of its unfinished disk work; only in answers to heartbeats.
+    #[prost(uint64, optional, tag = "10")]
+    pub disk_latency_ms: ::core::option::Option<u64>,
     #[prost(oneof = "append_entries_response::Result", tags = "1, 2, 3")]
     pub result: ::core::option::Option<append_entries_response::Result>,
 }
@@ -683,6 +689,8 @@ pub struct DescribeResponse {
     pub certificate_expires_at_ms: ::core::option::Option<u64>,
     #[prost(uint64, optional, tag = "27")]
     pub peer_certificate_expires_at_ms: ::core::option::Option<u64>,
+    #[prost(string, tag = "28")]
+    pub disk_problem: ::prost::alloc::string::String,
 }
 /// As `tidemark.v1.CostlyCondition`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

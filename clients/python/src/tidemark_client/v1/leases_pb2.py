@@ -25,19 +25,19 @@ _sym_db = _symbol_database.Default()
 from tidemark_client.v1 import types_pb2 as tidemark_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18tidemark/v1/leases.proto\x12\x0btidemark.v1\x1a\x17tidemark/v1/types.proto\"i\n\x11ListLeasesRequest\x12\x12\n\nfrom_token\x18\x01 \x01(\x0c\x12\r\n\x05\x63ount\x18\x02 \x01(\r\x12\x31\n\x0b\x63onsistency\x18\x03 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\"L\n\x12ListLeasesResponse\x12\"\n\x06leases\x18\x01 \x03(\x0b\x32\x12.tidemark.v1.Lease\x12\x12\n\nnext_token\x18\x02 \x01(\x0c\"\xe7\x01\n\x05Lease\x12$\n\x04kind\x18\x01 \x01(\x0e\x32\x16.tidemark.v1.LeaseKind\x12\x10\n\x08\x62oundary\x18\x02 \x01(\t\x12\x13\n\x0bincarnation\x18\x03 \x01(\x04\x12\x0c\n\x04name\x18\x04 \x01(\t\x12\x0f\n\x07node_id\x18\x05 \x01(\x04\x12\r\n\x05\x65poch\x18\x06 \x01(\x04\x12\x13\n\x0b\x64uration_ms\x18\x07 \x01(\x04\x12\x14\n\x0cremaining_ms\x18\x08 \x01(\x04\x12\x0f\n\x07held_ms\x18\t \x01(\x04\x12\'\n\x05relay\x18\n \x01(\x0b\x32\x18.tidemark.v1.RelayStatus\"\xf0\x01\n\x0bRelayStatus\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12$\n\x04mode\x18\x03 \x01(\x0e\x32\x16.tidemark.v1.RelayMode\x12&\n\x05state\x18\x04 \x01(\x0e\x32\x17.tidemark.v1.RelayState\x12\'\n\x08position\x18\x05 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x12\n\nlag_events\x18\x06 \x01(\x04\x12\x0e\n\x06lag_ms\x18\x07 \x01(\x04\x12\x11\n\tpublished\x18\x08 \x01(\x04\x12\x12\n\nlast_error\x18\t \x01(\t*m\n\tLeaseKind\x12\x1a\n\x16LEASE_KIND_UNSPECIFIED\x10\x00\x12\x13\n\x0fLEASE_KIND_DUTY\x10\x01\x12\x14\n\x10LEASE_KIND_RELAY\x10\x02\x12\x19\n\x15LEASE_KIND_SUBSCRIBER\x10\x03*R\n\tRelayMode\x12\x1a\n\x16RELAY_MODE_UNSPECIFIED\x10\x00\x12\x13\n\x0fRELAY_MODE_HINT\x10\x01\x12\x14\n\x10RELAY_MODE_EVENT\x10\x02*\x91\x01\n\nRelayState\x12\x1b\n\x17RELAY_STATE_UNSPECIFIED\x10\x00\x12\x1a\n\x16RELAY_STATE_CONNECTING\x10\x01\x12\x17\n\x13RELAY_STATE_RUNNING\x10\x02\x12\x18\n\x14RELAY_STATE_RETRYING\x10\x03\x12\x17\n\x13RELAY_STATE_STOPPED\x10\x04\x32W\n\x06Leases\x12M\n\nListLeases\x12\x1e.tidemark.v1.ListLeasesRequest\x1a\x1f.tidemark.v1.ListLeasesResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18tidemark/v1/leases.proto\x12\x0btidemark.v1\x1a\x17tidemark/v1/types.proto\"i\n\x11ListLeasesRequest\x12\x12\n\nfrom_token\x18\x01 \x01(\x0c\x12\r\n\x05\x63ount\x18\x02 \x01(\r\x12\x31\n\x0b\x63onsistency\x18\x03 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\"L\n\x12ListLeasesResponse\x12\"\n\x06leases\x18\x01 \x03(\x0b\x32\x12.tidemark.v1.Lease\x12\x12\n\nnext_token\x18\x02 \x01(\x0c\"\xe7\x01\n\x05Lease\x12$\n\x04kind\x18\x01 \x01(\x0e\x32\x16.tidemark.v1.LeaseKind\x12\x10\n\x08\x62oundary\x18\x02 \x01(\t\x12\x13\n\x0bincarnation\x18\x03 \x01(\x04\x12\x0c\n\x04name\x18\x04 \x01(\t\x12\x0f\n\x07node_id\x18\x05 \x01(\x04\x12\r\n\x05\x65poch\x18\x06 \x01(\x04\x12\x13\n\x0b\x64uration_ms\x18\x07 \x01(\x04\x12\x14\n\x0cremaining_ms\x18\x08 \x01(\x04\x12\x0f\n\x07held_ms\x18\t \x01(\x04\x12\'\n\x05relay\x18\n \x01(\x0b\x32\x18.tidemark.v1.RelayStatus\"\x86\x02\n\x0bRelayStatus\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\r\n\x05\x65poch\x18\x02 \x01(\x04\x12$\n\x04mode\x18\x03 \x01(\x0e\x32\x16.tidemark.v1.RelayMode\x12&\n\x05state\x18\x04 \x01(\x0e\x32\x17.tidemark.v1.RelayState\x12\'\n\x08position\x18\x05 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x12\n\nlag_events\x18\x06 \x01(\x04\x12\x0e\n\x06lag_ms\x18\x07 \x01(\x04\x12\x11\n\tpublished\x18\x08 \x01(\x04\x12\x12\n\nlast_error\x18\t \x01(\t\x12\x14\n\x0clag_is_exact\x18\n \x01(\x08*m\n\tLeaseKind\x12\x1a\n\x16LEASE_KIND_UNSPECIFIED\x10\x00\x12\x13\n\x0fLEASE_KIND_DUTY\x10\x01\x12\x14\n\x10LEASE_KIND_RELAY\x10\x02\x12\x19\n\x15LEASE_KIND_SUBSCRIBER\x10\x03*R\n\tRelayMode\x12\x1a\n\x16RELAY_MODE_UNSPECIFIED\x10\x00\x12\x13\n\x0fRELAY_MODE_HINT\x10\x01\x12\x14\n\x10RELAY_MODE_EVENT\x10\x02*\x91\x01\n\nRelayState\x12\x1b\n\x17RELAY_STATE_UNSPECIFIED\x10\x00\x12\x1a\n\x16RELAY_STATE_CONNECTING\x10\x01\x12\x17\n\x13RELAY_STATE_RUNNING\x10\x02\x12\x18\n\x14RELAY_STATE_RETRYING\x10\x03\x12\x17\n\x13RELAY_STATE_STOPPED\x10\x04\x32W\n\x06Leases\x12M\n\nListLeases\x12\x1e.tidemark.v1.ListLeasesRequest\x1a\x1f.tidemark.v1.ListLeasesResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'tidemark_client.v1.leases_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_LEASEKIND']._serialized_start=728
-  _globals['_LEASEKIND']._serialized_end=837
-  _globals['_RELAYMODE']._serialized_start=839
-  _globals['_RELAYMODE']._serialized_end=921
-  _globals['_RELAYSTATE']._serialized_start=924
-  _globals['_RELAYSTATE']._serialized_end=1069
+  _globals['_LEASEKIND']._serialized_start=750
+  _globals['_LEASEKIND']._serialized_end=859
+  _globals['_RELAYMODE']._serialized_start=861
+  _globals['_RELAYMODE']._serialized_end=943
+  _globals['_RELAYSTATE']._serialized_start=946
+  _globals['_RELAYSTATE']._serialized_end=1091
   _globals['_LISTLEASESREQUEST']._serialized_start=66
   _globals['_LISTLEASESREQUEST']._serialized_end=171
   _globals['_LISTLEASESRESPONSE']._serialized_start=173
@@ -45,7 +45,7 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_LEASE']._serialized_start=252
   _globals['_LEASE']._serialized_end=483
   _globals['_RELAYSTATUS']._serialized_start=486
-  _globals['_RELAYSTATUS']._serialized_end=726
-  _globals['_LEASES']._serialized_start=1071
-  _globals['_LEASES']._serialized_end=1158
+  _globals['_RELAYSTATUS']._serialized_end=748
+  _globals['_LEASES']._serialized_start=1093
+  _globals['_LEASES']._serialized_end=1180
 # @@protoc_insertion_point(module_scope)

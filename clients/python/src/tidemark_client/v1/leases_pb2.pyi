@@ -84,7 +84,7 @@ class Lease(_message.Message):
     def __init__(self, kind: _Optional[_Union[LeaseKind, str]] = ..., boundary: _Optional[str] = ..., incarnation: _Optional[int] = ..., name: _Optional[str] = ..., node_id: _Optional[int] = ..., epoch: _Optional[int] = ..., duration_ms: _Optional[int] = ..., remaining_ms: _Optional[int] = ..., held_ms: _Optional[int] = ..., relay: _Optional[_Union[RelayStatus, _Mapping]] = ...) -> None: ...
 
 class RelayStatus(_message.Message):
-    __slots__ = ("boundary", "epoch", "mode", "state", "position", "lag_events", "lag_ms", "published", "last_error")
+    __slots__ = ("boundary", "epoch", "mode", "state", "position", "lag_events", "lag_ms", "published", "last_error", "lag_is_exact")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
@@ -94,6 +94,7 @@ class RelayStatus(_message.Message):
     LAG_MS_FIELD_NUMBER: _ClassVar[int]
     PUBLISHED_FIELD_NUMBER: _ClassVar[int]
     LAST_ERROR_FIELD_NUMBER: _ClassVar[int]
+    LAG_IS_EXACT_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     epoch: int
     mode: RelayMode
@@ -103,4 +104,5 @@ class RelayStatus(_message.Message):
     lag_ms: int
     published: int
     last_error: str
-    def __init__(self, boundary: _Optional[str] = ..., epoch: _Optional[int] = ..., mode: _Optional[_Union[RelayMode, str]] = ..., state: _Optional[_Union[RelayState, str]] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., lag_events: _Optional[int] = ..., lag_ms: _Optional[int] = ..., published: _Optional[int] = ..., last_error: _Optional[str] = ...) -> None: ...
+    lag_is_exact: bool
+    def __init__(self, boundary: _Optional[str] = ..., epoch: _Optional[int] = ..., mode: _Optional[_Union[RelayMode, str]] = ..., state: _Optional[_Union[RelayState, str]] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., lag_events: _Optional[int] = ..., lag_ms: _Optional[int] = ..., published: _Optional[int] = ..., last_error: _Optional[str] = ..., lag_is_exact: bool = ...) -> None: ...

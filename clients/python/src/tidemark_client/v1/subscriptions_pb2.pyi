@@ -116,7 +116,7 @@ class UnansweredNode(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., problem: _Optional[str] = ...) -> None: ...
 
 class Subscription(_message.Message):
-    __slots__ = ("boundary", "subscriber_name", "node_id", "started_at", "epoch", "position", "committed_position", "committed_at", "lag_events", "lag_ms", "events_sent", "query", "id")
+    __slots__ = ("boundary", "subscriber_name", "node_id", "started_at", "epoch", "position", "committed_position", "committed_at", "lag_events", "lag_ms", "events_sent", "query", "id", "lag_is_exact")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     SUBSCRIBER_NAME_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -130,6 +130,7 @@ class Subscription(_message.Message):
     EVENTS_SENT_FIELD_NUMBER: _ClassVar[int]
     QUERY_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
+    LAG_IS_EXACT_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     subscriber_name: str
     node_id: int
@@ -143,4 +144,5 @@ class Subscription(_message.Message):
     events_sent: int
     query: _types_pb2.Query
     id: int
-    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., node_id: _Optional[int] = ..., started_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., epoch: _Optional[int] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., committed_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., committed_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., lag_events: _Optional[int] = ..., lag_ms: _Optional[int] = ..., events_sent: _Optional[int] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., id: _Optional[int] = ...) -> None: ...
+    lag_is_exact: bool
+    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., node_id: _Optional[int] = ..., started_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., epoch: _Optional[int] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., committed_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., committed_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., lag_events: _Optional[int] = ..., lag_ms: _Optional[int] = ..., events_sent: _Optional[int] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., id: _Optional[int] = ..., lag_is_exact: bool = ...) -> None: ...

@@ -1,0 +1,101 @@
+//! Scenarios in which disks stall or slow down.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::{
+    cluster::{Cluster, NODES},
+    lost_leader::{begin, save},
+    node::{Crash, Running},
+    run::{converge, in_simulated_time},
+};
+
+const LONG: Duration = Duration::from_secs(20);
+const SLOW: Duration = Duration::from_millis(700);
+
+fn each_seed(scenario: impl AsyncFn(&Cluster, u64)) {
+    for seed in 0..2 {
+        let played = in_simulated_time(seed, async {
+            let (cluster, leader) = begin(seed).await?;
+            scenario(&cluster, leader).await;
+            Ok(())
+        });
+        played.expect("the cluster works");
+    }
+}
+
+fn node(cluster: &Cluster, id: u64) -> Running {
+    cluster.nodes[&id].running().expect("it runs")
+}
+
+/// Saves until one takes less than `quick`, moving on after each error as a client does.
+async fn time_until_saved(cluster: &Cluster, mut at: u64, quick: Duration) -> Duration {
+    let began = Instant::now();
+    while began.elapsed() < LONG {
+        match save(cluster, at, "e").await {
+            Ok((Ok(_), took)) if took < quick => break,
+            Ok((Ok(_), _)) => {}
+            Ok((Err(_), _)) | Err(_) => at = at % NODES + 1,
+        }
+        sleep(Duration::from_millis(50)).await;
+    }
+    began.elapsed()
+}
+
+#[test]
+fn a_leader_with_a_stalled_or_slow_disk_hands_over_and_is_not_elected_until_it_recovers() {
+    for delay in [LONG, SLOW] {
+        each_seed(async |cluster, sick| {
+            node(cluster, sick).executor.slow_disk(delay, LONG);
+            let took = time_until_saved(cluster, sick, SLOW / 2).await;
+            assert!(took < Duration::from_secs(5), "{delay:?}: {took:?}");
+            let successor = cluster.leader().expect("one leads");
+            let info = node(cluster, sick).api.cluster_info().await;
+            assert!(
+                info.members.iter().all(|member| member.disk_problem.is_empty() != (member.node_id == sick))
+            );
+
+            sleep(Duration::from_secs(3)).await;
+            node(cluster, successor).raft.transfer_leader(sick).await;
+            for _ in 0..50 {
+                sleep(Duration::from_millis(100)).await;
+                assert_ne!(cluster.leader(), Some(sick));
+            }
+            sleep(LONG / 2).await;
+            assert!(save(cluster, sick, "after").await.expect("it responds").0.is_ok());
+            converge(cluster).await.expect("it catches up");
+            sleep(SLOW).await;
+            assert_eq!(node(cluster, sick).raft.disk_problem(), None);
+        });
+    }
+}
+
+#[test]
+fn equally_slow_disks_cause_no_election() {
+    for delay_ms in [200, 700] {
+        each_seed(async |cluster, leader| {
+            let term = node(cluster, leader).raft.status().term;
+            (1..=NODES).for_each(|id| {
+                node(cluster, id).executor.slow_disk(Duration::from_millis(delay_ms), LONG / 2)
+            });
+            time_until_saved(cluster, leader, Duration::from_millis(100)).await;
+            sleep(Duration::from_secs(5)).await;
+            assert_eq!(node(cluster, leader).raft.status().term, term, "{delay_ms} ms");
+        });
+    }
+}
+
+#[test]
+fn a_slow_member_that_the_majority_needs_keeps_serving() {
+    each_seed(async |cluster, slow| {
+        node(cluster, slow).executor.slow_disk(SLOW / 2, 3 * LONG);
+        time_until_saved(cluster, slow, SLOW / 4).await;
+        let successor = cluster.leader().filter(|leader| *leader != slow).expect("it has handed over");
+        // Only the slow member gets the last entry, so only it can be elected.
+        cluster.network.cut((1..=NODES).filter(|id| *id != slow).map(|id| (successor, id)));
+        time_until_saved(cluster, successor, LONG).await;
+        cluster.nodes[&successor].crash(Crash::Kill);
+        assert!(time_until_saved(cluster, slow, LONG).await < Duration::from_secs(15));
+    });
+}
