@@ -70,7 +70,8 @@ pub enum StartError {
     /// The data directory belongs to another member or cluster.
     #[error(
         "{} belongs to {found}, but the configuration says {wanted}: point `data_dir` to the right directory or \
-         correct `node_id`, `id_token` and `initial_members`",
+         correct `node_id`, `id_token` and `initial_members`; if addresses have changed, restore `initial_members` and \
+         put the new ones into `moved_members`",
         dir.display()
     )]
     ForeignDirectory {

@@ -299,7 +299,11 @@ fn assemble<RT: AsyncRuntime>(
     let members = Arc::new(Members {
         raft: raft.clone(),
         own_id: identity.node_id,
-        own_address: options.initial_members.get(&identity.node_id).filter(|own| !own.is_empty()).cloned(),
+        own_address: options
+            .initial_members
+            .get(&identity.node_id)
+            .filter(|own| !own.is_empty() && options.initial_members.len() == 1)
+            .cloned(),
         contacts: Arc::clone(&contacts),
         stores: stores.clone(),
         patience: round_timeout,

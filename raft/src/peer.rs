@@ -147,6 +147,11 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Says which store each member has, for calls to show it. A transport that cannot mix members up needs none.
     fn use_stores(&self, _stores: Stores) {}
+
+    /// Where it reaches a member whatever the membership says.
+    fn moved_to(&self, _node_id: u64) -> Option<String> {
+        None
+    }
 }
 
 impl fmt::Debug for dyn Transport {

@@ -93,8 +93,9 @@ impl Stores {
 pub(crate) fn wiped(node_id: NodeId) -> String {
     format!(
         "node {node_id} of this cluster has another data directory: this one was wiped or is new, and what the member \
-         had acknowledged is not in it. Empty the directory, start the node with --join and the address of a member \
-         instead of --node-id and --initial-members, then run `tidemark cluster remove {node_id}`"
+         had acknowledged is not in it. Empty the directory, start the node with --peer-listen, --join and the \
+         address of a member instead of --node-id and --initial-members, then run \
+         `tidemark cluster remove {node_id}`"
     )
 }
 

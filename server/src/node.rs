@@ -12,6 +12,7 @@ mod join;
 mod listeners;
 mod memory;
 mod metrics_listener;
+mod moved_members;
 mod options;
 mod peer_handler;
 mod raft_group;

@@ -9,6 +9,7 @@ mod fire_if;
 mod interfaces;
 mod leases;
 mod metrics;
+mod moved_members;
 mod nats;
 mod paused;
 mod peer_tls;

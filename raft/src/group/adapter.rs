@@ -81,6 +81,7 @@ impl<RT: AsyncRuntime> Consensus for OpenraftConsensus<RT> {
         let membership = metrics.membership_config.membership();
         let voters: BTreeSet<NodeId> = membership.voter_ids().collect();
         let is_withdrawn = *self.members.contacts.disks.is_withdrawn.borrow();
+        let transport = &self.members.replica.environment.transport;
         Status {
             role: match metrics.state {
                 ServerState::Leader if is_withdrawn => Role::Follower,
@@ -98,7 +99,7 @@ impl<RT: AsyncRuntime> Consensus for OpenraftConsensus<RT> {
                 .nodes()
                 .map(|(id, member)| MemberStatus {
                     node_id: *id,
-                    peer_address: member.address.clone(),
+                    peer_address: transport.moved_to(*id).unwrap_or_else(|| member.address.clone()),
                     voter: voters.contains(id),
                     becomes_voter: member.becomes_voter,
                     store_id: member.store_id.as_ref().try_into().ok(),

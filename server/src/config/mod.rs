@@ -127,7 +127,10 @@ impl Config {
     /// Where this node listens for its peers: `peer_listen`, else its own address among the initial members; nothing
     /// for a single node.
     pub fn peer_address(&self) -> Option<&Address> {
-        self.peer_listen.as_ref().or_else(|| self.cluster.initial_members.get(&self.node_id()))
+        let own = [&self.cluster.moved_members, &self.cluster.initial_members]
+            .into_iter()
+            .find_map(|members| members.get(&self.node_id()));
+        self.peer_listen.as_ref().or(own)
     }
 }
 

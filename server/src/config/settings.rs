@@ -159,6 +159,8 @@ settings! {
         node_id: Option<u64> as Optional<Count> = None, shown "1 for a single node";
         /// All members of the first start and their peer addresses; the same on all of them. Empty: a single node.
         initial_members: BTreeMap<u64, Address> as Members = BTreeMap::new(), shown "empty: a single node";
+        /// The new peer addresses of members that have moved, in the form of `initial_members`, which must not change.
+        moved_members: BTreeMap<u64, Address> as Members = BTreeMap::new(), shown "empty";
         /// The address, for clients or for other nodes, of any member of a cluster that this node is to join. The
         /// cluster gives it an id; it needs `peer_listen`, and no `node_id` and `initial_members`. Not needed after the
         /// node has joined. With `peer_tls` it must be the address for other nodes.

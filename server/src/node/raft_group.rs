@@ -15,6 +15,7 @@ use super::{
     StartError, disk,
     founders::Founders,
     join,
+    moved_members::MovedMembers,
     options::{SNAPSHOT_BLOCK_BYTES, segment_bytes},
 };
 use crate::config::Config;
@@ -58,7 +59,10 @@ pub(super) async fn start_group(
         clock,
         random,
         vfs,
-        transport: Arc::new(GrpcTransport::new(peer_identity, parts.grpc)),
+        transport: Arc::new(MovedMembers {
+            transport: GrpcTransport::new(peer_identity, parts.grpc),
+            addresses: config.cluster.moved_members.clone(),
+        }),
         executor,
     };
     let has_joined = identity.has_joined(&*environment.vfs, &parts.data_dir)?;

@@ -187,7 +187,12 @@ impl<RT: AsyncRuntime> Members<RT> {
             let store = if is_own { Some(self.stores.own()) } else { self.contacts.store(node_id) };
             news.store_id = store.map(|store| store.to_vec().into()).unwrap_or_default();
         }
-        if is_own && let Some(address) = &self.own_address {
+        if let Some(address) = self.replica.environment.transport.moved_to(node_id) {
+            // Only an address at which the member has responded, so that a typing error does not spread.
+            if is_own || self.contacts.store(node_id).is_some() {
+                news.address = address;
+            }
+        } else if is_own && let Some(address) = &self.own_address {
             news.address.clone_from(address);
         }
         (news != *member).then_some(news)
