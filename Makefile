@@ -17,6 +17,10 @@ targets_release = --release -p tidemark-node -p tidemark-chaos-tests --bins
 prepare_sqlite = scripts/system-packages.sh base &&
 prepare_rocksdb = scripts/with-rocksdb.sh
 
+# These usually build from nothing, where incremental compilation and its 256 units per crate cost a tenth of the time.
+demo test verify: export CARGO_INCREMENTAL ?= 0
+demo test verify: export CARGO_PROFILE_DEV_CODEGEN_UNITS ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
+
 ##@ Start
 
 help: ## Shows this list
