@@ -13,6 +13,9 @@ use crate::{
     output::{Form, Output, Table, Tone, counted, duration_ms, grouped, or_dash, warn},
 };
 
+/// What clients call by themselves, several times for each call of a program.
+const DISCOVERY: [&str; 3] = ["Cluster.GetClusterInfo", "EventStore.GetServerInfo", "EventStore.Ping"];
+
 /// `enforce` asks first if somebody would have been refused within this time.
 const RECENT: Duration = Duration::from_secs(3_600);
 
@@ -99,11 +102,14 @@ pub async fn run(client: &Client, command: AccessCommand, output: Output) -> Res
 
 async fn check_nobody_is_locked_out(client: &Client) -> Result<(), CliError> {
     let ListRefusalsResponse { refusals, unanswered } = client.list_refusals().await?;
-    let recent: Vec<_> =
+    let mut recent: Vec<_> =
         refusals.iter().filter(|refusal| refusal.let_through && age(refusal) < RECENT).collect();
+    if recent.iter().any(|refusal| !DISCOVERY.contains(&&*refusal.rpc)) {
+        recent.retain(|refusal| !DISCOVERY.contains(&&*refusal.rpc));
+    }
     match (recent.first(), unanswered.first()) {
         (Some(Refusal { caller, host, rpc, .. }), _) => Err(CliError::Refused(format!(
-            "{} of the last hour would have been refused, the latest {rpc} by {caller} from {host}: see `tidemark access status`",
+            "{} would have been refused, the latest {rpc} by {caller} from {host}, within the last hour: see `tidemark access status`",
             counted(recent.iter().map(|refusal| refusal.count).sum(), "call")
         ))),
         (None, Some(node)) => Err(CliError::Refused(format!(

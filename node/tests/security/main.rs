@@ -9,6 +9,7 @@ mod jwts;
 mod limits;
 mod lists;
 mod permissions;
+mod recipes;
 mod revocation;
 mod secrets;
 mod seeded_faults;
