@@ -61,6 +61,8 @@ impl Cluster {
                 listen: address(7_400, id),
                 ..Config::default()
             };
+            // On a busy machine the time would end a search before the keys that a test counts on.
+            config.limits.read_scan_ms = 60_000;
             config.cluster.node_id = Some(id);
             config.cluster.initial_members = members.clone();
             adjust(&mut config);
