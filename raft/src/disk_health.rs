@@ -1,8 +1,13 @@
 //! Tells a stalled or slow disk from those of the other members, without touching it (ADR 033).
 
-use std::{collections::BTreeMap, fmt, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    time::Duration,
+};
 
 use parking_lot::Mutex;
+use tidemark_proto::peer::AppendEntriesResponse;
 use tokio::{sync::watch, time::Instant};
 
 use crate::types::NodeId;
@@ -75,12 +80,29 @@ pub(crate) struct DiskHealth {
     pub(crate) is_withdrawn: watch::Sender<bool>,
 }
 
+impl DiskHealth {
+    pub(crate) fn learn(&self, follower: NodeId, heartbeat: &AppendEntriesResponse) {
+        let mut known = self.known.lock();
+        known.latencies_ms.extend(heartbeat.disk_latency_ms.map(|ms| (follower, (Instant::now(), ms))));
+        if heartbeat.has_unhealthy_disk {
+            known.unhealthy.insert(follower);
+        } else {
+            known.unhealthy.remove(&follower);
+        }
+    }
+
+    pub(crate) fn is_unhealthy(&self, follower: NodeId) -> bool {
+        self.known.lock().unhealthy.contains(&follower)
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Known {
     pub(crate) problem: Option<DiskProblem>,
     pub(crate) own_latency_ms: u64,
     /// As followers last told this leader, and when.
     pub(crate) latencies_ms: BTreeMap<NodeId, (Instant, u64)>,
+    unhealthy: BTreeSet<NodeId>,
     /// What a majority stays within, for this leader's heartbeats.
     pub(crate) announced_ms: Option<u64>,
     /// The same as a leader last announced it, and when.

@@ -222,7 +222,7 @@ pub enum ChangeError {
         /// What it has to apply.
         entries: u64,
     },
-    /// The member does not answer the leader.
+    /// The member does not answer the leader, or is to lead and has an unhealthy disk.
     #[error("node {0} does not answer: check that it runs and can be reached")]
     Silent(NodeId),
     /// The member has no vote.

@@ -305,6 +305,11 @@ impl Handle {
         self.inner.contacts.disks.known.lock().problem
     }
 
+    /// Whether a follower has last told this leader of a [disk problem](Self::disk_problem). Then it cannot take over.
+    pub fn has_unhealthy_disk(&self, follower: NodeId) -> bool {
+        self.inner.contacts.disks.is_unhealthy(follower)
+    }
+
     /// Whether this member sends its clients to others, whose disks are healthy.
     pub fn is_withdrawn(&self) -> bool {
         *self.inner.contacts.disks.is_withdrawn.borrow()

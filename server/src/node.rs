@@ -471,7 +471,8 @@ impl Node {
         let info = self.api.cluster_info().await;
         let others =
             info.members.iter().filter(|member| member.voter && member.node_id != own_id && member.reachable);
-        let Some(successor) = others.max_by_key(|member| member.last_log_index) else { return };
+        let healthy = others.filter(|member| member.disk_problem.is_empty());
+        let Some(successor) = healthy.max_by_key(|member| member.last_log_index) else { return };
         tracing::info!(successor = successor.node_id, "handing leadership over");
         self.raft.transfer_leader(successor.node_id).await;
         let moved = leadership.wait_for(|leadership| !matches!(leadership, Leadership::Ready { .. }));

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tidemark_proto::v1::{ChangeMembersRequest, TransferLeadership, change_members_request::Change};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
     cluster::{Cluster, NODES},
@@ -69,6 +70,28 @@ fn a_leader_with_a_stalled_or_slow_disk_hands_over_and_is_not_elected_until_it_r
             assert_eq!(node(cluster, sick).raft.disk_problem(), None);
         });
     }
+}
+
+#[test]
+fn a_transfer_avoids_an_unhealthy_disk_and_waits_for_one_that_has_just_recovered() {
+    each_seed(async |cluster, leader| {
+        let sick = leader % NODES + 1;
+        let (term, recovery) = (node(cluster, leader).raft.status().term, Instant::now() + LONG);
+        node(cluster, sick).executor.slow_disk(LONG, LONG);
+        assert!(save(cluster, leader, "e").await.expect("it responds").0.is_ok());
+        sleep(LONG / 4).await;
+        let request =
+            ChangeMembersRequest { change: Some(Change::Transfer(TransferLeadership { node_id: sick })) };
+        let refused =
+            node(cluster, leader).api.change_members(request, recovery).await.expect_err("it cannot lead");
+        assert!(refused.to_string().contains("is unhealthy"), "{refused}");
+        assert_eq!((cluster.leader(), node(cluster, leader).raft.status().term), (Some(leader), term));
+
+        sleep_until(recovery).await;
+        node(cluster, leader).raft.hand_over(sick, recovery + LONG).await.expect("it has recovered");
+        sleep(SLOW).await;
+        assert_eq!(cluster.leader(), Some(sick));
+    });
 }
 
 #[test]

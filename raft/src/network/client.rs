@@ -235,15 +235,7 @@ impl<RT: AsyncRuntime> Connection<RT> {
         self.shared.contacts.learn_store(self.target, &answer.store_id);
         self.shared.contacts.learn_feature_level(self.target, answer.feature_level);
         self.shared.contacts.space.learn(self.target, answer.disk);
-        if let Some(latency) = answer.disk_latency_ms {
-            self.shared
-                .contacts
-                .disks
-                .known
-                .lock()
-                .latencies_ms
-                .insert(self.target, (Instant::now(), latency));
-        }
+        self.shared.contacts.disks.learn(self.target, &answer);
         if let Some(applied) = answer.applied_index {
             self.shared.contacts.learn_unapplied(self.target, committed.saturating_sub(applied));
         }

@@ -116,6 +116,7 @@ pub(crate) fn append_answer<RT: AsyncRuntime>(
         applied_index: None,
         disk: None,
         disk_latency_ms: None,
+        has_unhealthy_disk: false,
     }
 }
 

@@ -277,13 +277,15 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         let result = answer.into_stream_result(previous, previous);
         let answer = messages::append_answer::<RT>(result, self.contacts.own_client_address());
         let applied = self.raft.metrics().borrow_watched().last_applied;
+        let disks = self.contacts.disks.known.lock();
         Ok(peer::AppendEntriesResponse {
             store_id: self.stores.own().to_vec().into(),
             wall_clock_ms: self.environment.clock.wall_ms(),
             feature_level: self.contacts.own_feature_level(),
             applied_index: Some(applied.map_or(0, |log_id| log_id.index)),
             disk: self.contacts.space.own(),
-            disk_latency_ms: Some(self.contacts.disks.known.lock().own_latency_ms),
+            disk_latency_ms: Some(disks.own_latency_ms),
+            has_unhealthy_disk: disks.problem.is_some(),
             ..answer
         })
     }

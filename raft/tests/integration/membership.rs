@@ -317,7 +317,8 @@ async fn leadership_does_not_go_to_a_member_that_has_much_to_apply() {
     let refused = raft.hand_over(slow, Instant::now() + PATIENCE).await;
     assert!(matches!(refused, Err(ChangeError::Unapplied { node_id, .. }) if node_id == slow), "{refused:?}");
     group.engines[&slow].has(Trouble::None);
-    raft.hand_over(slow, Instant::now() + PATIENCE).await.expect("it catches up");
+    until("its recovery", || (unapplied(slow) == 0 && !raft.has_unhealthy_disk(slow)).then_some(())).await;
+    raft.hand_over(slow, Instant::now() + PATIENCE).await.expect("it has caught up");
     until("the successor", || (group.leader() == Some(slow)).then_some(())).await;
 }
 

@@ -119,14 +119,7 @@ impl Api {
     async fn change_as_leader(&self, change: &Change, deadline: Instant) -> Result<u64, ApiError> {
         let (node_id, change) = match change {
             Change::Add(add) => return self.add_member(add, deadline).await,
-            Change::Transfer(transfer) => {
-                let successor = match transfer.node_id {
-                    0 => self.successor(self.raft.identity().node_id)?,
-                    node_id => node_id,
-                };
-                self.raft.hand_over(successor, deadline).await.map_err(api_error)?;
-                return Ok(successor);
-            }
+            Change::Transfer(transfer) => return self.hand_over(transfer.node_id, deadline).await,
             Change::Promote(promote) => {
                 let node_id = promote.node_id;
                 (node_id, MemberChange::Promote { node_id })
@@ -155,16 +148,29 @@ impl Api {
         if node_id != self.raft.identity().node_id {
             return Ok(());
         }
-        let successor = self.successor(node_id)?;
-        self.raft.hand_over(successor, deadline).await.map_err(api_error)?;
+        self.hand_over(0, deadline).await?;
         // The new leader does the rest.
         Err(ApiError::NotLeader { leader: None })
     }
 
-    /// The voter that takes over from this node.
-    fn successor(&self, own_id: u64) -> Result<u64, ApiError> {
-        let successor = self.raft.status().successor(own_id, |_| true);
-        successor.ok_or_else(|| api_error(ChangeError::LastVoter(own_id)))
+    /// Hands leadership to `wanted`, or for 0 to the voter that can lead soonest, and returns its id.
+    async fn hand_over(&self, wanted: u64, deadline: Instant) -> Result<u64, ApiError> {
+        // The members are asked, because a response to a heartbeat can wait for the very disk that it would report.
+        let asked = tokio::time::timeout((deadline - Instant::now()) / 3, Box::pin(self.cluster_info()));
+        let members = asked.await.unwrap_or_default().members;
+        let is_healthy =
+            |id| members.iter().all(|member| member.node_id != id || member.disk_problem.is_empty());
+        let (status, own_id) = (self.raft.status(), self.raft.identity().node_id);
+        let best = status.successor(own_id, is_healthy).or_else(|| status.successor(own_id, |_| true));
+        let to = (wanted != 0)
+            .then_some(wanted)
+            .or(best)
+            .ok_or_else(|| api_error(ChangeError::LastVoter(own_id)))?;
+        if to != own_id && !is_healthy(to) {
+            let why = format!("the disk of node {to} is unhealthy, so it cannot lead: choose another node");
+            return Err(ApiError::MembersUnchanged { why });
+        }
+        self.raft.hand_over(to, deadline).await.map(|()| to).map_err(api_error)
     }
 
     async fn add_member(&self, add: &v1::AddMember, deadline: Instant) -> Result<u64, ApiError> {

@@ -121,6 +121,9 @@ pub struct AppendEntriesResponse {
     /// The longest of the follower's latest log syncs and of its unfinished disk work; only in answers to heartbeats.
     #[prost(uint64, optional, tag = "10")]
     pub disk_latency_ms: ::core::option::Option<u64>,
+    /// The follower would refuse a transfer of leadership; only in answers to heartbeats.
+    #[prost(bool, tag = "11")]
+    pub has_unhealthy_disk: bool,
     #[prost(oneof = "append_entries_response::Result", tags = "1, 2, 3")]
     pub result: ::core::option::Option<append_entries_response::Result>,
 }

@@ -113,7 +113,12 @@ impl<RT: AsyncRuntime> Members<RT> {
             if to == self.own_id {
                 return self.situation().map(|_| ());
             }
-            self.planned(|situation| situation.check_successor(to)).await?;
+            self.planned(|situation| {
+                situation.check_successor(to)?;
+                // It would refuse, and nobody would take writes until the next election.
+                if self.contacts.disks.is_unhealthy(to) { Err(ChangeError::Silent(to)) } else { Ok(()) }
+            })
+            .await?;
             loop {
                 // The leader takes no writes from now on. If the request got lost, it must be repeated.
                 self.raft.trigger().transfer_leader(to).await.map_err(|_| ChangeError::Stopped)?;

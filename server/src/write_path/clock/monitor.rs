@@ -135,7 +135,8 @@ impl ClockMonitor {
         if is_right(own_id) || is_early {
             return;
         }
-        let Some(successor) = self.raft.status().successor(own_id, is_right) else { return };
+        let may_lead = |node_id| is_right(node_id) && !self.raft.has_unhealthy_disk(node_id);
+        let Some(successor) = self.raft.status().successor(own_id, may_lead) else { return };
         self.handed_over = Some(Instant::now());
         tracing::info!(successor, "handing leadership to a node whose clock is right");
         if let Err(error) = self.raft.hand_over(successor, Instant::now() + HAND_OVER_TIMEOUT).await {
