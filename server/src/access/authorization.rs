@@ -36,6 +36,9 @@ const ANONYMOUS_PATIENCE: Duration = Duration::from_secs(1);
 /// A stream that would be refused is listed this often, so that an old one does not go unnoticed.
 const LISTED_EVERY: Duration = Duration::from_secs(600);
 
+/// What a client calls when it connects, even to log in.
+const DISCOVERY: [&str; 2] = ["Cluster.GetClusterInfo", "EventStore.GetServerInfo"];
+
 tokio::task_local! {
     static CALL: Pass;
 }
@@ -163,6 +166,10 @@ impl Pass {
     }
 
     fn list(&self, need: &Need<'_>, verdict: &Verdict, lack: Lack) {
+        // The client goes on, and either logs in or makes a call that is listed.
+        if matches!(self.credential, Credential::Nothing) && DISCOVERY.contains(&need.rpc) {
+            return;
+        }
         let (access, let_through) = (&self.access, verdict.refuses().is_none());
         let reason = match lack {
             _ if let_through => "let_through",
