@@ -114,6 +114,10 @@ groups:
         expr: tidemark_tls_expiry_time_seconds - time() < 30 * 86400
         annotations:
           summary: A certificate or CA expires within 30 days. Renew it.
+      - alert: TidemarkClientCertificateExpires
+        expr: tidemark_client_certificate_expiry_time_seconds - time() < 7 * 86400
+        annotations:
+          summary: A client certificate expires within 7 days. The log names it.
       - alert: TidemarkTokenExpires
         expr: tidemark_token_expiry_time_seconds - time() < 7 * 86400
         annotations:

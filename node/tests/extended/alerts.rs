@@ -37,6 +37,7 @@ RelayBehind         tidemark_relay_backlog_age_seconds{}                    5   
 NatsUnreachable     tidemark_nats_unreachable{}                             0          1
 LogDropped          tidemark_dropped_log_lines_total{}                      7          0+1
 CertificateExpires  tidemark_tls_expiry_time_seconds{}                      2700000    2500000
+ClientCertificateExpires tidemark_client_certificate_expiry_time_seconds{}  700000     500000
 TokenExpires        tidemark_token_expiry_time_seconds{}                    700000     500000
 "#;
 

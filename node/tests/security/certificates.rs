@@ -157,3 +157,36 @@ async fn a_ca_outlives_what_it_signs_and_renewal_keeps_the_names() {
     shell.fails("tidemark cert renew --dir . db3", "db3.pem has no certificate").await;
     shell.fails("tidemark cert rotate --dir .; tidemark cert rotate --dir . --finish", "renew first").await;
 }
+
+#[tokio::test]
+async fn client_certificates_and_tokens_are_announced_before_they_expire() {
+    let shell = Shell::new();
+    shell.ok("tidemark cert --dir . $HOST; tidemark cert --dir . --client ben --days 3").await;
+    let flags = "--data-dir n --tls-client-ca clients-ca.pem --metrics-listen $HOST:7409";
+    let _server = shell.server(&format!("{} {flags}", tls("$HOST")));
+    shell.logs("recovered; serving").await;
+    let days_left = async |of: &str| {
+        let page = shell.ok("curl -sS --noproxy '*' $HOST:7409/metrics").await;
+        let at = page
+            .lines()
+            .find_map(|line| line.strip_prefix(&format!("tidemark_{of}_expiry_time_seconds ")))?;
+        let left = at.parse::<f64>().unwrap() - std::time::UNIX_EPOCH.elapsed().unwrap().as_secs_f64();
+        Some((left / 86_400.0).round())
+    };
+    let admin =
+        async |line: &str| shell.ok(&format!("tidemark {line} --ca ca.pem --token-file n/admin.token")).await;
+    admin("user create shop --grant READ:orders").await;
+    admin("token create shop --expires 1d").await;
+    assert_eq!((days_left("token").await, days_left("client_certificate").await), (None, None));
+    admin("token create shop --expires 604810s").await;
+    assert_eq!(days_left("token").await, Some(7.0));
+    tokio::time::sleep(std::time::Duration::from_secs(11)).await;
+
+    let call = "tidemark whoami --ca ca.pem --client-certificate client-ben.pem --client-key client-ben.key";
+    shell.ok(call).await;
+    shell.logs("of shop expires soon").await;
+    shell.logs("the client certificate of \"ben\" expires soon").await;
+    assert_eq!(days_left("client_certificate").await, Some(3.0));
+    shell.ok(&format!("tidemark cert --dir . renew --days 90; {call}")).await;
+    assert_eq!(days_left("client_certificate").await, Some(90.0));
+}

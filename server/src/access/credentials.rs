@@ -59,6 +59,9 @@ impl AccessControl {
         header: Option<&[u8]>,
         certificate: Option<Arc<ClientCertificate>>,
     ) -> Credential {
+        if let Some(certificate) = &certificate {
+            self.client_certificates.note(certificate, self.now_ms());
+        }
         let Some(header) = header else {
             return certificate.map_or(Credential::Nothing, Credential::Certificate);
         };

@@ -1,17 +1,57 @@
 //! When certificates and API tokens expire.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
+use parking_lot::Mutex;
 use tidemark_proto::record::TokenRow;
+use tidemark_raft::network::tls::ClientCertificate;
+use tokio::sync::Notify;
 
 use super::AccessControl;
 
 const DAY_MS: u64 = 86_400_000;
 const CERTIFICATE_NOTICE_MS: u64 = 30 * DAY_MS;
-const TOKEN_NOTICE_MS: u64 = 7 * DAY_MS;
+const CREDENTIAL_NOTICE_MS: u64 = 7 * DAY_MS;
 const CHECK_EVERY: Duration = Duration::from_secs(60);
+const CLIENT_NAMES_MAX: usize = 10_000;
+
+/// The client certificates in use.
+#[derive(Default)]
+pub(super) struct ClientCertificates {
+    /// By first name: when the latest one expires, and when it was presented. A renewed one replaces its predecessor.
+    latest_ms: Mutex<BTreeMap<String, (u64, u64)>>,
+    new_name: Notify,
+}
+
+impl ClientCertificates {
+    pub(super) fn note(&self, certificate: &ClientCertificate, now_ms: u64) {
+        let (name, times) =
+            (certificate.names.first().map_or("", String::as_str), (certificate.expires_at_ms, now_ms));
+        let mut latest_ms = self.latest_ms.lock();
+        if let Some(known) = latest_ms.get_mut(name) {
+            *known = times;
+        } else if latest_ms.len() < CLIENT_NAMES_MAX {
+            latest_ms.insert(name.to_owned(), times);
+            self.new_name.notify_one();
+        }
+    }
+}
 
 impl AccessControl {
+    /// Among those that were presented to this node within a day.
+    pub(crate) fn next_client_certificate_to_expire(&self) -> Option<(u64, String)> {
+        let (now_ms, mut latest_ms) = (self.now_ms(), self.client_certificates.latest_ms.lock());
+        latest_ms.retain(|_, (_, presented_ms)| now_ms < *presented_ms + DAY_MS);
+        latest_ms
+            .iter()
+            .map(|(name, (at_ms, _))| (*at_ms, name))
+            .min()
+            .map(|(at_ms, name)| (at_ms, name.clone()))
+    }
+
     /// The first expiry in each configured file, by the name of its setting.
     pub(crate) fn certificate_expiries_ms(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let (for_clients, for_members) =
@@ -32,7 +72,7 @@ impl AccessControl {
         let tokens = users.filter_map(|user| state.tokens_of(&user.name)).flatten();
         let expiring = tokens.filter_map(|token| Some((token.expires_at_ms?, token)));
         let watched =
-            expiring.filter(|(at_ms, token)| *at_ms > now_ms.max(token.issued_at_ms + TOKEN_NOTICE_MS));
+            expiring.filter(|(at_ms, token)| *at_ms > now_ms.max(token.issued_at_ms + CREDENTIAL_NOTICE_MS));
         watched.min_by_key(|(at_ms, _)| *at_ms).map(|(at_ms, token)| (at_ms, token.clone()))
     }
 
@@ -56,11 +96,18 @@ impl AccessControl {
             if let Some((at_ms, TokenRow { id, user, .. })) = self.next_token_to_expire() {
                 warn(
                     at_ms,
-                    TOKEN_NOTICE_MS,
+                    CREDENTIAL_NOTICE_MS,
                     format!("token {id} of {user} expires soon: replace it, then revoke it"),
                 );
             }
-            tokio::time::sleep(CHECK_EVERY).await;
+            if let Some((at_ms, name)) = self.next_client_certificate_to_expire() {
+                warn(
+                    at_ms,
+                    CREDENTIAL_NOTICE_MS,
+                    format!("the client certificate of {name:?} expires soon: renew it"),
+                );
+            }
+            let _ = tokio::time::timeout(CHECK_EVERY, self.client_certificates.new_name.notified()).await;
         }
     }
 }

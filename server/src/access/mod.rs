@@ -39,7 +39,10 @@ use tokio::{
     time::Instant,
 };
 
-use self::{audit::Audit, jwt::Issuer, passwords::Passwords, refresh::Freshness, refusals::Refusals};
+use self::{
+    audit::Audit, expiry::ClientCertificates, jwt::Issuer, passwords::Passwords, refresh::Freshness,
+    refusals::Refusals,
+};
 use crate::{catalog::Catalog, reads::StateReader, telemetry::durations::Label, write_path::Router};
 
 pub(crate) use authorization::{Pass, author};
@@ -112,6 +115,7 @@ pub(crate) struct AccessControl {
     issuer: Option<Arc<Issuer>>,
     passwords: Arc<Passwords>,
     refusals: Refusals,
+    client_certificates: ClientCertificates,
     audit: Audit,
     subscriptions: Arc<Semaphore>,
     pub(crate) refusals_total: Family<Label, Counter>,
@@ -143,6 +147,7 @@ impl AccessControl {
             reading: Mutex::default(),
             barrier: Mutex::default(),
             refusals: Refusals::default(),
+            client_certificates: ClientCertificates::default(),
             audit: Audit::default(),
             subscriptions: Arc::new(Semaphore::new(places)),
             refusals_total: counters("reason", REFUSAL_REASONS),

@@ -197,6 +197,11 @@ impl Readings {
             access.certificate_expiries_ms().map(|(setting, at_ms)| (setting, at_ms as f64 / 1e3)),
         )?;
         page.optional(
+            "tidemark_client_certificate_expiry_time_seconds",
+            "When the next client certificate expires that was presented within a day, seconds since 1970",
+            access.next_client_certificate_to_expire().map(|(at_ms, _)| at_ms as f64 / 1e3),
+        )?;
+        page.optional(
             "tidemark_token_expiry_time_seconds",
             "When the next API token expires that was issued for more than a week, seconds since 1970",
             access.next_token_to_expire().map(|(at_ms, _)| at_ms as f64 / 1e3),
