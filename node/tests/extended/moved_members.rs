@@ -41,3 +41,20 @@ async fn all_members_move_and_then_one_and_the_cluster_remembers_it() {
         assert_eq!(client.get_events(everything("orders")).await.unwrap().events.len(), earlier + 1);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_member_moves_by_a_rolling_restart() {
+    let mut cluster = Cluster::start(3, |_| {}).await;
+    create(&cluster.client(0).await, boundary("orders")).await;
+    let leader = cluster.leader().await;
+    let (moved, last) = ((leader + 1) % 3, (leader + 2) % 3);
+    let address = Address::new(own_host(), 7_500);
+    for index in [moved, leader, last] {
+        cluster.stop_node(index).await;
+        cluster.config(index).cluster.moved_members.insert(moved as u64 + 1, address.clone());
+        cluster.start_node(index).await;
+        let save = SaveRequest::new("orders").event(EventToSave::new("Restarted", "{}"));
+        cluster.client(last).await.save(save).await.unwrap();
+    }
+    assert_eq!(cluster.client(moved).await.get_events(everything("orders")).await.unwrap().events.len(), 3);
+}
