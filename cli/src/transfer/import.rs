@@ -23,7 +23,11 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{Head, Part, line::Decoder, parts};
+use super::{
+    Head, Part,
+    line::{Decoder, LINE_BYTES_MAX},
+    parts,
+};
 use crate::{
     append::Source,
     backup,
@@ -37,9 +41,6 @@ const IN_FLIGHT: usize = 4;
 
 /// Parts that are read ahead.
 const READ_AHEAD: usize = 8;
-
-/// No line of an export is longer than this.
-const LINE_BYTES_MAX: u64 = 256 << 20;
 
 /// The longest pause between two polls of the clock or the boundary.
 const POLL_PAUSE_MAX: Duration = Duration::from_millis(200);
@@ -70,7 +71,7 @@ pub async fn run(client: &Client, args: ImportArgs, output: Output) -> Result<()
     let (sender, parts) = mpsc::channel(READ_AHEAD);
     let source = Source::new(&args.file);
     tokio::task::spawn_blocking(move || {
-        if let Err(error) = read_lines(&source, &sender) {
+        if let Err(error) = read_lines(&source, |part| sender.blocking_send(Ok(part)).is_ok()) {
             // The send fails only if the import has already ended.
             let _ = sender.blocking_send(Err(error));
         }
@@ -98,21 +99,22 @@ pub async fn restore(
 
 type Parts = mpsc::Sender<Result<Part, CliError>>;
 
-fn read_lines(source: &Source, parts: &Parts) -> Result<(), CliError> {
-    let mut reader = source.open()?;
+/// Hands the parts to `take`, until that wants no more.
+pub(crate) fn read_lines(source: &Source, mut take: impl FnMut(Part) -> bool) -> Result<(), CliError> {
+    let mut reader = source.open_text(encoding_rs::UTF_8)?;
     let (mut decoder, mut line, mut number) = (Decoder::default(), Vec::new(), 0_u64);
     loop {
         line.clear();
         number += 1;
         let place = || format!("{}:{number}", source.label());
-        let read = reader.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line);
+        let read = reader.by_ref().take(LINE_BYTES_MAX as u64 + 1).read_until(b'\n', &mut line);
         let failed = |source| CliError::File { what: "read", path: place().into(), source };
         if read.map_err(failed)? == 0 {
             return decoder.finish().map_err(|reason| CliError::ExportLine { place: place(), reason });
         }
         let complete = decoder.next(&line);
         for part in complete.map_err(|reason| CliError::ExportLine { place: place(), reason })? {
-            if parts.blocking_send(Ok(part)).is_err() {
+            if !take(part) {
                 return Ok(());
             }
         }

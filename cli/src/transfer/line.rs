@@ -5,13 +5,16 @@
 
 use bytes::Bytes;
 use prost::Message;
-use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
+use serde::{Deserialize, Serialize, de::IgnoredAny};
+use serde_json::{
+    from_str, json,
+    value::{RawValue, to_raw_value},
+};
 use tidemark_proto::{
     record::{Attribute, StoredEvent, attribute::Value},
     v1,
 };
-use tidemark_state_machine::{StateDigest, digest::DigestBuilder};
+use tidemark_state_machine::{StateDigest, boundary::NAME_BYTES_MAX, digest::DigestBuilder};
 use tidemark_storage::{BoundaryHash, EventKey, Position, tables};
 
 use super::{Batch, Head, Part};
@@ -23,12 +26,22 @@ use crate::{
 /// Version of the lines.
 const FORMAT: u32 = 1;
 
+/// No line of an export is longer than this.
+pub(super) const LINE_BYTES_MAX: usize = 256 << 20;
+
+/// Attributes and index definitions take many times their text in memory, so they have their own bounds.
+const ATTRIBUTES_MAX: usize = 1 << 22;
+const INDEX_BYTES_MAX: usize = 16 << 20;
+
 /// Why a line cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum LineError {
     /// It is not JSON, or not of this form.
-    #[error("this is not a line of an export: {0}")]
-    Malformed(#[from] serde_json::Error),
+    #[error("this is not a line of an export: {:.300}", .0.to_string().replace(" at line 1 ", " at "))]
+    Malformed(serde_json::Error),
+    /// The named thing exceeds this bound.
+    #[error("an export has at most {1} {0}: export the boundary again")]
+    TooLarge(&'static str, usize),
     /// Another release wrote it.
     #[error("the export has format {0}, this release reads format {FORMAT}: use the release that wrote it")]
     Format(u32),
@@ -99,8 +112,8 @@ struct Event<'a> {
     metadata_hex: Option<String>,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     content_type: String,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    attributes: Vec<(String, AttributeValue)>,
+    #[serde(default, borrow, skip_serializing_if = "Option::is_none")]
+    attributes: Option<&'a RawValue>,
     #[serde(default, skip_serializing_if = "is_zero")]
     write_index: u32,
     write_commit_position: u64,
@@ -114,13 +127,6 @@ struct Event<'a> {
     happened_at_ms: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     expires_at_ms: Option<u64>,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(untagged)]
-enum AttributeValue {
-    Integer(i64),
-    Text(String),
 }
 
 /// What only the store can read.
@@ -213,14 +219,13 @@ fn put_event(lines: &mut Vec<u8>, key: &EventKey, stored: &StoredEvent) {
     let (data, metadata) = (json_of(&stored.data), json_of(&stored.metadata));
     let in_digits =
         |bytes: &Bytes, json: Option<&RawValue>| (json.is_none() && !bytes.is_empty()).then(|| hex(bytes));
-    let attributes = stored.attributes.iter().map(|Attribute { key, value }| {
-        let value = match value {
-            Some(Value::Integer(number)) => AttributeValue::Integer(*number),
-            Some(Value::Text(text)) => AttributeValue::Text(text.clone()),
-            None => AttributeValue::Text(String::new()),
-        };
-        (key.clone(), value)
+    let attributes = stored.attributes.iter().map(|Attribute { key, value }| match value {
+        Some(Value::Integer(number)) => json!([key, number]),
+        Some(Value::Text(text)) => json!([key, text]),
+        None => json!([key, ""]),
     });
+    let attributes = (!stored.attributes.is_empty())
+        .then(|| to_raw_value(&Vec::from_iter(attributes)).expect("strings and numbers are always JSON"));
     let event = Event {
         position: key.position().to_string(),
         event_id: stored.event_id.clone(),
@@ -230,7 +235,7 @@ fn put_event(lines: &mut Vec<u8>, key: &EventKey, stored: &StoredEvent) {
         metadata,
         metadata_hex: in_digits(&stored.metadata, metadata),
         content_type: stored.content_type.clone(),
-        attributes: attributes.collect(),
+        attributes: attributes.as_deref(),
         write_index: stored.write_index,
         write_commit_position: stored.write_commit_position,
         delay_ms: stored.delay_ms,
@@ -257,16 +262,24 @@ pub struct Decoder {
     name: Option<String>,
     batch: Batch,
     digest: DigestBuilder,
+    index_bytes: usize,
     is_complete: bool,
 }
 
 impl Decoder {
     /// The parts that are complete with the next line.
     pub fn next(&mut self, line: &[u8]) -> Result<Vec<Part>, LineError> {
+        if line.len() > LINE_BYTES_MAX {
+            return Err(LineError::TooLarge("bytes in a line", LINE_BYTES_MAX));
+        }
+        let text = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii_end();
+        if text.is_empty() {
+            return Ok(Vec::new());
+        }
         if self.is_complete {
             return Err(LineError::Trailing);
         }
-        let line: Line<'_> = serde_json::from_slice(line)?;
+        let line: Line<'_> = serde_json::from_slice(text).map_err(LineError::Malformed)?;
         let Some(name) = &self.name else {
             let Line::Boundary(definition) = line else { return Err(LineError::Head) };
             let head = head(definition)?;
@@ -283,6 +296,10 @@ impl Decoder {
                 (tables::prefixed(tag, &own_key), unhex(&row.value).ok_or(LineError::Text("the value"))?)
             }
             Line::Index(index) => {
+                self.index_bytes += text.len();
+                if self.index_bytes > INDEX_BYTES_MAX {
+                    return Err(LineError::TooLarge("bytes of index definitions", INDEX_BYTES_MAX));
+                }
                 let definition =
                     unhex(&index.definition).and_then(|bytes| v1::IndexDefinition::decode(bytes).ok());
                 let definition = definition.ok_or(LineError::Text("the definition"))?;
@@ -317,6 +334,10 @@ fn head(definition: Definition) -> Result<Head, LineError> {
     if definition.format != FORMAT {
         return Err(LineError::Format(definition.format));
     }
+    // Each row hashes and copies it.
+    if definition.name.len() > NAME_BYTES_MAX {
+        return Err(LineError::Text("the name"));
+    }
     let until_settled = definition.until_settled;
     let removed_to = definition.removed_to.map(|text| position(&text)).transpose()?;
     Ok(Head {
@@ -350,13 +371,6 @@ fn event_row(boundary: &str, event: Event<'_>) -> Result<(Bytes, Bytes), LineErr
     if at < Position::START {
         return Err(LineError::Text("the position"));
     }
-    let attributes = event.attributes.into_iter().map(|(key, value)| {
-        let value = match value {
-            AttributeValue::Integer(number) => Value::Integer(number),
-            AttributeValue::Text(text) => Value::Text(text),
-        };
-        Attribute { key, value: Some(value) }
-    });
     let stored = StoredEvent {
         boundary: boundary.to_owned(),
         event_id: event.event_id,
@@ -364,7 +378,7 @@ fn event_row(boundary: &str, event: Event<'_>) -> Result<(Bytes, Bytes), LineErr
         data: bytes(event.data, event.data_hex).ok_or(LineError::Text("the data"))?,
         metadata: bytes(event.metadata, event.metadata_hex).ok_or(LineError::Text("the metadata"))?,
         content_type: event.content_type,
-        attributes: attributes.collect(),
+        attributes: event.attributes.map_or(Ok(Vec::new()), attributes)?,
         write_index: event.write_index,
         delay_ms: event.delay_ms,
         deliver_at_ms: event.deliver_at_ms,
@@ -376,6 +390,20 @@ fn event_row(boundary: &str, event: Event<'_>) -> Result<(Bytes, Bytes), LineErr
     };
     let key = EventKey::at(BoundaryHash::of(boundary), at);
     Ok((tables::event_key(&key), stored.encode_to_vec().into()))
+}
+
+fn attributes(list: &RawValue) -> Result<Vec<Attribute>, LineError> {
+    let invalid = |_| LineError::Text("an attribute");
+    // This counts them without allocating.
+    if from_str::<Vec<IgnoredAny>>(list.get()).map_err(invalid)?.len() > ATTRIBUTES_MAX {
+        return Err(LineError::TooLarge("attributes in an event", ATTRIBUTES_MAX));
+    }
+    let pairs: Vec<(String, &RawValue)> = from_str(list.get()).map_err(invalid)?;
+    let attributes = pairs.into_iter().map(|(key, json)| {
+        let value = json.get().parse().map(Value::Integer).or_else(|_| from_str(json.get()).map(Value::Text));
+        Ok(Attribute { key, value: Some(value.map_err(invalid)?) })
+    });
+    attributes.collect()
 }
 
 /// Reads hexadecimal digits.
@@ -477,6 +505,27 @@ mod tests {
         assert!(matches!(of(&format!("{second}\n{text}")), LineError::Head));
         assert!(matches!(of(&text.replace(r#""format":1"#, r#""format":2"#)), LineError::Format(2)));
         assert!(matches!(of("{}"), LineError::Malformed(_)));
+    }
+
+    #[test]
+    fn what_an_editor_adds_is_ignored_and_what_would_fill_the_memory_is_refused() {
+        let text = String::from_utf8(parts().iter().flat_map(encode).collect()).unwrap();
+        let edited = format!("\u{feff}{}\r\n", text.replace('\n', "\r\n"));
+        assert_eq!(decoded(edited.as_bytes()).unwrap(), parts());
+        for (found, put, why) in [
+            ("orders", "n".repeat(64), "the name"),
+            (r#"["n",-7]"#, r#"["n",[0]]"#.to_owned(), "an attribute"),
+            (r#"["n",-7],"#, "0,".repeat(ATTRIBUTES_MAX), "attributes in an event"),
+            ("by_a", "a".repeat(INDEX_BYTES_MAX), "index definitions"),
+            ("ttl_ms", "x".repeat(9_999), "unknown field"),
+        ] {
+            let error = decoded(text.replacen(found, &put, 1).as_bytes()).unwrap_err().to_string();
+            assert!(error.contains(why) && error.len() < 400, "{error}");
+        }
+        assert!(matches!(
+            Decoder::default().next(&vec![0; LINE_BYTES_MAX + 1]),
+            Err(LineError::TooLarge(..))
+        ));
     }
 
     #[test]

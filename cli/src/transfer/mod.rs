@@ -22,7 +22,7 @@ use tidemark_state_machine::StateDigest;
 
 /// A part of a boundary.
 #[derive(Clone, Debug, PartialEq)]
-enum Part {
+pub(crate) enum Part {
     /// What it is; comes first.
     Head(Head),
     /// Some of its rows: physical keys and values.
@@ -40,7 +40,7 @@ enum Part {
 
 /// The definition of a boundary, and the state of its cluster when the rows were read.
 #[derive(Clone, Debug, PartialEq)]
-struct Head {
+pub(crate) struct Head {
     definition: v1::BoundaryDefinition,
     clock_ms: u64,
     last_event_id: u64,
