@@ -43,7 +43,7 @@ pub use identity::Scope;
 pub use import::{ImportOptions, Observer, Order, import};
 pub use input::{
     Input, LineError, Source,
-    line::{Draft, Section, attribute_value, string},
+    line::{Draft, Section, attribute_value, parse_attribute, string},
     prefix,
 };
 pub use plan::Batch;

@@ -19,6 +19,7 @@ use tidemark_storage::{BoundaryHash, EventKey, Position, tables};
 
 use super::{Batch, Head, Part};
 use crate::{
+    append::parse_attribute,
     arguments::position::{PositionText, shown},
     cluster::hex,
 };
@@ -400,10 +401,13 @@ fn attributes(list: &RawValue) -> Result<Vec<Attribute>, LineError> {
     }
     let pairs: Vec<(String, &RawValue)> = from_str(list.get()).map_err(invalid)?;
     let attributes = pairs.into_iter().map(|(key, json)| {
-        let value = json.get().parse().map(Value::Integer).or_else(|_| from_str(json.get()).map(Value::Text));
-        Ok(Attribute { key, value: Some(value.map_err(invalid)?) })
+        let value = match parse_attribute(json)? {
+            v1::attribute::Value::Integer(number) => Value::Integer(number),
+            v1::attribute::Value::Text(text) => Value::Text(text),
+        };
+        Some(Attribute { key, value: Some(value) })
     });
-    attributes.collect()
+    attributes.collect::<Option<_>>().ok_or(LineError::Text("an attribute"))
 }
 
 /// Reads hexadecimal digits.

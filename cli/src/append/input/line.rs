@@ -62,6 +62,9 @@ pub enum LineError {
     /// Data or metadata is JSON, but no object.
     #[error("{0} is not a JSON object")]
     NotAnObject(&'static str),
+    /// This attribute has another kind of value.
+    #[error("attributes.{0:.300}: an attribute is a text or an integer, or a list of those")]
+    Attribute(String),
     /// The bytes cannot be read.
     #[error("data_base64 is not base64 with padding: {0}")]
     Base64(#[from] base64::DecodeError),
@@ -111,8 +114,8 @@ struct Line<'a> {
     data_base64: Option<String>,
     #[serde(borrow)]
     metadata: Option<&'a RawValue>,
-    #[serde(default)]
-    attributes: BTreeMap<String, Values>,
+    #[serde(default, borrow)]
+    attributes: BTreeMap<String, &'a RawValue>,
     /// The event happens this many milliseconds after it is appended.
     #[serde(alias = "delayMs")]
     delay_ms: Option<u64>,
@@ -137,27 +140,10 @@ struct Line<'a> {
     _date: Option<IgnoredAny>,
 }
 
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum Value {
-    Integer(i64),
-    Text(String),
-}
-
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum Values {
-    One(Value),
-    Several(Vec<Value>),
-}
-
-impl Values {
-    fn into_vec(self) -> Vec<Value> {
-        match self {
-            Self::One(value) => vec![value],
-            Self::Several(values) => values,
-        }
-    }
+/// The value of an attribute, if `json` is a string or an integer. An untagged enum would first build a tree of any value.
+pub fn parse_attribute(json: &RawValue) -> Option<attribute::Value> {
+    let integer = json.get().parse().map(attribute::Value::Integer);
+    integer.or_else(|_| serde_json::from_str(json.get()).map(attribute::Value::Text)).ok()
 }
 
 /// The event that a line describes; `data` and `metadata` keep their bytes.
@@ -180,12 +166,10 @@ pub fn parse(line: &[u8]) -> Result<EventToSave, LineError> {
         |bytes: usize| room.checked_sub(bytes).map(|left| room = left).ok_or(LineError::Expands);
     let mut attributes = Vec::new();
     for (key, values) in parsed.attributes {
-        for value in values.into_vec() {
+        let list = values.get().starts_with('[').then(|| serde_json::from_str(values.get()).ok());
+        for value in list.flatten().unwrap_or_else(|| vec![values]) {
             reserve(key.len() + size_of::<Attribute>())?;
-            let value = match value {
-                Value::Integer(number) => attribute::Value::Integer(number),
-                Value::Text(text) => attribute::Value::Text(text),
-            };
+            let value = parse_attribute(value).ok_or_else(|| LineError::Attribute(key.clone()))?;
             attributes.push(Attribute { key: key.clone(), value: Some(value) });
         }
     }
@@ -216,9 +200,8 @@ fn data(line: &Line<'_>) -> Result<Bytes, LineError> {
     let text = || line.data.and_then(|data| serde_json::from_str::<String>(data.get()).ok());
     if let Some(encoded) = &line.data_base64 {
         let bytes = BASE64_STANDARD.decode(encoded)?;
-        let json = |bytes: &[u8]| serde_json::from_slice::<serde_json::Value>(bytes).ok();
         let agrees = line.data.is_none_or(|data| {
-            text().is_some_and(|text| text.as_bytes() == bytes) || json(data.get().as_bytes()) == json(&bytes)
+            text().is_some_and(|text| text.as_bytes() == bytes) || is_same_json(data.get().as_bytes(), &bytes)
         });
         return if agrees { Ok(bytes.into()) } else { Err(LineError::TwoPayloads) };
     }
@@ -256,10 +239,19 @@ fn explain(error: &serde_json::Error, line: &[u8]) -> LineError {
 pub(super) fn reason(error: &serde_json::Error) -> String {
     let text = error.to_string();
     let reason = text.rsplit_once(" at line ").map_or(&*text, |(reason, _)| reason);
-    reason.replace("EOF while parsing", "the input ends inside").replace(
-        "data did not match any variant of untagged enum Values",
-        "an attribute is a text or an integer, or a list of those",
-    )
+    reason.replace("EOF while parsing", "the input ends inside")
+}
+
+fn is_same_json(one: &[u8], other: &[u8]) -> bool {
+    // A tree of values can take a hundred times the memory of its text.
+    const TREE_BYTES_MAX: usize = 4 << 20;
+    let tree = |json: &[u8]| {
+        (json.len() <= TREE_BYTES_MAX)
+            .then(|| serde_json::from_slice::<serde_json::Value>(json).ok())
+            .flatten()
+    };
+    (compact(one) == compact(other) && serde_json::from_slice::<IgnoredAny>(other).is_ok())
+        || tree(one).is_some_and(|one| Some(one) == tree(other))
 }
 
 fn found_at(rest: &[u8]) -> String {
@@ -437,6 +429,7 @@ mod tests {
             (br#"{"event_type":"T","attributes":{"a":1.5}}"#, "an attribute is a text or an integer"),
             (br#"{"event_type":"T","data_base64":"?"}"#, "not base64"),
             (br#"{"event_type":"T","data":"ho","data_base64":"aGk="}"#, "differ"),
+            (br#"{"event_type":"T","data":{"a":1e999},"data_base64":"aGk="}"#, "differ"),
             (br#"{"event_type":1}"#, "invalid type"),
         ] {
             let error = parse(line).expect_err(reason).to_string();
