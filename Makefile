@@ -143,13 +143,9 @@ recovery: ## Adds and replaces nodes, fills their disks, restores backups; needs
 	$(target_dir)/release/chaos recovery --engine $(engine) $(ARGS)
 
 fuzz: SECONDS_EACH ?= 600
-fuzz: ## Feeds random input to what reads credentials, five targets at once; installs a nightly Rust (SECONDS_EACH=600)
-	rustup run nightly cargo --version >/dev/null 2>&1 || rustup toolchain install nightly --profile minimal
-	cargo fuzz --version >/dev/null 2>&1 || cargo install --locked cargo-fuzz
-	cp Cargo.lock fuzz
-	cargo +nightly fuzz build --sanitizer none --codegen-units 16
-	printf '%s\n' header jwt jwks certificate grant | xargs -P 5 -I @ sh -c 'mkdir -p fuzz/corpus/@ && cargo +nightly fuzz run \
-	  --sanitizer none --codegen-units 16 @ fuzz/corpus/@ fuzz/seeds/@ -- -max_total_time=$(SECONDS_EACH) -rss_limit_mb=512'
+fuzz: TARGETS ?= $(notdir $(wildcard fuzz/seeds/*))
+fuzz: ## Feeds random input to the parsers, all targets at once (SECONDS_EACH=600 TARGETS="csv query")
+	@scripts/fuzz.sh $(SECONDS_EACH) $(TARGETS)
 
 ##@ Benchmarks (ENGINE=rocksdb or sqlite)
 

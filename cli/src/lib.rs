@@ -40,6 +40,9 @@ mod tracking;
 mod transfer;
 mod verify;
 
+#[cfg(fuzzing)]
+pub use append::fuzzing;
+
 use std::{ffi::OsString, process::ExitCode};
 
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};

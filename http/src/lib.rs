@@ -17,4 +17,6 @@ mod linger;
 mod protocol;
 mod refusal;
 
+#[cfg(fuzzing)]
+pub use connect::fuzzing;
 pub use layer::{Handler, Layer, Options, Service};

@@ -4,6 +4,8 @@
 
 mod destination;
 mod entries;
+#[cfg(fuzzing)]
+pub mod fuzzing;
 mod identity;
 mod import;
 mod input;

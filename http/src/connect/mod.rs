@@ -6,6 +6,8 @@
 mod codec;
 pub(crate) mod error;
 mod frames;
+#[cfg(fuzzing)]
+pub mod fuzzing;
 mod stream;
 
 use std::time::Duration;
