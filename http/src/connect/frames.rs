@@ -92,13 +92,13 @@ impl Frames {
                     break searched + at + 1;
                 }
                 searched = self.held.len();
-                self.check(searched)?;
+                self.check_line(&self.held)?;
                 if !self.fill().await? {
                     break searched;
                 }
             };
             let line = self.held.split_to(length).freeze();
-            self.check(line.trim_ascii_end().len())?;
+            self.check_line(&line)?;
             consume_budget().await;
             if !line.trim_ascii().is_empty() {
                 return Ok(Some(line));
@@ -165,6 +165,12 @@ impl Frames {
         Ok(!self.has_ended)
     }
 
+    /// The line break does not count, even while only its first byte has arrived.
+    fn check_line(&self, line: &[u8]) -> Result<(), ApiError> {
+        let line = line.strip_suffix(b"\n").unwrap_or(line);
+        self.check(line.strip_suffix(b"\r").unwrap_or(line).len())
+    }
+
     fn check(&self, bytes: usize) -> Result<(), ApiError> {
         check(bytes, self.bytes_max)
     }
@@ -184,4 +190,22 @@ fn unpack(packed: &[u8], bytes_max: usize) -> Result<Vec<u8>, ApiError> {
     read.map_err(|error| ApiError::invalid("body", format!("cannot be decompressed: {error}")))?;
     check(message.len(), bytes_max)?;
     Ok(message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_limit_of_a_line_does_not_depend_on_how_it_arrives() {
+        for (line, fits) in [("1234\r\n", true), ("1234 \n", false)] {
+            for piece in 1..=line.len() {
+                let frame = |piece| Ok::<_, tonic::Status>(http_body::Frame::data(Bytes::from_static(piece)));
+                let pieces = Vec::from_iter(line.as_bytes().chunks(piece).map(frame));
+                let body = Body::new(http_body_util::StreamBody::new(futures::stream::iter(pieces)));
+                let mut frames = Frames::new(body, &HeaderMap::new(), Framing::Lines, 4).unwrap();
+                assert_eq!(frames.next().await.is_ok(), fits, "{line:?} in pieces of {piece}");
+            }
+        }
+    }
 }
