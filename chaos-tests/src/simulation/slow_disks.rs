@@ -95,6 +95,29 @@ fn a_transfer_avoids_an_unhealthy_disk_and_waits_for_one_that_has_just_recovered
 }
 
 #[test]
+fn a_leader_stays_if_the_others_sync_too_slowly_to_elect_one() {
+    each_seed(async |cluster, leader| {
+        let term = node(cluster, leader).raft.status().term;
+        (1..=NODES).for_each(|id| node(cluster, id).executor.slow_disk(Duration::from_millis(250), 2 * LONG));
+        assert!(save(cluster, leader, "before").await.expect("it responds").0.is_ok());
+        node(cluster, leader).executor.slow_disk(5 * SLOW, 5 * SLOW);
+        let took = time_until_saved(cluster, leader, 2 * SLOW).await;
+        assert!(took < LONG / 2, "{took:?}");
+        assert_eq!(node(cluster, leader).raft.status().term, term);
+    });
+}
+
+#[test]
+fn a_hung_leader_hands_over_although_the_latest_syncs_of_the_others_were_slow() {
+    each_seed(async |cluster, leader| {
+        (1..=NODES).for_each(|id| node(cluster, id).executor.slow_disk(Duration::from_millis(250), 3 * SLOW));
+        node(cluster, leader).executor.slow_disk(LONG, LONG);
+        let took = time_until_saved(cluster, leader, SLOW / 2).await;
+        assert!(took < Duration::from_secs(8), "{took:?}");
+    });
+}
+
+#[test]
 fn equally_slow_disks_cause_no_election() {
     for delay_ms in [200, 700] {
         each_seed(async |cluster, leader| {
