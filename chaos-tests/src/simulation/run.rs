@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, panic::AssertUnwindSafe, sync::Arc, time::
 
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use tidemark_proto::v1;
+use tidemark_proto::{ApiError, v1};
 use tidemark_raft::Retention;
 use tokio::{
     runtime::{Builder, RngSeed},
@@ -461,11 +461,15 @@ pub(super) async fn converge(cluster: &Cluster) -> Result<(), Failure> {
 pub(super) async fn final_states(cluster: &Cluster) -> Result<Vec<FinalState>, Failure> {
     let deadline = Instant::now() + CONVERGES_WITHIN;
     let request = v1::CompareReplicasRequest { timeout_ms: 10_000 };
-    let compared =
-        cluster.call(1, deadline, move |api| async move { api.compare_replicas(request).await }).await;
-    let compared = match compared {
-        Ok(Ok(compared)) => compared,
-        other => return Err(Failure::NotConverged(format!("replicas cannot be compared: {other:?}"))),
+    let compared = loop {
+        match cluster.call(1, deadline, move |api| async move { api.compare_replicas(request).await }).await {
+            Ok(Ok(compared)) => break compared,
+            // Slow disks and wrong clocks outlast the repair, so a node may still withdraw or hand over.
+            Ok(Err(ApiError::NotLeader { .. } | ApiError::NoQuorum)) if Instant::now() < deadline => {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+            other => return Err(Failure::NotConverged(format!("replicas cannot be compared: {other:?}"))),
+        }
     };
     let mut finals = Vec::new();
     for replica in compared.replicas {
