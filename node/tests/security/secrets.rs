@@ -22,6 +22,11 @@ async fn logs_at_trace_metrics_errors_backups_and_the_catalog_have_no_secret() {
     let shell = Shell::new();
     let mut arguments: Vec<_> =
         ["--engine=sqlite", "--log-level=trace", "--metrics-listen=127.0.0.1:0"].map(str::to_owned).into();
+    // Each heartbeat logs hundreds of lines at this level, which a debug build on a busy machine cannot keep up with.
+    arguments.extend(
+        ["--raft-heartbeat-ms=1000", "--raft-election-min-ms=6000", "--raft-election-max-ms=8000"]
+            .map(str::to_owned),
+    );
     arguments.extend(seeded_faults::wanted().map(|fault| format!("--fault={fault}")));
     let options = ClusterOptions {
         program: env!("CARGO_BIN_EXE_tidemark").into(),
