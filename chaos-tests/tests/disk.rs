@@ -87,3 +87,25 @@ fn a_disk_fails_decays_and_is_full_on_command() {
     disk.disk().fail();
     assert!(fs::write(directory.path().join("more"), b"a").is_err());
 }
+
+/// SQLite opens its files again for each new reader, while the writer goes on.
+#[test]
+fn a_write_is_read_back_although_the_file_is_opened_and_read_meanwhile() {
+    let directory = tempfile::tempdir().unwrap();
+    let Some(_disk) = mounted(4, directory.path()) else { return };
+    let path = directory.path().join("pages");
+    let file = File::create_new(&path).unwrap();
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            let mut read = [0; 4096];
+            for version in (0..=u8::MAX).cycle().take(5_000) {
+                file.write_all_at(&[version; 4096], 0).unwrap();
+                file.read_exact_at(&mut read, 0).unwrap();
+                assert_eq!(read[0], version);
+            }
+        });
+        while !writer.is_finished() {
+            fs::read(&path).unwrap();
+        }
+    });
+}

@@ -84,8 +84,10 @@ fn permissions(mode: u32, umask: u32) -> u16 {
     u16::try_from(mode & !umask & 0o7777).expect("twelve bits are left")
 }
 
+/// Without `FOPEN_KEEP_CACHE` an open drops the file's cached pages. A read can then overtake a write that is still on its way
+/// here, and leave the old page in the cache for good.
 fn open_flags(disk: &Disk, inode: u64) -> FopenFlags {
-    if disk.is_uncached(inode) { FopenFlags::FOPEN_DIRECT_IO } else { FopenFlags::empty() }
+    if disk.is_uncached(inode) { FopenFlags::FOPEN_DIRECT_IO } else { FopenFlags::FOPEN_KEEP_CACHE }
 }
 
 fn done(result: Result<(), Errno>, reply: ReplyEmpty) {
