@@ -31,6 +31,7 @@ fn caught_by(simulation: fn(u64) -> Result<Run, Failure>, first: u64, faults: &[
             Err(Failure::Violated(violations))
                 if violations.iter().any(|violation| invariants.contains(&violation.invariant)) =>
             {
+                println!("found in seed {seed}; the search began with {first}");
                 return;
             }
             Ok(_) | Err(Failure::Violated(_) | Failure::NotConverged(_) | Failure::Panicked(_)) => {}
@@ -65,7 +66,7 @@ fn a_missing_tail_check_gives_one_name_to_two() {
 
 #[test]
 fn a_frontier_that_is_one_event_ahead_hides_that_event() {
-    caught(7, &["frontier-late"], &["contexts_held"]);
+    caught(15, &["frontier-late"], &["contexts_held"]);
 }
 
 #[test]
@@ -75,7 +76,7 @@ fn a_key_that_is_looked_up_last_makes_a_save_conflict_with_itself() {
 
 #[test]
 fn a_conflict_without_a_barrier_comes_from_a_state_that_is_too_old() {
-    caught(27, &["conflict-without-barrier"], &["conflicts_true"]);
+    caught(8, &["conflict-without-barrier"], &["conflicts_true"]);
 }
 
 #[test]
@@ -167,7 +168,7 @@ fn a_renewal_under_an_epoch_that_is_over_is_found() {
 
 #[test]
 fn what_an_old_holder_still_sends_is_taken_without_a_fence() {
-    caught(2, &["no-fence"], &["fenced_effects"]);
+    caught(1, &["no-fence"], &["fenced_effects"]);
 }
 
 #[test]
@@ -207,7 +208,7 @@ fn a_cancellation_that_does_nothing_lets_the_event_happen() {
 
 #[test]
 fn an_expired_event_that_is_shown_is_found() {
-    caught(1, &["shows-expired"], &["expired_unseen"]);
+    caught(0, &["shows-expired"], &["expired_unseen"]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //!
 //! A linearizable read asks for a log id *after* it arrived and waits until that log id is applied here. All reads
 //! that wait when a round begins share it; a read that arrives during a round takes the next one. Lease reads
-//! stay off: a restarted voter forgets in this version of openraft that it granted a lease.
+//! stay off: they depend on clocks, and a restarted voter of an older release forgets that it granted a lease.
 
 use std::{sync::Arc, time::Duration};
 

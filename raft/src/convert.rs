@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use openraft::errors::{EmptyMembership, MembershipError};
 use prost::Message;
 use tidemark_proto::record;
 
@@ -31,7 +32,7 @@ pub enum Error {
     Missing(&'static str),
     /// A membership that names a voter without an address, or no voter.
     #[error("the membership is not valid")]
-    Membership(#[from] openraft::errors::MembershipError<NodeId>),
+    Membership(#[from] Box<MembershipError<NodeId>>),
 }
 
 /// The log id of an entry.
@@ -98,9 +99,16 @@ pub fn membership_from_record(message: &record::Membership) -> Result<Membership
     };
     let members: BTreeMap<NodeId, Member> =
         message.members.iter().map(|each| (each.node_id, member(each))).collect();
-    if configs.is_empty() && members.is_empty() {
-        // The membership before the first one, which openraft's own validation refuses.
-        return Ok(Membership::default());
+    Ok(membership(configs, members).map_err(Box::new)?)
+}
+
+/// A membership in which each configuration has a voter, and each voter an address.
+pub(crate) fn membership(
+    configs: Vec<BTreeSet<NodeId>>,
+    members: BTreeMap<NodeId, Member>,
+) -> Result<Membership, MembershipError<NodeId>> {
+    if configs.iter().any(BTreeSet::is_empty) {
+        return Err(EmptyMembership {}.into());
     }
     Ok(Membership::new(configs, members)?)
 }

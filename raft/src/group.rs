@@ -135,6 +135,7 @@ pub async fn start<RT: AsyncRuntime>(
     crate::examination::check_at_start(&replica, options.group_id).await?;
 
     let activity = Arc::<RaftCounters>::default();
+    let config = configuration(&options)?;
     let network = Network::<RT>::new(Shared {
         node_id: identity.node_id,
         cluster_id: identity.cluster_id,
@@ -145,10 +146,10 @@ pub async fn start<RT: AsyncRuntime>(
         snapshot: options.snapshot.clone(),
         append_timeout: 2 * Duration::from_millis(options.timing.heartbeat_ms)
             + Duration::from_millis(options.timing.election_min_ms),
+        control_timeout: Duration::from_millis(config.election_timeout_max),
         log: replica.log.clone(),
         catch_ups: Arc::clone(&replica.catch_ups),
     });
-    let config = configuration(&options)?;
     let machine = Machine::<RT>::new(Arc::clone(&replica));
     let raft = Raft::<RT>::new(identity.node_id, Arc::new(config), network, log, machine)
         .await
@@ -234,7 +235,7 @@ fn configuration(options: &Options) -> Result<openraft::Config, StartError> {
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         enable_pre_vote: Some(true),
-        // A restarted leader must not go on in a term whose leases it has forgotten.
+        // A restarted leader would campaign without a pre-vote, and its term could depose the leader elected meanwhile.
         enable_leader_restore: Some(false),
         ..openraft::Config::default()
     };

@@ -23,7 +23,7 @@ pub type LogId = openraft::LogId<CommittedLeaderId>;
 pub type Vote = impls::Vote<LeaderId>;
 
 /// What an entry carries.
-pub type Payload = openraft::EntryPayload<EncodedCommand, NodeId, Member>;
+pub type Payload = openraft::EntryPayload<EncodedCommand, Membership>;
 
 /// One entry of the log.
 pub type Entry = openraft::Entry<CommittedLeaderId, Payload>;
@@ -32,7 +32,7 @@ pub type Entry = openraft::Entry<CommittedLeaderId, Payload>;
 pub type Membership = openraft::Membership<NodeId, Member>;
 
 /// A membership and the log id of the entry that set it.
-pub type StoredMembership = openraft::StoredMembership<CommittedLeaderId, NodeId, Member>;
+pub type StoredMembership = openraft::StoredMembership<CommittedLeaderId, Membership>;
 
 /// A command in its encoded form (`tidemark.record.Command`). It is encoded once, by the proposer; log, peers
 /// and apply use these bytes.
@@ -124,6 +124,8 @@ impl<RT: AsyncRuntime> RaftTypeConfig for Types<RT> {
     type Term = u64;
     type LeaderId = LeaderId;
     type Vote = Vote;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<NodeId, Member>;
     type Payload = Payload;
     type Entry = Entry;
     type AsyncRuntime = RT;

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::{
     cluster::{Cluster, NODES},
     lost_leader::{begin, save},
+    network::Quality,
     node::{Crash, Running},
     run::{converge, in_simulated_time},
 };
@@ -95,7 +96,7 @@ fn a_transfer_avoids_an_unhealthy_disk_and_waits_for_one_that_has_just_recovered
 }
 
 #[test]
-fn a_leader_stays_if_the_others_sync_too_slowly_to_elect_one() {
+fn a_leader_stays_if_the_others_sync_too_slowly_to_take_over() {
     each_seed(async |cluster, leader| {
         let term = node(cluster, leader).raft.status().term;
         (1..=NODES).for_each(|id| node(cluster, id).executor.slow_disk(Duration::from_millis(250), 2 * LONG));
@@ -144,4 +145,19 @@ fn a_slow_member_that_the_majority_needs_keeps_serving() {
         cluster.nodes[&successor].crash(Crash::Kill);
         assert!(time_until_saved(cluster, slow, LONG).await < Duration::from_secs(15));
     });
+}
+
+#[test]
+fn a_leader_is_elected_although_syncs_or_round_trips_outlast_the_heartbeat_interval() {
+    let slow = Duration::from_millis(350);
+    for (sync, round_trip) in [(slow, Duration::ZERO), (Duration::ZERO, slow)] {
+        each_seed(async |cluster, leader| {
+            let (delay_min, delay_max) = (round_trip / 2, round_trip / 2 + Quality::GOOD.delay_max);
+            cluster.network.set_quality(Quality { delay_min, delay_max, ..Quality::GOOD });
+            (1..=NODES).for_each(|id| node(cluster, id).executor.slow_disk(sync, 3 * LONG));
+            cluster.nodes[&leader].crash(Crash::Kill);
+            let took = time_until_saved(cluster, leader % NODES + 1, LONG).await;
+            assert!(took < LONG / 2, "syncs of {sync:?}, round trips of {round_trip:?}: {took:?}");
+        });
+    }
 }

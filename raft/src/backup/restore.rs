@@ -30,7 +30,7 @@ use crate::{
     error::StartError,
     identity::{self, Identity},
     log::{self, LogIdentity, SegmentLog},
-    types::{LogId, Member, Membership, NodeId, StoredMembership, Types},
+    types::{LogId, Member, NodeId, StoredMembership, Types},
     vfs::{RealVfs, Vfs},
 };
 
@@ -192,7 +192,7 @@ fn begin_anew(db: &dyn Db, target: &Target, last_event_id: u64) -> Result<u64, E
     let founder = |address: &String| Member { address: address.clone(), ..Member::default() };
     let members: BTreeMap<NodeId, Member> =
         target.members.iter().map(|(id, address)| (*id, founder(address))).collect();
-    let membership = Membership::new(vec![voters], members).map_err(Error::Members)?;
+    let membership = convert::membership(vec![voters], members).map_err(Error::Members)?;
     let membership = StoredMembership::new(Some(beginning()), membership);
 
     let mut batch = Batch::new();

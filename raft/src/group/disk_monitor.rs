@@ -135,10 +135,10 @@ impl<RT: AsyncRuntime> DiskMonitor<RT> {
     fn successors(&self, membership: &Membership) -> Option<Vec<NodeId>> {
         let known = self.contacts.disks.known.lock();
         let majority_ms = known.announced_ms.filter(|latency| *latency < known.own_latency_ms)?;
-        // A voter syncs before it responds, and openraft waits only this long. A slow leader is better than none. A hung
+        // A successor refuses a transfer unless it syncs its log within this time. A slow leader is better than none. A hung
         // one is not, and the others, who get nothing to write, may still report a sync that was slow by chance.
-        let can_elect = majority_ms < self.raft.config().election_timeout_min;
-        if !can_elect && Duration::from_millis(known.own_latency_ms) < 2 * self.election() {
+        let can_take_over = majority_ms < self.raft.config().election_timeout_min;
+        if !can_take_over && Duration::from_millis(known.own_latency_ms) < 2 * self.election() {
             return None;
         }
         let mut others: Vec<_> = membership.voter_ids().filter(|id| *id != self.own_id).collect();

@@ -27,9 +27,7 @@ use crate::{
 
 /// A read index from this member's own leadership.
 ///
-/// openraft (0.10.0-alpha.37) takes an answer to an earlier append for one to the latest if both end at the same entry. A leader
-/// that was replaced while its process stood still would confirm itself with answers from before that. So members are asked here
-/// (ADR 014).
+/// The voters are asked here and not by openraft, so that no response from before the read can confirm it (ADR 014).
 pub(super) struct LeaderReadIndex<RT: AsyncRuntime> {
     pub(super) raft: Raft<RT>,
     pub(super) own_id: NodeId,

@@ -17,6 +17,7 @@ use std::{
 
 use crate::vfs::{Access, Vfs};
 
+pub(crate) mod backlog;
 mod cache;
 mod driver;
 mod error;

@@ -15,7 +15,7 @@ use openraft::{AsyncRuntime, OptionalSend, storage::RaftLogReader};
 use tokio::sync::oneshot;
 
 use super::{
-    Action, Damage, Error,
+    Action, Damage, Error, backlog,
     index::IndexedSegment,
     record::{self, Kind, Salt},
     segment,
@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// Consecutive records are read together up to this size.
-const RUN_BYTES_MAX: u64 = 2 << 20;
+pub(super) const RUN_BYTES_MAX: u64 = 2 << 20;
 
 /// Reads up to this size are done where they are asked for: handing them over costs more than they take.
 const INLINE_BYTES_MAX: u64 = 64 << 10;
@@ -271,7 +271,8 @@ impl<RT: AsyncRuntime> RaftLogReader<Types<RT>> for LogReader {
                 if next >= end {
                     return Ok(None);
                 }
-                let piece = reader.read_limited(next, end, RUN_BYTES_MAX).await.map_err(to_io_error)?;
+                let mut piece = reader.read_limited(next, end, RUN_BYTES_MAX).await.map_err(to_io_error)?;
+                backlog::omit_commands(&mut piece, next == start);
                 match (piece.first(), piece.last()) {
                     (Some(first), Some(last)) if first.log_id.index == next => {
                         let after = last.log_id.index + 1;

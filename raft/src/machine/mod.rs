@@ -45,17 +45,17 @@ use crate::{
     database::Databases,
     disk_health::Stopwatch,
     environment::Environment,
-    log::LogHandle,
+    log::{LogHandle, backlog::Backlog},
     progress::Progress,
     snapshot::{Received, SnapshotData, Source},
-    types::{Applied, CommittedLeaderId, Entry, LogId, Member, NodeId, Payload, StoredMembership, Types},
+    types::{Applied, CommittedLeaderId, Entry, LogId, Membership, Payload, StoredMembership, Types},
     wake_ups::WakeUps,
 };
 
-type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, NodeId, Member>;
+type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, Membership>;
 /// A view of the state and its name.
 type View = (SnapshotMeta, Arc<dyn Snapshot>);
-type RaftSnapshot = openraft::storage::Snapshot<CommittedLeaderId, NodeId, Member, SnapshotData>;
+type RaftSnapshot = openraft::storage::Snapshot<CommittedLeaderId, Membership, SnapshotData>;
 
 /// A chunk ends after this many entries or bytes, so that a batch stays bounded and readers see progress.
 const CHUNK_ENTRIES: usize = 256;
@@ -405,7 +405,9 @@ impl<RT: AsyncRuntime> RaftStateMachine<Types<RT>> for Machine<RT> {
         Strm: Stream<Item = Result<EntryResponder<Types<RT>>, io::Error>> + Unpin + OptionalSend,
     {
         let (mut chunk, mut responders, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut backlog = Backlog::default();
         while let Some((entry, responder)) = entries.try_next().await? {
+            let entry = backlog.complete(&self.replica.log, entry, entries.size_hint().0).await?;
             bytes += payload_bytes(&entry);
             chunk.push(entry);
             responders.push(responder);

@@ -21,8 +21,8 @@ use openraft::{
         RaftNetworkFactory,
     },
     raft::{
-        AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-        TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+        VoteRequest, VoteResponse,
     },
 };
 use parking_lot::Mutex;
@@ -54,6 +54,9 @@ pub(crate) struct Shared {
     pub(crate) snapshot: snapshot::Options,
     /// An answer inside an append stream may take this long, plus the transfer time of the body.
     pub(crate) append_timeout: Duration,
+    /// The response to a heartbeat, a vote or a transfer may take this long. openraft suggests about one heartbeat interval, but
+    /// counts a later response too: a voter syncs before it responds.
+    pub(crate) control_timeout: Duration,
     pub(crate) log: LogHandle,
     pub(crate) catch_ups: Arc<CatchUps>,
 }
@@ -117,10 +120,9 @@ impl<RT: AsyncRuntime> Connection<RT> {
     async fn within<T>(
         &self,
         action: RPCTypes,
-        option: &RPCOption,
         call: impl Future<Output = Result<T, PeerError>>,
     ) -> Result<T, RPCError<Types<RT>>> {
-        let limit = option.hard_ttl();
+        let limit = self.shared.control_timeout;
         match tokio::time::timeout(limit, call).await {
             Ok(answer) => answer.map_err(|error| self.failed(action, error, limit)),
             Err(_) => Err(RPCError::Timeout(self.timed_out(action, limit))),
@@ -150,15 +152,10 @@ impl<RT: AsyncRuntime> Connection<RT> {
     async fn stream<S>(
         &mut self,
         mut input: S,
-    ) -> Result<
-        BoxStream<'static, Result<StreamAppendResult<Types<RT>>, RPCError<Types<RT>>>>,
-        RPCError<Types<RT>>,
-    >
+    ) -> Result<BoxStream<'static, Result<AppendResult<Types<RT>>, RPCError<Types<RT>>>>, RPCError<Types<RT>>>
     where
         S: futures::Stream<Item = AppendEntriesRequest<Types<RT>>> + OptionalSend + Unpin + 'static,
     {
-        // openraft waits out its backoff when the first request is asked for, so that comes before connecting: a
-        // member that is down would be tried thousands of times per second otherwise.
         let Some(first) = input.next().await else {
             return Ok(futures::stream::empty().boxed());
         };
@@ -222,14 +219,13 @@ impl<RT: AsyncRuntime> Connection<RT> {
     async fn heartbeat(
         &mut self,
         request: AppendEntriesRequest<Types<RT>>,
-        option: RPCOption,
-    ) -> Result<StreamAppendResult<Types<RT>>, RPCError<Types<RT>>> {
+    ) -> Result<AppendResult<Types<RT>>, RPCError<Types<RT>>> {
         let committed = request.leader_commit.map_or(0, |log_id| log_id.index);
         let mut message = messages::append_request::<RT>(request, self.shared.contacts.own_client_address());
         message.majority_disk_latency_ms = self.shared.contacts.disks.known.lock().announced_ms;
         let range = messages::previous_and_last(&message);
         let asked = self.shared.contacts.ask();
-        let answer = self.within(RPCTypes::AppendEntries, &option, self.control.heartbeat(message)).await?;
+        let answer = self.within(RPCTypes::AppendEntries, self.control.heartbeat(message)).await?;
         self.shared.contacts.learn_clock(self.target, asked, answer.wall_clock_ms);
         self.shared.contacts.learn(self.target, &answer.client_address);
         self.shared.contacts.learn_store(self.target, &answer.store_id);
@@ -247,13 +243,10 @@ impl<RT: AsyncRuntime> NetStreamAppend<Types<RT>> for Connection<RT> {
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
-        option: RPCOption,
+        _: RPCOption,
     ) -> BoxFuture<
         's,
-        Result<
-            BoxStream<'s, Result<StreamAppendResult<Types<RT>>, RPCError<Types<RT>>>>,
-            RPCError<Types<RT>>,
-        >,
+        Result<BoxStream<'s, Result<AppendResult<Types<RT>>, RPCError<Types<RT>>>>, RPCError<Types<RT>>>,
     >
     where
         S: futures::Stream<Item = AppendEntriesRequest<Types<RT>>> + OptionalSend + Unpin + 'static,
@@ -265,7 +258,7 @@ impl<RT: AsyncRuntime> NetStreamAppend<Types<RT>> for Connection<RT> {
                     let Some(request) = input.next().await else {
                         return Ok(futures::stream::empty().boxed());
                     };
-                    let result = self.heartbeat(request, option).await;
+                    let result = self.heartbeat(request).await;
                     Ok(futures::stream::iter([result]).boxed())
                 }
                 Lane::Append | Lane::Snapshot | Lane::Forward | Lane::Consume => self.stream(input).await,
@@ -278,10 +271,10 @@ impl<RT: AsyncRuntime> NetVote<Types<RT>> for Connection<RT> {
     async fn vote(
         &mut self,
         request: VoteRequest<Types<RT>>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<Types<RT>>, RPCError<Types<RT>>> {
         let (call, asked) = (self.control.vote(messages::vote_request(request)), self.shared.contacts.ask());
-        let answer = self.within(RPCTypes::Vote, &option, call).await?;
+        let answer = self.within(RPCTypes::Vote, call).await?;
         self.shared.contacts.learn_clock(self.target, asked, answer.wall_clock_ms);
         messages::vote_result(answer).map_err(Self::malformed)
     }
@@ -289,11 +282,11 @@ impl<RT: AsyncRuntime> NetVote<Types<RT>> for Connection<RT> {
     async fn pre_vote(
         &mut self,
         request: VoteRequest<Types<RT>>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<Types<RT>>, RPCError<Types<RT>>> {
         let (call, asked) =
             (self.control.pre_vote(messages::vote_request(request)), self.shared.contacts.ask());
-        let answer = self.within(RPCTypes::Vote, &option, call).await?;
+        let answer = self.within(RPCTypes::Vote, call).await?;
         self.shared.contacts.learn_clock(self.target, asked, answer.wall_clock_ms);
         messages::vote_result(answer).map_err(Self::malformed)
     }
@@ -303,10 +296,10 @@ impl<RT: AsyncRuntime> NetTransferLeader<Types<RT>> for Connection<RT> {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<Types<RT>>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<TransferLeaderResponse<Types<RT>>, RPCError<Types<RT>>> {
         let call = self.control.transfer_leader(messages::transfer_request(&request));
-        let answer = self.within(RPCTypes::TransferLeader, &option, call).await?;
+        let answer = self.within(RPCTypes::TransferLeader, call).await?;
         messages::transfer_result(answer).map_err(Self::malformed)
     }
 }

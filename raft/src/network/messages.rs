@@ -4,8 +4,8 @@ use bytes::Bytes;
 use openraft::{
     AsyncRuntime,
     raft::{
-        AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError,
-        TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
+        TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
 use tidemark_proto::{peer, record};
@@ -96,7 +96,7 @@ pub(crate) fn previous_and_last(message: &peer::AppendEntriesRequest) -> Range {
 }
 
 pub(crate) fn append_answer<RT: AsyncRuntime>(
-    result: StreamAppendResult<Types<RT>>,
+    result: AppendResult<Types<RT>>,
     client_address: String,
 ) -> peer::AppendEntriesResponse {
     use peer::append_entries_response::Result as Answer;
@@ -104,8 +104,8 @@ pub(crate) fn append_answer<RT: AsyncRuntime>(
         Ok(flushed) => {
             Answer::Flushed(peer::Flushed { log_id: flushed.as_ref().map(convert::log_id_to_record) })
         }
-        Err(StreamAppendError::Conflict(at)) => Answer::Conflict(convert::log_id_to_record(&at)),
-        Err(StreamAppendError::HigherVote(vote)) => Answer::HigherVote(convert::vote_to_record(&vote)),
+        Err(AppendError::Conflict { log_id: at, .. }) => Answer::Conflict(convert::log_id_to_record(&at)),
+        Err(AppendError::HigherVote(vote)) => Answer::HigherVote(convert::vote_to_record(&vote)),
     };
     peer::AppendEntriesResponse {
         result: Some(answer),
@@ -125,7 +125,7 @@ pub(crate) fn append_answer<RT: AsyncRuntime>(
 pub(crate) fn append_result<RT: AsyncRuntime>(
     message: peer::AppendEntriesResponse,
     range: Option<Range>,
-) -> Result<StreamAppendResult<Types<RT>>, Malformed> {
+) -> Result<AppendResult<Types<RT>>, Malformed> {
     use peer::append_entries_response::Result as Answer;
     let (_, last) = range.ok_or(Malformed::new("an answer without a request"))?;
     match message.result.ok_or(Malformed::new("an empty answer to an append"))? {
@@ -136,8 +136,10 @@ pub(crate) fn append_result<RT: AsyncRuntime>(
             }
             Ok(Ok(flushed))
         }
-        Answer::Conflict(at) => Ok(Err(StreamAppendError::Conflict(convert::log_id_from_record(&at)))),
-        Answer::HigherVote(vote) => Ok(Err(StreamAppendError::HigherVote(convert::vote_from_record(&vote)))),
+        Answer::Conflict(at) => {
+            Ok(Err(AppendError::Conflict { log_id: convert::log_id_from_record(&at), hint: None }))
+        }
+        Answer::HigherVote(vote) => Ok(Err(AppendError::HigherVote(convert::vote_from_record(&vote)))),
     }
 }
 
@@ -145,15 +147,19 @@ pub(crate) fn vote_request<RT: AsyncRuntime>(request: VoteRequest<Types<RT>>) ->
     peer::VoteRequest {
         vote: Some(convert::vote_to_record(&request.vote)),
         last_log_id: request.last_log_id.as_ref().map(convert::log_id_to_record),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
+/// `own` is the vote of the member that is asked.
 pub(crate) fn vote_request_from<RT: AsyncRuntime>(
     message: peer::VoteRequest,
+    own: Vote,
 ) -> Result<VoteRequest<Types<RT>>, Malformed> {
-    let mut request = VoteRequest::new(vote(message.vote)?, log_id(message.last_log_id));
-    request.leadership_transfer = message.leadership_transfer;
+    let mut request = VoteRequest::<Types<RT>>::new(vote(message.vote)?, log_id(message.last_log_id));
+    // A successor campaigns in the next term, and a term has one leader, so the message need not name who handed over.
+    let is_next_term = own.leader_id().term.checked_add(1) == Some(request.vote.leader_id().term);
+    request.leadership_transfer_from = (message.leadership_transfer && is_next_term).then_some(own);
     Ok(request)
 }
 
@@ -233,4 +239,25 @@ pub(crate) fn transfer_result<RT: AsyncRuntime>(
             actual: log_id(unflushed.actual),
         }),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::TokioRuntime;
+
+    #[test]
+    fn a_transfer_overrides_only_the_lease_of_the_leader_that_began_it() {
+        let own = Vote::new_committed(4, 1);
+        for (term, leadership_transfer, from) in
+            [(5, true, Some(own)), (5, false, None), (4, true, None), (6, true, None)]
+        {
+            let vote = Some(convert::vote_to_record(&Vote::new(term, 2)));
+            let message = peer::VoteRequest { vote, last_log_id: None, leadership_transfer };
+            assert_eq!(
+                vote_request_from::<TokioRuntime>(message, own).unwrap().leadership_transfer_from,
+                from
+            );
+        }
+    }
 }

@@ -11,7 +11,11 @@ use std::{
 
 use async_trait::async_trait;
 use futures::StreamExt;
-use openraft::{AsyncRuntime, async_runtime::watch::WatchReceiver, raft::AppendEntriesRequest};
+use openraft::{
+    AsyncRuntime,
+    async_runtime::watch::WatchReceiver,
+    raft::{AppendEntriesRequest, VoteRequest},
+};
 use parking_lot::Mutex;
 use tidemark_proto::peer;
 use tidemark_state_machine::command::FEATURE_LEVEL_COMMON;
@@ -240,6 +244,11 @@ impl<RT: AsyncRuntime> Service<RT> {
         messages::append_request_from::<RT>(message).map_err(malformed)
     }
 
+    fn read_vote_request(&self, message: peer::VoteRequest) -> Result<VoteRequest<Types<RT>>, PeerError> {
+        let own = self.raft.server_metrics().borrow_watched().vote;
+        messages::vote_request_from::<RT>(message, own).map_err(malformed)
+    }
+
     fn peer_handler(&self) -> Result<&Arc<dyn PeerHandler>, PeerError> {
         self.peer_handler.get().ok_or_else(|| PeerError::Unavailable("the member is starting".to_owned()))
     }
@@ -272,9 +281,7 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         request: peer::AppendEntriesRequest,
     ) -> Result<peer::AppendEntriesResponse, PeerError> {
         let request = Self::read_request(&self.contacts, request)?;
-        let previous = request.prev_log_id;
-        let answer = self.raft.append_entries(request).await.map_err(|error| stopped(&error))?;
-        let result = answer.into_stream_result(previous, previous);
+        let result = self.raft.append_entries(request).await.map_err(|error| stopped(&error))?;
         let answer = messages::append_answer::<RT>(result, self.contacts.own_client_address());
         let applied = self.raft.metrics().borrow_watched().last_applied;
         let disks = self.contacts.disks.known.lock();
@@ -291,13 +298,13 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
     }
 
     async fn vote(&self, request: peer::VoteRequest) -> Result<peer::VoteResponse, PeerError> {
-        let request = messages::vote_request_from::<RT>(request).map_err(malformed)?;
+        let request = self.read_vote_request(request)?;
         let answer = self.raft.vote(request).await.map_err(|error| stopped(&error))?;
         Ok(messages::vote_answer::<RT>(answer, self.environment.clock.wall_ms()))
     }
 
     async fn pre_vote(&self, request: peer::VoteRequest) -> Result<peer::VoteResponse, PeerError> {
-        let request = messages::vote_request_from::<RT>(request).map_err(malformed)?;
+        let request = self.read_vote_request(request)?;
         let answer = self.raft.pre_vote(request).await.map_err(|error| stopped(&error))?;
         Ok(messages::vote_answer::<RT>(answer, self.environment.clock.wall_ms()))
     }

@@ -29,11 +29,11 @@ use crate::{
     environment::Environment,
     peer::{PeerError, Stream},
     progress::Progress,
-    types::{CommittedLeaderId, LogId, Member, NodeId, Vote},
+    types::{CommittedLeaderId, LogId, Membership, Vote},
 };
 
 /// openraft's name of a state: what is applied and who the members are.
-pub(crate) type Meta = openraft::SnapshotMeta<CommittedLeaderId, NodeId, Member>;
+pub(crate) type Meta = openraft::SnapshotMeta<CommittedLeaderId, Membership>;
 
 /// A database to switch to: complete, verified and on stable storage.
 pub struct Received {

@@ -12,7 +12,7 @@ use openraft::{
 };
 use tidemark_raft::{
     log::{Driver, Error, Kind, Options, SegmentLog, inspect},
-    types::{Entry, Types},
+    types::{Entry, Payload, Types},
     vfs::{Access, Operation, RealVfs, SimulatedDisk, Vfs, read_whole},
 };
 
@@ -142,6 +142,22 @@ fn old_entries_leave_memory_and_are_read_from_their_segments() {
             .await
             .unwrap();
         assert_eq!(streamed, expected);
+    });
+}
+
+#[test]
+fn a_backlog_waits_for_apply_without_its_commands() {
+    simulate(async {
+        let mut log = SegmentLog::open(simulated_options(&SimulatedDisk::new(1), 1 << 20)).unwrap();
+        append(&mut log, entries(1, 0..50, 100_000)).await.unwrap();
+        let waiting: Vec<_> = RaftLogReader::<Config>::entries_stream(&mut log.reader(), 0..50)
+            .await
+            .try_collect()
+            .await
+            .unwrap();
+        let omitted =
+            |index| Entry { log_id: log_id(1, index), payload: Payload::Normal(Default::default()) };
+        assert_eq!(waiting, (0..50).map(omitted).collect::<Vec<_>>());
     });
 }
 

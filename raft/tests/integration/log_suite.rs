@@ -15,14 +15,14 @@ use parking_lot::Mutex;
 use tempfile::TempDir;
 use tidemark_raft::{
     log::{Options, SegmentLog},
-    types::{Applied, CommittedLeaderId, LogId, Member, NodeId, Payload, StoredMembership},
+    types::{Applied, CommittedLeaderId, LogId, Membership, Payload, StoredMembership},
     vfs::{RealVfs, SimulatedDisk},
 };
 
 use crate::log_fixture::{Config, IDENTITY, simulate, simulated_options};
 
-type Meta = SnapshotMeta<CommittedLeaderId, NodeId, Member>;
-type Snapshot = openraft::Snapshot<CommittedLeaderId, NodeId, Member, ()>;
+type Meta = SnapshotMeta<CommittedLeaderId, Membership>;
+type Snapshot = openraft::Snapshot<CommittedLeaderId, Membership, ()>;
 
 /// Remembers what was applied, which is all that the suite looks at.
 #[derive(Clone, Default)]

@@ -123,7 +123,11 @@ impl<RT: AsyncRuntime> Members<RT> {
                 // The leader takes no writes from now on. If the request got lost, it must be repeated.
                 self.raft.trigger().transfer_leader(to).await.map_err(|_| ChangeError::Stopped)?;
                 let wait = self.raft.wait(Some(self.patience));
-                let handed_over = wait.metrics(|metrics| metrics.state != ServerState::Leader, "a successor");
+                // A leader whose successor is late campaigns itself.
+                let handed_over = wait.metrics(
+                    |metrics| !matches!(metrics.state, ServerState::Leader | ServerState::Candidate),
+                    "a successor",
+                );
                 if handed_over.await.is_ok() {
                     return Ok(());
                 }
