@@ -15,7 +15,10 @@ use std::{
     time::Duration,
 };
 
-use futures::{FutureExt, future::join};
+use futures::{
+    FutureExt,
+    future::{BoxFuture, join},
+};
 use openraft::{AsyncRuntime, SnapshotPolicy, errors::RaftError};
 use tidemark_state_machine::Fault;
 use tidemark_storage::contract::Engine;
@@ -32,7 +35,7 @@ use crate::{
     barrier::ReadIndex,
     counters::RaftCounters,
     database::Databases,
-    environment::Environment,
+    environment::{Environment, SupervisedRuntime},
     error::StartError,
     handle::{Handle, Inner},
     identity::Identity,
@@ -161,6 +164,15 @@ pub async fn start<RT: AsyncRuntime>(
     count_elections(&environment, identity.node_id, &raft, Arc::clone(&activity));
     initialize(&options, &raft).await?;
     Ok(assemble(options, environment, replica, contacts, stores, activity, raft))
+}
+
+/// [`start`] on the runtime of a real node.
+// Neither generic nor `async`, so that openraft is compiled with this crate and not again with each build of its caller.
+pub fn start_supervised(
+    options: Options,
+    environment: Environment,
+) -> BoxFuture<'static, Result<Handle, StartError>> {
+    Box::pin(start::<SupervisedRuntime>(options, environment))
 }
 
 async fn open_log(options: &Options, environment: &Environment) -> Result<SegmentLog, StartError> {

@@ -37,7 +37,7 @@ pub mod wake_ups;
 pub use convert::{log_id_from_record, log_id_to_record};
 pub use counters::RaftCounters;
 pub use force_new::{ForceNewReport, SKIPPED_EVENT_IDS, force_new};
-pub use group::{Options, Retention, Timing, start};
+pub use group::{Options, Retention, Timing, start, start_supervised};
 pub use handle::{Handle, Leadership, MemberStatus, Proposal, Role, Status};
 pub use identity::{Identity, cluster_id};
 pub use machine::Digests;

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use tidemark_raft::{
-    Handle, Identity, Leadership, Options, Retention, Timing, TokioRuntime, cluster_id,
+    Handle, Identity, Leadership, Options, Retention, Timing, cluster_id,
     environment::{Environment, SystemClock, SystemRandom, TokioExecutor},
     log::Driver,
     network::grpc::{GrpcOptions, GrpcTransport, PeerIdentity},
@@ -58,7 +58,7 @@ async fn start(data_dir: &Path, engine: Breakable) -> Handle {
         feature_level: tidemark_state_machine::command::FEATURE_LEVEL,
         log_driver: Driver::Thread,
     };
-    tidemark_raft::start::<TokioRuntime>(options, environment).await.expect("it starts")
+    tidemark_raft::start_supervised(options, environment).await.expect("it starts")
 }
 
 async fn stops(trouble: Trouble, expected: &str) {

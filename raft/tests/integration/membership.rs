@@ -12,7 +12,7 @@ use std::{
 
 use tempfile::TempDir;
 use tidemark_raft::{
-    Handle, Identity, Leadership, MemberChange, Options, Retention, Timing, TokioRuntime, cluster_id,
+    Handle, Identity, Leadership, MemberChange, Options, Retention, Timing, cluster_id,
     environment::{Environment, EventLoop, SystemClock, SystemRandom, TokioExecutor},
     error::ChangeError,
     log::{Driver, LogIdentity, SegmentLog},
@@ -128,7 +128,7 @@ impl Group {
             ),
         };
         let options = self.options(identity, &data_dir);
-        let started = runtime.spawn(tidemark_raft::start::<TokioRuntime>(options, environment));
+        let started = runtime.spawn(tidemark_raft::start_supervised(options, environment));
         let raft = started.await.expect("no panic").expect("it starts");
         let service = server(peer_identity, raft.stores().clone(), raft.peer_service(), &self::options());
         let address = self.members[&node_id].parse().expect("an address");

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use tidemark_raft::{
     Handle, Identity,
-    environment::{Clock, Environment, Executor, SupervisedRuntime, SystemRandom, TokioExecutor},
+    environment::{Clock, Environment, Executor, SystemRandom, TokioExecutor},
     log::Driver,
     network::grpc::{GrpcOptions, GrpcTransport, PeerIdentity},
     vfs::RealVfs,
@@ -100,7 +100,7 @@ pub(super) async fn start_group(
         feature_level: config.feature_level(),
         log_driver: Driver::Thread,
     };
-    let handle = tidemark_raft::start::<SupervisedRuntime>(options, environment.clone()).await?;
+    let handle = tidemark_raft::start_supervised(options, environment.clone()).await?;
     tidemark_raft::space::monitor(handle.clone(), space).await;
     Ok((handle, environment))
 }
