@@ -2,6 +2,7 @@
 
 mod full_disks;
 mod repair;
+mod slow_disks;
 
 use std::time::Duration;
 
@@ -57,6 +58,8 @@ pub(super) struct FaultInjector {
     client: Client,
     open: Vec<Open>,
     faults: Vec<Fault>,
+    /// What a fault must not have caused.
+    pub(super) problems: Vec<String>,
 }
 
 impl FaultInjector {
@@ -69,7 +72,17 @@ impl FaultInjector {
         client: Client,
     ) -> Self {
         let random = SmallRng::seed_from_u64(seed);
-        Self { nemeses, random, hosts, disks, clock, client, open: Vec::new(), faults: Vec::new() }
+        Self {
+            nemeses,
+            random,
+            hosts,
+            disks,
+            clock,
+            client,
+            open: Vec::new(),
+            faults: Vec::new(),
+            problems: Vec::new(),
+        }
     }
 
     /// Works until `until`, then repairs everything and waits until all nodes answer. Gives what was broken meanwhile.
@@ -232,6 +245,10 @@ impl FaultInjector {
                     self.disks().of(leader).slow_down(Duration::from_millis(700), UNHEALTHY_FOR).await;
                     format!("the disk of leader {leader} slow")
                 }
+            }
+            Nemesis::AllDisksSlow => {
+                self.slow_down_all_disks(cluster, is_alone).await?;
+                "all disks slow".to_owned()
             }
             Nemesis::Power => {
                 holds.down = cluster.ids();

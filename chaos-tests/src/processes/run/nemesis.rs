@@ -38,6 +38,8 @@ pub(super) enum Nemesis {
     DiskStall,
     /// The leader's syncs take 700 ms.
     DiskSlow,
+    /// The syncs of all nodes take 200 ms, and the leader stays.
+    AllDisksSlow,
     /// The power of all nodes goes at one moment, and what was not synced with it.
     Power,
     /// A node joins and another one, perhaps the leader, is removed; or leadership is handed over.
@@ -52,16 +54,16 @@ impl Nemesis {
 
     /// Whether nodes need disks of their own for it.
     pub(super) fn needs_disks(self) -> bool {
-        matches!(self, Self::DiskFull | Self::AllDisksFull | Self::DiskStall | Self::DiskSlow | Self::Power)
+        matches!(self, Self::DiskFull | Self::AllDisksFull | Self::Power) || self.delays_disks()
+    }
+
+    fn delays_disks(self) -> bool {
+        matches!(self, Self::DiskStall | Self::DiskSlow | Self::AllDisksSlow)
     }
 
     /// How long saves may stand still. A disk must first be told from one that only hesitates.
     pub(super) fn silence_max(self) -> Duration {
-        if matches!(self, Self::DiskStall | Self::DiskSlow) {
-            Duration::from_secs(8)
-        } else {
-            super::SILENCE_MAX
-        }
+        if self.delays_disks() { Duration::from_secs(8) } else { super::SILENCE_MAX }
     }
 
     /// Whether a majority is up, connected and has room all the time, so that writes go on.

@@ -104,6 +104,7 @@ impl Round {
         let load = Load::start(client, &steady, WRITERS, processes.start());
         let faults = injector.run(cluster, &processes, &load, until).await?;
         let mut problems = clients.end().await;
+        problems.append(&mut injector.problems);
         let closed = load.pause().await;
         let length = processes.now();
         let mut refused = load.refused_for_good();
