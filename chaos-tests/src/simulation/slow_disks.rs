@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
+use tidemark_node::leader::{UnstampedCommand, WriteRequest};
 use tidemark_proto::v1::{ChangeMembersRequest, TransferLeadership, change_members_request::Change};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -131,6 +133,29 @@ fn equally_slow_disks_cause_no_election() {
             assert_eq!(node(cluster, leader).raft.status().term, term, "{delay_ms} ms");
         });
     }
+}
+
+#[test]
+fn a_steady_stream_of_commands_and_one_of_saves_do_not_starve_each_other() {
+    const SYNC: Duration = Duration::from_millis(200);
+    each_seed(async |cluster, leader| {
+        (1..=NODES).for_each(|id| node(cluster, id).executor.slow_disk(SYNC, LONG));
+        let until = Instant::now() + LONG / 2;
+        let commands = (0..8).map(async |_| {
+            while Instant::now() < until {
+                let sweep = WriteRequest::Single(UnstampedCommand::Sweep);
+                let swept = cluster.submit(leader, sweep, Instant::now() + 30 * SYNC).await;
+                assert!(matches!(swept, Ok(Ok(_))), "{swept:?}");
+            }
+        });
+        let saves = (0..16).map(async |_| {
+            while Instant::now() < until {
+                let (saved, took) = save(cluster, leader, "e").await.expect("it responds");
+                assert!(saved.is_ok() && took < 6 * SYNC, "{saved:?} after {took:?}");
+            }
+        });
+        tokio::join!(join_all(commands), join_all(saves));
+    });
 }
 
 #[test]

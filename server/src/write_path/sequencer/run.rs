@@ -132,6 +132,8 @@ pub(super) struct SequencerTask {
     in_flight: FuturesUnordered<BoxFuture<'static, CompletedEntry>>,
     /// In all of those entries together.
     saves_in_flight: usize,
+    /// The latest entry from the queues was a command.
+    follows_command: bool,
     /// Present while this node leads and may stamp.
     stamp: Option<Stamp>,
     /// Present while it leads and waits for clocks.
@@ -178,6 +180,7 @@ impl SequencerTask {
             repeats: HashMap::new(),
             in_flight: FuturesUnordered::new(),
             saves_in_flight: 0,
+            follows_command: false,
             stamp: None,
             beginning: None,
             leading,

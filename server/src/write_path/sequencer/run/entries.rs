@@ -100,7 +100,18 @@ impl SequencerTask {
         (is_worth_it && until > Instant::now()).then_some(until)
     }
 
+    /// Commands go first. But each takes a whole entry, so saves get one in between whenever they have none in flight.
     fn next_entry(&mut self, stamp: &mut Stamp) -> Option<(Entry, EntryInFlight)> {
+        let next = if self.follows_command && self.saves_in_flight == 0 {
+            self.next_saves(stamp).or_else(|| self.next_command(stamp))
+        } else {
+            self.next_command(stamp).or_else(|| self.next_saves(stamp))
+        };
+        self.follows_command = matches!(next, Some((_, EntryInFlight::Command(_))));
+        next
+    }
+
+    fn next_command(&mut self, stamp: &mut Stamp) -> Option<(Entry, EntryInFlight)> {
         while let Some(submission) = self.commands.pop() {
             if let UnstampedCommand::Group(work) = &submission.work
                 && work.term().is_some_and(|term| term != stamp.term)
@@ -120,6 +131,10 @@ impl SequencerTask {
             let entry = Entry::of(&submission.work.command(stamp), self.raft.group_id());
             return Some((entry, EntryInFlight::Command(Box::new(submission))));
         }
+        None
+    }
+
+    fn next_saves(&mut self, stamp: &mut Stamp) -> Option<(Entry, EntryInFlight)> {
         let waits = self.options.batch_delay;
         let full = self.appends.len() >= self.options.entry_requests;
         if !full && self.oldest.is_some_and(|oldest| oldest.elapsed() < waits) {
