@@ -69,7 +69,7 @@ fix: ## Formats the code and writes the generated files
 
 chaos: SEEDS ?= 0..10000
 chaos: NODES ?= 3
-chaos: ## Simulates a cluster, once per seed; takes about an hour on two cores (SEEDS=0..10000 NODES=3)
+chaos: ## Simulates a cluster, once per seed; takes 20 to 60 minutes on two cores (SEEDS=0..10000 NODES=3)
 	@scripts/system-packages.sh base
 	cargo run --locked --release -p tidemark-chaos-tests --bin chaos -- sim --seeds $(SEEDS) --nodes $(NODES)
 
