@@ -31,6 +31,17 @@ async def test_streams_beyond_the_limit_take_further_connections_until_they_end(
         await until(lambda: open_links(client) == 1)
 
 
+async def test_a_spare_connection_is_not_idle_while_it_carries_a_ping(monkeypatch):
+    monkeypatch.setattr(_link, "SPARE_IDLE_MAX", 0.3)
+    async with MockNode(calls_max=1) as node, node.client() as client:
+        node.script[SUBSCRIBE] += [[CAUGHT_UP, SILENT]]
+        node.script["Ping"][:] = [[0.7, v1.PingResponse()]]
+        await (board := client.subscribe("b")).receive()
+        link = board._open[1]._link
+        await until(lambda: link.is_dropped or len(node.requests["Ping"]) >= 3)
+        assert not link.is_dropped
+
+
 async def test_a_silent_node_is_noticed_although_its_connection_is_full():
     async with MockNode(calls_max=1) as node, node.client() as client:
         node.script[SUBSCRIBE] += [[CAUGHT_UP, SILENT]]

@@ -55,6 +55,7 @@ class Link:
         self._methods: dict[str, grpc.aio.UnaryUnaryMultiCallable[bytes, bytes]] = {}
         self._open: dict[int, Any] = {}
         self._last_id = 0
+        self._probes = 0
         self._is_watched = False
         self._breaking: asyncio.Task[None] | None = None
         _fork.protect(self)
@@ -92,7 +93,11 @@ class Link:
 
     async def probe(self, path: str, metadata: Metadata, timeout: float) -> bytes:
         """A call that is not watched."""
-        answer: bytes = await self._receive(self._unary(path, b"", metadata, monotonic() + timeout))
+        self._probes += 1
+        try:
+            answer: bytes = await self._receive(self._unary(path, b"", metadata, monotonic() + timeout))
+        finally:
+            self._probes -= 1
         return answer
 
     def open_stream(self, path: str, request: bytes | None, metadata: Metadata) -> int:
@@ -195,9 +200,14 @@ class Link:
         self._is_watched, self._heard_at = True, monotonic()
         self._tasks.spawn(self._watch())
 
+    def _is_needed(self) -> bool:
+        """A spare link may carry the ping of a full one, which would take the loss of it for silence."""
+        is_recent = not self.is_retired and monotonic() < self._heard_at + SPARE_IDLE_MAX
+        return bool(self._open) or (self._is_spare and (self._probes > 0 or is_recent))
+
     async def _watch(self) -> None:
         is_second_try = False
-        while self._open or (self._is_spare and not self.is_retired and monotonic() < self._heard_at + SPARE_IDLE_MAX):
+        while self._is_needed():
             asked_at = monotonic()
             if not self._open or asked_at < self._heard_at + SILENCE_MAX:
                 is_second_try = False
