@@ -265,10 +265,20 @@ async fn first_panic() -> String {
     }
 }
 
+/// The network and its nodes refer to each other, so a run that left them attached would keep all its memory.
+struct DetachOnDrop(Cluster);
+
+impl Drop for DetachOnDrop {
+    fn drop(&mut self) {
+        self.0.nodes.keys().for_each(|id| self.0.network.detach(*id));
+    }
+}
+
 async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
     let mut random = SmallRng::seed_from_u64(seed);
     let trace = Trace::begin();
     let cluster = Cluster::new(nodes, random.random(), &profile(&mut random), &trace);
+    let _detach = DetachOnDrop(cluster.clone());
     cluster.start_all();
     create_boundary(&cluster, BOUNDARY, BUCKETS_MS[random.random_range(0..BUCKETS_MS.len())]).await?;
     create_boundary(&cluster, DUTIES, 1).await?;
