@@ -28,10 +28,15 @@ test("a process ends after close, although a connection is still being made", as
   const program = `
     import { Client } from "tidemark-client";
     const client = new Client("https://localhost:${silent.address().port}");
-    await client.save("b", { type: "Paid", data: {} }, { timeoutMs: 300 }).catch(() => {});
+    process.stdin.resume();
+    do await client.save("b", { type: "Paid", data: {} }, { timeoutMs: 300 }).catch(() => {});
+    while (!process.stdin.readableEnded);
     await client.close();
     const closedAt = performance.now();
     process.on("exit", () => console.log(performance.now() - closedAt));`;
-  const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", program]);
+  const running = promisify(execFile)(process.execPath, ["--input-type=module", "--eval", program]);
+  // On a busy machine the first save can time out before it has connected.
+  silent.once("connection", () => running.child.stdin.end());
+  const { stdout } = await running;
   assert.ok(sockets.length > 0 && Number(stdout) < 3000, `it ended ${stdout} ms after close`);
 });
