@@ -8,15 +8,10 @@
 //! came. What a deposed leader remembers proves nothing.
 
 mod admission;
-mod attempt;
 mod costly;
 mod lanes;
-mod repeats;
 
-use std::{
-    ops::ControlFlow::{Break, Continue},
-    sync::Arc,
-};
+use std::sync::Arc;
 
 use tidemark_raft::{Handle, environment::Environment};
 use tidemark_state_machine::{
@@ -30,15 +25,13 @@ use tokio::time::Instant;
 use self::{
     admission::Admission,
     lanes::{Lanes, ScanLimit},
-    repeats::AttemptsByKey,
 };
 use super::{
     request::{SubmitError, WriteAnswer, WriteRequest},
-    sequencer::{Sequencer, idempotency_key},
+    sequencer::{AttemptResult, Sequencer, append_size},
 };
 use crate::convert::errors;
 
-pub(super) use attempt::{Attempt, AttemptResult};
 pub(crate) use costly::CostlyConditions;
 
 /// Bounds of the check; see `limits` and `sequencer` in the configuration.
@@ -58,7 +51,6 @@ pub(super) struct HistoryChecker {
     sequencer: Sequencer,
     admission: Admission,
     pub(super) lanes: Arc<Lanes>,
-    repeats: Arc<AttemptsByKey>,
 }
 
 impl HistoryChecker {
@@ -70,7 +62,7 @@ impl HistoryChecker {
     ) -> Self {
         let lanes = Lanes::start(&raft, environment, &sequencer, options);
         let admission = Admission::new(sequencer.pipeline_events());
-        Self { raft, sequencer, admission, lanes, repeats: Arc::default() }
+        Self { raft, sequencer, admission, lanes }
     }
 
     /// Saves that wait to be admitted to their check.
@@ -84,79 +76,79 @@ impl HistoryChecker {
         deadline: Instant,
     ) -> Result<WriteAnswer, SubmitError> {
         // A repeat must not overtake this attempt, also if the caller goes away meanwhile.
-        let mut turn = match idempotency_key(&request) {
-            Some(key) => Some(self.repeats.enter(key, deadline).await.ok_or(SubmitError::Expired)?),
-            None => None,
-        };
+        let mut turn = self.sequencer.turn_of(&request, deadline).await?;
         let (arrived_at, mut admitted, mut confirmed) = (Instant::now(), None, false);
         // Set once the save has been through the queue.
         let mut place = None;
-        loop {
-            if Instant::now() >= deadline {
-                return Err(SubmitError::Expired);
-            }
-            // Before the byte budget: saves that held it while they wait here could lock the admitted ones out.
-            if admitted.is_none() {
+        // The long lane has just found that the context holds.
+        let mut holds = false;
+        while Instant::now() < deadline {
+            // Before the room in the queue: saves that held it while they wait here could lock the admitted ones out.
+            if admitted.is_none() && !holds {
                 admitted =
                     Some(self.admission.enter(request.boundary, request.events.len(), deadline).await?);
             }
-            let reserved = self.sequencer.reserve_for(&request, place, deadline).await?;
-            let (attempt, waiting) = Attempt::new(deadline, turn.take());
-            self.lanes.check(Arc::clone(&request), reserved, attempt);
-            let (mut told, returned) = waiting.answer().await;
-            turn = returned;
-            let mut scan_limit = ScanLimit::default();
-            if matches!(told, AttemptResult::Checked(HistoryCheck::OverBudget { .. })) {
-                // A search of the whole history must not hold up the other saves of the boundary.
-                admitted = admitted.filter(|_| request.checked.is_some());
-                let (found, limit) = Box::pin(self.lanes.check_long(Arc::clone(&request), deadline)).await?;
-                (told, scan_limit) = (AttemptResult::Checked(found.ok_or(SubmitError::Stopping)?), limit);
+            let (attempt, waiting) =
+                self.sequencer.attempt(append_size(&request), place, &mut turn, deadline).await?;
+            if std::mem::take(&mut holds) {
+                self.sequencer.send(WriteRequest::Append(Arc::clone(&request)), attempt);
+            } else {
+                self.lanes.check(Arc::clone(&request), attempt);
             }
-            let rejected = |rejection| Break(WriteAnswer::Append(AppendOutcome::Rejected(rejection)));
-            let submitted = match told {
-                AttemptResult::Answered(answer) => Continue(answer),
-                AttemptResult::Checked(HistoryCheck::Holds(checked)) => {
-                    Arc::make_mut(&mut request).checked = Some(checked);
-                    let work = WriteRequest::Append(Arc::clone(&request));
-                    Continue(Box::pin(self.sequencer.submit_at(work, place, deadline)).await)
-                }
-                AttemptResult::Checked(HistoryCheck::Recorded(answer)) => {
-                    return Ok(WriteAnswer::Append(answer));
-                }
-                AttemptResult::Checked(HistoryCheck::Differs { observation_index, expected, actual }) => {
-                    rejected(AppendRejection::ContextConflict { observation_index, expected, actual })
-                }
-                AttemptResult::Checked(HistoryCheck::BeyondHead { observation_index, head }) => Break(
-                    WriteAnswer::Refused(errors::beyond_head(errors::after_field(observation_index), head)),
-                ),
-                AttemptResult::Checked(HistoryCheck::Rejected(rejection)) => rejected(rejection),
-                AttemptResult::Checked(HistoryCheck::OverBudget { observation_index: index }) => {
-                    let ((limit, maximum), fields) = (scan_limit, fields_that_help(&request, index));
-                    return Err(SubmitError::OverBudget { limit, maximum, index, fields });
-                }
-            };
-            match submitted {
+            let told;
+            (told, turn) = waiting.answer().await;
+            let (found, (limit, maximum)) = match told {
                 // Looking at the new part of the history makes the tail short again.
-                Continue(Err(SubmitError::TailTooLong)) => place = Some(arrived_at),
+                AttemptResult::Answered(Err(SubmitError::TailTooLong)) => {
+                    place = Some(arrived_at);
+                    continue;
+                }
                 // What was observed has expired meanwhile: only the history tells what is the latest now.
-                Continue(Ok(WriteAnswer::Append(AppendOutcome::Rejected(
+                AttemptResult::Answered(Ok(WriteAnswer::Append(AppendOutcome::Rejected(
                     AppendRejection::ContextOutdated,
                 )))) => {
-                    place = Some(arrived_at);
-                    Arc::make_mut(&mut request).checked = None;
+                    (place, Arc::make_mut(&mut request).checked) = (Some(arrived_at), None);
+                    continue;
                 }
-                Continue(answer) => return answer,
-                Break(refusal) if confirmed || seeded!(ConflictWithoutBarrier) => return Ok(refusal),
-                Break(_) => {
-                    if let Err(error) = Box::pin(self.raft.read_barrier(deadline)).await {
-                        tracing::debug!(%error, "a conflict cannot be confirmed");
-                        return Err(SubmitError::NotLeader);
-                    }
-                    confirmed = true;
-                    Arc::make_mut(&mut request).checked = None;
+                AttemptResult::Answered(answer) => return answer,
+                AttemptResult::Checked(HistoryCheck::OverBudget { .. }) => {
+                    // A search of the whole history must not hold up the other saves of the boundary.
+                    admitted = admitted.filter(|_| request.checked.is_some());
+                    let (found, limit) =
+                        Box::pin(self.lanes.check_long(Arc::clone(&request), deadline)).await?;
+                    (found.ok_or(SubmitError::Stopping)?, limit)
                 }
+                AttemptResult::Checked(found) => (found, ScanLimit::default()),
+            };
+            let rejected = |rejection| WriteAnswer::Append(AppendOutcome::Rejected(rejection));
+            let refusal = match found {
+                HistoryCheck::Holds(checked) => {
+                    (holds, Arc::make_mut(&mut request).checked) = (true, Some(checked));
+                    continue;
+                }
+                HistoryCheck::Recorded(answer) => return Ok(WriteAnswer::Append(answer)),
+                HistoryCheck::OverBudget { observation_index: index } => {
+                    let fields = fields_that_help(&request, index);
+                    return Err(SubmitError::OverBudget { limit, maximum, index, fields });
+                }
+                HistoryCheck::Differs { observation_index, expected, actual } => {
+                    rejected(AppendRejection::ContextConflict { observation_index, expected, actual })
+                }
+                HistoryCheck::BeyondHead { observation_index, head } => {
+                    WriteAnswer::Refused(errors::beyond_head(errors::after_field(observation_index), head))
+                }
+                HistoryCheck::Rejected(rejection) => rejected(rejection),
+            };
+            if confirmed || seeded!(ConflictWithoutBarrier) {
+                return Ok(refusal);
             }
+            if let Err(error) = Box::pin(self.raft.read_barrier(deadline)).await {
+                tracing::debug!(%error, "a conflict cannot be confirmed");
+                return Err(SubmitError::NotLeader);
+            }
+            (confirmed, Arc::make_mut(&mut request).checked) = (true, None);
         }
+        Err(SubmitError::Expired)
     }
 }
 

@@ -119,7 +119,7 @@ impl WritePath {
                 self.inner.history.save(request, deadline).await
             }
             WriteRequest::Append(_) | WriteRequest::Single(_) => {
-                self.inner.sequencer.submit_at(work, None, deadline).await
+                self.inner.sequencer.submit(work, deadline).await
             }
         }
     }

@@ -4,8 +4,10 @@
 //! is queued into one entry, without a timer, and keeps several entries in flight; while they are on their way
 //! the queue grows, so batches get larger exactly when they need to.
 
+mod attempt;
 pub(super) mod fair_queue;
 pub(crate) mod feature_levels;
+mod repeats;
 mod run;
 mod unstamped_command;
 
@@ -20,24 +22,24 @@ use std::{
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use tidemark_proto::UnknownCause;
 use tidemark_raft::{Handle, environment::Environment};
-use tidemark_state_machine::{
-    CheckedHistory,
-    command::{AppendRequest, EventToAppend},
-    read::HistoryCheck,
-};
+use tidemark_state_machine::command::{AppendRequest, EventToAppend};
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch},
+    sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch},
     time::Instant,
 };
 
-use self::run::{SequencerTask, Shared};
+use self::{
+    attempt::{Room, Waiting},
+    repeats::{AttemptsByKey, Turn},
+    run::{SequencerTask, Shared},
+};
 use super::{
     clock::{ActiveLeadership, ClockOptions, monitor},
-    history_check::{Attempt, AttemptResult},
     request::{SubmitError, WriteAnswer, WriteRequest},
 };
 use crate::telemetry::durations::seconds;
 
+pub(super) use self::attempt::{Attempt, AttemptResult};
 pub use self::unstamped_command::UnstampedCommand;
 
 /// A save whose context was checked more than this number of events ago is checked again before it is proposed: apply
@@ -48,7 +50,7 @@ const TAIL_EVENTS_MAX: u32 = 4_096;
 /// Bounds of the queue and of entries; see `limits` and `sequencer` in the configuration.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Requests that wait.
+    /// Requests that wait. As many again may be on their way to the queue, such as those in the history check.
     pub queue_requests: usize,
     /// Bytes of requests that wait or are in flight.
     pub queue_bytes: usize,
@@ -73,8 +75,6 @@ pub struct Options {
 /// Figures of the sequencer since the start, for metrics.
 #[derive(Debug)]
 pub struct SequencerStats {
-    /// Requests that the sequencer has taken and not yet proposed.
-    queued: AtomicUsize,
     /// Saves and commands whose conditions were sent back to be checked again, because their tail had grown too long.
     pub(crate) repeated_checks: AtomicU64,
     /// Entries proposed.
@@ -96,7 +96,6 @@ pub struct SequencerStats {
 impl Default for SequencerStats {
     fn default() -> Self {
         Self {
-            queued: AtomicUsize::default(),
             repeated_checks: AtomicU64::default(),
             entries: AtomicU64::default(),
             requests: AtomicU64::default(),
@@ -109,53 +108,8 @@ impl Default for SequencerStats {
     }
 }
 
-/// Who waits for an answer.
-enum Reply {
-    Caller(oneshot::Sender<Result<WriteAnswer, SubmitError>>),
-    /// The caller of a save whose context was checked on its way here.
-    Checked(Attempt),
-}
-
-impl Reply {
-    /// The caller may have gone away.
-    fn send(self, answer: Result<WriteAnswer, SubmitError>) {
-        match self {
-            Self::Caller(caller) => drop(caller.send(answer)),
-            Self::Checked(attempt) => attempt.tell(AttemptResult::Answered(answer)),
-        }
-    }
-
-    fn is_closed(&self) -> bool {
-        match self {
-            Self::Caller(caller) => caller.is_closed(),
-            Self::Checked(attempt) => attempt.is_given_up(),
-        }
-    }
-}
-
-/// A part of the byte budget.
-struct QueueShare {
-    bytes: usize,
-    permit: OwnedSemaphorePermit,
-}
-
-/// Room for a save whose context is being checked. The next entry waits a moment for it.
-pub(super) struct Reserved {
-    room: QueueShare,
-    /// See [`Sequencer::submit_at`].
-    place: Option<Instant>,
-    _checking: Checking,
-}
-
-/// Counts a check as long as it lasts.
-struct Checking(Arc<AtomicUsize>);
-
-impl Checking {
-    fn begin(checks: &Arc<AtomicUsize>) -> Self {
-        checks.fetch_add(1, Relaxed);
-        Self(Arc::clone(checks))
-    }
-}
+/// Counts a history check as long as it lasts. The next entry waits a moment for it.
+pub(super) struct Checking(Arc<AtomicUsize>);
 
 impl Drop for Checking {
     fn drop(&mut self) {
@@ -165,25 +119,13 @@ impl Drop for Checking {
 
 struct Submission<W> {
     work: W,
-    bytes: usize,
-    deadline: Instant,
     queued_at: Instant,
-    /// It was checked again, and has its earlier place in the queue.
-    keeps_place: bool,
-    reply: Reply,
-    /// Holds its part of the byte budget until the answer is there.
-    _permit: OwnedSemaphorePermit,
+    attempt: Attempt,
 }
 
 impl<W> Submission<W> {
-    fn new(work: W, room: QueueShare, place: Option<Instant>, deadline: Instant, reply: Reply) -> Self {
-        let (queued_at, keeps_place) = (place.unwrap_or_else(Instant::now), place.is_some());
-        Self { work, bytes: room.bytes, deadline, queued_at, keeps_place, reply, _permit: room.permit }
-    }
-
-    fn replace_work<V>(self, work: V) -> (W, Submission<V>) {
-        let Self { bytes, deadline, queued_at, keeps_place, reply, _permit, .. } = self;
-        (self.work, Submission { work, bytes, deadline, queued_at, keeps_place, reply, _permit })
+    fn answer(self, answer: Result<WriteAnswer, SubmitError>) {
+        self.attempt.tell(AttemptResult::Answered(answer));
     }
 }
 
@@ -192,10 +134,11 @@ type QueuedSave = Submission<Arc<AppendRequest>>;
 /// A cheap, cloneable handle to the sequencer.
 #[derive(Clone)]
 pub struct Sequencer {
-    queue: mpsc::Sender<Submission<WriteRequest>>,
-    /// For saves that keep their place, which must not wait behind a full queue. The byte budget bounds it.
-    returning: mpsc::UnboundedSender<Submission<WriteRequest>>,
+    /// Bounded by `slots` and `bytes`.
+    queue: mpsc::UnboundedSender<Submission<WriteRequest>>,
+    slots: Arc<Semaphore>,
     bytes: Arc<Semaphore>,
+    repeats: Arc<AttemptsByKey>,
     options: Arc<Options>,
     stats: Arc<SequencerStats>,
     /// Contexts that are being checked.
@@ -203,7 +146,13 @@ pub struct Sequencer {
     leading: watch::Receiver<Option<ActiveLeadership>>,
 }
 
-fn append_size(request: &AppendRequest) -> usize {
+impl Options {
+    fn slots(&self) -> usize {
+        self.queue_requests.saturating_mul(2).min(Semaphore::MAX_PERMITS)
+    }
+}
+
+pub(super) fn append_size(request: &AppendRequest) -> usize {
     let context = request.context.as_ref().map_or(0, |context| context.encoded().len());
     let event = |event: &EventToAppend| {
         let fire_if = event.fire_if.as_ref().map_or(0, |fire_if| fire_if.encoded().len());
@@ -222,8 +171,7 @@ pub(super) fn size(work: &WriteRequest) -> usize {
 impl Sequencer {
     /// Starts the sequencer of the group of `raft`.
     pub fn start(raft: Handle, environment: &Environment, options: Options) -> Self {
-        let (queue, inbox) = mpsc::channel(options.queue_requests);
-        let (returning, returned) = mpsc::unbounded_channel();
+        let (queue, inbox) = mpsc::unbounded_channel();
         let options = Arc::new(options);
         let stats = Arc::new(SequencerStats::default());
         let checks = Arc::<AtomicUsize>::default();
@@ -236,9 +184,9 @@ impl Sequencer {
             leading,
         };
         let run = SequencerTask::new(raft, environment.clone(), shared, inbox);
-        environment.executor.spawn(Box::pin(run.run(returned)));
-        let bytes = Arc::new(Semaphore::new(options.queue_bytes));
-        Self { queue, returning, bytes, options, stats, checks, leading: is_leading }
+        environment.executor.spawn(Box::pin(run.run()));
+        let [slots, bytes] = [options.slots(), options.queue_bytes].map(Semaphore::new).map(Arc::new);
+        Self { queue, slots, bytes, repeats: Arc::default(), options, stats, checks, leading: is_leading }
     }
 
     /// How many events fill the entries in flight, and at least the longest tail.
@@ -254,9 +202,8 @@ impl Sequencer {
 
     /// Requests that wait for an entry, and the bytes of those that wait or are in flight.
     pub(crate) fn queue(&self) -> (usize, usize) {
-        let arriving = self.queue.max_capacity() - self.queue.capacity();
-        let bytes = self.options.queue_bytes - self.bytes.available_permits();
-        (self.stats.queued.load(Relaxed) + arriving, bytes)
+        let requests = self.options.slots() - self.slots.available_permits();
+        (requests, self.options.queue_bytes - self.bytes.available_permits())
     }
 
     /// The leadership under which this node stamps, if it does; changes are announced.
@@ -275,105 +222,78 @@ impl Sequencer {
     ///
     /// [`SubmitError`]; anything but `Unknown` means that nothing was written.
     pub async fn submit(&self, work: WriteRequest, deadline: Instant) -> Result<WriteAnswer, SubmitError> {
-        self.submit_at(work, None, deadline).await
-    }
-
-    /// As [`submit`](Self::submit). A save that was checked again gives the time of its arrival as its `place`, and goes ahead
-    /// of the later saves of its boundary.
-    pub(super) async fn submit_at(
-        &self,
-        work: WriteRequest,
-        place: Option<Instant>,
-        deadline: Instant,
-    ) -> Result<WriteAnswer, SubmitError> {
-        let room = self.reserve(size(&work), deadline).await?;
-        let (reply, answer) = oneshot::channel();
-        let slot = match place.is_none().then(|| self.queue.try_reserve()).transpose() {
-            Ok(slot) => slot,
-            Err(_) => Box::pin(tokio::time::timeout_at(deadline, self.queue.reserve()))
-                .await
-                .map_err(|_| self.full("queue_requests", self.options.queue_requests, 1))?
-                .map(Some)
-                .map_err(|_| SubmitError::Stopping)?,
+        let mut turn = match &work {
+            WriteRequest::Append(request) => self.turn_of(request, deadline).await?,
+            WriteRequest::Single(_) => None,
         };
-        self.send(slot, Submission::new(work, room, place, deadline, Reply::Caller(reply)));
-        // The queue answers at the deadline; an entry in flight answers late or never.
-        match tokio::time::timeout_at(deadline + QUEUE_ANSWERS_WITHIN, answer).await {
-            Ok(answer) => answer.unwrap_or(Err(SubmitError::Unknown(UnknownCause::Stopping))),
-            Err(_) => Err(SubmitError::Unknown(UnknownCause::Deadline)),
+        let (attempt, waiting) = self.attempt(size(&work), None, &mut turn, deadline).await?;
+        self.send(work, attempt);
+        match waiting.answer().await.0 {
+            AttemptResult::Answered(answer) => answer,
+            AttemptResult::Checked(_) => unreachable!("the history check never had this attempt"),
         }
     }
 
-    /// Waits for the part of the byte budget that `request` takes.
-    pub(super) async fn reserve_for(
+    /// Waits for the earlier attempts with the idempotency key of `request`. While one lasts, the outcome is unknown.
+    pub(super) async fn turn_of(
         &self,
         request: &AppendRequest,
-        place: Option<Instant>,
         deadline: Instant,
-    ) -> Result<Reserved, SubmitError> {
-        let room = self.reserve(append_size(request), deadline).await?;
-        Ok(Reserved { room, place, _checking: Checking::begin(&self.checks) })
+    ) -> Result<Option<Turn>, SubmitError> {
+        let Some(idempotency) = request.idempotency else { return Ok(None) };
+        let turn = self.repeats.enter((request.boundary.0, idempotency.key_hash), deadline).await;
+        turn.map(Some).ok_or(SubmitError::Unknown(UnknownCause::Deadline))
     }
 
-    async fn reserve(&self, bytes: usize, deadline: Instant) -> Result<QueueShare, SubmitError> {
+    /// Waits for room in the queue, and begins an attempt that takes `turn` along. A save that keeps its `place` needs no slot.
+    pub(super) async fn attempt(
+        &self,
+        bytes: usize,
+        place: Option<Instant>,
+        turn: &mut Option<Turn>,
+        deadline: Instant,
+    ) -> Result<(Attempt, Waiting), SubmitError> {
+        let Options { queue_bytes, queue_requests, .. } = *self.options;
         // A request larger than the whole budget may still pass, alone.
-        let budget = u32::try_from(bytes.min(self.options.queue_bytes)).unwrap_or(u32::MAX);
-        // This overtakes nobody: who waits holds all permits that become free.
-        if let Ok(permit) = Arc::clone(&self.bytes).try_acquire_many_owned(budget) {
-            return Ok(QueueShare { bytes, permit });
-        }
-        let permit = Arc::clone(&self.bytes).acquire_many_owned(budget);
-        match Box::pin(tokio::time::timeout_at(deadline, permit)).await {
-            Ok(permit) => Ok(QueueShare { bytes, permit: permit.map_err(|_| SubmitError::Stopping)? }),
-            Err(_) => Err(self.full("queue_bytes", self.options.queue_bytes, bytes)),
-        }
+        let budget = acquire(&self.bytes, bytes.min(queue_bytes), deadline).await;
+        let budget = budget.ok_or_else(|| full("queue_bytes", queue_bytes, bytes))?;
+        let slot = acquire(&self.slots, usize::from(place.is_none()), deadline).await;
+        let slot = slot.ok_or_else(|| full("queue_requests", queue_requests, 1))?;
+        Ok(Attempt::new(Room { bytes, _budget: budget, slot: Some(slot) }, place, turn.take(), deadline))
     }
 
-    /// Queues a save whose context holds. If the queue is full, its caller is told, and waits for room.
-    pub(super) fn queue_checked(
-        &self,
-        request: &AppendRequest,
-        checked: CheckedHistory,
-        reserved: Reserved,
-        attempt: Attempt,
-    ) {
-        let Ok(slot) = reserved.place.is_none().then(|| self.queue.try_reserve()).transpose() else {
-            return attempt.tell(AttemptResult::Checked(HistoryCheck::Holds(checked)));
-        };
+    pub(super) fn checking(&self) -> Checking {
+        self.checks.fetch_add(1, Relaxed);
+        Checking(Arc::clone(&self.checks))
+    }
+
+    /// Queues a request. The context of a save must have been checked.
+    pub(super) fn send(&self, work: WriteRequest, attempt: Attempt) {
         attempt.queued();
-        let request = AppendRequest { checked: Some(checked), ..request.clone() };
-        let (work, deadline) = (WriteRequest::Append(Arc::new(request)), attempt.deadline());
-        self.send(
-            slot,
-            Submission::new(work, reserved.room, reserved.place, deadline, Reply::Checked(attempt)),
-        );
-    }
-
-    /// A save that keeps its place needs no `slot`.
-    fn send(
-        &self,
-        slot: Option<mpsc::Permit<'_, Submission<WriteRequest>>>,
-        submission: Submission<WriteRequest>,
-    ) {
-        if let Some(slot) = slot {
-            slot.send(submission);
-        } else if let Err(unsent) = self.returning.send(submission) {
-            unsent.0.reply.send(Err(SubmitError::Stopping));
+        let queued_at = attempt.place.unwrap_or_else(Instant::now);
+        if let Err(unsent) = self.queue.send(Submission { work, queued_at, attempt }) {
+            unsent.0.answer(Err(SubmitError::Stopping));
         }
     }
+}
 
-    fn full(&self, limit: &'static str, maximum: usize, more: usize) -> SubmitError {
-        SubmitError::QueueFull { limit, maximum: maximum as u64, actual: (maximum + more) as u64 }
+/// Takes `count` permits in order of arrival, unless `deadline` comes first.
+pub(super) async fn acquire(
+    from: &Arc<Semaphore>,
+    count: usize,
+    deadline: Instant,
+) -> Option<OwnedSemaphorePermit> {
+    let count = u32::try_from(count).unwrap_or(u32::MAX);
+    // This overtakes nobody: who waits holds all permits that become free.
+    if let Ok(permit) = Arc::clone(from).try_acquire_many_owned(count) {
+        return Some(permit);
     }
+    Box::pin(tokio::time::timeout_at(deadline, Arc::clone(from).acquire_many_owned(count))).await.ok()?.ok()
+}
+
+fn full(limit: &'static str, maximum: usize, more: usize) -> SubmitError {
+    SubmitError::QueueFull { limit, maximum: maximum as u64, actual: (maximum + more) as u64 }
 }
 
 /// Queued requests that are past their deadlines are answered at least this often.
-pub(super) const QUEUE_ANSWERS_WITHIN: Duration = Duration::from_millis(100);
-
-/// Boundary hash and key hash.
-pub(super) type IdempotencyKey = (u64, [u8; 16]);
-
-/// The key that `request` may be repeated under.
-pub(super) fn idempotency_key(request: &AppendRequest) -> Option<IdempotencyKey> {
-    request.idempotency.map(|idempotency| (request.boundary.0, idempotency.key_hash))
-}
+const QUEUE_ANSWERS_WITHIN: Duration = Duration::from_millis(100);

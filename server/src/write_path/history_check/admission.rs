@@ -12,7 +12,7 @@ use tokio::{
     time::Instant,
 };
 
-use crate::write_path::SubmitError;
+use crate::write_path::{SubmitError, sequencer::acquire};
 
 pub(super) struct Admission {
     /// Events of one boundary between their check and their response.
@@ -39,14 +39,9 @@ impl Admission {
         deadline: Instant,
     ) -> Result<OwnedSemaphorePermit, SubmitError> {
         // However large a save is, the next one is checked while it commits.
-        let events = u32::try_from(events).unwrap_or(u32::MAX).min(self.events_max / 2);
-        // This overtakes nobody: waiting saves take all permits that become free.
-        if let Ok(permit) = self.room_of(boundary).try_acquire_many_owned(events) {
-            return Ok(permit);
-        }
+        let events = events.min(self.events_max as usize / 2);
         let _waiting = Arc::clone(&self.waiting);
-        let permit = tokio::time::timeout_at(deadline, self.room_of(boundary).acquire_many_owned(events));
-        Box::pin(permit).await.map_err(|_| SubmitError::Expired)?.map_err(|_| SubmitError::Stopping)
+        acquire(&self.room_of(boundary), events, deadline).await.ok_or(SubmitError::Expired)
     }
 
     fn room_of(&self, boundary: BoundaryHash) -> Arc<Semaphore> {

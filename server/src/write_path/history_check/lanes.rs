@@ -15,16 +15,12 @@ use tidemark_state_machine::{
 };
 use tokio::{sync::Semaphore, time::Instant};
 
-use super::{
-    Options,
-    attempt::{Attempt, AttemptResult},
-    costly::CostlyConditions,
-};
+use super::{Options, costly::CostlyConditions};
 use crate::{
     scan_budget::{SHORT_SEARCH_KEYS, ScanBudget},
     write_path::{
-        request::SubmitError,
-        sequencer::{Reserved, Sequencer},
+        request::{SubmitError, WriteRequest},
+        sequencer::{Attempt, AttemptResult, Checking, Sequencer},
     },
 };
 
@@ -37,7 +33,7 @@ pub(super) type ScanLimit = (&'static str, u64);
 struct Job {
     request: Arc<AppendRequest>,
     attempt: Attempt,
-    reserved: Reserved,
+    _checking: Checking,
 }
 
 /// Both lanes. The threads of the short one exist while there is something to check.
@@ -77,9 +73,9 @@ impl Lanes {
     }
 
     /// Checks `request` on the short lane, and queues it if its context holds. `attempt` is told what came of it.
-    pub(super) fn check(self: &Arc<Self>, request: Arc<AppendRequest>, reserved: Reserved, attempt: Attempt) {
+    pub(super) fn check(self: &Arc<Self>, request: Arc<AppendRequest>, attempt: Attempt) {
         let mut waiting = self.short.lock();
-        waiting.jobs.push_back(Job { request, attempt, reserved });
+        waiting.jobs.push_back(Job { request, attempt, _checking: self.sequencer.checking() });
         let is_first = waiting.running == 0;
         // A thread takes what came meanwhile, so another one helps only with more than that.
         if is_first || waiting.running < self.options.threads && waiting.jobs.len() > CHECKS_PER_SNAPSHOT {
@@ -127,12 +123,13 @@ impl Lanes {
         while let Some(batch) = thread.next_batch() {
             // A job without a result is dropped, which tells its caller that the node stops.
             let found = logged(self.check_on_snapshot(&batch)).unwrap_or_default();
-            for (Job { request, attempt, reserved }, found) in batch.into_iter().zip(found) {
+            for (job, found) in batch.into_iter().zip(found) {
                 match found {
                     Some(HistoryCheck::Holds(checked)) => {
-                        self.sequencer.queue_checked(&request, checked, reserved, attempt)
+                        let request = AppendRequest { checked: Some(checked), ..(*job.request).clone() };
+                        self.sequencer.send(WriteRequest::Append(Arc::new(request)), job.attempt);
                     }
-                    Some(found) => attempt.tell(AttemptResult::Checked(found)),
+                    Some(found) => job.attempt.tell(AttemptResult::Checked(found)),
                     None => {}
                 }
             }

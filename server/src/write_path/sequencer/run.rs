@@ -5,7 +5,6 @@ mod entries;
 mod quorum;
 
 use std::{
-    collections::HashMap,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering::Relaxed},
@@ -19,7 +18,7 @@ use tidemark_raft::{
 };
 use tidemark_state_machine::{
     Command, Outcome,
-    command::{AppendRequest, Tick},
+    command::Tick,
     schedule::{self, TimeEffects},
     seeded,
 };
@@ -34,8 +33,8 @@ use self::{
     quorum::Quorum,
 };
 use super::{
-    IdempotencyKey, Options, QUEUE_ANSWERS_WITHIN, QueuedSave, Reply, SequencerStats, Submission,
-    UnstampedCommand, fair_queue::FairQueue, idempotency_key,
+    Options, QUEUE_ANSWERS_WITHIN, QueuedSave, SequencerStats, Submission, UnstampedCommand,
+    fair_queue::FairQueue,
 };
 use crate::write_path::{
     clock::{ActiveLeadership, LeaderClock, monitor},
@@ -123,12 +122,9 @@ pub(super) struct SequencerTask {
     stats: Arc<SequencerStats>,
     checks: Arc<AtomicUsize>,
     leadership: watch::Receiver<Leadership>,
-    inbox: mpsc::Receiver<Submission<WriteRequest>>,
+    inbox: mpsc::UnboundedReceiver<Submission<WriteRequest>>,
     appends: FairQueue<QueuedSave>,
     commands: FairQueue<Submission<UnstampedCommand>>,
-    /// For every idempotency key that is queued or in flight: its repeats, which wait for that attempt. This is the
-    /// second idempotency gate. A save with a context first passes the one in `history_check/repeats.rs`.
-    repeats: HashMap<IdempotencyKey, Vec<QueuedSave>>,
     in_flight: FuturesUnordered<BoxFuture<'static, CompletedEntry>>,
     /// In all of those entries together.
     saves_in_flight: usize,
@@ -159,7 +155,7 @@ impl SequencerTask {
         raft: Handle,
         environment: Environment,
         shared: Shared,
-        inbox: mpsc::Receiver<Submission<WriteRequest>>,
+        inbox: mpsc::UnboundedReceiver<Submission<WriteRequest>>,
     ) -> Self {
         let Shared { options, stats, checks, leading } = shared;
         Self {
@@ -177,7 +173,6 @@ impl SequencerTask {
             inbox,
             appends: FairQueue::new(),
             commands: FairQueue::new(),
-            repeats: HashMap::new(),
             in_flight: FuturesUnordered::new(),
             saves_in_flight: 0,
             follows_command: false,
@@ -189,9 +184,9 @@ impl SequencerTask {
         }
     }
 
-    pub(super) async fn run(mut self, mut returned: mpsc::UnboundedReceiver<Submission<WriteRequest>>) {
+    pub(super) async fn run(mut self) {
         self.follow_leadership();
-        let (mut received, mut checked_again) = (Vec::new(), Vec::new());
+        let mut received = Vec::new();
         loop {
             self.begin();
             if self.quorum.is_missing() {
@@ -199,20 +194,14 @@ impl SequencerTask {
             }
             self.propose_what_fits().await;
             self.quorum.look(!self.in_flight.is_empty() || self.queued() > 0);
-            let queued = self.queued();
-            self.stats.queued.store(queued, Relaxed);
-            let room = self.options.queue_requests.saturating_sub(queued);
             let wake = self.next_wake();
             tokio::select! {
                 Some(completed) = self.in_flight.next() => self.complete_in_flight(completed),
-                count = self.inbox.recv_many(&mut received, room.max(1)), if room > 0 => {
+                count = self.inbox.recv_many(&mut received, usize::MAX) => {
                     if count == 0 {
                         return;
                     }
                     received.drain(..).for_each(|submission| self.enqueue(submission));
-                }
-                1.. = returned.recv_many(&mut checked_again, usize::MAX) => {
-                    checked_again.drain(..).for_each(|submission| self.enqueue(submission));
                 }
                 changed = self.leadership.changed() => {
                     if changed.is_err() {
@@ -355,11 +344,10 @@ impl SequencerTask {
 
     fn turn_away(&mut self, why: &SubmitError) {
         while let Some(submission) = self.appends.pop() {
-            self.release(&submission.work);
-            submission.reply.send(Err(why.clone()));
+            submission.answer(Err(why.clone()));
         }
         while let Some(submission) = self.commands.pop() {
-            submission.reply.send(Err(why.clone()));
+            submission.answer(Err(why.clone()));
         }
         self.oldest = None;
     }
@@ -367,12 +355,13 @@ impl SequencerTask {
     fn enqueue(&mut self, submission: Submission<WriteRequest>) {
         let leads = !matches!(*self.leadership.borrow(), Leadership::Following { .. } | Leadership::Unknown);
         if !leads {
-            submission.reply.send(Err(SubmitError::NotLeader));
+            submission.answer(Err(SubmitError::NotLeader));
             return;
         }
-        match submission.replace_work(()) {
-            (WriteRequest::Append(work), rest) => self.enqueue_append(rest.replace_work(work).1),
-            (WriteRequest::Single(work), rest) => self.commands.push_back(0, rest.replace_work(work).1),
+        let Submission { work, queued_at, attempt } = submission;
+        match work {
+            WriteRequest::Append(work) => self.enqueue_append(Submission { work, queued_at, attempt }),
+            WriteRequest::Single(work) => self.commands.push_back(0, Submission { work, queued_at, attempt }),
         }
     }
 
@@ -380,63 +369,40 @@ impl SequencerTask {
         let agreed = self.progress.borrow().feature_level;
         if let Some(needed) = level_gate::above(agreed, || submission.work.feature_level()) {
             // Refuse it here: otherwise the whole entry that holds it would fail.
-            submission.reply.send(Err(self.member_outdated(needed)));
+            submission.answer(Err(self.member_outdated(needed)));
             return;
         }
+        let (lane, place) = (submission.work.boundary.0, submission.attempt.place);
         // A save that keeps its place is judged here, and not again when its turn comes. Only saves that were admitted with
         // it are ahead of it in its boundary, and the events of other boundaries do not lengthen its tail.
-        if submission.keeps_place
-            && submission
-                .work
-                .checked
-                .as_ref()
-                .is_some_and(|checked| has_long_tail(checked, &self.progress.borrow()))
-        {
-            return self.check_again(submission.reply);
-        }
-        if let Some(key) = idempotency_key(&submission.work)
-            && !seeded!(RepeatsOverlap)
-        {
-            if let Some(waiting) = self.repeats.get_mut(&key) {
-                waiting.push(submission);
-                return;
-            }
-            self.repeats.insert(key, Vec::new());
+        let checked = place.and(submission.work.checked.as_ref());
+        if checked.is_some_and(|checked| has_long_tail(checked, &self.progress.borrow())) {
+            return self.check_again(submission);
         }
         self.oldest.get_or_insert_with(Instant::now);
-        let (lane, queued_at) = (submission.work.boundary.0, submission.queued_at);
-        if submission.keeps_place {
-            self.appends.insert(lane, submission, |other| other.keeps_place && other.queued_at <= queued_at);
-        } else {
-            self.appends.push_back(lane, submission);
+        let stays_ahead = |other: &QueuedSave| other.attempt.place.is_some() && other.attempt.place <= place;
+        match place {
+            Some(_) => self.appends.insert(lane, submission, stays_ahead),
+            None => self.appends.push_back(lane, submission),
         }
     }
 
-    fn check_again(&self, reply: Reply) {
+    fn check_again<W>(&self, submission: Submission<W>) {
         self.stats.repeated_checks.fetch_add(1, Relaxed);
-        reply.send(Err(SubmitError::TailTooLong));
-    }
-
-    /// An attempt is over: its repeats take their turn, and apply tells them what it wrote.
-    fn release(&mut self, work: &AppendRequest) {
-        let Some(key) = idempotency_key(work) else { return };
-        for repeat in self.repeats.remove(&key).unwrap_or_default() {
-            self.enqueue_append(repeat);
-        }
+        submission.answer(Err(SubmitError::TailTooLong));
     }
 
     fn drop_expired(&mut self) {
         let now = Instant::now();
         // The oldest request is first in its lane; deadlines differ little, so looking at fronts suffices to answer all
         // of them within a turn of the queue.
-        while self.appends.peek().is_some_and(|front| front.deadline <= now || front.reply.is_closed()) {
+        while self.appends.peek().is_some_and(|front| front.attempt.is_given_up(now)) {
             let submission = self.appends.pop().expect("it was just looked at");
-            self.release(&submission.work);
-            submission.reply.send(Err(SubmitError::Expired));
+            submission.answer(Err(SubmitError::Expired));
         }
-        while self.commands.peek().is_some_and(|front| front.deadline <= now || front.reply.is_closed()) {
+        while self.commands.peek().is_some_and(|front| front.attempt.is_given_up(now)) {
             let submission = self.commands.pop().expect("it was just looked at");
-            submission.reply.send(Err(SubmitError::Expired));
+            submission.answer(Err(SubmitError::Expired));
         }
         if self.appends.is_empty() {
             self.oldest = None;

@@ -78,15 +78,14 @@ impl SequencerTask {
             (EntryInFlight::Appends(submissions), Outcome::AppendBatch(outcomes)) => {
                 assert_eq!(submissions.len(), outcomes.len(), "apply answers every request of a batch");
                 for (submission, outcome) in submissions.into_iter().zip(outcomes) {
-                    self.release(&submission.work);
-                    submission.reply.send(Ok(WriteAnswer::Append(outcome)));
+                    submission.answer(Ok(WriteAnswer::Append(outcome)));
                 }
             }
             // What was due is visible now; apply has woken the readers.
             (EntryInFlight::Tick, Outcome::Ticked { .. }) => {}
             (EntryInFlight::Command(submission), outcome) => {
                 match UnstampedCommand::answer(log_id, outcome) {
-                    Some(answer) => submission.reply.send(Ok(answer)),
+                    Some(answer) => submission.answer(Ok(answer)),
                     None => self.give_up_mismatched(EntryInFlight::Command(submission), log_id),
                 }
             }
@@ -107,12 +106,11 @@ impl SequencerTask {
         match in_entry {
             EntryInFlight::Appends(submissions) => {
                 for submission in submissions {
-                    self.release(&submission.work);
-                    submission.reply.send(Err(error.clone()));
+                    submission.answer(Err(error.clone()));
                 }
             }
             EntryInFlight::Command(submission) => {
-                submission.reply.send(Err(error.clone()));
+                submission.answer(Err(error.clone()));
             }
             EntryInFlight::Tick => {}
         }

@@ -112,11 +112,11 @@ impl SequencerTask {
     }
 
     fn next_command(&mut self, stamp: &mut Stamp) -> Option<(Entry, EntryInFlight)> {
-        while let Some(submission) = self.commands.pop() {
+        while let Some(mut submission) = self.commands.pop() {
             if let UnstampedCommand::Group(work) = &submission.work
                 && work.term().is_some_and(|term| term != stamp.term)
             {
-                submission.reply.send(Err(SubmitError::NotLeader));
+                submission.answer(Err(SubmitError::NotLeader));
                 continue;
             }
             if let UnstampedCommand::Resolve(resolutions) = &submission.work
@@ -125,9 +125,10 @@ impl SequencerTask {
                     FireOrDrop::Drop { .. } => false,
                 })
             {
-                self.check_again(submission.reply);
+                self.check_again(submission);
                 continue;
             }
+            submission.attempt.room.slot = None;
             let entry = Entry::of(&submission.work.command(stamp), self.raft.group_id());
             return Some((entry, EntryInFlight::Command(Box::new(submission))));
         }
@@ -163,33 +164,33 @@ impl SequencerTask {
         let progress = *self.progress.borrow();
         let (mut requests, mut submissions, mut events, mut bytes) = (Vec::new(), Vec::new(), 0, 0);
         while let Some(next) = self.appends.peek() {
-            let dead = next.deadline <= now || next.reply.is_closed();
+            let dead = next.attempt.is_given_up(now);
             let is_outdated = next.work.checked.as_ref().is_some_and(|checked| {
-                if next.keeps_place {
+                if next.attempt.place.is_some() {
                     precedes_flood(checked, &progress)
                 } else {
                     has_long_tail(checked, &progress)
                 }
             });
             let over = events + next.work.events.len() > self.options.entry_events
-                || bytes + next.bytes > self.options.entry_bytes;
+                || bytes + next.attempt.room.bytes > self.options.entry_bytes;
             // A request that is larger than an entry may be has one of its own.
             let stays_out = dead || is_outdated;
             if !stays_out && !requests.is_empty() && (over || requests.len() >= self.options.entry_requests) {
                 break;
             }
-            let submission = self.appends.pop().expect("it was just looked at");
+            let mut submission = self.appends.pop().expect("it was just looked at");
             if stays_out {
-                self.release(&submission.work);
                 if dead {
-                    submission.reply.send(Err(SubmitError::Expired));
+                    submission.answer(Err(SubmitError::Expired));
                 } else {
-                    self.check_again(submission.reply);
+                    self.check_again(submission);
                 }
                 continue;
             }
             events += submission.work.events.len();
-            bytes += submission.bytes;
+            bytes += submission.attempt.room.bytes;
+            submission.attempt.room.slot = None;
             requests.push(Arc::clone(&submission.work));
             submissions.push(submission);
         }

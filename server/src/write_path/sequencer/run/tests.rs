@@ -1,10 +1,13 @@
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::Semaphore;
 
 use super::*;
 use crate::{
     config::{Address, Config, Engine},
     node::Node,
-    write_path::{clock::ClockOptions, sequencer::Reply},
+    write_path::{
+        clock::ClockOptions,
+        sequencer::attempt::{Attempt, Room},
+    },
 };
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -35,7 +38,7 @@ async fn what_consensus_does_not_take_is_not_tried_without_a_pause() {
     let leads = |leadership: &Leadership| matches!(leadership, Leadership::Ready { .. });
     let leading = *raft.leadership().wait_for(leads).await.expect("consensus runs");
 
-    let (_queue, inbox) = mpsc::channel(1);
+    let (_queue, inbox) = mpsc::unbounded_channel();
     let shared = Shared {
         options: Arc::new(options()),
         stats: Arc::default(),
@@ -50,19 +53,10 @@ async fn what_consensus_does_not_take_is_not_tried_without_a_pause() {
     run.begin();
     assert!(run.stamp.is_some(), "it leads");
 
-    let (reply, _answer) = oneshot::channel();
-    let permit = Arc::new(Semaphore::new(1)).acquire_owned().await.expect("it is open");
-    let (queued_at, deadline) = (Instant::now(), Instant::now() + HOUR);
-    let (work, reply) = (WriteRequest::Single(UnstampedCommand::Sweep), Reply::Caller(reply));
-    run.enqueue(Submission {
-        work,
-        bytes: 0,
-        deadline,
-        queued_at,
-        keeps_place: false,
-        reply,
-        _permit: permit,
-    });
+    let budget = Arc::new(Semaphore::new(1)).acquire_owned().await.expect("it is open");
+    let (queued_at, room) = (Instant::now(), Room { bytes: 0, _budget: budget, slot: None });
+    let (attempt, _waiting) = Attempt::new(room, None, None, queued_at + HOUR);
+    run.enqueue(Submission { work: WriteRequest::Single(UnstampedCommand::Sweep), queued_at, attempt });
     raft.shutdown().await;
     run.propose_what_fits().await;
     assert_eq!(run.queued(), 1, "it is tried again later");

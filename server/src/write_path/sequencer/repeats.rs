@@ -1,9 +1,6 @@
-//! The first of two idempotency gates: a repeat enters the history check only after the earlier attempt with its key
-//! has ended.
+//! A repeat of a save waits until the earlier attempt with its idempotency key has ended.
 //!
-//! Otherwise a repeat could be told that its context does not hold while the attempt before it, still on its way, is
-//! accepted afterwards. The second gate, in `sequencer/run.rs`, holds back the repeats of saves that are queued or in
-//! flight, including saves without a context.
+//! Otherwise it could be told that its context does not hold while that attempt, still on its way, is accepted afterwards.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -11,7 +8,8 @@ use parking_lot::Mutex;
 use tidemark_state_machine::seeded;
 use tokio::{sync::oneshot, time::Instant};
 
-use crate::write_path::sequencer::IdempotencyKey;
+/// Boundary hash and key hash.
+type IdempotencyKey = (u64, [u8; 16]);
 
 /// The keys that an attempt is under way for, with those who wait for their turn.
 #[derive(Default)]
@@ -20,7 +18,7 @@ pub(super) struct AttemptsByKey {
 }
 
 /// The turn of one attempt. Dropping it lets the next one go on.
-pub(super) struct Turn {
+pub(in crate::write_path) struct Turn {
     repeats: Arc<AttemptsByKey>,
     key: IdempotencyKey,
 }
