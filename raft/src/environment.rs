@@ -67,7 +67,7 @@ pub trait Executor: Send + Sync + 'static {
 }
 
 /// The shortest rest between two steps of work in the background.
-const REST_MIN: Duration = Duration::from_millis(1);
+pub(crate) const REST_MIN: Duration = Duration::from_millis(1);
 
 /// Everything from outside, passed down from the composition root.
 #[derive(Clone)]

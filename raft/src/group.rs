@@ -3,6 +3,7 @@
 mod adapter;
 mod disk_monitor;
 mod duties;
+mod index_builder;
 mod log_cutter;
 mod members;
 mod observe;

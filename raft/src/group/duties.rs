@@ -3,17 +3,13 @@
 use std::{sync::Arc, time::Duration};
 
 use openraft::AsyncRuntime;
-use tidemark_state_machine::index::backfill::IndexBackfill;
 
-use super::{Options, Raft, log_cutter::LogCutter};
+use super::{Options, Raft, index_builder::build_indexes, log_cutter::LogCutter};
 use crate::{
     environment::Environment,
     machine::{Replica, flush},
     space::Space,
 };
-
-/// Pause after a failed step of building indexes.
-const BUILD_AGAIN: Duration = Duration::from_secs(5);
 
 pub(super) fn run_duties<RT: AsyncRuntime>(
     environment: &Environment,
@@ -27,30 +23,6 @@ pub(super) fn run_duties<RT: AsyncRuntime>(
     let cut = LogCutter::new(options, replica, space, raft);
     environment.executor.spawn(Box::pin(cut.run()));
     environment.executor.spawn(Box::pin(build_indexes(Arc::clone(replica), Arc::clone(space))));
-}
-
-/// Builds indexes over the history, and removes the entries of dropped ones, step by step; at least half of the time is
-/// apply's. On a disk that is nearly full it only removes.
-async fn build_indexes(replica: Arc<Replica>, space: Arc<Space>) {
-    loop {
-        let mut backfill = IndexBackfill::default();
-        loop {
-            backfill.set_removes_only(space.is_low());
-            let building = Arc::clone(&replica);
-            let step = move || building.fill_indexes(&mut backfill).map(|more| (backfill, more));
-            match replica.environment.in_turn(replica.environment.blocking(step)).await {
-                Ok((_, false)) => break,
-                Ok((next, true)) => backfill = next,
-                // Queries do without the index, and apply will tell what is wrong with the database.
-                Err(fault) => {
-                    tracing::error!(%fault, "could not build an index; trying again");
-                    tokio::time::sleep(BUILD_AGAIN).await;
-                    backfill = IndexBackfill::default();
-                }
-            }
-        }
-        replica.index_work.notified().await;
-    }
 }
 
 async fn flush_regularly(replica: Arc<Replica>, interval: Duration) {

@@ -64,9 +64,6 @@ const CHUNK_BYTES: usize = 8 * 1024 * 1024;
 /// A larger chunk gains more from a core of its own than it loses by changing threads.
 const SHORT_CHUNK_BYTES: usize = 128 * 1024;
 
-/// Events that one step of building indexes looks at: a few milliseconds, for which apply waits.
-const INDEX_STEP_ROWS: usize = 256;
-
 /// A replaced database is kept this long: the longest that a snapshot of it may live.
 const SNAPSHOT_LIFETIME: Duration = Duration::from_secs(60);
 
@@ -146,20 +143,21 @@ impl Replica {
         self.fault.get().cloned().or_else(|| self.databases.fault().borrow().clone()).or_else(of_log)
     }
 
-    /// Takes one step of building indexes, between chunks of the log; whether there was one. Blocks.
-    pub(crate) fn fill_indexes(&self, backfill: &mut IndexBackfill) -> Result<bool, Fault> {
+    /// Takes one step of building indexes, between chunks of the log. Returns how long it held apply up; nothing if no work is
+    /// left. Blocks.
+    pub(crate) fn fill_indexes(
+        &self,
+        backfill: &mut IndexBackfill,
+        rows: usize,
+    ) -> Result<Option<Duration>, Fault> {
         // Nothing else may commit between the reads of the step and its batch.
         let _machine = self.machine.lock();
-        let db = self.databases.current();
-        match backfill.step(&*db, INDEX_STEP_ROWS)? {
-            Some(batch) => {
-                if !batch.is_empty() {
-                    db.commit(batch, Durability::Buffered)?;
-                }
-                Ok(true)
-            }
-            None => Ok(false),
+        let (db, began) = (self.databases.current(), self.environment.clock.monotonic());
+        let Some(batch) = backfill.step(&*db, rows)? else { return Ok(None) };
+        if !batch.is_empty() {
+            db.commit(batch, Durability::Buffered)?;
         }
+        Ok(Some(self.environment.clock.monotonic().saturating_sub(began)))
     }
 
     /// Puts everything applied so far on stable storage and lets the log be purged up to it. Blocks.
