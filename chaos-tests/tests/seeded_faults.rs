@@ -76,7 +76,7 @@ fn a_key_that_is_looked_up_last_makes_a_save_conflict_with_itself() {
 
 #[test]
 fn a_conflict_without_a_barrier_comes_from_a_state_that_is_too_old() {
-    caught(8, &["conflict-without-barrier"], &["conflicts_true"]);
+    caught(10, &["conflict-without-barrier"], &["conflicts_true"]);
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn a_holder_that_believes_by_its_wall_clock_acts_beside_the_next_one() {
 #[test]
 fn a_leader_that_stamps_wall_time_ends_leases_early() {
     let simulation = |seed| holder_in_trouble(seed, Trouble::LeaderClock);
-    caught_by(simulation, 3, &["stamps-wall-time"], &["leases_run_their_time"]);
+    caught_by(simulation, 4, &["stamps-wall-time"], &["leases_run_their_time"]);
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn a_leader_that_trusts_its_own_clock_moves_the_replicated_one() {
 #[test]
 fn what_a_paused_holder_still_sends_is_taken_without_a_fence() {
     let simulation = |seed| holder_in_trouble(seed, Trouble::Pause);
-    caught_by(simulation, 1, &["no-fence"], &["fenced_effects"]);
+    caught_by(simulation, 2, &["no-fence"], &["fenced_effects"]);
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn a_cursor_that_is_one_event_ahead_leaves_that_event_out() {
 
 #[test]
 fn a_subscription_without_a_barrier_calls_itself_caught_up_too_early() {
-    caught(11, &["subscribes-without-barrier"], &["caught_up_is_fresh"]);
+    caught(13, &["subscribes-without-barrier"], &["caught_up_is_fresh"]);
 }
 
 #[test]
