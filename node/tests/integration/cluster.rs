@@ -2,7 +2,7 @@
 
 use std::{ops::Range, time::Duration};
 
-use tidemark_client::{EventToSave, SaveRequest};
+use tidemark_client::{EventToSave, NOTHING, SaveRequest, tag};
 use tidemark_proto::{
     ApiError, LimitKind,
     v1::{self, event_store_client::EventStoreClient},
@@ -156,30 +156,69 @@ async fn a_queue_that_stays_full_is_a_typed_error_and_nothing_of_it_is_stored() 
     assert_eq!(stored, expected(4));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_repeat_that_expires_behind_its_first_attempt_has_an_unknown_outcome() {
+    let cluster = Cluster::start(1, |config| config.sequencer.batch_delay_ms = 3_000).await;
+    create(&cluster.client(0).await, boundary("orders")).await;
+    let raw = EventStoreClient::connect(format!("http://{}", cluster.address(0))).await;
+    let raw = raw.expect("the node answers");
+    let nothing = v1::Observation {
+        query: Some(tag("number").eq("1").into()),
+        position: Some(NOTHING),
+        ..v1::Observation::default()
+    };
+    let saves = [(0, vec![]), (1, vec![nothing])].map(|(number, consistency)| v1::SaveEventsRequest {
+        idempotency_key: format!("key-{number}"),
+        consistency,
+        ..raw_save(number)
+    });
+    let send_all =
+        |timeout| saves.iter().map(|save| send(&raw, save.clone(), timeout)).collect::<JoinSet<_>>();
+    let first = send_all(PATIENCE);
+    let node = cluster.nodes[0].as_ref().expect("it runs");
+    wait_until("both saves are queued", async || {
+        node.metrics().text().await.expect("readable").contains("\ntidemark_queued_requests 2\n")
+    })
+    .await;
+    for repeat in send_all(Duration::from_secs(1)).join_all().await {
+        assert!(matches!(repeat, Err(ApiError::OutcomeUnknown { .. })), "{repeat:?}");
+    }
+    for written in first.join_all().await {
+        assert!(!written.expect("the first attempt goes on").already_applied);
+    }
+}
+
 /// A save for each of `numbers`, all at once, each with `timeout` to be answered.
 fn save_at_once(
     raw: &EventStoreClient<tonic::transport::Channel>,
     numbers: Range<usize>,
     timeout: Duration,
 ) -> JoinSet<Result<v1::WriteResult, ApiError>> {
-    let save = |number| {
-        let mut raw = raw.clone();
-        let event = v1::EventToSave {
-            event_id: format!("event-{number}"),
-            event_type: "OrderPlaced".to_owned(),
-            data: format!(r#"{{"number":{number}}}"#).into(),
-            ..v1::EventToSave::default()
-        };
-        let save = v1::SaveEventsRequest {
-            boundary: "orders".to_owned(),
-            events: vec![event],
-            ..v1::SaveEventsRequest::default()
-        };
-        let mut request = tonic::Request::new(save);
-        request.set_timeout(timeout);
-        async move { raw.save_events(request).await.map(tonic::Response::into_inner).map_err(ApiError::from) }
+    numbers.map(|number| send(raw, raw_save(number), timeout)).collect()
+}
+
+fn raw_save(number: usize) -> v1::SaveEventsRequest {
+    let event = v1::EventToSave {
+        event_id: format!("event-{number}"),
+        event_type: "OrderPlaced".to_owned(),
+        data: format!(r#"{{"number":{number}}}"#).into(),
+        ..v1::EventToSave::default()
     };
-    numbers.map(save).collect()
+    v1::SaveEventsRequest {
+        boundary: "orders".to_owned(),
+        events: vec![event],
+        ..v1::SaveEventsRequest::default()
+    }
+}
+
+fn send(
+    raw: &EventStoreClient<tonic::transport::Channel>,
+    save: v1::SaveEventsRequest,
+    timeout: Duration,
+) -> impl Future<Output = Result<v1::WriteResult, ApiError>> + use<> {
+    let (mut raw, mut request) = (raw.clone(), tonic::Request::new(save));
+    request.set_timeout(timeout);
+    async move { raw.save_events(request).await.map(tonic::Response::into_inner).map_err(ApiError::from) }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
