@@ -4,6 +4,7 @@ import argparse
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
+from statistics import median
 from typing import NamedTuple
 
 from local_nodes import stop
@@ -22,6 +23,7 @@ class Case(NamedTuple):
 
 CASES = [
     *(Case("conditional", nodes, clients) for nodes in (1, 3) for clients in (1, 64, 256)),
+    Case("conditional", 1, 1024, batch=100),
     Case("update", 1, 64, stored=10**7),
     Case("read", 1, 64, stored=10**5),
     *(Case("save", nodes, 64, batch) for nodes in (1, 3) for batch in (1, 100)),
@@ -64,6 +66,8 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
             cell = case, number
             own = [f"{runs.median(cell):,.0f}", f"{runs.median(cell, 'server_cpu_us'):,.0f}"]
             ratios = [runs.ratio(cell, (case, 0), figure) for figure in ("per_second", "server_cpu_us", "p99_ms")]
-            rows.append([*map(str, case), path.name, *own, *ratios])
-    print_table([*Case._fields, "build", "per second", "server µs", "rate ratio", "CPU ratio", "p99 ratio"], rows)
+            spread = median(run.p99_ms / run.p50_ms for run in runs.cells[cell])
+            rows.append([*map(str, case), path.name, *own, *ratios, f"{spread:.2f}"])
+    head = ["build", "per second", "server µs", "rate ratio", "CPU ratio", "p99 ratio", "p99 ÷ p50"]
+    print_table([*Case._fields, *head], rows)
     print(runs.fsync())

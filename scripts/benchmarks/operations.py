@@ -3,15 +3,15 @@
 import argparse
 import json
 import os
-import shutil
 import subprocess
 import time
 from collections import defaultdict
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from pathlib import Path
 from statistics import median
 
-from local_nodes import free_addresses, stop
+from local_nodes import free_addresses
 
 from .cluster import Cluster
 from .figures import Settings, event_count, print_table, progress
@@ -19,7 +19,8 @@ from .usage import wait_until_quiet
 
 BACKUP = "all.backup"
 IDLE = "nothing"
-IDLE_SECONDS = 10
+LOG_BYTES_PER_EVENT = 50
+"""The log keeps less than the events of the fill, so a join needs a snapshot."""
 
 
 @dataclass(frozen=True)
@@ -33,12 +34,14 @@ class Meanwhile:
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--events", type=event_count, default=2 * 10**6, help="in the cluster before the first run")
+    parser.add_argument("--events", type=event_count, default=2 * 10**6, help="in the cluster before each turn")
     parser.add_argument("--rate", type=int, default=2000, help="conditional saves per second")
+    parser.add_argument("--only", nargs="+", choices=OPERATIONS, default=[*OPERATIONS], help="these operations")
+    parser.add_argument("--against", type=Path, help="another build, which takes turns with this one")
 
 
-def idle(_: Cluster) -> None:
-    time.sleep(IDLE_SECONDS)
+def idle(cluster: Cluster) -> None:
+    time.sleep(2 * cluster.settings.seconds)
 
 
 def back_up(cluster: Cluster) -> None:
@@ -69,21 +72,11 @@ def join(cluster: Cluster) -> None:
         time.sleep(0.5)
 
 
-def clean_up(cluster: Cluster) -> None:
-    newest = max(int(str(member["node_id"])) for member in cluster.members())
-    cluster.program.output("cluster", "remove", str(newest))
-    stop([cluster.nodes.pop(0)])
-    cluster.program.output("index", "drop", "--boundary=bench", "again")
-    (cluster.directory / BACKUP).unlink()
-    for name in ("restored", "joined"):
-        shutil.rmtree(cluster.directory / name)
-
-
 OPERATIONS: dict[str, Callable[[Cluster], None]] = {
     "backup": back_up,
-    "restore beside the cluster": restore,
-    "`cluster verify`": verify,
-    "index build": build_index,
+    "restore": restore,
+    "verify": verify,
+    "index": build_index,
     "join": join,
 }
 
@@ -101,36 +94,39 @@ def under_load(cluster: Cluster, operation: Callable[[Cluster], None], rate: int
     return Meanwhile(seconds, *(report[name] for name in names))
 
 
-def settle(cluster: Cluster, rate: int) -> None:
-    """Waits out the effects of a fill or a clean-up: cold caches, background work that pauses, and dirty pages."""
-    under_load(cluster, idle, rate)
-    wait_until_quiet(cluster.pids(), step=IDLE_SECONDS)
-    os.sync()
+def turn(settings: Settings, options: argparse.Namespace) -> dict[str, Meanwhile]:
+    """On new nodes, because the saves of a turn would make the operations of the next one longer."""
+    with Cluster(settings, 3) as cluster:
+        log_bytes = options.events * LOG_BYTES_PER_EVENT
+        cluster.flags += [f"--raft-snapshot-log-bytes={log_bytes}", f"--raft-keep-log-bytes={log_bytes}"]
+        cluster.start()
+        cluster.fill(options.events)
+        # Dirty pages of the fill would slow the first syncs down.
+        os.sync()
+        wanted = {*options.only, *(["backup"] if "restore" in options.only else [])}
+        chosen = {IDLE: idle} | {name: operation for name, operation in OPERATIONS.items() if name in wanted}
+        return {name: under_load(cluster, operation, options.rate) for name, operation in chosen.items()}
 
 
 def measure(settings: Settings, options: argparse.Namespace) -> None:
-    runs: dict[str, list[Meanwhile]] = defaultdict(list)
-    with Cluster(settings, 3) as cluster:
-        cluster.start()
-        cluster.fill(options.events)
-        settle(cluster, options.rate)
-        runs[IDLE] = [under_load(cluster, idle, options.rate) for _ in range(settings.runs)]
-        progress(f"{IDLE}: {runs[IDLE]}")
-        for turn in range(settings.runs):
-            if turn > 0:
-                clean_up(cluster)
-                settle(cluster, options.rate)
-            for name, operation in OPERATIONS.items():
-                runs[name].append(under_load(cluster, operation, options.rate))
-                progress(f"{name}: {runs[name][-1]}")
+    builds = [options.against.resolve(), settings.tidemark] if options.against else [settings.tidemark]
+    runs: dict[tuple[str, Path], list[Meanwhile]] = defaultdict(list)
+    for _ in range(settings.runs):
+        for build in builds:
+            for name, run in turn(replace(settings, tidemark=build), options).items():
+                runs[name, build].append(run)
+                progress(f"{name}, {build.name}: {run}")
 
-    def line(name: str) -> list[str]:
+    def line(name: str, build: Path) -> list[str]:
+        own = runs[name, build]
+
         def typical(figure: str) -> float:
-            return float(median(getattr(run, figure) for run in runs[name]))
+            return float(median(getattr(run, figure) for run in own))
 
-        ratio = typical("p99_ms") / median(run.p99_ms for run in runs[IDLE])
-        latencies = [f"{typical('p99_ms'):.1f} **{ratio:.1f}**", f"{max(run.max_ms for run in runs[name]):,.0f}"]
-        rest = [str(sum(run.errors for run in runs[name])), f"{typical('fsync_ms'):.2f}"]
-        return [name, f"{typical('seconds'):.1f}", f"{typical('saves_per_second'):,.0f}", *latencies, *rest]
+        ratio = median(run.p99_ms / quiet.p99_ms for run, quiet in zip(own, runs[IDLE, build], strict=True))
+        latencies = [f"{typical('p99_ms'):.1f} **{ratio:.1f}**", f"{max(run.max_ms for run in own):,.0f}"]
+        rest = [str(sum(run.errors for run in own)), f"{typical('fsync_ms'):.2f}"]
+        return [name, build.name, f"{typical('seconds'):.1f}", f"{typical('saves_per_second'):,.0f}", *latencies, *rest]
 
-    print_table(["meanwhile", "seconds", "saves/s", "p99, ms", "slowest, ms", "errors", "fsync, ms"], map(line, runs))
+    head = ["meanwhile", "build", "seconds", "saves/s", "p99, ms", "slowest, ms", "errors", "fsync, ms"]
+    print_table(head, (line(*cell) for cell in runs))
