@@ -27,8 +27,12 @@ const MAX_ATTEMPTS: u32 = 3;
 /// Consumers of each group.
 const CONSUMERS: u64 = 2;
 
-/// Everything is settled within this time after all is repaired.
+/// Everything is settled within this time after all is repaired, unless the group still advances.
 const ENDS_WITHIN: Duration = Duration::from_secs(25);
+
+/// After that, fewer events must be left at this interval. A disk may stay slow, and an ordered group then needs more than a second
+/// for each attempt at each event of its backlog.
+const ADVANCES_WITHIN: Duration = Duration::from_secs(10);
 
 /// Between two looks at what is left.
 const LOOK: Duration = Duration::from_millis(250);
@@ -80,7 +84,14 @@ impl<N: Nodes> Groups<N> {
             self.save().await;
         }
         for (group, definition) in definitions.iter().enumerate() {
-            while !self.finish(group, &definition.name).await && Instant::now() < until + ENDS_WITHIN {
+            let (mut give_up, mut least) = (until + ENDS_WITHIN, u64::MAX);
+            loop {
+                if let Some(left) = self.finish(group, &definition.name).await.filter(|left| *left < least) {
+                    (give_up, least) = (give_up.max(Instant::now() + ADVANCES_WITHIN), left);
+                }
+                if least == 0 || Instant::now() >= give_up {
+                    break;
+                }
                 tokio::time::sleep(LOOK).await;
             }
         }
@@ -120,16 +131,17 @@ impl<N: Nodes> Groups<N> {
         }
     }
 
-    /// Notes what a group has parked if nothing is left to settle; whether that is so.
-    async fn finish(&mut self, group: usize, name: &str) -> bool {
+    /// Returns how much is left to settle, if a node answers. If that is nothing, notes what the group has parked.
+    async fn finish(&mut self, group: usize, name: &str) -> Option<u64> {
         let steps_before = self.history.lock().consumed[group].steps.len();
         let request =
             v1::GetGroupRequest { boundary: self.boundary.clone(), name: name.to_owned(), consistency: None };
         let (node, deadline) = (self.any_node(), Instant::now() + ATTEMPT);
         let described = self.nodes.ask(node, request, deadline).await;
-        let Ok(Ok(v1::GetGroupResponse { group: Some(state) })) = described else { return false };
-        if state.backlog + state.retrying + state.in_flight > 0 {
-            return false;
+        let Ok(Ok(v1::GetGroupResponse { group: Some(state) })) = described else { return None };
+        let left = state.backlog + state.retrying + state.in_flight;
+        if left > 0 {
+            return Some(left);
         }
         let request = v1::ListParkedRequest {
             boundary: self.boundary.clone(),
@@ -139,14 +151,14 @@ impl<N: Nodes> Groups<N> {
             consistency: None,
         };
         let listed = self.nodes.ask(node, request, deadline).await;
-        let Ok(Ok(page)) = listed else { return false };
+        let Ok(Ok(page)) = listed else { return None };
         let parked = page.events.into_iter().map(|parked| {
             let event = parked.event.expect("events of this boundary do not expire");
             (event.event_id, parked.attempts)
         });
         let consumed = &mut self.history.lock().consumed[group];
         (consumed.parked, consumed.steps_before) = (Some(parked.collect()), steps_before);
-        true
+        Some(0)
     }
 }
 
