@@ -7,6 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 MIB = 1 << 20
+QUIET_SECONDS = 0.25
 
 
 def cpu_seconds(pids: Sequence[int]) -> float:
@@ -33,10 +34,10 @@ def disk_bytes(directory: Path) -> int:
     return total
 
 
-def wait_until_quiet(pids: Sequence[int], step: float = 0.25) -> None:
+def wait_until_quiet(pids: Sequence[int]) -> None:
     """Waits for the end of flushes and compactions, which would disturb the next run."""
     while True:
         before = cpu_seconds(pids)
-        time.sleep(step)
-        if cpu_seconds(pids) - before <= 0.1 * step * len(pids):
+        time.sleep(QUIET_SECONDS)
+        if cpu_seconds(pids) - before <= 0.1 * QUIET_SECONDS * len(pids):
             return
