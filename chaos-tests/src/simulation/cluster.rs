@@ -26,6 +26,8 @@ use crate::{
     workloads::NoAnswer,
 };
 
+const HEALTHY_SYNC: Duration = Duration::from_millis(1);
+
 /// Nodes of a simulated cluster, unless something else is asked for.
 pub const NODES: u64 = 3;
 
@@ -67,8 +69,13 @@ impl Cluster {
     /// Starts all nodes that are down, on fast disks.
     pub fn start_all(&self) {
         for id in self.nodes.keys() {
-            self.start(*id, Duration::from_millis(1));
+            self.start(*id, HEALTHY_SYNC);
         }
+    }
+
+    /// Makes every slow disk fast again.
+    pub(super) fn repair_disks(&self) {
+        self.nodes.values().for_each(|node| node.set_sync_latency(HEALTHY_SYNC));
     }
 
     /// Every node that is up.

@@ -27,8 +27,15 @@ pub struct SimulatedExecutor {
     seeds: Arc<Mutex<SmallRng>>,
     crashed: CancellationToken,
     gate: Arc<Mutex<Gate>>,
-    /// How much longer syncs take, and until when.
-    slow_disk: Arc<Mutex<Option<(Duration, Instant)>>>,
+    syncs: Arc<Mutex<Syncs>>,
+}
+
+/// How long the syncs of the log take.
+#[derive(Clone, Copy, Debug, Default)]
+struct Syncs {
+    latency: Duration,
+    /// How much longer, and until when.
+    slow: Option<(Duration, Instant)>,
 }
 
 /// Holds tasks up while the process is stopped.
@@ -52,7 +59,7 @@ impl SimulatedExecutor {
     /// An executor for one life of a node.
     pub fn new(seed: u64) -> Self {
         let seeds = Arc::new(Mutex::new(SmallRng::seed_from_u64(seed)));
-        Self { seeds, crashed: CancellationToken::new(), gate: Arc::default(), slow_disk: Arc::default() }
+        Self { seeds, crashed: CancellationToken::new(), gate: Arc::default(), syncs: Arc::default() }
     }
 
     /// Ends every task at its next await point.
@@ -99,19 +106,24 @@ impl SimulatedExecutor {
 
     /// For the time `lasts`, each sync of the log takes `delay` longer. If the two are equal, the disk stalls.
     pub fn slow_disk(&self, delay: Duration, lasts: Duration) {
-        *self.slow_disk.lock() = Some((delay, Instant::now() + lasts));
+        self.syncs.lock().slow = Some((delay, Instant::now() + lasts));
     }
 
-    pub(super) fn log_driver(&self, sync_latency: Duration) -> Driver {
+    /// Syncs that begin from now on take `latency`, even if the disk was slowed down.
+    pub(super) fn set_sync_latency(&self, latency: Duration) {
+        *self.syncs.lock() = Syncs { latency, slow: None };
+    }
+
+    pub(super) fn log_driver(&self) -> Driver {
         let executor = self.clone();
         let sync = move || -> BoxFuture<'static, ()> {
-            let (slow, crashed) = (*executor.slow_disk.lock(), executor.crashed.clone());
+            let (Syncs { latency, slow }, crashed) = (*executor.syncs.lock(), executor.crashed.clone());
             Box::pin(async move {
                 if let Some((delay, until)) = slow {
                     let _ = timeout_at(until.min(Instant::now() + delay), crashed.cancelled()).await;
                 }
-                if !sync_latency.is_zero() {
-                    sleep(sync_latency).await;
+                if !latency.is_zero() {
+                    sleep(latency).await;
                 }
             })
         };

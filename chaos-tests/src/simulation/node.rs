@@ -184,11 +184,18 @@ impl Node {
         let executor = SimulatedExecutor::new(self.inner.random.lock().random());
         *self.inner.life.lock() = Life::Starting(executor.clone());
         let (node, members, life) = (self.clone(), members.clone(), executor.clone());
+        executor.set_sync_latency(sync_latency);
         executor.spawn(Box::pin(async move {
             // A panic ends the simulation: a node that cannot start again after a crash has lost something.
-            let running = node.bring_up(members, sync_latency, life).await;
+            let running = node.bring_up(members, life).await;
             *node.inner.life.lock() = Life::Up(running);
         }));
+    }
+
+    pub(super) fn set_sync_latency(&self, latency: Duration) {
+        if let Life::Starting(executor) | Life::Up(Running { executor, .. }) = &*self.inner.life.lock() {
+            executor.set_sync_latency(latency);
+        }
     }
 
     /// No file grows any more. The process ends when the node finds out.
@@ -223,14 +230,9 @@ impl Node {
         }
     }
 
-    async fn bring_up(
-        &self,
-        members: BTreeMap<u64, String>,
-        sync_latency: Duration,
-        executor: SimulatedExecutor,
-    ) -> Running {
+    async fn bring_up(&self, members: BTreeMap<u64, String>, executor: SimulatedExecutor) -> Running {
         let environment = self.environment(&executor);
-        let options = self.options(&environment, members, &executor, sync_latency);
+        let options = self.options(&environment, members, &executor);
         let raft = tidemark_raft::start::<SimulatedRuntime>(options, environment.clone())
             .await
             .expect("a node starts on what a crash has left");
@@ -303,7 +305,6 @@ impl Node {
         environment: &Environment,
         members: BTreeMap<u64, String>,
         executor: &SimulatedExecutor,
-        sync_latency: Duration,
     ) -> tidemark_raft::Options {
         let founding: Vec<(u64, String)> = members.clone().into_iter().collect();
         let cluster = cluster_id("simulation", &founding);
@@ -330,7 +331,7 @@ impl Node {
                 bytes_per_second: profile.snapshot_bytes_per_second,
             },
             feature_level: tidemark_state_machine::command::FEATURE_LEVEL,
-            log_driver: executor.log_driver(sync_latency),
+            log_driver: executor.log_driver(),
         }
     }
 

@@ -444,6 +444,7 @@ fn repair(cluster: &Cluster) {
     cluster.trace.note(What::Fault("everything is repaired".to_owned()));
     cluster.network.heal();
     cluster.network.set_quality(Quality::GOOD);
+    cluster.repair_disks();
     cluster.start_all();
 }
 
@@ -474,7 +475,7 @@ pub(super) async fn final_states(cluster: &Cluster) -> Result<Vec<FinalState>, F
     let compared = loop {
         match cluster.call(1, deadline, move |api| async move { api.compare_replicas(request).await }).await {
             Ok(Ok(compared)) => break compared,
-            // Slow disks and wrong clocks outlast the repair, so a node may still withdraw or hand over.
+            // Stalled syncs and wrong clocks outlast the repair, so a node may still withdraw or hand over.
             Ok(Err(ApiError::NotLeader { .. } | ApiError::NoQuorum)) if Instant::now() < deadline => {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }

@@ -27,12 +27,8 @@ const MAX_ATTEMPTS: u32 = 3;
 /// Consumers of each group.
 const CONSUMERS: u64 = 2;
 
-/// Everything is settled within this time after all is repaired, unless the group still advances.
+/// Everything is settled within this time after all is repaired.
 const ENDS_WITHIN: Duration = Duration::from_secs(25);
-
-/// After that, fewer events must be left at this interval. A disk may stay slow, and an ordered group then needs more than a second
-/// for each attempt at each event of its backlog.
-const ADVANCES_WITHIN: Duration = Duration::from_secs(10);
 
 /// Between two looks at what is left.
 const LOOK: Duration = Duration::from_millis(250);
@@ -84,14 +80,7 @@ impl<N: Nodes> Groups<N> {
             self.save().await;
         }
         for (group, definition) in definitions.iter().enumerate() {
-            let (mut give_up, mut least) = (until + ENDS_WITHIN, u64::MAX);
-            loop {
-                if let Some(left) = self.finish(group, &definition.name).await.filter(|left| *left < least) {
-                    (give_up, least) = (give_up.max(Instant::now() + ADVANCES_WITHIN), left);
-                }
-                if least == 0 || Instant::now() >= give_up {
-                    break;
-                }
+            while !self.finish(group, &definition.name).await && Instant::now() < until + ENDS_WITHIN {
                 tokio::time::sleep(LOOK).await;
             }
         }
@@ -131,17 +120,16 @@ impl<N: Nodes> Groups<N> {
         }
     }
 
-    /// Returns how much is left to settle, if a node answers. If that is nothing, notes what the group has parked.
-    async fn finish(&mut self, group: usize, name: &str) -> Option<u64> {
+    /// Notes what a group has parked if nothing is left to settle; whether that is so.
+    async fn finish(&mut self, group: usize, name: &str) -> bool {
         let steps_before = self.history.lock().consumed[group].steps.len();
         let request =
             v1::GetGroupRequest { boundary: self.boundary.clone(), name: name.to_owned(), consistency: None };
         let (node, deadline) = (self.any_node(), Instant::now() + ATTEMPT);
         let described = self.nodes.ask(node, request, deadline).await;
-        let Ok(Ok(v1::GetGroupResponse { group: Some(state) })) = described else { return None };
-        let left = state.backlog + state.retrying + state.in_flight;
-        if left > 0 {
-            return Some(left);
+        let Ok(Ok(v1::GetGroupResponse { group: Some(state) })) = described else { return false };
+        if state.backlog + state.retrying + state.in_flight > 0 {
+            return false;
         }
         let request = v1::ListParkedRequest {
             boundary: self.boundary.clone(),
@@ -151,14 +139,14 @@ impl<N: Nodes> Groups<N> {
             consistency: None,
         };
         let listed = self.nodes.ask(node, request, deadline).await;
-        let Ok(Ok(page)) = listed else { return None };
+        let Ok(Ok(page)) = listed else { return false };
         let parked = page.events.into_iter().map(|parked| {
             let event = parked.event.expect("events of this boundary do not expire");
             (event.event_id, parked.attempts)
         });
         let consumed = &mut self.history.lock().consumed[group];
         (consumed.parked, consumed.steps_before) = (Some(parked.collect()), steps_before);
-        Some(0)
+        true
     }
 }
 
