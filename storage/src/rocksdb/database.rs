@@ -100,6 +100,10 @@ impl Shared {
         &self.dir
     }
 
+    pub(super) fn is_on_disk(&self) -> bool {
+        self.lock.is_some()
+    }
+
     pub(super) fn tuning(&self) -> &Tuning {
         &self.tuning
     }
@@ -169,7 +173,7 @@ impl RocksDb {
         let db = Self::start(dir, tuning, lock)?;
         let format = db.get(&tables::format_key())?;
         tables::check_format(dir, format.as_deref())?;
-        if db.shared.lock.is_some() {
+        if db.shared.is_on_disk() {
             remove_links(dir)?;
         }
         Ok(db)

@@ -1,6 +1,6 @@
 //! Bulk loading: sorted rows become table files, which the database takes over in one step.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{fs::File, path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
 use rocksdb::{IngestExternalFileOptions, SstFileWriter};
@@ -9,13 +9,16 @@ use self_cell::self_cell;
 use crate::{
     bulk_load::LoadChecks,
     contract::{BulkLoad, Snapshot},
-    error::Result,
+    error::{Error, Result},
 };
 
 use super::{database::Shared, families::Family, fault};
 
 /// Bytes of rows in one table file: as large as a flushed memtable is by default.
 const FILE_BYTES: usize = 64 << 20;
+
+/// A file is synced in steps of this size. One sync of all of it would stall the log of any node on the same disk.
+const SYNC_BYTES: usize = 1 << 20;
 
 self_cell!(
     struct Writer {
@@ -44,9 +47,15 @@ impl Table {
     }
 
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
+        let steps = self.bytes / SYNC_BYTES;
         self.bytes += key.len() + value.len();
         let put = self.writer.with_dependent_mut(|_, writer| writer.put(key, value));
-        put.map_err(|error| fault("write", &self.file, error))
+        put.map_err(|error| fault("write", &self.file, error))?;
+        if self.bytes / SYNC_BYTES > steps && self.writer.borrow_owner().is_on_disk() {
+            let synced = File::open(&self.file).and_then(|file| file.sync_data());
+            synced.map_err(|error| Error::io("sync", &self.file, error))?;
+        }
+        Ok(())
     }
 
     /// Syncs the file, which has at least one row.
