@@ -2,6 +2,8 @@
 //!
 //! A large snapshot takes long, and saves continue meanwhile. If the leader purged entries after the snapshot
 //! before the member had received them, the member would need one snapshot after another.
+//!
+//! It also tells which entries are the history of a new learner, which is paced like a snapshot.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -11,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::{
     peer::Stream,
-    types::{LogId, NodeId},
+    types::{LogId, Membership, NodeId},
 };
 
 /// The log stops waiting for a member that has its snapshot and makes no progress for this time.
@@ -33,6 +35,8 @@ enum Place {
 #[derive(Debug, Default)]
 pub(crate) struct CatchUps {
     places: Mutex<BTreeMap<NodeId, Place>>,
+    /// The index of the entry since which each learner is known.
+    learners: Mutex<BTreeMap<NodeId, u64>>,
 }
 
 impl CatchUps {
@@ -75,6 +79,19 @@ impl CatchUps {
         if receives {
             tokio::time::sleep(NEWS_INTERVAL).await;
         }
+    }
+
+    /// Takes over the learners of the newest membership, which is the entry `index`.
+    pub(crate) fn learn(&self, membership: &Membership, index: u64) {
+        let mut learners = self.learners.lock();
+        *learners =
+            membership.non_write_voter_ids().map(|id| (id, *learners.get(&id).unwrap_or(&index))).collect();
+    }
+
+    /// Whether the entry `index` may be slowed down on its way to `member`. A quorum may need any voter, and a learner must get
+    /// new entries faster than they are written.
+    pub(crate) fn is_paced(&self, member: NodeId, index: u64) -> bool {
+        self.learners.lock().get(&member).is_some_and(|since| index < *since)
     }
 
     /// Stops waiting for all members.
@@ -125,7 +142,7 @@ impl Drop for Transfer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::CommittedLeaderId;
+    use crate::types::{CommittedLeaderId, Member};
 
     const MEMBER: NodeId = 4;
 
@@ -146,6 +163,22 @@ mod tests {
     ) -> Option<NodeId> {
         catch_ups.follow(upto, matched);
         catch_ups.lagging(upto)
+    }
+
+    #[test]
+    fn only_the_entries_before_a_learner_was_added_are_paced_and_only_until_it_votes() {
+        let catch_ups = CatchUps::default();
+        let learn = |voters: &[NodeId], index| {
+            let member =
+                || Member { address: String::new(), store_id: Default::default(), becomes_voter: false };
+            let nodes = BTreeMap::from([(1, member()), (MEMBER, member())]);
+            let membership = Membership::new(vec![voters.iter().copied().collect()], nodes);
+            catch_ups.learn(&membership.expect("every voter is a member"), index);
+            [(1, 99), (MEMBER, 99), (MEMBER, 100)].map(|(member, index)| catch_ups.is_paced(member, index))
+        };
+        assert_eq!(learn(&[1], 100), [false, true, false]);
+        assert_eq!(learn(&[1], 200), [false, true, false]);
+        assert_eq!(learn(&[1, MEMBER], 300), [false; 3]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -29,7 +29,7 @@ use self::{
     disk_monitor::DiskMonitor,
     duties::run_duties,
     members::Members,
-    observe::{count_elections, watch_fault, watch_leadership, watch_stores, watch_vote},
+    observe::{count_elections, watch_fault, watch_leadership, watch_members, watch_vote},
     read_index::{LeaderReadIndex, RemoteReadIndex},
 };
 use crate::{
@@ -160,7 +160,7 @@ pub async fn start<RT: AsyncRuntime>(
         .map_err(|fatal| StartError::Consensus(fatal.to_string()))?;
     let stores = Stores::new(identity.node_id, identity.store_id);
     environment.transport.use_stores(stores.clone());
-    watch_stores(&environment, &raft, &stores).await?;
+    watch_members(&environment, &raft, &stores, Arc::clone(&replica.catch_ups)).await?;
     // Before this member can stand for election.
     count_elections(&environment, identity.node_id, &raft, Arc::clone(&activity));
     initialize(&options, &raft).await?;

@@ -74,6 +74,29 @@ async fn until_stores_are_known(client: &Client) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_node_gets_the_old_log_at_the_rate_of_snapshots() {
+    const BYTES: usize = 128 << 10;
+    let mut cluster = Cluster::start(1, |config| {
+        config.peer_listen = Some(Address::new(&config.listen.host, 7_501));
+        config.raft.snapshot_bytes_per_second = BYTES as u64;
+    })
+    .await;
+    let client = cluster.client(0).await;
+    client.create_boundary(boundary("orders")).await.expect("the boundary is created");
+    for number in 0..3 {
+        let event = EventToSave::new("Large", format!(r#"{{"text":"{}"}}"#, "x".repeat(BYTES)));
+        let save = SaveRequest::new("orders").event(event.event_id(format!("event-{number}")));
+        client.save(save).await.expect("one node takes saves");
+    }
+    let (began, member) = (Instant::now(), cluster.config(0).listen.clone());
+    cluster.join(member, |_| {}).await;
+    let learner = cluster.client(1).await;
+    wait_until("the new node serves", async || learner.get_events(everything("orders")).await.is_ok()).await;
+    assert!(began.elapsed() >= Duration::from_secs(3), "it took {:?}", began.elapsed());
+    assert_eq!(stored(&learner).await, expected(3));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_join_one_and_have_everything() {
     let mut cluster = one().await;
     let client = cluster.client(0).await;

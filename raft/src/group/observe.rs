@@ -7,8 +7,8 @@ use tokio::sync::watch;
 
 use super::Raft;
 use crate::{
-    counters::RaftCounters, environment::Environment, error::StartError, handle::Leadership,
-    machine::Replica, progress::Progress, stores::Stores, types::NodeId,
+    catch_up::CatchUps, counters::RaftCounters, environment::Environment, error::StartError,
+    handle::Leadership, machine::Replica, progress::Progress, stores::Stores, types::NodeId,
 };
 
 pub(super) fn watch_leadership<RT: AsyncRuntime>(
@@ -167,18 +167,21 @@ pub(super) fn watch_fault<RT: AsyncRuntime>(
     receiver
 }
 
-/// Takes over which store each member has, now and whenever the membership changes.
-pub(super) async fn watch_stores<RT: AsyncRuntime>(
+/// Takes over which store each member has, now and whenever the membership changes. Changes also tell who is a learner.
+pub(super) async fn watch_members<RT: AsyncRuntime>(
     environment: &Environment,
     raft: &Raft<RT>,
     stores: &Stores,
+    catch_ups: Arc<CatchUps>,
 ) -> Result<(), StartError> {
     let membership = raft.with_raft_state(|state| state.membership_state.effective().membership().clone());
     stores.learn(&membership.await.map_err(|fatal| StartError::Consensus(fatal.to_string()))?);
     let (mut server, stores) = (raft.server_metrics(), stores.clone());
     environment.executor.spawn(Box::pin(async move {
         while server.changed().await.is_ok() {
-            stores.learn(server.borrow_watched().membership_config.membership());
+            let newest = Arc::clone(&server.borrow_watched().membership_config);
+            stores.learn(newest.membership());
+            catch_ups.learn(newest.membership(), newest.log_id().map_or(0, |log_id| log_id.index));
         }
     }));
     Ok(())

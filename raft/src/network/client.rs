@@ -27,6 +27,7 @@ use openraft::{
 };
 use parking_lot::Mutex;
 use prost::Message;
+use tidemark_proto::peer;
 use tokio::{sync::Notify, time::Instant};
 
 use super::{commit_notices, messages, stall::Sending};
@@ -149,6 +150,26 @@ impl<RT: AsyncRuntime> Connection<RT> {
         RPCError::Network(NetworkError::new(&what))
     }
 
+    /// Slows the history of a new learner down to the rate of snapshots.
+    fn paced<S: futures::Stream<Item = peer::AppendEntriesRequest>>(
+        &self,
+        requests: S,
+    ) -> impl futures::Stream<Item = S::Item> + use<RT, S> {
+        let (target, catch_ups) = (self.target, Arc::clone(&self.shared.catch_ups));
+        let bytes_per_second = self.shared.snapshot.bytes_per_second;
+        requests.then(move |message| {
+            let first = message.entries.first().and_then(|entry| entry.log_id);
+            let is_paced = first.is_some_and(|first| catch_ups.is_paced(target, first.index));
+            async move {
+                if is_paced {
+                    tokio::time::sleep(snapshot::transfer_time(message.encoded_len(), bytes_per_second))
+                        .await;
+                }
+                message
+            }
+        })
+    }
+
     async fn stream<S>(
         &mut self,
         mut input: S,
@@ -176,10 +197,10 @@ impl<RT: AsyncRuntime> Connection<RT> {
         let reads = self.shared.contacts.follower_reads.subscribe();
         let input = commit_notices::coalesce(input.boxed(), |request| request.entries.is_empty(), reads);
         let (contacts, sent) = (Arc::clone(&self.shared.contacts), Arc::clone(&outstanding));
-        let requests = input.map(move |request| {
-            let message = messages::append_request::<RT>(request, contacts.own_client_address());
-            sent.push(message.encoded_len(), messages::previous_and_last(&message));
-            message
+        let requests =
+            input.map(move |request| messages::append_request::<RT>(request, contacts.own_client_address()));
+        let requests = self.paced(requests).inspect(move |message| {
+            sent.push(message.encoded_len(), messages::previous_and_last(message));
         });
         let (target, contacts) = (self.target, Arc::clone(&self.shared.contacts));
         let timed_out = self.timed_out(RPCTypes::AppendEntries, self.shared.append_timeout);

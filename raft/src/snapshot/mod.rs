@@ -16,6 +16,7 @@ use tidemark_storage::contract::Snapshot;
 
 pub use block::BlockError;
 pub use rate_limit::RateLimit;
+pub(crate) use rate_limit::transfer_time;
 pub(crate) use receive::{Received, Receiver, Reception};
 pub(crate) use send::send;
 

@@ -30,6 +30,6 @@ impl RateLimit {
     }
 }
 
-fn transfer_time(bytes: usize, bytes_per_second: u64) -> Duration {
+pub(crate) fn transfer_time(bytes: usize, bytes_per_second: u64) -> Duration {
     Duration::from_micros((bytes as u64).saturating_mul(1_000_000) / bytes_per_second.max(1))
 }

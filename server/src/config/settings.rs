@@ -262,7 +262,7 @@ settings! {
         /// How much log a cut leaves, so that a node that was away for a short while catches up from the log instead of
         /// a snapshot.
         keep_log_bytes: u64 as Size = 128 << 20;
-        /// Pace of a snapshot that is sent to another node, and of a backup.
+        /// Pace of a snapshot that is sent to another node, of the old log that a new node gets instead, and of a backup.
         snapshot_bytes_per_second: u64 as Size = 32 << 20;
     }
 
