@@ -19,8 +19,10 @@ from .usage import wait_until_quiet
 
 BACKUP = "all.backup"
 IDLE = "nothing"
+JOIN_LOG = "joined.log"
 LOG_BYTES_PER_EVENT = 50
-"""The log keeps less than the events of the fill, so a join needs a snapshot."""
+"""The log keeps less than the events of the fill, but is cut in whole segments. So a join needs a snapshot from about
+300,000 events on."""
 
 
 @dataclass(frozen=True)
@@ -65,7 +67,9 @@ def join(cluster: Cluster) -> None:
     """Until the new node has caught up and votes."""
     address, peer_address = free_addresses(2)
     place = [f"--listen={address}", f"--peer-listen={peer_address}", "--data-dir=joined", *cluster.flags]
-    node = cluster.nodes[0] = cluster.program.start("server", f"--join={cluster.addresses[0]}", *place)
+    with (cluster.directory / JOIN_LOG).open("wb") as log:
+        node = cluster.program.start("server", f"--join={cluster.addresses[0]}", *place, stderr=log.fileno())
+    cluster.nodes[0] = node
     while sum(member["voter"] is True for member in cluster.members()) <= cluster.size:
         if node.poll() is not None:
             raise SystemExit(f"the new node ended with {node.returncode}")
@@ -105,15 +109,22 @@ def turn(settings: Settings, options: argparse.Namespace) -> dict[str, Meanwhile
         os.sync()
         wanted = {*options.only, *(["backup"] if "restore" in options.only else [])}
         chosen = {IDLE: idle} | {name: operation for name, operation in OPERATIONS.items() if name in wanted}
-        return {name: under_load(cluster, operation, options.rate) for name, operation in chosen.items()}
+        runs = {name: under_load(cluster, operation, options.rate) for name, operation in chosen.items()}
+        if "join" in runs:
+            by_snapshot = "received a snapshot" in (cluster.directory / JOIN_LOG).read_text()
+            runs["join" + (" by snapshot" if by_snapshot else " from the log")] = runs.pop("join")
+        return runs
 
 
 def measure(settings: Settings, options: argparse.Namespace) -> None:
     builds = [options.against.resolve(), settings.tidemark] if options.against else [settings.tidemark]
     runs: dict[tuple[str, Path], list[Meanwhile]] = defaultdict(list)
+    ratios: dict[tuple[str, Path], list[float]] = defaultdict(list)
     for _ in range(settings.runs):
         for build in builds:
-            for name, run in turn(replace(settings, tidemark=build), options).items():
+            measured = turn(replace(settings, tidemark=build), options)
+            for name, run in measured.items():
+                ratios[name, build].append(run.p99_ms / measured[IDLE].p99_ms)
                 runs[name, build].append(run)
                 progress(f"{name}, {build.name}: {run}")
 
@@ -123,7 +134,7 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
         def typical(figure: str) -> float:
             return float(median(getattr(run, figure) for run in own))
 
-        ratio = median(run.p99_ms / quiet.p99_ms for run, quiet in zip(own, runs[IDLE, build], strict=True))
+        ratio = median(ratios[name, build])
         latencies = [f"{typical('p99_ms'):.1f} **{ratio:.1f}**", f"{max(run.max_ms for run in own):,.0f}"]
         rest = [str(sum(run.errors for run in own)), f"{typical('fsync_ms'):.2f}"]
         return [name, build.name, f"{typical('seconds'):.1f}", f"{typical('saves_per_second'):,.0f}", *latencies, *rest]
