@@ -74,7 +74,7 @@ async fn until_stores_are_known(client: &Client) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_node_gets_the_old_log_at_the_rate_of_snapshots() {
+async fn a_new_learner_gets_the_old_log_at_the_rate_of_snapshots() {
     const BYTES: usize = 128 << 10;
     let mut cluster = Cluster::start(1, |config| {
         config.peer_listen = Some(Address::new(&config.listen.host, 7_501));
@@ -89,7 +89,8 @@ async fn a_new_node_gets_the_old_log_at_the_rate_of_snapshots() {
         client.save(save).await.expect("one node takes saves");
     }
     let (began, member) = (Instant::now(), cluster.config(0).listen.clone());
-    cluster.join(member, |_| {}).await;
+    // With so few entries to fetch, it would be promoted at once, and voters are not paced.
+    cluster.join(member, |config| config.cluster.learner = true).await;
     let learner = cluster.client(1).await;
     wait_until("the new node serves", async || learner.get_events(everything("orders")).await.is_ok()).await;
     assert!(began.elapsed() >= Duration::from_secs(3), "it took {:?}", began.elapsed());
