@@ -23,6 +23,8 @@ JOIN_LOG = "joined.log"
 LOG_BYTES_PER_EVENT = 50
 """The log keeps less than the events of the fill, but is cut in whole segments. So a join needs a snapshot from about
 300,000 events on."""
+SETTLE_SECONDS = 11
+"""A node flushes every 10 s, and may cut its log a second later."""
 
 
 @dataclass(frozen=True)
@@ -105,7 +107,8 @@ def turn(settings: Settings, options: argparse.Namespace) -> dict[str, Meanwhile
         cluster.flags += [f"--raft-snapshot-log-bytes={log_bytes}", f"--raft-keep-log-bytes={log_bytes}"]
         cluster.start()
         cluster.fill(options.events)
-        # Dirty pages of the fill would slow the first syncs down.
+        # The flush and the dirty pages of the fill would slow the syncs of the baseline down.
+        time.sleep(SETTLE_SECONDS)
         os.sync()
         wanted = {*options.only, *(["backup"] if "restore" in options.only else [])}
         chosen = {IDLE: idle} | {name: operation for name, operation in OPERATIONS.items() if name in wanted}
