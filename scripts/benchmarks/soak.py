@@ -43,6 +43,8 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
     with Cluster(settings, 3) as cluster, ExitStack() as running:
         cluster.advertised = free_addresses(3)
         start_proxies(dict(zip(cluster.advertised, cluster.peer_addresses, strict=True)), options.delay_ms / 1000)
+        # The default cache takes hours to fill at this rate, and its growth would hide a leak.
+        cluster.flags.append(f"--storage-block-cache-bytes={16 * MIB}")
         cluster.start()
         cluster.program.output("boundary", "create", "bench", f"--idempotency-retention={LIFETIME}")
         common = [
