@@ -1,0 +1,73 @@
+#!/usr/bin/env bash
+# Measures the sections of docs/benchmarks.md, with their sizes: `measure-all.sh PROGRAM BASELINE [SECTION…]`.
+# That page says what to build first. A command that fails or misses a limit does not stop the others.
+set -euo pipefail
+sections=(builds delivery operations counts peers conditions growth backups subscriptions schedules console clients soak)
+usage() {
+    printf '%s\n' "$1" "usage: $0 PROGRAM BASELINE [SECTION…]" "sections: ${sections[*]}" >&2
+    exit 2
+}
+[ $# -ge 2 ] || usage "name the server to measure, and the one to compare it with"
+for path in "$1" "$2"; do [[ -f $path && -x $path ]] || usage "$path is not a program"; done
+program=$(realpath "$1") baseline=$(realpath "$2")
+shift 2
+cd "$(dirname "$0")/.."
+
+failed=()
+run() {
+    printf '\n$ %s\n\n' "$*"
+    "$@" || failed+=("$*")
+}
+long() { run scripts/measure.py --tidemark "$program" --runs 7 --seconds 2 "$@"; }
+short() { run scripts/measure.py --tidemark "$program" --runs 3 --seconds 1 "$@"; }
+chaos() { # program engine arguments…
+    run "${CARGO_TARGET_DIR:-target}/release/chaos" "${@:3}" --tidemark "$1" --engine "$2"
+}
+
+section_builds() {
+    long builds "$baseline"
+    long builds "$baseline" --engine sqlite --case conditional,1,1024,100
+}
+section_delivery() {
+    for _ in {1..7}; do
+        for build in "$baseline" "$program"; do
+            chaos "$build" rocksdb subscriptions --part latency --seconds 3 --part failover --kills 1
+        done
+    done
+}
+section_operations() {
+    long operations --against "$baseline" --events 1e5 --only index join
+    long operations --against "$baseline" --events 3e5 --only join
+}
+section_counts() { long counts --work read save conditional update; }
+section_peers() {
+    run scripts/bench-peers.sh --tidemark "$program" --runs 3 --seconds 1 peers
+    # Without their load generator, the other stores are left out.
+    short peers --engine sqlite --generator none
+}
+section_conditions() { short conditions; }
+section_growth() {
+    short growth
+    short growth --engine sqlite 1e5 1e7
+}
+section_backups() { short operations --events 1e6 --only backup restore verify; }
+section_subscriptions() {
+    for engine in rocksdb sqlite; do chaos "$program" $engine subscriptions --seconds 10 --stall 20 --kills 5; done
+    servers=$(scripts/nats-servers.sh)
+    chaos "$program" rocksdb relay --part independence --nats "${servers##*:}"
+}
+section_schedules() {
+    chaos "$program" rocksdb schedules --seconds 15 --part lateness --part flood --part far --part expiry
+    chaos "$program" rocksdb groups --part throughput
+}
+section_console() { for engine in rocksdb sqlite; do short console --engine $engine; done; }
+section_clients() {
+    run scripts/measure-clients.py "$program" python rust typescript --seconds 10
+    run scripts/measure-rush.py "$program" rust python typescript
+}
+section_soak() { short soak --minutes 48; }
+
+[ $# != 0 ] || set -- "${sections[@]}"
+for section; do declare -F "section_$section" >/dev/null || usage "there is no section $section"; done
+for section; do "section_$section"; done
+[ ${#failed[@]} = 0 ] || { printf 'failed: %s\n' "${failed[@]}" >&2; exit 1; }
