@@ -256,3 +256,18 @@ fn a_fault_is_gone_with_its_guard() {
     drop(SeededFault::NoTailCheck.plant());
     assert!(simulation::run(0).is_ok());
 }
+
+#[test]
+fn a_trim_that_ignores_a_subscriber_passes_its_hold() {
+    caught(1, &["trims-past-hold"], &["cut_within_bounds"]);
+}
+
+#[test]
+fn a_reader_that_is_not_told_of_the_cut_misses_events() {
+    caught(1, &["gap-untold"], &["no_silent_gap"]);
+}
+
+#[test]
+fn an_after_that_ignores_the_cut_books_a_seat_twice() {
+    caught(1, &["after-ignores-cut"], &["after_covers_removed"]);
+}

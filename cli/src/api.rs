@@ -1,12 +1,10 @@
 //! The requests that commands send to a cluster, as a trait, so that tests need no cluster.
 
-use std::time::Duration;
-
 use async_trait::async_trait;
 use tidemark_client::{Client, Error};
 use tidemark_proto::v1::{
-    Boundary, BoundaryDefinition, ChangeMembersResponse, CompareReplicasResponse, GetBoundaryResponse,
-    GetClusterInfoResponse, GetEventsRequest, GetEventsResponse, Quota, change_members_request::Change,
+    Boundary, BoundaryDefinition, ChangeMembersResponse, GetBoundaryResponse, GetClusterInfoResponse,
+    GetEventsRequest, GetEventsResponse, Quota, change_members_request::Change,
 };
 
 /// The requests that commands make.
@@ -20,16 +18,12 @@ pub trait Api: Send + Sync {
     async fn get_boundary(&self, name: &str) -> Result<GetBoundaryResponse, Error>;
     /// Deletes a boundary; its data goes in the background.
     async fn delete_boundary(&self, name: &str) -> Result<(), Error>;
-    /// Provisions a boundary again.
-    async fn retry_boundary(&self, name: &str) -> Result<Boundary, Error>;
     /// Limits what a boundary takes.
     async fn set_quota(&self, name: &str, quota: Quota) -> Result<Boundary, Error>;
     /// All boundaries by name.
     async fn list_boundaries(&self) -> Result<Vec<Boundary>, Error>;
     /// What one node knows about every member.
     async fn cluster_info(&self) -> Result<GetClusterInfoResponse, Error>;
-    /// Compares the digests of all replicas.
-    async fn compare_replicas(&self, timeout: Duration) -> Result<CompareReplicasResponse, Error>;
     /// Changes the members of the cluster. A repeat does no harm.
     async fn change_members(&self, change: Change) -> Result<ChangeMembersResponse, Error>;
 }
@@ -52,10 +46,6 @@ impl Api for Client {
         Client::delete_boundary(self, name).await
     }
 
-    async fn retry_boundary(&self, name: &str) -> Result<Boundary, Error> {
-        Client::retry_boundary(self, name).await
-    }
-
     async fn set_quota(&self, name: &str, quota: Quota) -> Result<Boundary, Error> {
         Client::set_quota(self, name, quota).await
     }
@@ -66,10 +56,6 @@ impl Api for Client {
 
     async fn cluster_info(&self) -> Result<GetClusterInfoResponse, Error> {
         Client::cluster_info(self).await
-    }
-
-    async fn compare_replicas(&self, timeout: Duration) -> Result<CompareReplicasResponse, Error> {
-        Client::compare_replicas(self, timeout).await
     }
 
     async fn change_members(&self, change: Change) -> Result<ChangeMembersResponse, Error> {

@@ -1,13 +1,14 @@
-//! `tidemark boundary`: creates, lists, shows and deletes boundaries.
+//! `tidemark boundary`: creates, lists, shows, changes and deletes boundaries.
 
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use tidemark_client::Error;
+use tidemark_client::{Client, Error};
 use tidemark_proto::{
     ApiError,
-    v1::{Boundary, BoundaryDefinition, BoundaryState, GetBoundaryResponse, Position},
+    text::retention::{conditions, holder, kept},
+    v1::{Boundary, BoundaryDefinition, BoundaryState, GetBoundaryResponse, Hold, Position},
 };
 use tidemark_state_machine::boundary::NAME_BYTES_MAX;
 use tokio::time::{Instant, sleep};
@@ -18,6 +19,7 @@ use crate::{
     arguments::{position::shown, time::parse_duration},
     exit::CliError,
     output::{Form, Output, Table, duration_ms, grouped, note, waiting},
+    retention::{self, ChangeArgs, RetentionArgs},
 };
 
 const POLL: Duration = Duration::from_millis(50);
@@ -27,9 +29,11 @@ const POLL: Duration = Duration::from_millis(50);
 pub enum BoundaryCommand {
     /// Creates a boundary and waits until it accepts events. Succeeds if it already exists with the same definition.
     Create(CreateArgs),
+    /// Changes a boundary's retention or description.
+    Change(ChangeArgs),
     /// Lists all boundaries.
     List,
-    /// Shows one boundary and its size.
+    /// Shows one boundary: its size, its retention, and what holds its events.
     Show {
         /// Name of the boundary.
         name: String,
@@ -76,17 +80,23 @@ pub struct CreateArgs {
     /// How long idempotency keys are kept, for example 12h or 30m.
     #[arg(long, default_value = "24h", value_name = "DURATION", value_parser = parse_duration)]
     idempotency_retention: Duration,
+    #[command(flatten)]
+    retention: RetentionArgs,
     /// How long to wait until the boundary accepts events.
     #[arg(long, default_value_t = 30, value_name = "SECONDS")]
     wait: u64,
 }
 
 /// Runs the command.
-pub async fn run(api: &dyn Api, command: BoundaryCommand, output: Output) -> Result<(), CliError> {
+pub async fn run(api: &Client, command: BoundaryCommand, output: Output) -> Result<(), CliError> {
     match command {
         BoundaryCommand::Create(args) => create(api, args, output).await,
         BoundaryCommand::List => list(api, output).await,
-        BoundaryCommand::Show { name } => show(&api.get_boundary(&name).await?, output),
+        BoundaryCommand::Show { name } => {
+            let found = api.get_boundary(&name).await?;
+            show(&found, &retention::holds(api, &found.boundary.clone().unwrap_or_default()).await?, output)
+        }
+        BoundaryCommand::Change(args) => retention::change(api, args, output).await,
         BoundaryCommand::Delete(args) => delete(api, &args, output).await,
         BoundaryCommand::Quota(args) => quota::run(api, args, output).await,
         BoundaryCommand::Retry { name, wait } => {
@@ -96,7 +106,7 @@ pub async fn run(api: &dyn Api, command: BoundaryCommand, output: Output) -> Res
     }
 }
 
-fn show(found: &GetBoundaryResponse, output: Output) -> Result<(), CliError> {
+fn show(found: &GetBoundaryResponse, holds: &[Hold], output: Output) -> Result<(), CliError> {
     let boundary = found.boundary.clone().unwrap_or_default();
     let held = found.statistics.unwrap_or_default();
     if output.form() == Form::Json {
@@ -106,6 +116,7 @@ fn show(found: &GetBoundaryResponse, output: Output) -> Result<(), CliError> {
         json["first_position"] = json!(held.first_position.map(|position| shown(Some(&position))));
         json["last_position"] = json!(held.last_position.map(|position| shown(Some(&position))));
         json["groups"] = held.groups.into();
+        json["holds"] = holds.iter().map(retention::hold_json).collect();
         if let Some(limits) = &boundary.quota {
             json["quota"] = quota::as_json(limits);
         }
@@ -128,6 +139,19 @@ fn show(found: &GetBoundaryResponse, output: Output) -> Result<(), CliError> {
     row("bytes", grouped(held.bytes));
     row("first position", position(held.first_position));
     row("last position", position(held.last_position));
+    row("keeps events", kept(&boundary));
+    if let Some(text) = conditions(&boundary) {
+        row("conditions", text.to_owned());
+    }
+    if boundary.removed_to.is_some() {
+        row("removed up to", position(boundary.removed_to));
+    }
+    for hold in holds {
+        row("held after", format!("{} by {}", position(hold.position), holder(hold)));
+    }
+    if let Some((what, _)) = retention::problem(&boundary, holds) {
+        row("warning", what);
+    }
     row("bucket", format!("{} ms", definition.time_bucket_ms));
     row("idempotency", duration_ms(retention_ms(definition.idempotency_retention_ms)));
     if let Some(limits) = &boundary.quota {
@@ -183,6 +207,7 @@ async fn create(api: &dyn Api, args: CreateArgs, output: Output) -> Result<(), C
         description: args.description,
         time_bucket_ms: args.time_bucket_ms,
         idempotency_retention_ms: args.idempotency_retention.as_millis() as u64,
+        retention: args.retention.to_message(),
         ..BoundaryDefinition::default()
     };
     match (create_and_wait(api, definition, Duration::from_secs(args.wait)).await, advice) {
@@ -267,7 +292,8 @@ fn retention_ms(on_wire: u64) -> u64 {
     if on_wire == 0 { 86_400_000 } else { on_wire }
 }
 
-fn name(boundary: &Boundary) -> &str {
+/// Its name.
+pub fn name(boundary: &Boundary) -> &str {
     boundary.definition.as_ref().map_or("", |definition| definition.name.as_str())
 }
 
@@ -282,7 +308,8 @@ fn state_name(state: BoundaryState) -> &'static str {
     }
 }
 
-fn as_json(boundary: &Boundary) -> serde_json::Value {
+/// A boundary as `--json` prints it.
+pub fn as_json(boundary: &Boundary) -> serde_json::Value {
     let definition = boundary.definition.clone().unwrap_or_default();
     json!({
         "name": definition.name,
@@ -292,5 +319,6 @@ fn as_json(boundary: &Boundary) -> serde_json::Value {
         "idempotency_retention_ms": retention_ms(definition.idempotency_retention_ms),
         "incarnation": boundary.incarnation,
         "failure": boundary.failure,
+        "retention": retention::as_json(boundary),
     })
 }

@@ -8,8 +8,8 @@ use tidemark_client::{Client, Error};
 use tidemark_proto::{
     ApiError,
     v1::{
-        CreateGroupRequest, Group, GroupDefinition, ListParkedRequest, ParkedEvent, Position,
-        PurgeParkedRequest, ReplayParkedRequest, ReplayParkedResponse,
+        ChangeGroupRequest, CreateGroupRequest, Group, GroupDefinition, ListParkedRequest, ParkedEvent,
+        Position, PurgeParkedRequest, ReplayParkedRequest, ReplayParkedResponse, RewindGroupRequest,
     },
 };
 
@@ -17,6 +17,7 @@ use crate::{
     arguments::{
         position::{PositionText, shown},
         query::{self, QueryText, query_text},
+        rewind::RewindTarget,
         time::{parse_duration, timestamp},
         time_span::TimeSpan,
     },
@@ -40,6 +41,20 @@ pub enum GroupCommand {
     },
     /// Shows a group's definition, progress and connected consumers.
     Show(Name),
+    /// Changes a group's settings; its consumers reconnect. The query and the order cannot change.
+    Change {
+        #[command(flatten)]
+        name: Name,
+        #[command(flatten)]
+        settings: Settings,
+    },
+    /// Delivers a group's events again, including those that were settled or parked.
+    Rewind {
+        #[command(flatten)]
+        name: Name,
+        #[command(flatten)]
+        target: RewindTarget,
+    },
     /// Deletes a group with its progress and its list of parked events. The events stay in the boundary.
     #[command(visible_alias = "drop")]
     Delete(Name),
@@ -111,6 +126,27 @@ pub struct CreateArgs {
     ordered_by: Option<String>,
 }
 
+/// The settings to change. The others stay.
+#[derive(Args, Debug)]
+#[group(required = true)]
+pub struct Settings {
+    /// How long a consumer has to settle an event before it is redelivered.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    ack_timeout: Option<Duration>,
+    /// An event is parked after this many failed deliveries.
+    #[arg(long, value_name = "DELIVERIES", value_parser = clap::value_parser!(u32).range(1..))]
+    max_attempts: Option<u32>,
+    /// The delay after the first failed delivery; it doubles after each further failure.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    shortest_backoff: Option<Duration>,
+    /// The maximum delay between deliveries.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    longest_backoff: Option<Duration>,
+    /// Maximum number of events that are delivered but not settled, or wait for redelivery.
+    #[arg(long, value_name = "EVENTS", value_parser = clap::value_parser!(u32).range(1..))]
+    max_in_flight: Option<u32>,
+}
+
 /// Some of the parked events.
 #[derive(Args, Debug)]
 pub struct ParkedRange {
@@ -168,6 +204,29 @@ pub async fn run(client: &Client, command: GroupCommand, output: Output) -> Resu
         GroupCommand::Show(name) => {
             let group = client.get_group(&name.boundary, &name.name).await;
             show(&group.map_err(|error| name.explain(error))?, output)
+        }
+        GroupCommand::Change { name, settings } => {
+            let ms = |time: Option<Duration>| time.unwrap_or_default().as_millis() as u64;
+            let request = ChangeGroupRequest {
+                boundary: name.boundary.clone(),
+                name: name.name.clone(),
+                ack_timeout_ms: ms(settings.ack_timeout),
+                max_attempts: settings.max_attempts.unwrap_or(0),
+                shortest_backoff_ms: ms(settings.shortest_backoff),
+                longest_backoff_ms: ms(settings.longest_backoff),
+                max_in_flight: settings.max_in_flight.unwrap_or(0),
+            };
+            show(&client.change_group(request).await.map_err(|error| name.explain(error))?, output)
+        }
+        GroupCommand::Rewind { name, target } => {
+            let (after_position, since) = target.fields();
+            let request = RewindGroupRequest {
+                boundary: name.boundary.clone(),
+                name: name.name.clone(),
+                after_position,
+                since,
+            };
+            show(&client.rewind_group(request).await.map_err(|error| name.explain(error))?, output)
         }
         GroupCommand::Delete(name) => {
             let deleted = client.delete_group(&name.boundary, &name.name).await;

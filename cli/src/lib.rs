@@ -31,6 +31,7 @@ mod pages;
 mod put;
 mod read;
 mod restore;
+mod retention;
 mod schedule;
 mod server;
 mod signals;

@@ -1,17 +1,20 @@
-//! `tidemark subscription`: lists subscriptions and their lag.
+//! `tidemark subscription`: lists subscriptions, and deletes or rewinds stored positions.
 
 use clap::Subcommand;
 use serde_json::json;
 use tidemark_client::Client;
-use tidemark_proto::v1::{ListSubscriptionsResponse, Subscription};
+use tidemark_proto::v1::{
+    DeletePositionRequest, ListSubscriptionsResponse, RewindPositionRequest, Subscription,
+    delete_position_request::Owner,
+};
 
 use crate::{
-    arguments::{position::shown, query::query_text},
+    arguments::{position::shown, query::query_text, rewind::RewindTarget},
     exit::CliError,
     output::{Form, Output, Table, Tone, duration_ms, grouped, note, or_dash, up_to},
 };
 
-/// Shows running subscriptions and stored positions.
+/// Shows running subscriptions, and manages stored positions.
 #[derive(Subcommand, Debug)]
 pub enum SubscriptionCommand {
     /// Lists the subscriptions on all nodes, with their lag and the position stored for each name.
@@ -19,6 +22,28 @@ pub enum SubscriptionCommand {
         /// Only the subscriptions of this boundary.
         #[arg(long, short)]
         boundary: Option<String>,
+    },
+    /// Deletes a stored position, which releases the events that it holds. A connected subscriber stores it again.
+    Delete {
+        /// The boundary.
+        #[arg(long, short)]
+        boundary: String,
+        /// Name of the subscriber.
+        #[arg(required_unless_present = "relay")]
+        name: Option<String>,
+        /// Deletes the checkpoint of the boundary's NATS relay instead.
+        #[arg(long, conflicts_with = "name")]
+        relay: bool,
+    },
+    /// Moves a stored position back. Stop the subscriber first.
+    Rewind {
+        /// The boundary.
+        #[arg(long, short)]
+        boundary: String,
+        /// Name of the subscriber.
+        name: String,
+        #[command(flatten)]
+        target: RewindTarget,
     },
 }
 
@@ -31,6 +56,28 @@ pub async fn run(client: &Client, command: SubscriptionCommand, output: Output) 
         SubscriptionCommand::List { boundary } => {
             list(&client.list_subscriptions(boundary.unwrap_or_default()).await?, output)
         }
+        SubscriptionCommand::Delete { boundary, name, relay } => {
+            delete(client, boundary, name.map_or(Owner::Relay(relay), Owner::SubscriberName), output).await
+        }
+        SubscriptionCommand::Rewind { boundary, name, target } => {
+            let (after_position, since) = target.fields();
+            let request =
+                RewindPositionRequest { boundary, subscriber_name: name.clone(), after_position, since };
+            let position = shown(Some(&client.rewind_position(request).await?));
+            match output.form() {
+                Form::Json => output.json(&json!({"subscriber_name": name, "committed_position": position})),
+                Form::Human => output.line(format!("subscriber {name} resumes after {position}")),
+            }
+        }
+    }
+}
+
+/// Deletes a stored position.
+pub async fn delete(client: &Client, boundary: String, owner: Owner, output: Output) -> Result<(), CliError> {
+    client.delete_position(DeletePositionRequest { boundary, owner: Some(owner) }).await?;
+    match output.form() {
+        Form::Json => output.json(&json!({"deleted": true})),
+        Form::Human => output.line("the stored position is deleted"),
     }
 }
 

@@ -3,11 +3,12 @@
 use clap::Args;
 use serde_json::json;
 use tidemark_client::Client;
-use tidemark_proto::v1::GetTrackingRequest;
+use tidemark_proto::v1::{GetTrackingRequest, delete_position_request::Owner};
 
 use crate::{
     exit::CliError,
     output::{Form, Output},
+    subscription,
 };
 
 /// Shows how far an external source has been imported into a boundary
@@ -18,10 +19,16 @@ pub struct TrackingArgs {
     boundary: String,
     /// Name of the source, as given in the tracking of its saves.
     source: String,
+    /// Deletes the position. The boundary then accepts events of this source again that it already has.
+    #[arg(long)]
+    delete: bool,
 }
 
 /// Runs the command.
 pub async fn run(client: &Client, args: TrackingArgs, output: Output) -> Result<(), CliError> {
+    if args.delete {
+        return subscription::delete(client, args.boundary, Owner::Source(args.source), output).await;
+    }
     let request =
         GetTrackingRequest { boundary: args.boundary, source: args.source.clone(), consistency: None };
     let position = client.get_tracking(request).await?.tracking.map(|tracking| tracking.position);

@@ -35,7 +35,7 @@ fn details(reason: Reason) -> Vec<(String, Option<Detail>)> {
         (format!(" at level {feature_level}"), Some(Detail::MemberOutdated(outdated)))
     };
     let somewhere = Some(v1::Position::default());
-    let conflict = v1::ContextConflict { observation_index: 0, expected: somewhere, actual: somewhere };
+    let conflict = v1::ContextConflict { expected: somewhere, actual: somewhere, ..Default::default() };
     match reason {
         Reason::NotLeader => vec![
             (String::new(), None),
@@ -67,6 +67,7 @@ fn details(reason: Reason) -> Vec<(String, Option<Detail>)> {
             Some(Detail::TrackingNotAdvanced(v1::TrackingNotAdvanced::default())),
             Some(Detail::ScanBudgetExceeded(v1::ScanBudgetExceeded::default())),
             Some(Detail::SubscriberBusy(v1::SubscriberBusy::default())),
+            Some(Detail::HistoryRemoved(v1::HistoryRemoved::default())),
         ]
         .into_iter()
         .find(|detail| error(reason, detail.clone()).reason() == reason)

@@ -193,7 +193,9 @@ where
 pub(crate) fn failure_of(status: &Status) -> Failure {
     let mut error = ApiError::from(status);
     // tonic's status for a message above the limit of its receiver.
-    if let ApiError::Transport { code: Code::OutOfRange, message } = &mut error {
+    if error.as_history_removed().is_none()
+        && let ApiError::Transport { code: Code::OutOfRange, message } = &mut error
+    {
         message
             .push_str("; to receive larger answers, raise `max_message_bytes` in the options of the client");
     }

@@ -113,7 +113,7 @@ fn advice(visit: &Visit, error: &ApiError) -> Option<Markup> {
         ApiError::BoundaryFailed { boundary, .. } | ApiError::BoundaryProvisioning { boundary } => {
             settings(boundary)
         }
-        ApiError::ContextConflict { actual, .. } if actual.commit_position >= 0 => html! {
+        ApiError::ContextConflict { actual, .. } if actual.commit_position > 0 => html! {
             "Nothing was written. Look at "
             a href=(links::event(visit.boundary(), *actual)) { "the latest match" } " and decide again."
         },

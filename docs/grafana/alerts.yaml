@@ -101,6 +101,15 @@ groups:
         for: 5m
         annotations:
           summary: Events wait for NATS. `tidemark lease list` shows the relay's latest error.
+      - alert: TidemarkRetentionPaused
+        expr: tidemark_retention_paused == 1
+        for: 5m
+        annotations:
+          summary: A boundary removes no events. Check the clocks, then run `tidemark boundary change --resume`.
+      - alert: TidemarkRetentionHeld
+        expr: tidemark_retention_held_seconds > 3600
+        annotations:
+          summary: A hold keeps a boundary above its limit. `tidemark boundary show` lists all holds.
       - alert: TidemarkNatsUnreachable
         expr: tidemark_nats_unreachable == 1
         for: 5m

@@ -84,6 +84,8 @@ impl Run {
             changed_at: Position::NONE,
             erasure: None,
             removed_to: Position::NONE,
+            original_hash: None,
+            trim: Default::default(),
         };
         // The index on the event type is complete at once.
         let prefix = [&[1][..], &boundary.incarnation.get().to_be_bytes()].concat();

@@ -34,17 +34,14 @@ pub enum ApiError {
     #[error("the idempotency key was used with another request: choose a new key for a new request")]
     IdempotencyKeyReused,
     /// A fact that the save was based on has changed; nothing was written. Read again and decide again.
-    #[error(
-        "observation {observation_index} no longer holds: the latest match is at {}, expected {}",
-        Shown(.actual),
-        Shown(.expected)
-    )]
+    #[error("observation {observation_index} no longer holds: {}", conflict(.expected, .actual))]
     ContextConflict {
         /// Index of the observation in the request.
         observation_index: u32,
         /// The position that the request named.
         expected: Position,
-        /// Position of the latest visible event that matches; `(-1,-1)` if nothing does.
+        /// Position of the latest visible event that matches; `(-1,-1)` if nothing does. `(0,0)`: retention has removed
+        /// the events at `expected`.
         actual: Position,
     },
     /// No boundary has this name.
@@ -405,6 +402,7 @@ impl ApiError {
             Self::BoundaryDeleted { .. } => Reason::BoundaryDeleted,
             Self::SubscriberBusy { .. } => Reason::SubscriberBusy,
             Self::Transport { .. } if self.found_cluster().is_some() => Reason::OtherCluster,
+            Self::Transport { .. } if self.as_history_removed().is_some() => Reason::HistoryRemoved,
             Self::Transport { .. } => Reason::Unspecified,
         }
     }
@@ -432,6 +430,13 @@ impl ApiError {
     pub fn invalid(field: impl Into<String>, why: impl Into<String>) -> Self {
         Self::InvalidRequest { field: field.into(), why: why.into() }
     }
+}
+
+fn conflict(expected: &Position, actual: &Position) -> String {
+    if *actual == Position::default() {
+        return format!("the events at {} were removed", Shown(expected));
+    }
+    format!("the latest match is at {}, expected {}", Shown(actual), Shown(expected))
 }
 
 fn index_advice(fields: &[String]) -> String {

@@ -13,6 +13,8 @@ mod error;
 #[cfg(feature = "grpc")]
 mod event_batch;
 #[cfg(feature = "grpc")]
+mod history_removed;
+#[cfg(feature = "grpc")]
 mod queries;
 #[cfg(feature = "grpc")]
 pub mod query_text;

@@ -96,6 +96,9 @@ fn detail_of(error: ApiError) -> Option<Detail> {
     if let Some(found) = error.found_cluster() {
         return Some(Detail::Subject(v1::Subject { what: found.to_string() }));
     }
+    if let Some(removed) = error.as_history_removed() {
+        return Some(Detail::HistoryRemoved(removed));
+    }
     let mistake = QueryTextError::of_refusal(&error);
     match error {
         ApiError::InvalidRequest { field, why } => {
@@ -111,6 +114,7 @@ fn detail_of(error: ApiError) -> Option<Detail> {
                 observation_index,
                 expected: Some(expected),
                 actual: Some(actual),
+                removed: actual == v1::Position::default(),
             }))
         }
         ApiError::BoundaryUnknown { boundary }
@@ -193,14 +197,21 @@ impl From<v1::Error> for ApiError {
     /// [`ApiError::Transport`].
     fn from(error: v1::Error) -> Self {
         let v1::Error { code, message, reason, detail } = error;
-        let typed = Reason::try_from(reason).ok().and_then(|reason| typed(reason, detail));
+        let typed = Reason::try_from(reason).ok().and_then(|reason| typed(reason, detail, &message));
         typed.unwrap_or_else(|| ApiError::Transport { code: Code::from_i32(code), message })
     }
 }
 
-fn typed(reason: Reason, detail: Option<Detail>) -> Option<ApiError> {
+fn typed(reason: Reason, detail: Option<Detail>, message: &str) -> Option<ApiError> {
     Some(match reason {
         Reason::Unspecified => return None,
+        Reason::HistoryRemoved => {
+            let Detail::HistoryRemoved(removed) = detail? else { return None };
+            ApiError::history_removed(
+                removed.removed_to,
+                message.split_once(": ").map_or(message, |(_, advice)| advice),
+            )
+        }
         Reason::InvalidRequest => {
             let Detail::InvalidArgument(v1::InvalidArgument { field, why, .. }) = detail? else {
                 return None;
@@ -426,6 +437,7 @@ mod tests {
             ApiError::PermissionDenied { what: "writing to tidemark_admin".to_owned() },
             ApiError::EventHappened { what: "the event at 1/2".to_owned() },
             ApiError::LeaseLost,
+            ApiError::history_removed(Some(position(5, 6)), "start after it"),
             ApiError::BoundaryDeleted { boundary: boundary() },
             ApiError::SubscriberBusy { subscriber: "billing".to_owned(), node_id: 2, remaining_ms: 900 },
             ApiError::BoundaryExists { boundary: boundary() },

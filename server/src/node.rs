@@ -243,7 +243,8 @@ impl Node {
         let leases =
             LeaseHolder::start(raft.clone(), Arc::clone(&router), environment.clone(), lease_options);
         let catalog = catalog::start(&raft, &environment, router.write_path(), &router, &leases);
-        let relays = Arc::<RelayStates>::default();
+        let nats = nats.map(Source::Client).or_else(|| nats_source(&config));
+        let relays = Arc::new(RelayStates::new(nats.is_some().then_some(config.nats.mode)));
         // What relays and requests do is done by the threads of clients, not by those of consensus.
         let client_tasks = consensus.executor(tokio::runtime::Handle::current(), &supervisor);
         let client_environment =
@@ -279,7 +280,7 @@ impl Node {
         };
         let metrics = Arc::new(Metrics::new(sources, client_environment.clone()));
 
-        if let Some(source) = nats.map(Source::Client).or_else(|| nats_source(&config)) {
+        if let Some(source) = nats {
             let parts = relay::Parts {
                 raft: raft.clone(),
                 environment: client_environment,

@@ -22,6 +22,7 @@ pub struct RelayStates {
     problem: Mutex<Option<String>>,
     published: AtomicU64,
     errors: AtomicU64,
+    publishes_events: bool,
 }
 
 /// One relay.
@@ -38,6 +39,16 @@ pub(crate) struct State {
 }
 
 impl RelayStates {
+    /// For a node whose relays run in this mode, if it has any.
+    pub(crate) fn new(mode: Option<RelayMode>) -> Self {
+        Self { publishes_events: mode == Some(RelayMode::Event), ..Self::default() }
+    }
+
+    /// Whether relays need every event, also before their first checkpoint.
+    pub(crate) fn publishes_events(&self) -> bool {
+        self.publishes_events
+    }
+
     /// All, ascending by boundary.
     pub(crate) fn all(&self) -> Vec<(String, State)> {
         self.all.lock().iter().map(|(boundary, state)| (boundary.clone(), state.clone())).collect()

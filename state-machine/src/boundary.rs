@@ -11,6 +11,7 @@ use crate::{
     context::{position_from_record, position_to_record},
     fault::Fault,
     outcome::AppendRejection,
+    retention::{RetentionPolicy, TrimState},
 };
 
 /// Length limit of a boundary's name in bytes.
@@ -29,7 +30,7 @@ pub const IDEMPOTENCY_RETENTION_MS_DEFAULT: u64 = 24 * 60 * 60 * 1_000;
 /// How long idempotency keys can be remembered: 365 days, in milliseconds.
 pub const IDEMPOTENCY_RETENTION_MS_MAX: u64 = 365 * 24 * 60 * 60 * 1_000;
 
-/// What a client says about a boundary; immutable once it exists.
+/// What a client says about a boundary. Name, width of buckets and placement never change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BoundaryDefinition {
     /// The name.
@@ -44,6 +45,8 @@ pub struct BoundaryDefinition {
     pub idempotency_retention_ms: u64,
     /// Which events it keeps.
     pub retention: Retention,
+    /// Its limits.
+    pub policy: RetentionPolicy,
 }
 
 /// Which events a boundary keeps. An event with a lifetime expires in either case.
@@ -77,8 +80,12 @@ pub struct Boundary {
     pub changed_at: Position,
     /// How far its data is removed; only while it is inactive.
     pub erasure: Option<Erasure>,
-    /// Every event up to here was removed because it was settled; [`Position::NONE`]: none was.
+    /// The cut: every event up to here was removed; [`Position::NONE`]: none was.
     pub removed_to: Position,
+    /// What its trims remember.
+    pub trim: TrimState,
+    /// Identifies the definition at its creation, once that was changed.
+    pub original_hash: Option<u64>,
 }
 
 /// How far the data of a boundary is removed.
@@ -140,6 +147,8 @@ impl Boundary {
             changed_at: Position::NONE,
             erasure: None,
             removed_to: Position::NONE,
+            trim: TrimState::default(),
+            original_hash: None,
         }
     }
 
@@ -159,9 +168,9 @@ impl Boundary {
     }
 
     /// Whether checks and reads may trust indexes and recent values without the general path (ADR 031). The shortcuts end
-    /// for a boundary when its history is cut.
+    /// for a boundary when it has removed settled events.
     pub(crate) fn allows_shortcuts(&self) -> bool {
-        self.removed_to == Position::NONE
+        self.removed_to == Position::NONE || self.definition.retention == Retention::Everything
     }
 
     /// Why the boundary does not take `request`, which names it.
@@ -204,6 +213,9 @@ impl Boundary {
             }
             .into(),
             removed_to: (self.removed_to != Position::NONE).then(|| position_to_record(self.removed_to)),
+            policy: self.definition.policy.to_record(),
+            trim: self.trim.to_record(),
+            original_hash: self.original_hash,
         }
         .encode_to_vec()
     }
@@ -235,6 +247,8 @@ impl Boundary {
                 record::boundary_row::Erasure::Erased(_) => Erasure::Done,
             }),
             removed_to: row.removed_to.map_or(Position::NONE, position_from_record),
+            trim: TrimState::from_record(row.trim),
+            original_hash: row.original_hash,
             definition: BoundaryDefinition {
                 name: row.name,
                 description: row.description,
@@ -242,6 +256,7 @@ impl Boundary {
                 placement_group: row.placement_group,
                 idempotency_retention_ms: row.idempotency_retention_ms,
                 retention,
+                policy: RetentionPolicy::from_record(row.policy),
             },
         })
     }
@@ -294,6 +309,7 @@ mod tests {
                 placement_group: 3,
                 idempotency_retention_ms: 60_000,
                 retention: Retention::UntilSettled,
+                policy: RetentionPolicy { max_events: Some(3), paused: true, ..RetentionPolicy::default() },
             },
             incarnation: EventId::new(17).expect("in range"),
             created_at_ms: 99,
@@ -302,6 +318,8 @@ mod tests {
             changed_at: Position { commit_position: 7, prepare_position: 17 },
             erasure: (state == BoundaryState::Inactive).then_some(Erasure::Below("e".into())),
             removed_to: Position { commit_position: 5, prepare_position: 16 },
+            trim: TrimState { trimmed_at_ms: 100, held_since_ms: Some(99), ..TrimState::default() },
+            original_hash: Some(1),
         }
     }
 

@@ -10,6 +10,7 @@ use crate::{
     outcome::Outcome,
     schedule::{NextMoments, TimeEffects},
     state::{ApplyCache, State},
+    write_contexts,
 };
 
 /// Applies chunks of the log, one after another.
@@ -67,6 +68,7 @@ impl ChunkBuilder<'_> {
         assert!(!self.closed, "a digest covers the state at its own entry, so its chunk ends there");
         self.state.term = term;
         let outcome = apply(&mut self.state)?;
+        write_contexts::count_gone(&mut self.state)?;
         self.closed = outcome.ends_chunk();
         Ok(outcome)
     }

@@ -17,12 +17,19 @@ pub struct Counters {
     pub bytes: u64,
     /// Those of them that are in the schedule: they are still to happen, or happened a moment ago.
     pub scheduled: u64,
+    /// The bytes of those, as far as they were scheduled or upgraded from feature level 14 on.
+    pub scheduled_bytes: u64,
 }
 
 impl Counters {
     pub(crate) fn encode(self) -> Vec<u8> {
-        record::CountersRow { events: self.events, bytes: self.bytes, scheduled: self.scheduled }
-            .encode_to_vec()
+        record::CountersRow {
+            events: self.events,
+            bytes: self.bytes,
+            scheduled: self.scheduled,
+            scheduled_bytes: self.scheduled_bytes,
+        }
+        .encode_to_vec()
     }
 }
 
@@ -35,6 +42,7 @@ pub fn total(source: &(impl Read + ?Sized)) -> Result<Counters, Fault> {
                 total.events += counters.events;
                 total.bytes += counters.bytes;
                 total.scheduled += counters.scheduled;
+                total.scheduled_bytes += counters.scheduled_bytes;
                 ControlFlow::Continue(())
             }
             Err(error) => {
@@ -56,5 +64,10 @@ fn decode(physical: &[u8], row: &[u8]) -> Result<Counters, Fault> {
     let corrupt =
         |source| Fault::CorruptRow { table: "counters", key: physical.to_vec(), source: Some(source) };
     let row = record::CountersRow::decode(row).map_err(corrupt)?;
-    Ok(Counters { events: row.events, bytes: row.bytes, scheduled: row.scheduled })
+    Ok(Counters {
+        events: row.events,
+        bytes: row.bytes,
+        scheduled: row.scheduled,
+        scheduled_bytes: row.scheduled_bytes,
+    })
 }

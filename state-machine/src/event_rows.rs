@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use tidemark_storage::{
     EventKey,
+    metadata::encode_u64,
     tables::{self, Expiring},
 };
 
@@ -31,7 +32,7 @@ impl State<'_> {
         let is_scheduled = key.bucket > boundary.clock_bucket(now_ms);
         if is_scheduled {
             let due_ms = boundary.due_ms(key.bucket);
-            self.overlay.put(tables::schedule_key(due_ms, &key), Bytes::new());
+            self.put_schedule_row(due_ms, &key, value.len())?;
             self.cache.upcoming.note_due(due_ms);
         }
         if let Some(expires_at_ms) = header.expires_at_ms {
@@ -50,6 +51,23 @@ impl State<'_> {
             self.overlay.put_new(physical, value);
         } else {
             self.overlay.put(physical, value);
+        }
+        Ok(())
+    }
+
+    /// From feature level 14 on, the row records the event's size: limits count only what has happened.
+    pub(crate) fn put_schedule_row(
+        &mut self,
+        due_ms: u64,
+        key: &EventKey,
+        value_bytes: usize,
+    ) -> Result<(), Fault> {
+        let row = tables::schedule_key(due_ms, key);
+        if self.has_retention() {
+            self.counters_of(key.boundary)?.scheduled_bytes += value_bytes as u64;
+            self.overlay.put(row, encode_u64(value_bytes as u64));
+        } else {
+            self.overlay.put(row, Bytes::new());
         }
         Ok(())
     }
@@ -97,9 +115,19 @@ impl State<'_> {
         Ok(())
     }
 
-    /// Removes an event: its time has not come, or is over, or every consumer group is done with it. The caller
-    /// gives the size of its value.
+    /// Removes an event for good. The caller gives the size of its value.
     pub(crate) fn remove_event(
+        &mut self,
+        boundary: &Boundary,
+        event: &Event,
+        value_bytes: usize,
+    ) -> Result<(), Fault> {
+        self.gone.add(event.key.boundary, event.write_id()?.first_event().event_id);
+        self.remove_rows(boundary, event, value_bytes)
+    }
+
+    /// Removes the rows of an event, which may be written again at another position.
+    pub(crate) fn remove_rows(
         &mut self,
         boundary: &Boundary,
         event: &Event,
@@ -110,8 +138,8 @@ impl State<'_> {
         if event.is_scheduled() {
             let row = tables::schedule_key(boundary.due_ms(key.bucket), &key);
             // It goes soon after the event has happened.
-            if self.overlay.get(&row)?.is_some() {
-                self.uncount_scheduled(key.boundary)?;
+            if let Some(size) = self.overlay.get(&row)? {
+                self.uncount_scheduled(key.boundary, &size)?;
                 self.overlay.delete(row);
             }
         }
@@ -121,7 +149,12 @@ impl State<'_> {
         let indexes = self.indexes(key.boundary, boundary.incarnation)?;
         self.overlay.delete(tables::event_key(&key));
         for beginning in indexes.entries(&mut LazyFields::of(event), |_| true).beginnings() {
-            self.remove_entry(key, &beginning)?;
+            if key.position() <= boundary.removed_to {
+                // A shared row names only earlier events, and all of them are gone.
+                self.overlay.delete(entry::key(&beginning, key.position()));
+            } else {
+                self.remove_entry(key, &beginning)?;
+            }
         }
         Ok(())
     }

@@ -34,6 +34,8 @@ pub mod positions;
 pub mod query;
 pub mod read;
 mod recent_values;
+pub mod retention;
+mod scan;
 pub mod schedule;
 pub mod seeded_faults;
 mod state;

@@ -1,6 +1,6 @@
 //! The committed positions of a boundary's readers: named subscribers and the relay.
 //!
-//! A reader resumes after its stored position. That position never goes back, so a late or repeated commit does no
+//! A reader resumes after its stored position. Only a rewind moves that back, so a late or repeated commit does no
 //! harm.
 
 use std::ops::ControlFlow;
@@ -23,6 +23,8 @@ pub enum PositionReader {
     Subscriber(String),
     /// The relay of the boundary.
     Relay,
+    /// A tracked source, by its name. Saves store its position, so it can only be deleted.
+    Source(String),
 }
 
 impl PositionReader {
@@ -30,12 +32,13 @@ impl PositionReader {
         match self {
             Self::Subscriber(_) => record::position_commit::Reader::Subscriber,
             Self::Relay => record::position_commit::Reader::Relay,
+            Self::Source(_) => record::position_commit::Reader::Source,
         }
     }
 
     pub(crate) fn name(&self) -> &str {
         match self {
-            Self::Subscriber(name) => name,
+            Self::Subscriber(name) | Self::Source(name) => name,
             Self::Relay => "",
         }
     }
@@ -47,11 +50,16 @@ impl PositionReader {
                 Ok(Self::Subscriber(name))
             }
             Ok(Reader::Relay) if name.is_empty() => Ok(Self::Relay),
-            Ok(Reader::Subscriber | Reader::Relay | Reader::Unspecified) | Err(_) => Err(Malformed::Reader),
+            Ok(Reader::Subscriber | Reader::Relay | Reader::Source | Reader::Unspecified) | Err(_) => {
+                Err(Malformed::Reader)
+            }
         }
     }
 
     pub(crate) fn key(&self, boundary: BoundaryHash) -> Bytes {
+        if let Self::Source(name) = self {
+            return tables::tracking_key(boundary, name);
+        }
         // A kind is a small number.
         tables::position_key(boundary, self.kind() as u8, self.name())
     }
@@ -111,6 +119,15 @@ pub fn all_committed(
     source: &(impl Read + ?Sized),
     boundary: BoundaryHash,
 ) -> Result<Vec<(PositionReader, CommittedPosition)>, Fault> {
+    first_committed(source, boundary, usize::MAX)
+}
+
+/// The first `count_max` of [`all_committed`].
+pub(crate) fn first_committed(
+    source: &(impl Read + ?Sized),
+    boundary: BoundaryHash,
+    count_max: usize,
+) -> Result<Vec<(PositionReader, CommittedPosition)>, Fault> {
     let (mut all, mut fault) = (Vec::new(), None);
     let range = tables::boundary_range(tables::POSITIONS, boundary);
     source.scan(&range, Direction::Ascending, &mut |physical, value| {
@@ -123,7 +140,7 @@ pub fn all_committed(
         match read() {
             Ok(row) => {
                 all.push(row);
-                ControlFlow::Continue(())
+                if all.len() < count_max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             }
             Err(error) => {
                 fault = Some(error);

@@ -11,6 +11,7 @@ use crate::{
     first_format::is_first_format,
     lease::{self, LeaseTime},
     read,
+    scan::first_key,
     state::State,
 };
 
@@ -226,6 +227,11 @@ fn first_expiry(source: &(impl Read + ?Sized), after_ms: u64) -> Result<u64, Fau
     first_end(source, &tables::event_expiry_from(after_ms.saturating_add(1)))
 }
 
+/// When the first idempotency key expires, milliseconds since 1970; [`u64::MAX`] if there is none.
+pub fn first_key_expiry_ms(source: &(impl Read + ?Sized)) -> Result<u64, Fault> {
+    first_end(source, &tables::idempotency_expiry_from(0))
+}
+
 /// When the first conditional event after `after_ms` comes due.
 pub(crate) fn first_wait(source: &(impl Read + ?Sized), after_ms: u64) -> Result<u64, Fault> {
     first_end(source, &tables::wait_expiry_from(after_ms.saturating_add(1)))
@@ -239,15 +245,4 @@ fn first_outcome(source: &(impl Read + ?Sized), after_ms: u64) -> Result<u64, Fa
 fn first_end(source: &(impl Read + ?Sized), range: &KeyRange) -> Result<u64, Fault> {
     let row = first_key(source, range)?;
     row.map_or(Ok(NEVER), |row| Ok(tables::parse_expiry_key(&row)?.0))
-}
-
-fn first_key(source: &(impl Read + ?Sized), range: &KeyRange) -> Result<Option<Bytes>, Fault> {
-    let mut first = None;
-    if !range.is_empty() {
-        source.scan(range, Direction::Ascending, &mut |key, _| {
-            first = Some(Bytes::copy_from_slice(key));
-            ControlFlow::Break(())
-        })?;
-    }
-    Ok(first)
 }

@@ -166,11 +166,17 @@ mod planted {
         CommitNeverWritten,
         /// The notice of a commit waits for the next entry without a timeout.
         NoticeNeverSent,
+        /// Retention removes events that a subscriber, a relay or a conditional event holds.
+        TrimsPastHold,
+        /// A reader skips removed events without an error.
+        GapUntold,
+        /// An `after` before the cut holds if no remaining event matches.
+        AfterIgnoresCut,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 65] = [
+        pub const ALL: [(&'static str, Self); 68] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -236,6 +242,9 @@ mod planted {
             ("stale-definitions", Self::StaleDefinitions),
             ("commit-never-written", Self::CommitNeverWritten),
             ("notice-never-sent", Self::NoticeNeverSent),
+            ("trims-past-hold", Self::TrimsPastHold),
+            ("gap-untold", Self::GapUntold),
+            ("after-ignores-cut", Self::AfterIgnoresCut),
         ];
 
         /// The fault of this name.

@@ -14,6 +14,7 @@ use tidemark_storage::{
 
 use crate::{
     boundary::Boundary,
+    command::FEATURE_LEVEL_RETENTION,
     counters::{self, Counters},
     fault::Fault,
     first_format,
@@ -32,6 +33,7 @@ use crate::{
     seeded,
     stored_event::Event,
     window::Windows,
+    write_contexts::GoneEvents,
 };
 
 /// At most this many boundaries are remembered; beyond it the cache is cleared.
@@ -121,6 +123,8 @@ pub(crate) struct State<'a> {
     pub(crate) all_touched: bool,
     /// The event that was indexed last. The next one reuses its allocations.
     pub(crate) spare_event: tidemark_proto::record::StoredEvent,
+    /// The events that the current command has removed for good.
+    pub(crate) gone: GoneEvents,
 }
 
 impl<'a> State<'a> {
@@ -142,7 +146,13 @@ impl<'a> State<'a> {
             touched: BTreeSet::new(),
             all_touched: false,
             spare_event: Default::default(),
+            gone: GoneEvents::default(),
         })
+    }
+
+    /// Whether the rules and rows of retention apply. Earlier entries replay without them.
+    pub(crate) fn has_retention(&self) -> bool {
+        self.cache.feature_level >= FEATURE_LEVEL_RETENTION
     }
 
     /// The clock before the commands of the chunk, milliseconds since 1970.
@@ -314,13 +324,26 @@ impl<'a> State<'a> {
         Ok(())
     }
 
-    /// An event of `boundary` has left the schedule.
-    pub(crate) fn uncount_scheduled(&mut self, boundary: BoundaryHash) -> Result<(), Fault> {
-        self.counters_of(boundary)?.scheduled -= 1;
+    /// An event of `boundary` has left the schedule, where its row had the value `size`.
+    pub(crate) fn uncount_scheduled(&mut self, boundary: BoundaryHash, size: &[u8]) -> Result<(), Fault> {
+        let counters = self.counters_of(boundary)?;
+        counters.scheduled -= 1;
+        if !size.is_empty() {
+            counters.scheduled_bytes -= metadata::decode_u64("schedule", size)?;
+        }
         Ok(())
     }
 
-    fn counters_of(&mut self, boundary: BoundaryHash) -> Result<&mut Counters, Fault> {
+    /// The counters of a boundary, with the changes of this chunk.
+    pub(crate) fn counters(&self, boundary: BoundaryHash) -> Result<Counters, Fault> {
+        self.cache
+            .counters
+            .get(&boundary)
+            .map_or_else(|| counters::counters(&self.overlay, boundary), |known| Ok(*known))
+    }
+
+    /// The same, to be changed and written with the chunk.
+    pub(crate) fn counters_of(&mut self, boundary: BoundaryHash) -> Result<&mut Counters, Fault> {
         let cache = &mut self.cache.counters;
         if cache.len() >= REMEMBERED_BOUNDARIES_MAX && !cache.contains_key(&boundary) {
             self.store_counters();

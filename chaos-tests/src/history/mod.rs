@@ -9,6 +9,7 @@ mod events;
 mod leases;
 mod replicas;
 mod requests;
+mod retention;
 mod schedules;
 mod subscriptions;
 
@@ -20,6 +21,7 @@ pub use self::{
     leases::{Contended, EPOCH_KEY, Held, LeaseAnswer, LeaseChange, LeaseStep},
     replicas::{AppliedEntry, ClockSeen, Election, FinalState, LogView, LoggedEntry},
     requests::{Append, Level, Lookup, Outcome, Read},
+    retention::{KEPT_EVENTS_MIN, Retained},
     schedules::{Planned, Shown},
     subscriptions::{Subscribed, Told},
 };
@@ -67,6 +69,8 @@ pub struct History {
     pub served: Vec<Held>,
     /// How right the replicated clock was, in the order of time; in a run in which most clocks are.
     pub clocks: Vec<ClockSeen>,
+    /// In the order in which it happened, for each boundary with limits.
+    pub retained: Vec<Vec<Retained>>,
 }
 
 impl History {

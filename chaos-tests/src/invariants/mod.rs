@@ -8,6 +8,7 @@ mod consumer_groups;
 mod contexts;
 mod leases;
 mod reads;
+mod retention;
 mod saves;
 mod subscriptions;
 mod time;
@@ -28,6 +29,7 @@ pub use self::{
     },
     leases::{fenced_effects, lease_linearizable, leases_run_their_time, one_holder},
     reads::{at_least_reads, latest_linearizable, linearizable_reads, reads_are_prefixes},
+    retention::{after_covers_removed, cut_within_bounds, no_silent_gap},
     saves::{
         acknowledged_once, idempotent_repeats, nothing_unasked, one_attempt_per_entry, positions_increase,
         real_time_order, rejected_absent, unknown_at_most_once,
@@ -102,6 +104,9 @@ pub const ALL: &[(&str, Check)] = &[
     ("keys_in_order", keys_in_order::check),
     ("one_consumer_per_key", one_consumer_per_key::check),
     ("rights_hold", rights_hold::check),
+    ("no_silent_gap", no_silent_gap::check),
+    ("cut_within_bounds", cut_within_bounds::check),
+    ("after_covers_removed", after_covers_removed::check),
 ];
 
 /// Every violation, one per invariant.

@@ -34,6 +34,7 @@ use crate::{
         groups::Groups,
         ledger::{Entry, Kind, LedgerClient},
         registration::{Claim, RegistrationClient},
+        retention::RetentionClient,
         revocations::Revocations,
         schedules::Scheduler,
         subscriber::Subscriber,
@@ -346,6 +347,10 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
     if revokes {
         let revocations = Revocations::new(random.random(), cluster.clone(), GUARDED, ADMIN_TOKEN.text());
         books.push(tokio::spawn(revocations.run(Arc::clone(&history), until)));
+    }
+    if !consumes {
+        let client = RetentionClient::new(random.random(), cluster.clone(), "limited".to_owned());
+        books.push(tokio::spawn(client.run(Arc::clone(&history), until)));
     }
     while Instant::now() < until {
         tokio::time::sleep(LOG_CHECK_INTERVAL).await;

@@ -13,6 +13,7 @@ mod newest_seen;
 mod reads;
 pub mod registration;
 mod requests;
+pub mod retention;
 pub mod revocations;
 mod saves;
 pub mod schedules;

@@ -59,6 +59,8 @@ requests! {
     CreateBoundaryRequest -> CreateBoundaryResponse: BoundariesClient.create_boundary();
     DeleteBoundaryRequest -> DeleteBoundaryResponse: BoundariesClient.delete_boundary();
     CommitPositionRequest -> CommitPositionResponse: SubscriptionsClient.commit_position(&);
+    DeletePositionRequest -> DeletePositionResponse: SubscriptionsClient.delete_position(&);
+    ChangeBoundaryRequest -> ChangeBoundaryResponse: BoundariesClient.change_boundary(&);
     CancelScheduledRequest -> CancelScheduledResponse: SchedulesClient.cancel_scheduled(&);
     RescheduleScheduledRequest -> RescheduleScheduledResponse: SchedulesClient.reschedule_scheduled(&);
     GetGroupRequest -> GetGroupResponse: GroupsClient.get_group(&);

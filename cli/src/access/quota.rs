@@ -27,7 +27,8 @@ pub struct QuotaArgs {
     stored_bytes: Option<u64>,
 }
 
-fn size(text: &str) -> Result<u64, &'static str> {
+/// A size, or 0 for no limit.
+pub fn size(text: &str) -> Result<u64, &'static str> {
     if text == "0" {
         Ok(0)
     } else {

@@ -4,5 +4,6 @@ pub mod command_line;
 pub mod consistency;
 pub mod position;
 pub mod query;
+pub mod rewind;
 pub mod time;
 pub mod time_span;

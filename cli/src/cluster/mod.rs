@@ -8,18 +8,22 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::json;
+use tidemark_client::Client;
 use tidemark_proto::v1::{
     CompareReplicasResponse, CostlyCondition, GetClusterInfoResponse, MemberInfo, Role,
 };
 
 use crate::{
-    api::Api,
     exit::CliError,
     index::create_command,
     output::{Form, Output, Table, Tone, bytes, duration_ms, grouped},
+    retention,
 };
 
 pub use verdict::{Health, LAG_ENTRIES, Verdict, verdict};
+
+/// The status must not wait for a cluster that is losing its quorum.
+const RETENTION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Shows and changes the members of the cluster.
 #[derive(Subcommand, Debug)]
@@ -51,9 +55,9 @@ pub struct VerifyArgs {
 }
 
 /// Runs the command.
-pub async fn run(api: &dyn Api, command: ClusterCommand, output: Output) -> Result<(), CliError> {
+pub async fn run(api: &Client, command: ClusterCommand, output: Output) -> Result<(), CliError> {
     match command {
-        ClusterCommand::Status => status(&api.cluster_info().await?, output),
+        ClusterCommand::Status => status(api, output).await,
         ClusterCommand::Verify(args) => {
             let compared = api.compare_replicas(Duration::from_secs(u64::from(args.patience))).await?;
             verify(&compared, output)
@@ -67,7 +71,8 @@ pub async fn run(api: &dyn Api, command: ClusterCommand, output: Output) -> Resu
     }
 }
 
-fn status(info: &GetClusterInfoResponse, output: Output) -> Result<(), CliError> {
+async fn status(client: &Client, output: Output) -> Result<(), CliError> {
+    let info = &client.cluster_info().await?;
     // Each member has an address for the others, or is the one that answers.
     if !info.members.is_empty()
         && info.members.iter().all(|member| !member.reachable && member.peer_address.is_empty())
@@ -76,8 +81,21 @@ fn status(info: &GetClusterInfoResponse, output: Output) -> Result<(), CliError>
         return Err(CliError::Client(tidemark_proto::ApiError::PermissionDenied { what }.into()));
     }
     let verdict = verdict(info);
+    let mut problems = Vec::new();
+    if verdict.health != Health::Down {
+        problems = match tokio::time::timeout(RETENTION_TIMEOUT, retention::problems(client)).await {
+            Ok(Ok(problems)) => problems,
+            Ok(Err(_)) | Err(_) => {
+                vec!["retention was not checked, because the boundaries could not be listed".to_owned()]
+            }
+        };
+    }
     match output.form() {
-        Form::Json => output.json(&status_json(info, &verdict))?,
+        Form::Json => {
+            let mut json = status_json(info, &verdict);
+            json["retention_problems"] = problems.into();
+            output.json(&json)?;
+        }
         Form::Human => {
             status_table(info).print(&output)?;
             output.line(format!("cluster identity: {}", identity(info)))?;
@@ -97,7 +115,7 @@ fn status(info: &GetClusterInfoResponse, output: Output) -> Result<(), CliError>
             for costly in info.members.iter().flat_map(|member| &member.costly_conditions) {
                 output.line(output.paint(Tone::Warning, &costly_text(costly)))?;
             }
-            if let Some(text) = upgrade_to_finish(info) {
+            for text in upgrade_to_finish(info).into_iter().chain(problems) {
                 output.line(output.paint(Tone::Warning, &text))?;
             }
         }

@@ -14,7 +14,9 @@ use tidemark_proto::{
     record::{Attribute, StoredEvent, attribute::Value},
     v1,
 };
-use tidemark_state_machine::{StateDigest, boundary::NAME_BYTES_MAX, digest::DigestBuilder};
+use tidemark_state_machine::{
+    StateDigest, boundary::NAME_BYTES_MAX, digest::DigestBuilder, retention::RetentionPolicy,
+};
 use tidemark_storage::{BoundaryHash, EventKey, Position, tables};
 
 use super::{Batch, Head, Part};
@@ -90,6 +92,8 @@ struct Definition {
     time_bucket_ms: u64,
     idempotency_retention_ms: u64,
     until_settled: bool,
+    #[serde(default, skip_serializing_if = "RetentionPolicy::is_default")]
+    policy: RetentionPolicy,
     clock_ms: u64,
     last_event_id: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -187,13 +191,16 @@ fn put(lines: &mut Vec<u8>, line: &Line<'_>) {
 
 fn definition(head: &Head) -> Definition {
     let definition = &head.definition;
+    let v1::Retention { max_age_ms, max_events, max_bytes, until_settled, partial_history, paused } =
+        definition.retention.unwrap_or_default();
     Definition {
         format: FORMAT,
         name: definition.name.clone(),
         description: definition.description.clone(),
         time_bucket_ms: definition.time_bucket_ms,
         idempotency_retention_ms: definition.idempotency_retention_ms,
-        until_settled: definition.retention.is_some_and(|retention| retention.until_settled),
+        until_settled,
+        policy: RetentionPolicy { max_age_ms, max_events, max_bytes, partial_history, paused },
         clock_ms: head.clock_ms,
         last_event_id: head.last_event_id,
         removed_to: head.removed_to.as_ref().map(|position| shown(Some(position))),
@@ -340,6 +347,9 @@ fn head(definition: Definition) -> Result<Head, LineError> {
         return Err(LineError::Text("the name"));
     }
     let until_settled = definition.until_settled;
+    let RetentionPolicy { max_age_ms, max_events, max_bytes, partial_history, paused } = definition.policy;
+    let retention =
+        v1::Retention { max_age_ms, max_events, max_bytes, until_settled, partial_history, paused };
     let removed_to = definition.removed_to.map(|text| position(&text)).transpose()?;
     Ok(Head {
         definition: v1::BoundaryDefinition {
@@ -347,7 +357,7 @@ fn head(definition: Definition) -> Result<Head, LineError> {
             description: definition.description,
             placement: None,
             time_bucket_ms: definition.time_bucket_ms,
-            retention: until_settled.then(|| v1::Retention { until_settled, ..Default::default() }),
+            retention: (retention != v1::Retention::default()).then_some(retention),
             idempotency_retention_ms: definition.idempotency_retention_ms,
         },
         clock_ms: definition.clock_ms,
@@ -464,7 +474,12 @@ mod tests {
                 description: "all \"of\" them".to_owned(),
                 time_bucket_ms: 1,
                 idempotency_retention_ms: 5,
-                retention: Some(v1::Retention { until_settled: true, ..Default::default() }),
+                retention: Some(v1::Retention {
+                    until_settled: true,
+                    max_events: Some(9),
+                    paused: true,
+                    ..Default::default()
+                }),
                 placement: None,
             },
             clock_ms: 99,

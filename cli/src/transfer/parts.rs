@@ -6,13 +6,13 @@ use bytes::Bytes;
 use prost::Message;
 use tidemark_proto::{record, v1};
 use tidemark_raft::backup::{Damage, ReadError, Reader};
-use tidemark_server::convert::index_to_message;
+use tidemark_server::convert::{definition_to_message, index_to_message, position_to_message};
 use tidemark_state_machine::{
-    Boundary, BoundaryState, Event, Fault, boundary::Retention, conditional::is_pending,
-    digest::DigestBuilder, index::CreatedIndex, positions::is_of_subscriber,
+    Boundary, BoundaryState, Event, Fault, conditional::is_pending, digest::DigestBuilder,
+    index::CreatedIndex, positions::is_of_subscriber,
 };
 use tidemark_storage::{
-    BoundaryHash, Position,
+    BoundaryHash,
     tables::{self, GroupRow},
 };
 
@@ -117,23 +117,14 @@ impl RowFilter<'_> {
             return Vec::new();
         }
         self.has_head = true;
-        let until_settled = definition.retention == Retention::UntilSettled;
-        let removed_to = (boundary.removed_to != Position::NONE).then_some(v1::Position {
-            commit_position: boundary.removed_to.commit_position,
-            prepare_position: boundary.removed_to.prepare_position,
-        });
         vec![Part::Head(Head {
             definition: v1::BoundaryDefinition {
-                name: definition.name.clone(),
-                description: definition.description.clone(),
                 placement: None,
-                time_bucket_ms: definition.time_bucket_ms,
-                retention: until_settled.then(|| v1::Retention { until_settled, ..Default::default() }),
-                idempotency_retention_ms: definition.idempotency_retention_ms,
+                ..definition_to_message(definition.clone())
             },
             clock_ms: self.clock_ms,
             last_event_id: self.last_event_id,
-            removed_to,
+            removed_to: boundary.cut().map(position_to_message),
         })]
     }
 

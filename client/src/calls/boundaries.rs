@@ -69,6 +69,32 @@ impl Client {
         Ok(answer.boundary.unwrap_or_default())
     }
 
+    /// Changes a boundary's description or retention. Without `confirm`, a tighter retention changes nothing and returns a preview.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events).
+    pub async fn change_boundary(
+        &self,
+        request: v1::ChangeBoundaryRequest,
+    ) -> Result<v1::ChangeBoundaryResponse, Error> {
+        let answer = self.call(self.timeouts(), &request, |channel, request| async move {
+            BoundariesClient::new(channel).change_boundary(request).await
+        });
+        answer.await
+    }
+
+    /// What keeps retention from removing events, the earliest hold first.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events).
+    pub async fn list_holds(&self, boundary: impl Into<String>) -> Result<Vec<v1::Hold>, Error> {
+        let request = v1::ListHoldsRequest { boundary: boundary.into(), consistency: None };
+        let answer = self.call(self.timeouts(), &request, |channel, request| async move {
+            BoundariesClient::new(channel).list_holds(request).await
+        });
+        Ok(answer.await?.holds)
+    }
+
     /// Limits what a boundary takes; 0 is no limit.
     ///
     /// # Errors

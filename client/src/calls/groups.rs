@@ -50,6 +50,28 @@ impl Client {
         }
     }
 
+    /// Changes a group's settings. Its consumers reconnect.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`] if there is no such group.
+    pub async fn change_group(&self, request: v1::ChangeGroupRequest) -> Result<v1::Group, Error> {
+        let answer = self.call(self.timeouts(), &request, |channel, request| async move {
+            GroupsClient::new(channel).change_group(request).await
+        });
+        Ok(answer.await?.group.unwrap_or_default())
+    }
+
+    /// Delivers a group's events again, after a position or since a time.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`] if there is no such group.
+    pub async fn rewind_group(&self, request: v1::RewindGroupRequest) -> Result<v1::Group, Error> {
+        let answer = self.call(self.timeouts(), &request, |channel, request| async move {
+            GroupsClient::new(channel).rewind_group(request).await
+        });
+        Ok(answer.await?.group.unwrap_or_default())
+    }
+
     /// Definition, progress and consumers of a group.
     ///
     /// # Errors

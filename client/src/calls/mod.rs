@@ -7,5 +7,6 @@ mod generated;
 mod groups;
 mod indexes;
 mod leases;
+mod positions;
 mod reads;
 mod schedules;

@@ -25,7 +25,7 @@ use crate::{
     visit::{self, Visit, call},
 };
 
-/// Groups and leases that are looked at for problems.
+/// Boundaries, groups and leases that are looked at for problems.
 const WATCHED_MAX: u32 = 10_000;
 
 const BOUNDARIES: Table<4> =
@@ -82,17 +82,23 @@ async fn health(visit: &Visit) -> Markup {
         v1::ListGroupsRequest { count: WATCHED_MAX, consistency: visit::local(), ..Default::default() };
     let leases =
         v1::ListLeasesRequest { count: WATCHED_MAX, consistency: visit::local(), ..Default::default() };
-    let (node, cluster, groups, leases) = tokio::join!(
+    let all =
+        v1::ListBoundariesRequest { count: WATCHED_MAX, consistency: visit::local(), ..Default::default() };
+    let (node, cluster, groups, leases, all) = tokio::join!(
         call!(visit, ClusterClient.get_node_state, v1::GetNodeStateRequest { check_schedule: true }),
         call!(visit, ClusterClient.get_cluster_info, v1::GetClusterInfoRequest {}),
         call!(visit, GroupsClient.list_groups, groups),
         call!(visit, LeasesClient.list_leases, leases),
+        call!(visit, BoundariesClient.list_boundaries, all),
     );
     let mut found = Vec::new();
     found.extend(cluster.iter().flat_map(|cluster| problems::of_cluster(cluster, visit.node.wall_clock_ms)));
     found.extend(node.iter().filter_map(problems::of_schedule));
     found.extend(groups.iter().flat_map(|page| problems::of_groups(&page.groups)));
     found.extend(leases.iter().flat_map(|page| problems::of_relays(&page.leases)));
+    found.extend(
+        all.iter().flat_map(|page| problems::of_retention(&page.boundaries, visit.node.wall_clock_ms)),
+    );
     let unchecked = [
         unchecked(
             "The members",
@@ -101,6 +107,7 @@ async fn health(visit: &Visit) -> Markup {
             "that needs the right OBSERVE",
         ),
         unchecked("Scheduled events", &node, |_| true, ""),
+        unchecked("Some boundaries", &all, |page| page.next_name.is_empty(), "there are too many"),
         unchecked("Some groups", &groups, |page| page.next_name.is_empty(), "there are too many"),
         unchecked("Some relays", &leases, |page| page.next_token.is_empty(), "there are too many"),
     ];

@@ -4,9 +4,11 @@ use maud::{Markup, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
+    query_text::observed_text,
     text::{
-        figures::{bytes, counted, duration_ms, grouped},
+        figures::{bytes, counted, grouped},
         index::{FieldText, condition_text, fields_text},
+        retention,
     },
     v1::{
         self, BoundaryState, IndexState, boundaries_client::BoundariesClient, indexes_client::IndexesClient,
@@ -43,8 +45,14 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
         .is_ok_and(|found| found.boundary.as_ref().is_some_and(|one| one.state() == BoundaryState::Active));
     let (exists, status) =
         (found.is_ok(), found.as_ref().err().map_or(axum::http::StatusCode::OK, failure::status));
+    let mut holds = Vec::new();
+    if found.as_ref().is_ok_and(|found| found.boundary.as_ref().and_then(retention::of).is_some()) {
+        let request = v1::ListHoldsRequest { boundary: name.to_owned(), consistency: visit.consistency() };
+        // They need the right to manage the boundary.
+        holds = call!(visit, BoundariesClient.list_holds, request).await.unwrap_or_default().holds;
+    }
     let body = html! {
-        section #facts data-refresh { (failure::part(visit, found, |found| facts(visit, found))) }
+        section #facts data-refresh { (failure::part(visit, found, |found| facts(visit, found, &holds))) }
         @if is_active { section { h2 { "Indexes" } div #indexes data-refresh { (indexes) } (new_index(visit)) } }
         section { h2 { "Who changed this boundary" } (history) }
         @if exists {
@@ -106,26 +114,17 @@ pub(crate) async fn drop_index(visit: &Visit) -> Result<Answer, ApiError> {
     Ok(Change::Dropped.shown_at(&links::tab(visit.boundary(), "settings")))
 }
 
-fn facts(visit: &Visit, found: v1::GetBoundaryResponse) -> Markup {
+fn facts(visit: &Visit, found: v1::GetBoundaryResponse, holds: &[v1::Hold]) -> Markup {
     let (boundary, statistics) = (found.boundary.unwrap_or_default(), found.statistics.unwrap_or_default());
     let definition = boundary.definition.clone().unwrap_or_default();
-    let (retention, quota) = (definition.retention.unwrap_or_default(), boundary.quota.unwrap_or_default());
-    let kept = [
-        retention.max_age_ms.map(|age_ms| format!("for {}", duration_ms(age_ms))),
-        retention.max_events.map(|events| format!("at most {}", counted(events, "event"))),
-        retention.max_bytes.map(|size| format!("at most {}", bytes(size))),
-        retention.until_settled.then(|| "until all groups have settled them".to_owned()),
-    ];
+    let quota = boundary.quota.unwrap_or_default();
     let limits = [
         (quota.events_per_second > 0)
             .then(|| format!("{} a second", counted(quota.events_per_second, "event"))),
         (quota.bytes_per_second > 0).then(|| format!("{} a second", bytes(quota.bytes_per_second))),
         (quota.stored_bytes > 0).then(|| format!("{} stored", bytes(quota.stored_bytes))),
     ];
-    let listed = |parts: &[Option<String>], none| match Vec::from_iter(parts.iter().flatten().cloned()) {
-        parts if parts.is_empty() => String::from(none),
-        parts => parts.join(", "),
-    };
+    let limits = Vec::from_iter(limits.into_iter().flatten()).join(", ");
     html! {
         dl.facts {
             dt { "State" } dd { (boundaries::state(visit, &boundary)) }
@@ -133,8 +132,13 @@ fn facts(visit: &Visit, found: v1::GetBoundaryResponse) -> Markup {
             dt { "Size" } dd { (counted(statistics.events, "event")) ", " (bytes(statistics.bytes)) }
             dt { "Scheduled" } dd { (grouped(statistics.scheduled)) }
             dt { "Groups" } dd { (grouped(statistics.groups)) }
-            dt { "Keeps events" } dd { (listed(&kept, "for ever")) }
-            dt { "Quota" } dd { (listed(&limits, "none")) }
+            dt { "Keeps events" } dd { (retention::kept(&boundary)) }
+            @if let Some(text) = retention::conditions(&boundary) { dt { "Conditions" } dd { (text) } }
+            @if let Some(cut) = boundary.removed_to { dt { "Removed up to" } dd { code { (observed_text(Some(&cut))) } } }
+            @for hold in holds {
+                dt { "Held after" } dd { code { (observed_text(hold.position.as_ref())) } " by " (retention::holder(hold)) }
+            }
+            dt { "Quota" } dd { @if limits.is_empty() { "none" } @else { (limits) } }
             dt { "Created" } dd { (time::of(boundary.created_at)) }
         }
     }

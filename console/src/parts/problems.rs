@@ -4,7 +4,10 @@ use std::cmp::Reverse;
 
 use maud::{Markup, html};
 use tidemark_proto::{
-    text::figures::{bytes, counted, duration_ms, grouped},
+    text::{
+        figures::{bytes, counted, duration_ms, grouped},
+        retention,
+    },
     v1::{self, MemberInfo, RelayState},
 };
 
@@ -118,6 +121,14 @@ pub(crate) fn of_cluster(cluster: &v1::GetClusterInfoResponse, now_ms: u64) -> V
         problems.extend(member.costly_conditions.iter().take(LISTED_MAX).map(costly));
     }
     problems
+}
+
+pub(crate) fn of_retention(boundaries: &[v1::Boundary], now_ms: u64) -> impl Iterator<Item = Problem> {
+    let problems = boundaries.iter().filter_map(move |boundary| retention::problem(boundary, None, now_ms));
+    problems.take(LISTED_MAX).map(|(mut what, next)| {
+        what[..1].make_ascii_uppercase();
+        warning(what + ".", html! { "The boundary grows meanwhile. Next: " code { (next) } })
+    })
 }
 
 pub(crate) fn of_schedule(node: &v1::GetNodeStateResponse) -> Option<Problem> {

@@ -95,8 +95,12 @@ async fn happens_only_if_facts_hold(engine: Engine) {
     let paid_at = pay(&client, 1).await;
 
     wait_until("both are decided", async || scheduled(&client, None).await.events.is_empty()).await;
-    let dropped =
-        v1::ContextConflict { observation_index: 0, expected: Some(NOTHING), actual: Some(paid_at) };
+    let dropped = v1::ContextConflict {
+        observation_index: 0,
+        expected: Some(NOTHING),
+        actual: Some(paid_at),
+        removed: false,
+    };
     assert_eq!(outcome(&client, *paid).await, Outcome::Dropped(dropped));
     let Outcome::Happened(position) = outcome(&client, *unpaid).await else { panic!("nobody paid") };
     for index in 0..3 {

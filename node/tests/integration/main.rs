@@ -10,6 +10,7 @@ mod identity;
 mod membership;
 mod no_seeded_faults;
 mod queries;
+mod retention;
 mod schedules;
 mod subscriptions;
 #[allow(dead_code)] // Each test binary uses a part of it.

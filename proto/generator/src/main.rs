@@ -36,7 +36,18 @@ const SECRETS: [&str; 4] = [
 ];
 
 /// Methods that services got after they were published.
-const LATER_METHODS: [&str; 4] = ["count_events", "get_dependents", "get_node_state", "get_write_result"];
+const LATER_METHODS: [&str; 10] = [
+    "change_boundary",
+    "change_group",
+    "count_events",
+    "delete_position",
+    "get_dependents",
+    "get_node_state",
+    "get_write_result",
+    "list_holds",
+    "rewind_group",
+    "rewind_position",
+];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out = PathBuf::from(env::args_os().nth(1).ok_or("usage: tidemark-proto-generator DIRECTORY")?);

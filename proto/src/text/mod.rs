@@ -5,4 +5,5 @@ pub mod figures;
 pub mod grant;
 pub mod index;
 pub mod invisible;
+pub mod retention;
 pub mod times;

@@ -1,9 +1,16 @@
 //! Checks that the database holds what the newest applied entries of the log wrote.
 
-use std::{collections::VecDeque, path::Path};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    path::Path,
+};
 
 use bytes::Bytes;
-use tidemark_state_machine::{Command, Fault, StateMachine, first_format::is_first_format};
+use tidemark_state_machine::{
+    Command, Fault, PositionReader, StateMachine,
+    command::{AppendRequest, PositionAction},
+    first_format::is_first_format,
+};
 use tidemark_storage::{
     Direction, Durability, Engine, KeyRange, Snapshot,
     model::{ModelDisk, ModelEngine},
@@ -74,9 +81,28 @@ impl Entries {
         {
             return Ok(());
         }
-        for entry in &self.entries {
-            if let Some(Command::AppendBatch(batch)) = self.command(entry)? {
-                rows.check_batch(entry.index, &batch)?;
+        // Newest first, because a source that was deleted later proves nothing.
+        let mut deleted = BTreeSet::new();
+        for entry in self.entries.iter().rev() {
+            match self.command(entry)? {
+                Some(Command::AppendBatch(mut batch)) => {
+                    for AppendRequest { boundary, tracking, .. } in &mut batch.requests {
+                        tracking.take_if(|tracking| {
+                            deleted.contains(&(*boundary, PositionReader::Source(tracking.source.clone())))
+                        });
+                    }
+                    rows.check_batch(entry.index, &batch)?;
+                }
+                Some(Command::CommitPositions(positions)) => {
+                    deleted.extend(
+                        positions
+                            .commits
+                            .into_iter()
+                            .filter(|commit| commit.action == PositionAction::Delete)
+                            .map(|commit| (commit.boundary, commit.reader)),
+                    );
+                }
+                _ => {}
             }
         }
         let is_whole = self.entries.front().is_some_and(|first| first.index == 0);

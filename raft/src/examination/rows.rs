@@ -141,7 +141,9 @@ impl Rows<'_> {
             return Ok(Some("an event"));
         }
         let write_id = WriteId::new(EventKey::at(request.boundary, written.first));
-        let lacks_context = request.context.is_some() && read::write_context(self.view, &write_id)?.is_none();
+        let lacks_context = request.context.is_some()
+            && written.first > boundary.removed_to
+            && read::write_context(self.view, &write_id)?.is_none();
         Ok(lacks_context.then_some("a write context"))
     }
 

@@ -1,6 +1,6 @@
 //! The checks that a node makes at every start; they cost only a few reads.
 
-use tidemark_state_machine::Command;
+use tidemark_state_machine::{Command, command::PositionAction};
 
 use super::{Problem, rows::Rows};
 use crate::{error::StartError, machine::Replica, types::Payload};
@@ -26,9 +26,15 @@ pub(crate) async fn check_at_start(replica: &Replica, group_id: u32) -> Result<(
         else {
             break;
         };
-        if let Payload::Normal(command) = entry.payload
-            && let Ok(Command::AppendBatch(batch)) = Command::decode(command.0, group_id)
+        let Payload::Normal(command) = entry.payload else { continue };
+        let command = Command::decode(command.0, group_id);
+        // It may have deleted the source that the newest save has tracked.
+        if let Ok(Command::CommitPositions(positions)) = &command
+            && positions.commits.iter().any(|commit| commit.action == PositionAction::Delete)
         {
+            break;
+        }
+        if let Ok(Command::AppendBatch(batch)) = command {
             let (db, place) = (replica.databases.current(), dir.clone());
             let check = move || Rows { view: &*db.snapshot()?, dir: &place }.check_batch(index, &batch);
             return replica

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tidemark_proto::peer;
 use tidemark_state_machine::digest::DigestBuilder;
 use tidemark_storage::{
-    BoundaryHash,
+    BoundaryHash, Position,
     contract::{KeyRange, Snapshot},
     error::Error,
     tables,
@@ -44,7 +44,14 @@ impl Rows {
     pub(crate) fn of_boundary(view: Arc<dyn Snapshot>, boundary: BoundaryHash) -> Self {
         let own = tables::boundary_key(boundary);
         let own = KeyRange { upper: Some(tables::just_after(&own)), lower: Some(own) };
-        let tables = tables::TABLES_OF_BOUNDARY.map(|tag| tables::boundary_range(tag, boundary));
+        let tables = tables::TABLES_OF_BOUNDARY.map(|tag| match tag {
+            // No import needs the holds, and `export` of earlier releases fails on them.
+            tables::CONDITIONAL_EVENTS => KeyRange {
+                upper: tables::pending_from(boundary, Position::START).upper,
+                ..tables::boundary_range(tag, boundary)
+            },
+            _ => tables::boundary_range(tag, boundary),
+        });
         let mut rest = vec![own, tables::table_range(tables::METADATA)];
         rest.extend(tables);
         rest.sort_by(|one, other| one.lower.cmp(&other.lower));

@@ -3,7 +3,7 @@
 
 use tidemark_proto::{
     record::Right::{self, Admin, Append, Backup, Consume, Manage, Observe, Operate, Read, Subscribe},
-    v1::{self, change_members_request::Change},
+    v1::{self, change_members_request::Change, delete_position_request::Owner},
 };
 use tidemark_state_machine::access::grant::BOUNDARY_RIGHTS;
 use tonic::Streaming;
@@ -46,12 +46,16 @@ needs! {
 
     "Subscriptions.CatchUpSubscribeToEvents", v1::CatchUpSubscribeToEventsRequest, |r| follow(&r.boundary, &[Subscribe], &r.subscriber_name).read_stream();
     "Subscriptions.CommitPosition", v1::CommitPositionRequest, |r| all(&[Subscribe], &r.boundary).named(&r.subscriber_name);
+    "Subscriptions.DeletePosition", v1::DeletePositionRequest, |r| manage(&r.boundary, owner_in(r));
+    "Subscriptions.RewindPosition", v1::RewindPositionRequest, |r| manage(&r.boundary, &r.subscriber_name);
     "Subscriptions.ListSubscriptions", v1::ListSubscriptionsRequest, |_| any();
 
     "Groups.Consume", Streaming<v1::ConsumeRequest>, |_| Need::new(Rule::Opening, "");
     "Groups.Consume", v1::ConsumeOpen, |r| follow(&r.boundary, &[Consume], &r.group);
     "Groups.CreateGroup", v1::CreateGroupRequest, |r| manage(&r.boundary, r.definition.as_ref().map_or("", |group| &group.name));
     "Groups.DeleteGroup", v1::DeleteGroupRequest, |r| manage(&r.boundary, &r.name);
+    "Groups.ChangeGroup", v1::ChangeGroupRequest, |r| manage(&r.boundary, &r.name);
+    "Groups.RewindGroup", v1::RewindGroupRequest, |r| manage(&r.boundary, &r.name);
     "Groups.GetGroup", v1::GetGroupRequest, |r| one_of(&[Manage, Consume], &r.boundary).named(&r.name);
     "Groups.ListGroups", v1::ListGroupsRequest, |r| if r.boundary.is_empty() { any() } else { one_of(&[Manage, Consume], &r.boundary) };
     "Groups.ListParked", v1::ListParkedRequest, |r| all(&[Consume], &r.boundary).named(&r.group);
@@ -71,6 +75,8 @@ needs! {
     "Boundaries.CreateBoundary", v1::CreateBoundaryRequest, |r| all(&[Manage], name_in(r.definition.as_ref()));
     "Boundaries.DeleteBoundary", v1::DeleteBoundaryRequest, |r| all(&[Manage], &r.name);
     "Boundaries.RetryBoundary", v1::RetryBoundaryRequest, |r| all(&[Manage], &r.name);
+    "Boundaries.ChangeBoundary", v1::ChangeBoundaryRequest, |r| all(&[Manage], &r.name);
+    "Boundaries.ListHolds", v1::ListHoldsRequest, |r| all(&[Manage], &r.boundary);
     "Boundaries.GetBoundary", v1::GetBoundaryRequest, |r| one_of(&BOUNDARY_RIGHTS, &r.name);
     "Boundaries.ListBoundaries", v1::ListBoundariesRequest, |_| any();
     "Boundaries.SetQuota", v1::SetQuotaRequest, |r| all(&[Operate], &r.boundary);
@@ -159,6 +165,13 @@ fn backup(request: &v1::TakeBackupRequest) -> Need<'_> {
 
 fn name_in(definition: Option<&v1::BoundaryDefinition>) -> &str {
     definition.map_or("", |definition| &definition.name)
+}
+
+fn owner_in(request: &v1::DeletePositionRequest) -> &str {
+    match &request.owner {
+        Some(Owner::SubscriberName(name) | Owner::Source(name)) => name,
+        Some(Owner::Relay(_)) | None => "",
+    }
 }
 
 fn describe(change: Option<&Change>) -> String {

@@ -6,7 +6,7 @@ use tidemark_proto::{ApiError, record::AuditLevel, v1};
 use tidemark_state_machine::{
     Boundary, BoundaryState, Fault,
     access::AUDIT_BOUNDARY,
-    boundary::{BoundaryDefinition, Retention},
+    boundary::BoundaryDefinition,
     catalog::{ADMIN_BOUNDARY, BoundaryLife, CatalogEvent},
     consumer_group::{self, GROUPS_MAX},
     counters::{Counters, counters},
@@ -19,7 +19,7 @@ use super::{Api, page::containing, validate};
 use crate::{
     access::author,
     catalog::{catalog_request, change},
-    convert::{errors, event, position_to_message},
+    convert::{definition_to_message, errors, event, position_to_message},
 };
 
 /// Boundaries read at a time when all are listed.
@@ -276,7 +276,7 @@ fn creation(wanted: &BoundaryDefinition, known: Option<&Boundary>) -> Result<Dec
         BoundaryState::Deleted => Ok(Decision::Write(CatalogEvent::Created(wanted))),
         BoundaryState::Inactive | BoundaryState::Importing => Err(errors::unavailable(known)),
         BoundaryState::Provisioning | BoundaryState::Active | BoundaryState::Failed => {
-            if known.definition == wanted {
+            if known.is_defined_as(&wanted) {
                 Ok(Decision::Done(Box::new(known.clone())))
             } else {
                 Err(ApiError::BoundaryExists { boundary: wanted.name })
@@ -303,6 +303,9 @@ fn changed(event: CatalogEvent, before: Option<Boundary>, position: Position) ->
         (CatalogEvent::Imported { removed_to, .. }, Some(before)) => {
             Boundary { state: BoundaryState::Provisioning, changed_at: position, removed_to, ..before }
         }
+        (CatalogEvent::Changed { definition, resumes, .. }, Some(before)) => {
+            before.changed(definition, resumes, position, position.commit_position.unsigned_abs())
+        }
         (_, Some(before)) => Boundary { state: BoundaryState::Inactive, changed_at: position, ..before },
         (_, None) => unreachable!("without a boundary there is nothing but its creation to decide on"),
     }
@@ -324,7 +327,7 @@ fn describe(
     let found = read::boundary_by_name(&*snapshot, name)?;
     let Some(boundary) = found.filter(|found| found.state != BoundaryState::Deleted) else { return Ok(None) };
     let hash = boundary.hash();
-    let Counters { events, bytes, scheduled } = counters(&*snapshot, hash)?;
+    let Counters { events, bytes, scheduled, .. } = counters(&*snapshot, hash)?;
     let ends = match boundary.state {
         BoundaryState::Active => beginnings.ends(&*snapshot, &boundary)?,
         _ => None,
@@ -350,21 +353,11 @@ pub(super) fn to_message(boundary: Boundary) -> v1::Boundary {
         BoundaryState::Failed => v1::BoundaryState::Failed,
         BoundaryState::Inactive | BoundaryState::Deleted => v1::BoundaryState::Inactive,
     };
-    let definition = boundary.definition;
     v1::Boundary {
-        definition: Some(v1::BoundaryDefinition {
-            name: definition.name,
-            description: definition.description,
-            placement: Some(v1::Placement { group: definition.placement_group }),
-            time_bucket_ms: definition.time_bucket_ms,
-            retention: match definition.retention {
-                Retention::Everything => None,
-                Retention::UntilSettled => {
-                    Some(v1::Retention { until_settled: true, ..v1::Retention::default() })
-                }
-            },
-            idempotency_retention_ms: definition.idempotency_retention_ms,
-        }),
+        removed_to: boundary.cut().map(position_to_message),
+        held_since: boundary.trim.held_since_ms.map(event::timestamp),
+        paused_by_clock: boundary.trim.paused_by_clock,
+        definition: Some(definition_to_message(boundary.definition)),
         state: state.into(),
         incarnation: boundary.incarnation.get(),
         created_at: Some(event::timestamp(boundary.created_at_ms)),

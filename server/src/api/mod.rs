@@ -14,6 +14,7 @@ mod leases;
 mod members;
 mod page;
 mod read;
+mod retention;
 mod save;
 mod schedules;
 mod stats;
@@ -36,6 +37,7 @@ use crate::{
     catalog::Catalog,
     config::limits::Limits,
     consumer_groups::{GroupStats, Groups},
+    leader_tasks::trimmer,
     lease_holder::LeaseHolder,
     reads::{Readiness, StateReader},
     relay_status::RelayStates,
@@ -127,6 +129,13 @@ impl Api {
         let subscriptions =
             Subscriptions::new(Arc::clone(&reads), Arc::clone(&router), Arc::clone(&background), leases);
         let write_path = router.write_path().clone();
+        trimmer::start(
+            raft.clone(),
+            environment.clone(),
+            &*background,
+            write_path.clone(),
+            relays.publishes_events(),
+        );
         let groups = Groups::start(raft.clone(), environment.clone(), &*background, write_path);
         let access = AccessControl::start(
             access,

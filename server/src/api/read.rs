@@ -4,6 +4,7 @@ mod context;
 mod count;
 mod dependents;
 mod explain;
+mod gap;
 mod latest;
 mod page;
 mod small_page;

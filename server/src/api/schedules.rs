@@ -9,6 +9,7 @@ use tidemark_state_machine::{
     counters::counters,
     outcome::DELAY_MS_MAX,
     read::{self, Page},
+    retention::REMOVED,
 };
 use tidemark_storage::{BoundaryHash, Position, tables::ConditionalKey};
 use tokio::time::Instant;
@@ -77,6 +78,7 @@ impl Api {
                 observation_index: dropped.observation_index,
                 expected: Some(position_to_message(dropped.expected)),
                 actual: Some(position_to_message(dropped.actual)),
+                removed: dropped.actual == REMOVED,
             }),
             ConditionalEvent::Cancelled => Outcome::Cancelled(v1::Cancelled {}),
         };

@@ -11,6 +11,7 @@ mod group;
 mod index;
 mod query;
 mod read;
+mod rewind;
 mod save;
 mod schedule;
 mod subscription;
@@ -19,7 +20,9 @@ mod subscription;
 mod tests;
 
 pub use boundary::boundary_definition;
+pub(crate) use boundary::changed_definition;
 pub use digest::{FirstIdempotency, idempotency_key_hash, request_digest};
+pub(crate) use group::changed_settings;
 pub use group::{
     ValidConsumer, ValidGroup, ValidParkedRange, consumer, create_group, group_of, list_parked, parked_range,
 };
@@ -30,6 +33,7 @@ pub use read::{
     get_write_context, read_events,
 };
 pub(crate) use read::{count_events, get_dependents, get_write_result, level, until_position};
+pub(crate) use rewind::RewindTarget;
 pub(crate) use save::save_with_context;
 pub use save::{ValidSave, save};
 pub(crate) use schedule::pending_context;

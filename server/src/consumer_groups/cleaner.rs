@@ -1,5 +1,5 @@
-//! Removes what no group needs any more, while this node leads: rows of deleted groups, whose deletion may have been cut
-//! short, and events of boundaries that keep them only until they are settled.
+//! While this node leads, finishes deletions of groups that were cut short, and moves the floors of groups without consumers in
+//! boundaries with retention.
 
 use std::{ops::ControlFlow, time::Duration};
 
@@ -8,13 +8,12 @@ use tidemark_raft::{
     environment::{Environment, Executor},
 };
 use tidemark_state_machine::{
-    Boundary, BoundaryState, DeleteGroupOutcome, Fault, Group, RemoveSettledOutcome,
-    boundary::Retention,
-    command::{DeleteGroup, RemoveSettled},
+    Boundary, BoundaryState, DeleteGroupOutcome, Fault, Group,
+    command::DeleteGroup,
     consumer_group::{self, GROUPS_MAX},
     read,
 };
-use tidemark_storage::{BoundaryHash, Direction, EventId, KeyRange, Position, Snapshot};
+use tidemark_storage::{BoundaryHash, EventId, Position, Snapshot};
 use tokio::{sync::watch, time::Instant};
 
 use super::{Groups, Shared};
@@ -27,7 +26,7 @@ use crate::{
 const ROUND_PAUSE: Duration = Duration::from_secs(2);
 
 /// Between two rounds through all boundaries: most have nothing to remove, and thousands of them would keep a leader busy.
-/// In between only those are looked at that keep events until they are settled.
+/// In between only those are looked at that remove events.
 const FULL_ROUND_PAUSE: Duration = Duration::from_secs(60);
 
 /// How long one step may take.
@@ -63,7 +62,7 @@ struct Cleaner {
     cleaned_index: Option<u64>,
     /// The term and the time of the last round through all boundaries.
     last_full_round: Option<(u64, Instant)>,
-    /// The boundaries that keep events only until they are settled.
+    /// The boundaries that remove events.
     forgetting: Vec<BoundaryHash>,
 }
 
@@ -105,7 +104,7 @@ impl LeaderTask for Cleaner {
 }
 
 impl Cleaner {
-    /// Goes through all boundaries; gives those that keep events only until they are settled.
+    /// Goes through all boundaries; gives those that remove events.
     async fn full_round(&self) -> Result<Vec<BoundaryHash>, Fault> {
         let (mut from, mut forgetting) = (None, Vec::new());
         loop {
@@ -158,10 +157,7 @@ impl Cleaner {
                 Instant::now() + STEP_TIMEOUT,
             );
             match self.environment.in_turn(step).await {
-                Ok(WriteAnswer::Group(
-                    GroupAnswer::Deleted(DeleteGroupOutcome::Deleted { more: true })
-                    | GroupAnswer::RemovedSettled(RemoveSettledOutcome::Removed { more: true }),
-                )) => {}
+                Ok(WriteAnswer::Group(GroupAnswer::Deleted(DeleteGroupOutcome::Deleted { more: true }))) => {}
                 Ok(_) => return,
                 Err(error) => {
                     tracing::debug!(%error, "could not remove the obsolete rows of consumer groups");
@@ -173,7 +169,7 @@ impl Cleaner {
 }
 
 fn forgets(boundary: &Boundary) -> bool {
-    boundary.state == BoundaryState::Active && boundary.definition.retention == Retention::UntilSettled
+    boundary.state == BoundaryState::Active && boundary.definition.removes_events()
 }
 
 /// What is left to remove in some boundaries.
@@ -193,22 +189,6 @@ fn left(snapshot: &dyn Snapshot, boundaries: &[Boundary]) -> Result<Leftovers, F
                 left.lagging.push((group, incarnation, progress.floor));
             }
         }
-        if let Some(range) = consumer_group::removable(snapshot, boundary)?
-            && has_rows(snapshot, &range)?
-        {
-            let remove = RemoveSettled { time_ms: 0, boundary: boundary.hash(), incarnation };
-            left.removals.push((GroupRequest::RemoveSettled(remove), incarnation));
-        }
     }
     Ok(left)
-}
-
-/// Whether there is anything in `range`: a command that removes nothing would be a reason to look again.
-fn has_rows(snapshot: &dyn Snapshot, range: &KeyRange) -> Result<bool, Fault> {
-    let mut found = false;
-    snapshot.scan(range, Direction::Ascending, &mut |_, _| {
-        found = true;
-        ControlFlow::Break(())
-    })?;
-    Ok(found)
 }

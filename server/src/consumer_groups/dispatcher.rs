@@ -19,7 +19,7 @@ use std::{
 use futures::future::BoxFuture;
 use tidemark_proto::{ApiError, v1};
 use tidemark_raft::{Handle, Leadership, environment::Environment, wake_ups::Listener};
-use tidemark_state_machine::{Group, consumer_group::Retry, read::PreparedQuery};
+use tidemark_state_machine::{Group, GroupLife, consumer_group::Retry, read::PreparedQuery};
 use tidemark_storage::{EventId, Position};
 use tokio::{
     sync::{mpsc, watch},
@@ -35,6 +35,7 @@ use self::{
 use super::{
     TaskEnd,
     deliveries::{ConsumerId, DeliveryTracker},
+    fetch::living,
     holds_for,
     settler::Settler,
     stats::GroupStats,
@@ -168,15 +169,37 @@ impl Dispatcher {
 
     /// Serves the group until the leadership or the group is over.
     pub(super) async fn run(mut self) {
-        let why = self.serve().await;
+        let mut why = self.serve().await;
+        let mut consumed_for = holds_for(&self.group.definition);
+        if matches!(why, ApiError::NotFound { .. }) && self.is_revised().await {
+            // Clients of all releases connect again after this error, and then get the new revision.
+            why = ApiError::NotLeader { leader: None };
+            if self.tracker.held() == 0 {
+                consumed_for = self.clock.until(self.quiet_until_ms);
+            }
+        }
         if matches!(why, ApiError::NotFound { .. }) {
             for (_, pending) in std::mem::take(&mut self.pending) {
                 let _ = pending.reply.send(vec![v1::SettleResult::GroupGone; pending.results.len()]);
             }
         }
-        let consumed_until = Instant::now() + holds_for(&self.group.definition);
+        let consumed_until = Instant::now() + consumed_for;
         // Only this task says so, and consumers look when their channels are closed, which is next.
         let _ = self.ended.set(TaskEnd { why, consumed_until });
+    }
+
+    /// Whether the group lives on with other settings, or was rewound.
+    async fn is_revised(&mut self) -> bool {
+        let (db, life, incarnation) =
+            (self.shared.raft.database(), self.group.life.clone(), self.incarnation);
+        let find = move || {
+            let snapshot = db.snapshot()?;
+            let Some((group, _)) = super::find(&*snapshot, life.boundary, &life.name)? else {
+                return Ok(None);
+            };
+            living(&*snapshot, &GroupLife { revision: group.life.revision, ..life }, incarnation)
+        };
+        !matches!(self.shared.environment.blocking(find).await, Ok(None))
     }
 
     async fn serve(&mut self) -> ApiError {

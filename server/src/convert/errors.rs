@@ -4,7 +4,7 @@ use tidemark_proto::{ApiError, LimitKind, with_causes};
 use tidemark_raft::error::BarrierError;
 use tidemark_state_machine::{
     AppendRejection, Boundary, BoundaryState, CatalogRejection, Fault, GroupRejection, IndexRejection,
-    consumer_group::GROUPS_MAX, index::definition::CREATED_MAX, outcome::DELAY_MS_MAX,
+    PositionRejection, consumer_group::GROUPS_MAX, index::definition::CREATED_MAX, outcome::DELAY_MS_MAX,
 };
 use tidemark_storage::Position;
 
@@ -37,11 +37,61 @@ pub fn append_rejection(rejection: AppendRejection, boundary: &str) -> ApiError 
         AppendRejection::TrackingNotAdvanced { source, given, current } => {
             ApiError::TrackingNotAdvanced { tracked: source, given, current }
         }
+        AppendRejection::ConditionsRefused { removed_to } => history_removed(
+            removed_to,
+            "a condition could hold only because events are missing; to check conditions against the remaining events, run tidemark boundary change with --partial-history",
+        ),
+        AppendRejection::FireIfRemoved { removed_to } => history_removed(
+            removed_to,
+            "a fire_if names a removed position; read again, and use a position of that read",
+        ),
         AppendRejection::DueTooFarAhead { event_index } => ApiError::InvalidRequest {
             field: format!("events[{event_index}].delivery"),
             why: format!("it is more than {DELAY_MS_MAX} ms ahead"),
         },
     }
+}
+
+fn history_removed(removed_to: Position, advice: &str) -> ApiError {
+    ApiError::history_removed((removed_to != Position::NONE).then(|| position_to_message(removed_to)), advice)
+}
+
+/// A reader would skip events up to the cut.
+pub(crate) fn gap(removed_to: Position) -> ApiError {
+    history_removed(
+        removed_to,
+        "the position is earlier, so events would be skipped; 0/0 starts at the oldest remaining event",
+    )
+}
+
+/// A limit would make a boundary refuse the conditions that its applications use.
+pub(crate) fn has_conditions() -> ApiError {
+    let why = "the boundary has conditions, and with a limit they see only the remaining events; accept that with --partial-history, or keep all events";
+    ApiError::invalid("partial_history", why)
+}
+
+/// Why a stored position of `boundary` was not changed.
+pub(crate) fn position_rejection(rejection: PositionRejection, boundary: &str) -> ApiError {
+    match rejection {
+        PositionRejection::BoundaryGone => ApiError::BoundaryDeleted { boundary: boundary.to_owned() },
+        PositionRejection::LeaseLost => ApiError::LeaseLost,
+        PositionRejection::Beyond { frontier } => ApiError::invalid(
+            "position",
+            format!("is after everything that has happened so far, up to {frontier}"),
+        ),
+        PositionRejection::NotStored => ApiError::NotFound { what: "stored position".to_owned() },
+        PositionRejection::Removed { removed_to } => gap(removed_to),
+    }
+}
+
+/// A rewind would move forward from `stored`.
+pub(crate) fn not_backward(stored: Position) -> ApiError {
+    ApiError::invalid(
+        "after_position",
+        format!(
+            "a rewind only moves back, and the current position is {stored}: give that or an earlier position or time"
+        ),
+    )
 }
 
 fn catalog_rejection(rejection: CatalogRejection, boundary: String) -> ApiError {
@@ -55,6 +105,7 @@ fn catalog_rejection(rejection: CatalogRejection, boundary: String) -> ApiError 
             invalid("definition.name", "it does not match ^[A-Za-z_][A-Za-z0-9_]{0,62}$".to_owned())
         }
         CatalogRejection::TimeBucketKept { time_bucket_ms } => time_bucket_kept(time_bucket_ms),
+        CatalogRejection::HasConditions => has_conditions(),
         CatalogRejection::Reserved => ApiError::PermissionDenied { what: "deleting the catalog".to_owned() },
         // Another request changed the catalog in between, as a conflict would say.
         CatalogRejection::Outdated | CatalogRejection::NotErased => ApiError::ContextConflict {
@@ -191,6 +242,13 @@ pub fn group_rejection(rejection: GroupRejection, boundary: &str, name: &str) ->
         GroupRejection::GroupExists => ApiError::GroupExists { group: name.to_owned() },
         // The removal ends soon, and the call that creates the group waits for it.
         GroupRejection::BeingDeleted => ApiError::DeadlineExceeded,
+        GroupRejection::Removed { removed_to } => gap(removed_to),
+        GroupRejection::Outdated => ApiError::NotFound { what: format!("consumer group {name}") },
+        GroupRejection::AfterFloor { floor } => not_backward(floor),
+        GroupRejection::TooManyRanges => ApiError::invalid(
+            "name",
+            "the group has too many unsettled events between settled ones to be rewound: delete it, and create it at the position",
+        ),
         GroupRejection::TooManyGroups => ApiError::LimitExceeded {
             limit: "groups of one boundary".to_owned(),
             maximum: GROUPS_MAX as u64,

@@ -1,6 +1,7 @@
 //! Turns outcomes, faults, events and queries into messages and errors of the API.
 
 mod attributes;
+mod boundary;
 pub mod errors;
 pub(crate) mod event;
 pub(crate) mod event_batch;
@@ -10,6 +11,8 @@ mod query;
 mod write_result;
 
 pub use attributes::attributes_to_json;
+pub use boundary::definition_to_message;
+pub(crate) use boundary::hold_to_message;
 pub use index::index_to_message;
 pub(crate) use position::position_from_message;
 pub use position::position_to_message;

@@ -1,10 +1,10 @@
-//! Removes expired events, and the schedule rows of events that have happened, while this node leads. Readers see
-//! neither, so the removal is not urgent.
+//! Removes expired events and idempotency keys, and the schedule rows of events that have happened, while this node leads. Readers see
+//! none of them, so the removal is not urgent.
 
 use std::{ops::ControlFlow, time::Duration};
 
 use tidemark_raft::{Handle, environment::Environment};
-use tidemark_state_machine::seeded;
+use tidemark_state_machine::{command::FEATURE_LEVEL_RETENTION, schedule::first_key_expiry_ms, seeded};
 use tokio::time::Instant;
 
 use super::{LeaderTask, Term, while_leading};
@@ -17,6 +17,9 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Between two rounds: what comes due one by one is removed together.
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
+
+/// Saves remove expired idempotency keys. This often the janitor looks for those that no save came for.
+const KEYS_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Starts the janitor of a node.
 pub fn start(raft: Handle, environment: &Environment, write_path: WritePath) {
@@ -48,6 +51,7 @@ impl LeaderTask for Janitor {
         if seeded!(LeaseTimeSleeps) || self.sweep().await {
             tokio::select! {
                 () = term.ended() => {}
+                () = self.keys_expired() => {}
                 changed = left_rows.changed() => if changed.is_err() { return ControlFlow::Break(()) },
             }
         }
@@ -56,6 +60,19 @@ impl LeaderTask for Janitor {
 }
 
 impl Janitor {
+    async fn keys_expired(&self) {
+        loop {
+            tokio::time::sleep(KEYS_INTERVAL).await;
+            let db = self.raft.database();
+            let first_ms = self.environment.blocking(move || first_key_expiry_ms(&*db.snapshot()?)).await;
+            if self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_RETENTION
+                && first_ms.is_ok_and(|first_ms| first_ms <= self.environment.clock.wall_ms())
+            {
+                return;
+            }
+        }
+    }
+
     /// Sweeps until nothing is left, as apply says: it alone knows how far it has come without a search through what is
     /// gone. Whether that succeeded.
     async fn sweep(&self) -> bool {

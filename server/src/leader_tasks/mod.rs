@@ -6,5 +6,6 @@ pub mod conditional_events;
 pub mod feature_level;
 pub mod janitor;
 mod leadership;
+pub(crate) mod trimmer;
 
 pub(crate) use leadership::{LeaderTask, Term, while_leading};

@@ -8,11 +8,11 @@ use tidemark_raft::{Leadership, environment::Clock};
 use tidemark_state_machine::{BoundaryState, Fault, LeaseName, consumer_group, lease, read};
 use tidemark_storage::Snapshot;
 
-use super::{Sources, page::Page};
+use super::{Sources, page::Page, retention::Retentions};
 use crate::{api::Deliveries, consumer_groups, scan_budget::ScanBudget};
 
 /// Of each kind. The oldest backlogs are kept, so an alert on their age still fires.
-const SERIES_MAX: usize = 100;
+pub(super) const SERIES_MAX: usize = 100;
 
 /// Groups are counted for the first of these times, estimated until the second, and then left out.
 const COUNT_TIME: Duration = Duration::from_millis(500);
@@ -33,10 +33,11 @@ pub(super) struct Backlogs {
     subscribers: Vec<Backlog>,
     relays: Vec<Backlog>,
     unmeasured_groups: u64,
+    retentions: Retentions,
 }
 
 impl Backlogs {
-    /// A node reports what it serves. The leader adds the groups, and the subscribers that nobody serves.
+    /// A node reports what it serves. The leader adds groups, retention, and the subscribers that nobody serves.
     pub(super) fn read(
         sources: &Sources,
         snapshot: &dyn Snapshot,
@@ -48,6 +49,7 @@ impl Backlogs {
         subscribers.retain(|one| !one.subscriber_name.is_empty());
         if matches!(*sources.raft.leadership().borrow(), Leadership::Ready { .. }) {
             all.add_groups(snapshot, clock)?;
+            all.retentions = Retentions::read(snapshot, sources.relays.publishes_events(), clock.wall_ms())?;
             for stored in sources.api.stored_subscribers()? {
                 let Some(boundary) = read::boundary_by_name(snapshot, &stored.boundary)? else { continue };
                 if lease::lease(
@@ -133,6 +135,7 @@ impl Backlogs {
             family("events", "Events that wait", |one| one.events as f64)?;
             family("age_seconds", "Age of the oldest event that waits", |one| one.age_ms as f64 / 1e3)?;
         }
+        self.retentions.write(page)?;
         page.gauge(
             "tidemark_unmeasured_groups",
             "Groups whose backlog this scrape had no time for",

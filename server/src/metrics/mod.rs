@@ -8,6 +8,7 @@
 mod backlogs;
 mod page;
 mod readings;
+mod retention;
 
 pub use readings::Sources;
 

@@ -51,6 +51,7 @@ struct View<T> {
     last_event_id: u64,
     /// That of the boundary, if it is known.
     head: Option<Position>,
+    cut: Option<Position>,
 }
 
 /// Reads the state of this replica for requests, subscriptions and relays.
@@ -185,6 +186,7 @@ impl StateReader {
             applied_event_id: view.last_event_id,
             clock_ms: view.clock_ms,
             head_position: view.head.map(position_to_message),
+            removed_to: view.cut.map(position_to_message),
             leader_contact_ms: if leads {
                 Some(0)
             } else {
@@ -214,6 +216,7 @@ fn read_view<T>(
     let boundary = read::boundary_by_name(snapshot, name)?;
     let head =
         boundary.as_ref().map(|boundary| Position::new(boundary.clock_bucket(clock_ms), last_event_id));
+    let cut = boundary.as_ref().and_then(Boundary::cut);
     let found = match boundary {
         Some(boundary) if boundary.state == BoundaryState::Active => Ok(job(snapshot, &boundary)?),
         Some(boundary) => Err(errors::unavailable(&boundary)),
@@ -226,5 +229,6 @@ fn read_view<T>(
         clock_ms,
         last_event_id: last_event_id.get(),
         head,
+        cut,
     })
 }

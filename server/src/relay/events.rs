@@ -16,7 +16,10 @@ use async_nats::jetstream::{
 use futures::{StreamExt, future::BoxFuture};
 use parking_lot::Mutex;
 use tidemark_proto::v1::{self, catch_up_subscribe_to_events_response::Item};
-use tidemark_state_machine::{Boundary, PositionReader, PositionRejection, command::PositionCommit};
+use tidemark_state_machine::{
+    Boundary, PositionReader, PositionRejection,
+    command::{PositionAction, PositionCommit},
+};
 use tidemark_storage::Position;
 use tokio::sync::watch;
 
@@ -290,12 +293,13 @@ impl EventRelay {
                 reader: PositionReader::Relay,
                 position,
                 fence: Some(self.held.fence()),
+                action: PositionAction::Advance,
             };
             match api.subscriptions().commit(commit, api.deadline(None)).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(PositionRejection::LeaseLost | PositionRejection::BoundaryGone)) => return,
-                Ok(Err(PositionRejection::Beyond { frontier })) => {
-                    tracing::error!(?position, ?frontier, "a relay has published what has not happened");
+                Ok(Err(rejection)) => {
+                    tracing::error!(?position, ?rejection, "a relay has published what has not happened");
                 }
                 Err(error) => {
                     tracing::debug!(boundary = self.name(), %error, "a checkpoint was not stored");

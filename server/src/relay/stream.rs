@@ -47,7 +47,7 @@ impl EventRelay {
         // A message may have come between the two questions.
         let sequence = info.state.last_sequence.max(last.map_or(0, |last| last.sequence));
         if let Some(known) = known {
-            self.check_messages(&stream, known, sequence).await?;
+            self.check_messages(&stream, known, sequence, removed_to).await?;
         }
         let evidence = Evidence { sequence, last, known, checkpoint, removal: removal(&info.config) };
         let position = match resume(evidence, self.shared.options.missing_stream) {
@@ -123,8 +123,15 @@ impl EventRelay {
 
     /// Checks that the messages after `known` leave no event out and repeat none: other relays may have published them,
     /// but no other program.
-    async fn check_messages(&self, stream: &Stream, known: End, sequence: u64) -> Result<(), Stop> {
-        let mut events = self.positions(known.position, v1::Direction::Ascending)?;
+    async fn check_messages(
+        &self,
+        stream: &Stream,
+        known: End,
+        sequence: u64,
+        removed_to: Position,
+    ) -> Result<(), Stop> {
+        let from = if known.position > removed_to { known.position } else { Position::START };
+        let mut events = self.positions(from, v1::Direction::Ascending)?;
         let (mut before, mut expected) = (known.position, Some(known.position));
         for number in known.sequence + 1..=sequence {
             let found = match stream.get_raw_message(number).await {

@@ -136,6 +136,7 @@ mod tests {
             reader: PositionReader::Subscriber(name.to_owned()),
             position: Position { commit_position: 1, prepare_position },
             fence: None,
+            action: Default::default(),
         };
         (Waiting { commit, deadline: Instant::now(), reply }, answer)
     }

@@ -36,6 +36,7 @@ use self::{
     registry::{Registration, Registry},
 };
 use crate::{
+    convert::errors,
     lease_holder::LeaseHolder,
     reads::{ReadLevel, StateReader},
     write_path::Router,
@@ -66,6 +67,10 @@ pub(crate) struct SubscribedBoundary {
 }
 
 impl SubscribedBoundary {
+    fn of(boundary: &Boundary) -> Self {
+        Self { boundary: boundary.definition.name.clone(), incarnation: boundary.incarnation }
+    }
+
     fn hash(&self) -> BoundaryHash {
         BoundaryHash::of(&self.boundary)
     }
@@ -130,7 +135,10 @@ impl Subscriptions {
         // Before the first read, so that no change falls between the two.
         let listener = self.reads.raft().listen(subject.hash());
         let after = self.begin(wanted, &subject, deadline).await?;
-        self.check_current(&subject, deadline).await?;
+        let boundary = self.check_current(&subject, deadline).await?;
+        if after.is_some_and(|after| boundary.has_gap_after(after)) {
+            return Err(errors::gap(boundary.removed_to));
+        }
         let asked = wanted.query.clone().map(|query| Arc::new(PreparedQuery::new(query)));
         let registration = Registration::new(
             Arc::clone(&self.registry),
@@ -159,25 +167,28 @@ impl Subscriptions {
             heartbeat: wanted.heartbeat,
             registration: Some(registration),
         };
-        Ok(reader.into_stream(after))
+        Ok(reader.into_stream(after, boundary.cut()))
     }
 
     /// Checks that no other incarnation has followed, as far as this node has applied.
-    async fn check_current(&self, subject: &SubscribedBoundary, deadline: Instant) -> Result<(), ApiError> {
+    async fn check_current(
+        &self,
+        subject: &SubscribedBoundary,
+        deadline: Instant,
+    ) -> Result<Boundary, ApiError> {
         let current = self
             .reads
-            .read(&subject.boundary, ReadLevel::Local, deadline, |_, boundary| Ok(boundary.incarnation));
-        if current.await?.0 == subject.incarnation { Ok(()) } else { Err(subject.deleted()) }
+            .read(&subject.boundary, ReadLevel::Local, deadline, |_, boundary| Ok(boundary.clone()));
+        Some(current.await?.0)
+            .filter(|current| current.incarnation == subject.incarnation)
+            .ok_or_else(|| subject.deleted())
     }
 
     /// The events of a boundary after `after` as this node applies them, for a duty of the node itself.
     pub(crate) fn follow(&self, boundary: &Boundary, after: Position) -> SubscriptionStream {
         let reader = Reader {
             reads: Arc::clone(&self.reads),
-            subject: SubscribedBoundary {
-                boundary: boundary.definition.name.clone(),
-                incarnation: boundary.incarnation,
-            },
+            subject: SubscribedBoundary::of(boundary),
             asked: None,
             cursor: Cursor::after(after),
             listener: self.reads.raft().listen(boundary.hash()),
@@ -186,7 +197,7 @@ impl Subscriptions {
             heartbeat: FOLLOW_HEARTBEAT,
             registration: None,
         };
-        reader.into_stream(Some(after))
+        reader.into_stream(Some(after), None)
     }
 
     /// The position that is kept for a reader, as of everything that was stored before the call.
@@ -232,6 +243,16 @@ impl Subscriptions {
             self.reads.fresh_enough(wanted.level, deadline).await?;
         }
         Ok(self.committed(&subject.boundary, reader, deadline).await?.or(wanted.after))
+    }
+
+    /// Keeps subscribers from using a name until the result is dropped.
+    pub(crate) async fn reserve_name(
+        &self,
+        boundary: &Boundary,
+        name: &str,
+        deadline: Instant,
+    ) -> Result<impl Send + use<>, ApiError> {
+        self.take_name(&SubscribedBoundary::of(boundary), name, 0, deadline).await
     }
 
     /// Makes sure that no other subscriber in the cluster has this name.

@@ -87,10 +87,11 @@ pub(super) struct Reader {
 
 impl Reader {
     /// Runs it as it is asked for messages; the first one says that it has begun after `after`.
-    pub(super) fn into_stream(self, after: Option<Position>) -> SubscriptionStream {
+    pub(super) fn into_stream(self, after: Option<Position>, cut: Option<Position>) -> SubscriptionStream {
         let started = v1::SubscriptionStarted {
             node_id: self.reads.raft().identity().node_id,
             after_position: after.map(position_to_message),
+            removed_to: cut.map(position_to_message),
             epoch: self.name.as_ref().map_or(0, |name| name.lease().epoch().get()),
         };
         let first = v1::catch_up_subscribe_to_events_response::Item::Started(started);
@@ -350,20 +351,23 @@ impl Reader {
     ) -> BoxFuture<'static, Result<T, ApiError>> {
         let (reads, subject, asked) = (Arc::clone(&self.reads), self.subject.clone(), self.asked.clone());
         let (budget, beginnings) = (reads.read_budgets(), reads.first_visible());
-        let incarnation = subject.incarnation;
+        let (incarnation, cursor) = (subject.incarnation, self.cursor);
         let job = move |snapshot: &dyn Snapshot, boundary: &Boundary| {
             if boundary.incarnation != incarnation {
                 return Ok(None);
             }
+            if matches!(cursor, Cursor::After { seen, .. } if boundary.has_gap_after(seen)) {
+                return Ok(Some(Err(errors::gap(boundary.removed_to))));
+            }
             let clock_ms = read::clock_ms(snapshot)?;
             let page =
                 beginnings.read_events(snapshot, boundary, &request, asked.as_deref(), &mut budget())?;
-            Ok(Some(make(page, clock_ms)))
+            Ok(Some(Ok(make(page, clock_ms))))
         };
         let reading = async move {
             let deadline = Instant::now() + VIEW_TIMEOUT;
             match reads.read(&subject.boundary, ReadLevel::Local, deadline, job).await {
-                Ok((Some(made), _)) => Ok(made),
+                Ok((Some(made), _)) => made,
                 Ok((None, _))
                 | Err(
                     ApiError::BoundaryInactive { .. }

@@ -7,7 +7,7 @@ use tidemark_state_machine::{
     RemoveSettledOutcome,
     command::{
         AdvanceFloors, ChangeGroups, CreateGroup, DeleteGroup, FEATURE_LEVEL_INCARNATIONS, GroupChange,
-        ParkedRange, RemoveSettled, Settle,
+        ParkedRange, Settle, Trim,
     },
 };
 use tidemark_storage::EventId;
@@ -23,8 +23,8 @@ pub enum GroupRequest {
     Replay(ParkedRange),
     /// Parked events that are forgotten.
     Purge(ParkedRange),
-    /// The removal of events that all groups are done with. It is never forwarded.
-    RemoveSettled(RemoveSettled),
+    /// A step of retention. It is never forwarded.
+    RemoveSettled(Trim),
     /// The outcome of deliveries. It is never forwarded.
     Settle {
         /// The term of the leadership that delivered: under another one it says nothing.
@@ -39,7 +39,7 @@ pub enum GroupRequest {
         /// The floors.
         advance: AdvanceFloors,
     },
-    /// A deletion, replay, purge, settlement or advance that names the incarnations of its boundaries.
+    /// An update, deletion, replay, purge, settlement or advance that names the incarnations of its boundaries.
     Change {
         /// The only term under which it may enter the log; none: any.
         term: Option<u64>,
@@ -51,13 +51,13 @@ pub enum GroupRequest {
 /// The outcome of a [`GroupRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupAnswer {
-    /// Of a creation.
+    /// Of a creation or an update.
     Created(CreateGroupOutcome),
     /// Of a deletion.
     Deleted(DeleteGroupOutcome),
     /// Of a replay or a purge.
     Parked(ParkedOutcome),
-    /// Of the removal of settled events.
+    /// Of a step of retention.
     RemovedSettled(RemoveSettledOutcome),
     /// Of settlements, one for each group, in order.
     Settled(Vec<GroupSettled>),
@@ -117,7 +117,7 @@ impl GroupRequest {
             Self::Delete(delete) => Command::DeleteGroup(DeleteGroup { time_ms, ..delete.clone() }),
             Self::Replay(range) => Command::ReplayParked(ParkedRange { time_ms, ..range.clone() }),
             Self::Purge(range) => Command::PurgeParked(ParkedRange { time_ms, ..range.clone() }),
-            Self::RemoveSettled(remove) => Command::RemoveSettled(RemoveSettled { time_ms, ..*remove }),
+            Self::RemoveSettled(remove) => Command::RemoveSettled(Trim { time_ms, ..*remove }),
             Self::Settle { settle, .. } => Command::Settle(Settle { time_ms, ..settle.clone() }),
             Self::Advance { advance, .. } => {
                 Command::AdvanceFloors(AdvanceFloors { time_ms, ..advance.clone() })

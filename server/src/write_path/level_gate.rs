@@ -23,6 +23,10 @@ pub(super) fn ahead(raft: &Handle, request: &WriteRequest) -> Option<u32> {
         WriteRequest::Single(UnstampedCommand::CreateIndex(create)) => create.feature_level(),
         WriteRequest::Single(UnstampedCommand::Group(GroupRequest::Create(create))) => create.feature_level(),
         WriteRequest::Single(UnstampedCommand::ImportRows(import)) => import.feature_level(),
+        WriteRequest::Single(UnstampedCommand::Group(GroupRequest::Change { change, .. })) => {
+            change.feature_level()
+        }
+        WriteRequest::Single(UnstampedCommand::CommitPositions(commit)) => commit.feature_level(),
         WriteRequest::Single(_) => FEATURE_LEVEL_COMMON,
     };
     let agreed = raft.progress().borrow().feature_level;

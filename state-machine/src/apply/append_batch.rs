@@ -21,7 +21,8 @@ use crate::{
     seeded,
     state::State,
     stored_event::{EventTimes, append_times},
-    tracking, write_contexts,
+    tracking,
+    write_contexts::{self, Usage},
 };
 
 /// Each request removes at most this many expired idempotency rows: twice what it can add, so that the table
@@ -101,6 +102,14 @@ fn append(
             None => {}
         }
     }
+    let mut fire_ifs = request.events.iter().filter_map(|event| event.fire_if.as_ref());
+    let removed_to = target.boundary.removed_to;
+    if target.boundary.refuses_conditions()
+        && state.has_retention()
+        && (request.context.is_some() || fire_ifs.clone().next().is_some())
+    {
+        return Ok(AppendOutcome::Rejected(AppendRejection::ConditionsRefused { removed_to }));
+    }
     if let Some(tracking) = &request.tracking
         && let Some(current) = tracking::position(&state.overlay, request.boundary, &tracking.source)?
         && tracking.position <= current
@@ -118,6 +127,13 @@ fn append(
             TailResult::Outdated => return Ok(AppendOutcome::Rejected(AppendRejection::ContextOutdated)),
         }
     }
+    if state.has_retention()
+        && fire_ifs.any(|fire_if| {
+            fire_if.iter().any(|(observation, kind)| target.boundary.cuts_off(observation, kind))
+        })
+    {
+        return Ok(AppendOutcome::Rejected(AppendRejection::FireIfRemoved { removed_to }));
+    }
     let change = if target.hash == catalog::admin_hash() {
         match catalog::admit(state, request)? {
             Ok(change) => Some(change),
@@ -134,7 +150,13 @@ fn append(
         catalog::take_effect(state, change, written.first, now_ms)?;
     }
     if let Some(context) = &request.context {
-        lists.contexts.add(state, request.boundary, written.first, context);
+        lists.contexts.add(
+            state,
+            request.boundary,
+            written.first,
+            context,
+            Usage::saved(request.events.len()),
+        );
     }
     if let Some(tracking) = &request.tracking {
         tracking::advance(state, request.boundary, tracking);

@@ -28,6 +28,7 @@ pub(super) fn apply(state: &mut State<'_>, bootstrap: &Bootstrap) -> Result<Outc
         placement_group: 0,
         idempotency_retention_ms: IDEMPOTENCY_RETENTION_MS_DEFAULT,
         retention: Retention::Everything,
+        policy: Default::default(),
     };
     catalog::begin_life(state, hash, bootstrap.event_id)?;
     let admin = Boundary::new(definition, bootstrap.event_id, now_ms, BoundaryState::Active);

@@ -81,7 +81,7 @@ fn changed(
     };
     let value_of_moved = event.with_times(&times);
     if !seeded!(MovesCopy) {
-        state.remove_event(&boundary, &event, value.len())?;
+        state.remove_rows(&boundary, &event, value.len())?;
     }
     state.write_event(&boundary, moved, value_of_moved, now_ms, None)?;
     Ok(Ok(ChangeScheduledOutcome::Moved(moved.position())))

@@ -4,7 +4,7 @@ use tidemark_storage::Position;
 
 use crate::{
     boundary::BoundaryState,
-    command::{CommitPositions, PositionCommit},
+    command::{CommitPositions, PositionAction, PositionCommit},
     fault::Fault,
     outcome::{Outcome, PositionOutcome, PositionRejection},
     positions::{self, CommittedPosition},
@@ -31,12 +31,26 @@ fn commit_one(state: &mut State<'_>, commit: &PositionCommit, now_ms: u64) -> Re
     else {
         return rejected(PositionRejection::BoundaryGone);
     };
-    let before = positions::committed(&state.overlay, commit.boundary, &commit.reader)?;
-    if let Some(before) = before
-        && before.position >= commit.position
-        && !seeded!(PositionsGoBack)
-    {
-        return Ok(PositionOutcome::Committed(before.position));
+    let key = commit.reader.key(commit.boundary);
+    if commit.action != PositionAction::Advance && state.overlay.get(&key)?.is_none() {
+        return rejected(PositionRejection::NotStored);
+    }
+    let stored = || positions::committed(&state.overlay, commit.boundary, &commit.reader);
+    let stays = match commit.action {
+        PositionAction::Delete => {
+            state.overlay.delete(key);
+            return Ok(PositionOutcome::Committed(Position::START));
+        }
+        PositionAction::Rewind if boundary.has_gap_after(commit.position) => {
+            return rejected(PositionRejection::Removed { removed_to: boundary.removed_to });
+        }
+        PositionAction::Rewind => stored()?.filter(|stored| stored.position < commit.position),
+        PositionAction::Advance => {
+            stored()?.filter(|stored| stored.position >= commit.position && !seeded!(PositionsGoBack))
+        }
+    };
+    if let Some(stored) = stays {
+        return Ok(PositionOutcome::Committed(stored.position));
     }
     // A reader that resumed after a future position would miss the events before it.
     let frontier = Position::new(boundary.clock_bucket(now_ms), state.cache.last_id);
@@ -44,6 +58,6 @@ fn commit_one(state: &mut State<'_>, commit: &PositionCommit, now_ms: u64) -> Re
         return rejected(PositionRejection::Beyond { frontier });
     }
     let row = CommittedPosition { position: commit.position, committed_at_ms: now_ms };
-    state.overlay.put(commit.reader.key(commit.boundary), row.encode());
+    state.overlay.put(key, row.encode());
     Ok(PositionOutcome::Committed(commit.position))
 }

@@ -23,6 +23,7 @@ mod set_cluster_nonce;
 mod sweep;
 mod tail_check;
 mod tick;
+mod trim;
 
 use std::ops::ControlFlow;
 
@@ -30,8 +31,7 @@ use bytes::Bytes;
 use tidemark_storage::{BoundaryHash, Direction, EventId, KeyRange, Overlay};
 
 use self::consumer_groups::{
-    advance_floors, change_groups, create_group, delete_group, purge_parked, remove_settled, replay_parked,
-    settle,
+    advance_floors, change_groups, create_group, delete_group, purge_parked, replay_parked, settle,
 };
 use crate::{
     boundary::BoundaryState,
@@ -70,7 +70,7 @@ pub(crate) fn apply(state: &mut State<'_>, command: &Command) -> Result<Outcome,
         Command::AdvanceFloors(advance) => advance_floors::apply(state, advance, &[]),
         Command::ReplayParked(range) => replay_parked::apply(state, range, None),
         Command::PurgeParked(range) => purge_parked::apply(state, range, None),
-        Command::RemoveSettled(remove) => remove_settled::apply(state, remove),
+        Command::RemoveSettled(trim) => trim::apply(state, trim),
         Command::ResolveConditional(resolve) => resolve_conditional::apply(state, resolve),
         Command::GiveNodeIds(give) => give_node_ids::apply(state, give),
         Command::RaiseFeatureLevel(raise) => Ok(raise_feature_level::apply(state, raise)),

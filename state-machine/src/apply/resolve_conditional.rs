@@ -17,10 +17,10 @@ use crate::{
     fault::Fault,
     outcome::{Outcome, ResolutionOutcome},
     read::{PreparedQuery, latest},
-    seeded,
+    retention, seeded,
     state::State,
     stored_event::EventTimes,
-    write_contexts,
+    write_contexts::{self, Usage},
 };
 
 pub(super) fn apply(state: &mut State<'_>, resolve: &ResolveConditional) -> Result<Outcome, Fault> {
@@ -61,11 +61,19 @@ fn resolve_one(
     if event.due_ms > now_ms && !seeded!(FiresEarly) {
         return Ok(ResolutionOutcome::Ignored);
     }
+    let cut_off = cut_off(&event, &boundary).filter(|_| state.has_retention());
     let dropped = match &resolution.verdict {
+        _ if cut_off.is_some() => cut_off,
         FireOrDrop::Fire(checked) => match still_holds(state, &event, checked, &boundary, now_ms)? {
             TailResult::Holds => {
                 let position = fire(state, &boundary, &event, event_id, now_ms)?;
-                contexts.add(state, boundary.hash(), position, &event.fire_if);
+                contexts.add(
+                    state,
+                    boundary.hash(),
+                    position,
+                    &event.fire_if,
+                    Usage::fired(event.save_id()?),
+                );
                 if !seeded!(FiresAgain) {
                     let happened = ConditionalEvent::Happened(position);
                     state.decide(&boundary, (&event, row_bytes), happened, now_ms)?;
@@ -95,6 +103,13 @@ fn resolve_one(
     let Some(dropped) = dropped else { return Ok(ResolutionOutcome::Undecided) };
     state.decide(&boundary, (&event, row_bytes), ConditionalEvent::Dropped(dropped), now_ms)?;
     Ok(ResolutionOutcome::Dropped)
+}
+
+/// The first observation that needs removed events. They were removed below feature level 14, which knew no holds.
+fn cut_off(event: &PendingEvent, boundary: &Boundary) -> Option<DroppedEvent> {
+    let index = event.holds(boundary).position(|hold| hold < boundary.removed_to)?;
+    let expected = event.fire_if.observations()[index].position;
+    Some(DroppedEvent { observation_index: index as u32, expected, actual: retention::REMOVED })
 }
 
 /// What the tail says about the observations of `event`, which held at the frontier of `checked`.

@@ -1,9 +1,9 @@
 //! Applies one bounded step of removing obsolete rows: schedule rows of events that have happened, expired events,
-//! and expired outcomes of conditional events. No read returns them any more, so the removal may be late.
+//! expired outcomes of conditional events and idempotency keys. No read returns them any more, so the removal may be late.
 
 use bytes::Bytes;
 use tidemark_storage::{
-    BoundaryHash, KeyRange,
+    BoundaryHash, Direction, KeyRange,
     tables::{self, Expiring},
 };
 
@@ -11,7 +11,9 @@ use super::some_keys;
 use crate::{
     command::Sweep,
     fault::Fault,
+    idempotency::expiry,
     outcome::Outcome,
+    scan::first_rows,
     schedule::{expired_until, forgotten_until, happened_until},
     seeded,
     state::State,
@@ -33,7 +35,11 @@ pub(super) fn apply(state: &mut State<'_>, sweep: &Sweep) -> Result<Outcome, Fau
     let happened = remove_happened(state, now_ms)?;
     let more = match ROWS_MAX - happened {
         0 => true,
-        room => remove_expired(state, now_ms, room)? || remove_forgotten(state, now_ms)?,
+        room => {
+            remove_expired(state, now_ms, room)?
+                || remove_forgotten(state, now_ms)?
+                || remove_keys(state, now_ms)?
+        }
     };
     Ok(Outcome::Swept { more })
 }
@@ -41,17 +47,17 @@ pub(super) fn apply(state: &mut State<'_>, sweep: &Sweep) -> Result<Outcome, Fau
 /// Removes schedule rows; gives how many.
 fn remove_happened(state: &mut State<'_>, now_ms: u64) -> Result<usize, Fault> {
     let range = after_removed(happened_until(now_ms), &state.cache.swept.schedule);
-    let rows = some_keys(&state.overlay, &range, ROWS_MAX)?;
-    for row in &rows {
+    let rows = first_rows(&state.overlay, &range, Direction::Ascending, (ROWS_MAX, usize::MAX))?;
+    for (row, size) in &rows {
         let (_, key) = tables::parse_schedule_key(row)?;
         if keeps_rows(state, key.boundary)? {
-            state.uncount_scheduled(key.boundary)?;
+            state.uncount_scheduled(key.boundary, size)?;
         }
         // The event may have come due in this very chunk, which finds no row of it any more.
         state.touched.insert(key.boundary);
         state.overlay.delete(row.clone());
     }
-    if let Some(last) = rows.last() {
+    if let Some((last, _)) = rows.last() {
         state.cache.swept.schedule = last.clone();
     }
     Ok(rows.len())
@@ -99,6 +105,15 @@ fn remove_forgotten(state: &mut State<'_>, now_ms: u64) -> Result<bool, Fault> {
         state.cache.swept.outcomes = last.clone();
     }
     Ok(rows.len() == OUTCOMES_MAX)
+}
+
+/// Removes idempotency keys, which otherwise only later saves do; whether there are more.
+fn remove_keys(state: &mut State<'_>, now_ms: u64) -> Result<bool, Fault> {
+    if !state.has_retention() {
+        return Ok(false);
+    }
+    expiry::remove_expired(state, now_ms, ROWS_MAX)?;
+    Ok(state.cache.nothing_expires_before_ms <= now_ms)
 }
 
 /// Of a boundary that is being erased every row goes with it, its counters too.

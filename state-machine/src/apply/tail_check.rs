@@ -12,7 +12,7 @@ use crate::{
     context::{CheckedHistory, ObservationKind, WriteContext},
     cross_check,
     fault::Fault,
-    seeded,
+    retention, seeded,
     state::State,
     window::Windows,
 };
@@ -53,6 +53,13 @@ pub(super) fn check(
     let frontier = removed_to.max(*frontier);
     for ((index, (observation, kind)), expires_at_ms) in (0..).zip(context.iter()).zip(observed_expires_at_ms)
     {
+        if removed_to != Position::NONE && state.has_retention() && boundary.cuts_off(observation, kind) {
+            return Ok(TailResult::Conflict {
+                observation_index: index,
+                expected: observation.position,
+                actual: retention::REMOVED,
+            });
+        }
         let actual = if state.tail_cannot_match(boundary, &observation.query, checked.frontier)? {
             if cross_check::is_enabled() {
                 let found = Windows::default().latest_match(

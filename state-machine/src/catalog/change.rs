@@ -4,7 +4,7 @@ use prost::Message;
 use tidemark_proto::record::StoredEvent;
 use tidemark_storage::{BoundaryHash, EventId, Position, tables};
 
-use super::{ADMIN_BOUNDARY, BoundaryLife, CatalogEvent};
+use super::{ADMIN_BOUNDARY, BoundaryLife, CatalogEvent, event::definition_hash};
 use crate::{
     access::{self, AccessEvent, Verifier},
     boundary::{
@@ -15,7 +15,7 @@ use crate::{
     fault::Fault,
     index::{entry::type_prefix, progress::Progress},
     outcome::CatalogRejection,
-    seeded,
+    retention, seeded,
     state::State,
 };
 
@@ -50,6 +50,11 @@ pub(crate) fn admit(
     let parsed = stored.and_then(|stored| CatalogEvent::parse(&stored.event_type, &stored.data).ok());
     let Some(event) = parsed else { return Ok(Err(CatalogRejection::Malformed)) };
     let before = state.boundary(BoundaryHash::of(event.name()))?.map(|known| (**known).clone());
+    if let (CatalogEvent::Changed { definition, .. }, Some(known)) = (&event, &before)
+        && retention::breaks_conditions(&state.overlay, known, definition)?
+    {
+        return Ok(Err(CatalogRejection::HasConditions));
+    }
     Ok(match fits(&event, before.as_ref(), state.cache.clock.0) {
         Some(rejection) => Err(rejection),
         None => Ok(Change::Boundary(event, before.map(Box::new))),
@@ -66,6 +71,11 @@ fn fits(event: &CatalogEvent, before: Option<&Boundary>, now_ms: u64) -> Option<
     }
     match event {
         CatalogEvent::Created(definition) => refuses_creation(definition, before),
+        CatalogEvent::Changed { incarnation, definition, .. } => {
+            let life = BoundaryLife { name: definition.name.clone(), incarnation: *incarnation };
+            not_in(before, &life, &[BoundaryState::Active])
+                .or_else(|| refuses_change(definition, &before?.definition))
+        }
         // Its provisioning must not fail when it is full: a retry would begin another life beside those rows.
         CatalogEvent::ImportBegun(definition) if definition.placement_group != 0 => {
             Some(CatalogRejection::Malformed)
@@ -94,11 +104,24 @@ fn fits(event: &CatalogEvent, before: Option<&Boundary>, now_ms: u64) -> Option<
     }
 }
 
+fn refuses_change(wanted: &BoundaryDefinition, before: &BoundaryDefinition) -> Option<CatalogRejection> {
+    if wanted.name == ADMIN_BOUNDARY {
+        return Some(CatalogRejection::Reserved);
+    }
+    if (wanted.time_bucket_ms, wanted.placement_group) != (before.time_bucket_ms, before.placement_group)
+        || before.accepts_partial_history() && !wanted.accepts_partial_history()
+    {
+        return Some(CatalogRejection::Malformed);
+    }
+    refuses_creation(wanted, None)
+}
+
 fn refuses_creation(definition: &BoundaryDefinition, before: Option<&Boundary>) -> Option<CatalogRejection> {
     if !boundary::is_valid_name(&definition.name) {
         return Some(CatalogRejection::InvalidName);
     }
     if definition.description.len() > DESCRIPTION_BYTES_MAX
+        || definition.policy.limits().contains(&Some(0))
         || !(1..=TIME_BUCKET_MS_MAX).contains(&definition.time_bucket_ms)
         || !(1..=IDEMPOTENCY_RETENTION_MS_MAX).contains(&definition.idempotency_retention_ms)
     {
@@ -156,7 +179,14 @@ pub(crate) fn take_effect(
             begin(state, definition, BoundaryState::Importing, before, (position, now_ms))?
         }
         (_, None) => unreachable!("only what is created has no row, as `fits` checked"),
-        (CatalogEvent::Imported { removed_to, .. }, Some(known)) => {
+        (CatalogEvent::Changed { definition, resumes, .. }, Some(known)) => {
+            known.changed(definition, resumes, position, now_ms)
+        }
+        (CatalogEvent::Imported { removed_to, clock_ms, .. }, Some(mut known)) => {
+            if known.definition.policy.has_limit() {
+                // An old export pauses an age limit, as an old backup does.
+                known.trim.trimmed_at_ms = clock_ms;
+            }
             Boundary { state: BoundaryState::Provisioning, changed_at: position, removed_to, ..known }
         }
         (CatalogEvent::Activated(_), Some(known)) => {
@@ -184,6 +214,27 @@ pub(crate) fn take_effect(
     };
     state.put_boundary(hash, changed);
     Ok(())
+}
+
+impl Boundary {
+    /// The boundary after a [`CatalogEvent::Changed`] at `position`.
+    #[must_use]
+    pub fn changed(
+        mut self,
+        mut definition: BoundaryDefinition,
+        resumes: bool,
+        position: Position,
+        now_ms: u64,
+    ) -> Self {
+        self.original_hash.get_or_insert(definition_hash(&self.definition));
+        self.observe_time(now_ms);
+        definition.policy.paused |= self.definition.policy.paused && !resumes;
+        self.trim.paused_by_clock &= definition.policy.paused;
+        if definition.policy != self.definition.policy {
+            self.trim.held_since_ms = None;
+        }
+        Self { definition, changed_at: position, ..self }
+    }
 }
 
 /// The first row of a life that begins with the event at `position`.

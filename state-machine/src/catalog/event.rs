@@ -5,17 +5,20 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 use tidemark_proto::record::{Attribute, StoredEvent, attribute};
 use tidemark_storage::{EventId, Position};
+use xxhash_rust::xxh64::xxh64;
 
 use super::ADMIN_BOUNDARY;
 use crate::{
-    boundary::{BoundaryDefinition, Retention},
+    boundary::{Boundary, BoundaryDefinition, Retention},
     command::{Due, EventToAppend},
+    retention::RetentionPolicy,
 };
 
 /// The attribute that holds the name of the boundary that an event is about.
 pub const NAME_ATTRIBUTE: &str = "boundary";
 
 const CREATED: &str = "BoundaryCreated";
+const CHANGED: &str = "BoundaryChanged";
 const IMPORT_BEGUN: &str = "BoundaryImportBegun";
 const IMPORTED: &str = "BoundaryImported";
 const ACTIVATED: &str = "BoundaryActivated";
@@ -55,6 +58,15 @@ pub enum CatalogEvent {
     Deactivated(BoundaryLife),
     /// `BoundaryDeleted`: its data is gone.
     Deleted(BoundaryLife),
+    /// `BoundaryChanged`: it has another description or retention.
+    Changed {
+        /// Its incarnation.
+        incarnation: EventId,
+        /// The whole new definition.
+        definition: BoundaryDefinition,
+        /// Only this ends a pause, which may have begun since the change was decided.
+        resumes: bool,
+    },
 }
 
 /// One life of a boundary.
@@ -81,6 +93,88 @@ struct CreatedData {
     idempotency_retention_ms: u64,
     #[serde(default, skip_serializing_if = "keeps_everything")]
     retention: Retention,
+    #[serde(default, skip_serializing_if = "RetentionPolicy::is_default")]
+    policy: RetentionPolicy,
+}
+
+/// `data` of a `BoundaryChanged`.
+#[derive(Serialize, Deserialize)]
+struct ChangedData {
+    #[serde(flatten)]
+    definition: CreatedData,
+    incarnation: u64,
+    resumes: bool,
+}
+
+impl From<BoundaryDefinition> for CreatedData {
+    fn from(definition: BoundaryDefinition) -> Self {
+        let BoundaryDefinition {
+            name,
+            description,
+            time_bucket_ms,
+            placement_group,
+            idempotency_retention_ms,
+            retention,
+            policy,
+        } = definition;
+        Self {
+            name,
+            description,
+            time_bucket_ms,
+            placement_group,
+            idempotency_retention_ms,
+            retention,
+            policy,
+        }
+    }
+}
+
+impl From<CreatedData> for BoundaryDefinition {
+    fn from(data: CreatedData) -> Self {
+        let CreatedData {
+            name,
+            description,
+            time_bucket_ms,
+            placement_group,
+            idempotency_retention_ms,
+            retention,
+            policy,
+        } = data;
+        Self {
+            name,
+            description,
+            time_bucket_ms,
+            placement_group,
+            idempotency_retention_ms,
+            retention,
+            policy,
+        }
+    }
+}
+
+/// Identifies a definition, whether or not its retention is paused.
+pub(super) fn definition_hash(definition: &BoundaryDefinition) -> u64 {
+    let mut data = CreatedData::from(definition.clone());
+    data.policy.paused = false;
+    xxh64(&json(&data), 0)
+}
+
+impl Boundary {
+    /// Whether `definition` is its present one or the one that it was created with.
+    pub fn is_defined_as(&self, definition: &BoundaryDefinition) -> bool {
+        let hash = definition_hash(definition);
+        hash == definition_hash(&self.definition) || Some(hash) == self.original_hash
+    }
+}
+
+/// Whether an encoded event needs feature level 14.
+pub(crate) fn is_about_retention(stored: &Bytes) -> bool {
+    match parse(stored) {
+        Some(CatalogEvent::Created(definition) | CatalogEvent::ImportBegun(definition)) => {
+            !definition.policy.is_default()
+        }
+        event => matches!(event, Some(CatalogEvent::Changed { .. })),
+    }
 }
 
 fn keeps_everything(retention: &Retention) -> bool {
@@ -128,13 +222,16 @@ impl CatalogEvent {
             Self::ProvisioningFailed { .. } => PROVISIONING_FAILED,
             Self::Deactivated(_) => DEACTIVATED,
             Self::Deleted(_) => DELETED,
+            Self::Changed { .. } => CHANGED,
         }
     }
 
     /// The name of the boundary that it is about.
     pub fn name(&self) -> &str {
         match self {
-            Self::Created(definition) | Self::ImportBegun(definition) => &definition.name,
+            Self::Created(definition) | Self::ImportBegun(definition) | Self::Changed { definition, .. } => {
+                &definition.name
+            }
             Self::ProvisioningFailed { life, .. }
             | Self::Imported { life, .. }
             | Self::Activated(life)
@@ -170,13 +267,13 @@ impl CatalogEvent {
             }
         };
         match self {
-            Self::Created(definition) | Self::ImportBegun(definition) => json(&CreatedData {
-                name: definition.name.clone(),
-                description: definition.description.clone(),
-                time_bucket_ms: definition.time_bucket_ms,
-                placement_group: definition.placement_group,
-                idempotency_retention_ms: definition.idempotency_retention_ms,
-                retention: definition.retention,
+            Self::Created(definition) | Self::ImportBegun(definition) => {
+                json(&CreatedData::from(definition.clone()))
+            }
+            Self::Changed { incarnation, definition, resumes } => json(&ChangedData {
+                definition: definition.clone().into(),
+                incarnation: incarnation.get(),
+                resumes: *resumes,
             }),
             Self::ProvisioningFailed { life, error } => json(&of_life(life, error)),
             Self::Imported { life, clock_ms, removed_to } => json(&LifeData {
@@ -198,14 +295,16 @@ impl CatalogEvent {
         if event_type == CREATED || event_type == IMPORT_BEGUN {
             let data: CreatedData = serde_json::from_slice(data).map_err(|_| MalformedCatalogEvent)?;
             let begins = if event_type == CREATED { Self::Created } else { Self::ImportBegun };
-            return Ok(begins(BoundaryDefinition {
-                name: data.name,
-                description: data.description,
-                time_bucket_ms: data.time_bucket_ms,
-                placement_group: data.placement_group,
-                idempotency_retention_ms: data.idempotency_retention_ms,
-                retention: data.retention,
-            }));
+            return Ok(begins(data.into()));
+        }
+        if event_type == CHANGED {
+            let data: ChangedData = serde_json::from_slice(data).map_err(|_| MalformedCatalogEvent)?;
+            let incarnation = EventId::new(data.incarnation).map_err(|_| MalformedCatalogEvent)?;
+            return Ok(Self::Changed {
+                incarnation,
+                definition: data.definition.into(),
+                resumes: data.resumes,
+            });
         }
         let LifeData { name, incarnation, error, clock_ms, removed_to } =
             serde_json::from_slice(data).map_err(|_| MalformedCatalogEvent)?;
@@ -248,6 +347,7 @@ mod tests {
             placement_group: 1,
             idempotency_retention_ms: 5,
             retention: Retention::Everything,
+            policy: RetentionPolicy::default(),
         };
         [
             CatalogEvent::Created(definition.clone()),

@@ -147,7 +147,11 @@ pub(super) fn check_batch<R: Borrow<AppendRequest>>(
 impl AppendRequest {
     /// The feature level that a replica must support to apply this request.
     pub fn feature_level(&self) -> u32 {
-        if self.is_about_access() {
+        if self.boundary == catalog::admin_hash()
+            && self.events.iter().any(|event| catalog::is_about_retention(&event.stored))
+        {
+            super::FEATURE_LEVEL_RETENTION
+        } else if self.is_about_access() {
             super::FEATURE_LEVEL_ACCESS
         } else if self.is_extended() {
             super::FEATURE_LEVEL_NAMES

@@ -4,10 +4,18 @@
 //! keeps a late command from changing them.
 
 use tidemark_proto::record::{self, change_groups::Change};
-use tidemark_storage::EventId;
+use tidemark_storage::{EventId, Position};
 
-use super::{AdvanceFloors, DeleteGroup, ParkedRange, Settle, checked_id};
-use crate::fault::Malformed;
+use super::{
+    AdvanceFloors, DeleteGroup, FEATURE_LEVEL_INCARNATIONS, FEATURE_LEVEL_RETENTION, ParkedRange, Settle,
+    checked_id, checked_time,
+};
+use crate::{
+    consumer_group::{GroupDefinition, GroupLife},
+    context::position_to_record,
+    fault::Malformed,
+    positions::place_from_record,
+};
 
 /// Changes consumer groups. The outcome is that of the change alone; a group counts as gone if its boundary has another
 /// incarnation.
@@ -15,7 +23,7 @@ use crate::fault::Malformed;
 pub struct ChangeGroups {
     /// What to do.
     pub change: GroupChange,
-    /// One for each [`GroupLife`](crate::GroupLife) in the change, in the same order.
+    /// One for each [`GroupLife`] in the change, in the same order.
     pub incarnations: Vec<EventId>,
 }
 
@@ -32,9 +40,33 @@ pub enum GroupChange {
     Replay(ParkedRange),
     /// Forgets parked events.
     Purge(ParkedRange),
+    /// Changes the settings of a group, or rewinds it.
+    Update(Box<UpdateGroup>),
+}
+
+/// Gives a group its next revision. Commands that name an earlier one take no effect.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UpdateGroup {
+    /// The leader's stamp, milliseconds since 1970.
+    pub time_ms: u64,
+    /// The group, in the revision that the update is based on.
+    pub group: GroupLife,
+    /// The new settings. Name, query and order stay as they are.
+    pub definition: GroupDefinition,
+    /// All events after this position are delivered again.
+    pub rewind_to: Option<Position>,
 }
 
 impl ChangeGroups {
+    /// The feature level that a replica must support to apply it.
+    pub fn feature_level(&self) -> u32 {
+        if matches!(self.change, GroupChange::Update(_)) {
+            FEATURE_LEVEL_RETENTION
+        } else {
+            FEATURE_LEVEL_INCARNATIONS
+        }
+    }
+
     /// The command with the leader's stamp, in milliseconds since 1970.
     #[must_use]
     pub fn stamped(mut self, time_ms: u64) -> Self {
@@ -43,6 +75,7 @@ impl ChangeGroups {
             GroupChange::Settle(settle) => settle.time_ms = time_ms,
             GroupChange::Advance(advance) => advance.time_ms = time_ms,
             GroupChange::Replay(range) | GroupChange::Purge(range) => range.time_ms = time_ms,
+            GroupChange::Update(update) => update.time_ms = time_ms,
         }
         self
     }
@@ -55,6 +88,12 @@ impl ChangeGroups {
             GroupChange::Advance(advance) => Change::Advance(advance.to_record()),
             GroupChange::Replay(range) => Change::Replay(range.to_record()),
             GroupChange::Purge(range) => Change::Purge(range.to_record()),
+            GroupChange::Update(update) => Change::Update(record::UpdateGroup {
+                time_ms: update.time_ms,
+                group: Some(update.group.to_record()),
+                definition: Some(update.definition.to_record()),
+                rewind_to: update.rewind_to.map(position_to_record),
+            }),
         };
         let incarnations = self.incarnations.iter().map(|incarnation| incarnation.get()).collect();
         record::ChangeGroups { incarnations, change: Some(change) }
@@ -68,11 +107,20 @@ impl ChangeGroups {
             Change::Advance(advance) => GroupChange::Advance(AdvanceFloors::from_record(advance)?),
             Change::Replay(range) => GroupChange::Replay(ParkedRange::from_record(range)?),
             Change::Purge(range) => GroupChange::Purge(ParkedRange::from_record(range)?),
+            Change::Update(update) => GroupChange::Update(Box::new(UpdateGroup {
+                time_ms: checked_time(update.time_ms)?,
+                group: GroupLife::from_record(update.group)?,
+                definition: GroupDefinition::from_record(update.definition.ok_or(Malformed::Group)?)?,
+                rewind_to: update.rewind_to.map(|to| place_from_record(Some(to))).transpose()?,
+            })),
         };
         let groups = match &change {
             GroupChange::Settle(settle) => settle.groups.len(),
             GroupChange::Advance(advance) => advance.advances.len(),
-            GroupChange::Delete(_) | GroupChange::Replay(_) | GroupChange::Purge(_) => 1,
+            GroupChange::Delete(_)
+            | GroupChange::Replay(_)
+            | GroupChange::Purge(_)
+            | GroupChange::Update(_) => 1,
         };
         if command.incarnations.len() != groups {
             return Err(Malformed::Group);

@@ -45,6 +45,7 @@ impl CreateBoundary {
                 placement_group: create.placement_group,
                 idempotency_retention_ms: create.idempotency_retention_ms,
                 retention: Retention::Everything,
+                policy: Default::default(),
             },
         })
     }

@@ -121,17 +121,6 @@ pub struct ParkedRange {
     pub last: Position,
 }
 
-/// Removes the next events that every consumer group of a boundary is done with, if it keeps them no longer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RemoveSettled {
-    /// The leader's stamp, milliseconds since 1970; at most [`TIME_MS_MAX`](super::TIME_MS_MAX).
-    pub time_ms: u64,
-    /// The boundary.
-    pub boundary: BoundaryHash,
-    /// The incarnation of the boundary that was looked at.
-    pub incarnation: EventId,
-}
-
 impl CreateGroup {
     /// The feature level that a replica must support to apply it.
     pub fn feature_level(&self) -> u32 {
@@ -277,26 +266,6 @@ impl ParkedRange {
             group: GroupLife::from_record(range.group)?,
             first: place(range.first)?,
             last: place(range.last)?,
-        })
-    }
-}
-
-impl RemoveSettled {
-    /// The command as it is forwarded and logged.
-    pub fn to_record(&self) -> record::RemoveSettled {
-        record::RemoveSettled {
-            time_ms: self.time_ms,
-            boundary_hash: self.boundary.0,
-            incarnation: self.incarnation.get(),
-        }
-    }
-
-    /// Reads a forwarded or logged command.
-    pub fn from_record(remove: record::RemoveSettled) -> Result<Self, Malformed> {
-        Ok(Self {
-            time_ms: checked_time(remove.time_ms)?,
-            boundary: BoundaryHash(remove.boundary_hash),
-            incarnation: checked_id(remove.incarnation)?,
         })
     }
 }

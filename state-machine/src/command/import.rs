@@ -4,7 +4,7 @@ use bytes::Bytes;
 use tidemark_proto::record;
 use tidemark_storage::{BoundaryHash, EventId, tables};
 
-use super::{FEATURE_LEVEL_AGREED, FEATURE_LEVEL_NAMES, checked_id, checked_time};
+use super::{FEATURE_LEVEL_AGREED, FEATURE_LEVEL_NAMES, FEATURE_LEVEL_RETENTION, checked_id, checked_time};
 use crate::{consumer_group, fault::Malformed, stored_event, write_contexts};
 
 /// Largest event id that can be imported: half of all, so that a file that lies leaves the cluster enough.
@@ -35,7 +35,18 @@ impl ImportRows {
             Some(tables::CONSUMER_GROUPS) => consumer_group::is_extended(key, value),
             _ => false,
         };
-        if self.rows.iter().any(is_extended) { FEATURE_LEVEL_NAMES } else { FEATURE_LEVEL_AGREED }
+        let is_of_retention = |(key, value): &(Bytes, Bytes)| match key.first().copied() {
+            Some(tables::WRITE_CONTEXTS) => write_contexts::has_counts(value),
+            Some(tables::CONSUMER_GROUPS) => consumer_group::is_revised(key, value),
+            _ => false,
+        };
+        if self.rows.iter().any(is_of_retention) {
+            FEATURE_LEVEL_RETENTION
+        } else if self.rows.iter().any(is_extended) {
+            FEATURE_LEVEL_NAMES
+        } else {
+            FEATURE_LEVEL_AGREED
+        }
     }
 
     /// The command as it is forwarded and logged.

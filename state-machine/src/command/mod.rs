@@ -11,7 +11,9 @@ mod create_boundary;
 mod groups;
 mod import;
 mod indexes;
+mod positions;
 mod proposed;
+mod trim;
 
 use bytes::Bytes;
 use prost::Message;
@@ -22,22 +24,27 @@ use crate::{
     context::position_to_record,
     fault::{Fault, Malformed},
     lease::{Fence, Holder, LeaseName},
-    positions::{PositionReader, place_from_record},
+    positions::place_from_record,
 };
 
 #[doc(hidden)]
 pub use crate::boundary::{BoundaryDefinition, Retention};
 pub use append::{AppendBatch, AppendRequest, Due, EventToAppend, Idempotency, Tracking, feature_level};
-pub use change_groups::{ChangeGroups, GroupChange};
+pub use change_groups::{ChangeGroups, GroupChange, UpdateGroup};
 pub use conditional::{FireOrDrop, Resolution, ResolveConditional};
 pub use create_boundary::CreateBoundary;
 pub use groups::{
-    AdvanceFloors, CreateGroup, DeleteGroup, FloorAdvance, GroupSettlements, ParkedRange, RemoveSettled,
-    Settle, Settlement, Verdict,
+    AdvanceFloors, CreateGroup, DeleteGroup, FloorAdvance, GroupSettlements, ParkedRange, Settle, Settlement,
+    Verdict,
 };
 pub use import::{IMPORTED_ID_MAX, ImportRows};
 pub use indexes::{CreateIndex, DropIndex};
+pub use positions::{CommitPositions, PositionAction, PositionCommit};
 pub use proposed::ProposedBatch;
+pub use trim::{Trim, TrimStep};
+
+#[doc(hidden)]
+pub use Trim as RemoveSettled;
 
 /// The first feature level: unconditional append batches, ticks and digests.
 pub const FEATURE_LEVEL_FIRST: u32 = 1;
@@ -78,8 +85,11 @@ pub const FEATURE_LEVEL_ACCESS: u32 = 12;
 /// The feature level of the random part of a cluster's identity.
 pub const FEATURE_LEVEL_NONCE: u32 = 13;
 
+/// The feature level of limits and holds, and of changes of boundaries, groups and stored positions.
+pub const FEATURE_LEVEL_RETENTION: u32 = 14;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_NONCE;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_RETENTION;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.
@@ -132,8 +142,8 @@ pub enum Command {
     ReplayParked(ParkedRange),
     /// Forgets parked events.
     PurgeParked(ParkedRange),
-    /// Removes events that every consumer group is done with.
-    RemoveSettled(RemoveSettled),
+    /// Removes the oldest events of a boundary.
+    RemoveSettled(Trim),
     /// Lets conditional events happen, or says why they never do.
     ResolveConditional(ResolveConditional),
     /// Gives ids to nodes that join.
@@ -268,30 +278,6 @@ pub struct ReleaseLease {
     pub lease: Fence,
 }
 
-/// Stores how far readers have come, each unless it had come further already.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CommitPositions {
-    /// The leader's stamp, milliseconds since 1970; at most [`TIME_MS_MAX`].
-    pub time_ms: u64,
-    /// In the order in which they are answered.
-    pub commits: Vec<PositionCommit>,
-}
-
-/// How far one reader of one boundary has come.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PositionCommit {
-    /// The boundary.
-    pub boundary: BoundaryHash,
-    /// The life of the boundary that was read.
-    pub incarnation: EventId,
-    /// Who has read.
-    pub reader: PositionReader,
-    /// Everything up to here, itself included, is done with.
-    pub position: Position,
-    /// Present if a duty commits: refused unless the lease is still held under this epoch.
-    pub fence: Option<Fence>,
-}
-
 impl Command {
     /// The feature level that a replica must support to apply this command.
     pub fn feature_level(&self) -> u32 {
@@ -302,7 +288,8 @@ impl Command {
             Self::CreateIndex(create) => create.feature_level(),
             Self::RaiseFeatureLevel(_) => FEATURE_LEVEL_AGREED,
             Self::SetClusterNonce(_) => FEATURE_LEVEL_NONCE,
-            Self::ChangeGroups(_) => FEATURE_LEVEL_INCARNATIONS,
+            Self::ChangeGroups(change) => change.feature_level(),
+            Self::RemoveSettled(Trim { step: Some(_), .. }) => FEATURE_LEVEL_RETENTION,
             Self::GiveNodeIds(_) => FEATURE_LEVEL_MEMBERS,
             Self::ResolveConditional(_)
             | Self::ChangeScheduled(ChangeScheduled { event: ScheduledEvent::Conditional(_), .. }) => {
@@ -315,7 +302,7 @@ impl Command {
             | Self::PurgeParked(_)
             | Self::RemoveSettled(_) => FEATURE_LEVEL_GROUPS,
             Self::ChangeScheduled(_) | Self::Sweep(_) => FEATURE_LEVEL_SCHEDULES,
-            Self::CommitPositions(_) => FEATURE_LEVEL_POSITIONS,
+            Self::CommitPositions(commit) => commit.feature_level(),
             Self::AcquireLease(_)
             | Self::RenewLeases(_)
             | Self::ReleaseLease(_)
@@ -441,9 +428,7 @@ impl Command {
                 Self::ReplayParked(ParkedRange::from_record(range)?)
             }
             record::command::Kind::PurgeParked(range) => Self::PurgeParked(ParkedRange::from_record(range)?),
-            record::command::Kind::RemoveSettled(remove) => {
-                Self::RemoveSettled(RemoveSettled::from_record(remove)?)
-            }
+            record::command::Kind::RemoveSettled(remove) => Self::RemoveSettled(Trim::from_record(remove)?),
             record::command::Kind::ResolveConditional(resolve) => {
                 Self::ResolveConditional(ResolveConditional::from_record(resolve)?)
             }
@@ -512,47 +497,6 @@ impl ChangeScheduled {
                 None => ScheduledEvent::At(place_from_record(change.position)?),
             },
             deliver_at_ms: change.deliver_at_ms,
-        })
-    }
-}
-
-impl CommitPositions {
-    /// The command as it is forwarded and logged.
-    pub fn to_record(&self) -> record::CommitPositions {
-        record::CommitPositions {
-            time_ms: self.time_ms,
-            commits: self.commits.iter().map(PositionCommit::to_record).collect(),
-        }
-    }
-
-    /// Reads a forwarded or logged command.
-    pub fn from_record(commit: record::CommitPositions) -> Result<Self, Malformed> {
-        Ok(Self {
-            time_ms: checked_time(commit.time_ms)?,
-            commits: commit.commits.into_iter().map(PositionCommit::from_record).collect::<Result<_, _>>()?,
-        })
-    }
-}
-
-impl PositionCommit {
-    fn to_record(&self) -> record::PositionCommit {
-        record::PositionCommit {
-            boundary_hash: self.boundary.0,
-            incarnation: self.incarnation.get(),
-            reader: self.reader.kind().into(),
-            name: self.reader.name().to_owned(),
-            position: Some(position_to_record(self.position)),
-            fence: self.fence.as_ref().map(Fence::to_record),
-        }
-    }
-
-    fn from_record(commit: record::PositionCommit) -> Result<Self, Malformed> {
-        Ok(Self {
-            boundary: BoundaryHash(commit.boundary_hash),
-            incarnation: checked_id(commit.incarnation)?,
-            reader: PositionReader::new(commit.reader, commit.name)?,
-            position: place_from_record(commit.position)?,
-            fence: commit.fence.map(Fence::from_record).transpose()?,
         })
     }
 }

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use prost::Message;
 use tidemark_proto::record::{self, StoredEvent, conditional_event_row::State as RowState};
 use tidemark_storage::{
-    Direction, EventKey, Position, Read, key,
+    Direction, EventId, EventKey, Position, Read, key,
     tables::{self, ConditionalKey},
 };
 
@@ -25,7 +25,7 @@ use crate::{
     boundary::Boundary,
     context::{WriteContext, position_from_record, position_to_record},
     fault::Fault,
-    read,
+    read, retention,
     stored_event::Event,
 };
 
@@ -68,7 +68,7 @@ pub struct DroppedEvent {
     pub observation_index: u32,
     /// The position that was observed.
     pub expected: Position,
-    /// The position of the latest match.
+    /// The position of the latest match, or [`retention::REMOVED`].
     pub actual: Position,
 }
 
@@ -78,11 +78,32 @@ impl PendingEvent {
         Position::new(key::bucket_due(self.due_ms, boundary.definition.time_bucket_ms), self.key.handle)
     }
 
+    /// For each observation, the position after which it needs all events. Each needs those after the save.
+    pub(crate) fn holds(&self, boundary: &Boundary) -> impl Iterator<Item = Position> {
+        let saved_at = Position::new(boundary.clock_bucket(self.appended_at_ms), self.key.handle);
+        self.fire_if.iter().map(move |(observation, kind)| {
+            retention::needs_events_after(observation, kind)
+                .map_or(saved_at, |position| position.min(saved_at))
+        })
+    }
+
+    pub(crate) fn hold_key(&self, boundary: &Boundary) -> Bytes {
+        tables::hold_key(&self.key, self.holds(boundary).min().expect("a context has an observation"))
+    }
+
+    /// The first event id of the save that it came with.
+    pub(crate) fn save_id(&self) -> Result<EventId, Fault> {
+        Ok(EventId::new(self.key.handle.get().saturating_sub(self.decode_stored()?.write_index.into()))?)
+    }
+
+    fn decode_stored(&self) -> Result<StoredEvent, Fault> {
+        StoredEvent::decode(self.stored.clone())
+            .map_err(|source| corrupt(&tables::conditional_key(&self.key), Some(source)))
+    }
+
     /// The event as it would be if it happened at its [`place`](Self::place).
     pub fn to_event(&self, boundary: &Boundary) -> Result<Event, Fault> {
         let key = EventKey::at(self.key.boundary, self.place(boundary));
-        let stored = StoredEvent::decode(self.stored.clone())
-            .map_err(|source| corrupt(&tables::conditional_key(&self.key), Some(source)))?;
         let stored = StoredEvent {
             // It is no part of the save that it came with: the fact that it happens has a context of its own.
             write_index: 0,
@@ -90,7 +111,7 @@ impl PendingEvent {
             happened_at_ms: self.due_ms,
             expires_at_ms: self.ttl_ms.and_then(|ttl_ms| self.due_ms.checked_add(ttl_ms.get())),
             write_commit_position: key.bucket.get(),
-            ..stored
+            ..self.decode_stored()?
         };
         Ok(Event { key, stored })
     }

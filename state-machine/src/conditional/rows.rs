@@ -1,4 +1,4 @@
-//! Writes and removes all rows of a conditional event together: the event, its pending row, the boundary's counters
+//! Writes and removes all rows of a conditional event together: the event, its pending row, its hold, the boundary's counters
 //! and its expiry row.
 
 use bytes::Bytes;
@@ -47,11 +47,26 @@ impl State<'_> {
         );
         let row = event.encode();
         self.count(event.key.boundary, row.len(), true)?;
+        if self.has_retention() {
+            self.put_hold(boundary, event, row.len())?;
+        }
         let place = tables::pending_key(event.key.boundary, event.place(boundary));
         self.overlay.put(place, Bytes::new());
         self.overlay.put(tables::expiry_key(event.due_ms, &Expiring::Wait(event.key)), Bytes::new());
         self.overlay.put(tables::conditional_key(&event.key), row);
         self.cache.upcoming.note_wait(event.due_ms);
+        Ok(())
+    }
+
+    /// The row also says that the event's bytes are counted as scheduled.
+    pub(crate) fn put_hold(
+        &mut self,
+        boundary: &Boundary,
+        event: &PendingEvent,
+        row_bytes: usize,
+    ) -> Result<(), Fault> {
+        self.overlay.put(event.hold_key(boundary), Bytes::new());
+        self.counters_of(event.key.boundary)?.scheduled_bytes += row_bytes as u64;
         Ok(())
     }
 
@@ -63,7 +78,12 @@ impl State<'_> {
         row_bytes: usize,
     ) -> Result<(), Fault> {
         self.uncount(event.key.boundary, row_bytes)?;
-        self.uncount_scheduled(event.key.boundary)?;
+        self.counters_of(event.key.boundary)?.scheduled -= 1;
+        let hold = event.hold_key(boundary);
+        if self.overlay.get(&hold)?.is_some() {
+            self.overlay.delete(hold);
+            self.counters_of(event.key.boundary)?.scheduled_bytes -= row_bytes as u64;
+        }
         self.overlay.delete(tables::pending_key(event.key.boundary, event.place(boundary)));
         self.overlay.delete(tables::expiry_key(event.due_ms, &Expiring::Wait(event.key)));
         self.overlay.delete(tables::conditional_key(&event.key));
@@ -79,6 +99,9 @@ impl State<'_> {
         now_ms: u64,
     ) -> Result<(), Fault> {
         self.remove_pending(boundary, event, row_bytes)?;
+        if !matches!(outcome, ConditionalEvent::Happened(_)) {
+            self.gone.add(event.key.boundary, event.save_id()?);
+        }
         let expires_at_ms = now_ms.saturating_add(boundary.definition.idempotency_retention_ms);
         let row = Row { event: outcome, expires_at_ms: Some(expires_at_ms) };
         self.overlay.put(tables::conditional_key(&event.key), row.encode());

@@ -28,7 +28,7 @@ pub const IN_FLIGHT_MAX: u32 = 10_000;
 /// Length of the query of a group, encoded, in bytes: listing the groups of a boundary reads them all.
 pub const QUERY_BYTES_MAX: usize = 8_192;
 
-/// A consumer group as it was asked for; immutable once it exists.
+/// A consumer group as it was asked for. Name, query and order never change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupDefinition {
     /// Unique in the boundary; 1 to [`NAME_BYTES_MAX`] bytes.

@@ -48,7 +48,7 @@ pub use read::{
 };
 pub use retention::removable;
 pub use rows::{Group, GroupProgress, Parked, Retry, SettledRange};
-pub(crate) use rows::{is_extended, is_intact};
+pub(crate) use rows::{is_extended, is_intact, is_revised};
 
 /// Maximum number of groups of one boundary, including those whose rows are being removed. Each gets every event,
 /// so a much higher limit would cost more than the boundary itself.
@@ -75,12 +75,19 @@ pub struct GroupLife {
     pub name: String,
     /// The event id that its creation consumed. An import keeps it, so it does not name the incarnation of the boundary.
     pub epoch: EventId,
+    /// Changes and rewinds so far.
+    pub revision: u64,
 }
 
 impl GroupLife {
     /// The life as it is forwarded and logged.
     pub fn to_record(&self) -> record::GroupLife {
-        record::GroupLife { boundary_hash: self.boundary.0, name: self.name.clone(), epoch: self.epoch.get() }
+        record::GroupLife {
+            boundary_hash: self.boundary.0,
+            name: self.name.clone(),
+            epoch: self.epoch.get(),
+            revision: self.revision,
+        }
     }
 
     /// Reads a forwarded or logged life.
@@ -90,6 +97,7 @@ impl GroupLife {
             boundary: BoundaryHash(life.boundary_hash),
             name: life.name,
             epoch: checked_id(life.epoch)?,
+            revision: life.revision,
         })
     }
 }

@@ -15,7 +15,7 @@ use super::{
     read::page,
     rows::{Group, GroupProgress, Parked, Retry, SettledRange, before, places_from},
 };
-use crate::{fault::Fault, seeded};
+use crate::{apply::some_keys, fault::Fault, seeded};
 
 /// The places of one group over pending writes. [`Self::store`] writes floor and counts.
 pub(crate) struct GroupPlaces<'o, 'b> {
@@ -81,6 +81,24 @@ impl<'o, 'b> GroupPlaces<'o, 'b> {
     pub(crate) fn store(mut self) {
         self.ranges.write(self.overlay);
         self.overlay.put(tables::group_progress_key(self.boundary, self.epoch), self.progress.encode());
+    }
+
+    /// Moves the floor back, forgets all places after it, and stores that.
+    pub(crate) fn rewind(mut self, floor: Position) -> Result<(), Fault> {
+        let GroupProgress { settled, retries, parked, .. } = &mut self.progress;
+        for (place, count) in
+            [(GroupPlace::Settled, settled), (GroupPlace::Retry, retries), (GroupPlace::Parked, parked)]
+        {
+            let mut range = places_from(self.boundary, place, self.epoch, floor);
+            range.lower = range.lower.as_deref().map(tables::just_after);
+            for row in some_keys(self.overlay, &range, usize::MAX)? {
+                *count = count.saturating_sub(1);
+                self.overlay.delete(row);
+            }
+        }
+        self.progress.floor = floor;
+        self.store();
+        Ok(())
     }
 
     /// Whether there is an event. It is read whole: that costs less than another iterator, and nothing beside its delivery.

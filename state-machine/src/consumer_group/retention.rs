@@ -1,16 +1,12 @@
-//! Finds the events that a boundary may remove because all its consumer groups are done with them.
+//! Finds the events that a boundary may remove because all its consumer groups are done with them, below feature level 14.
 
-use tidemark_storage::{
-    KeyRange, Position, Read, key,
-    tables::{self, GroupPlace},
-};
+use tidemark_storage::{KeyRange, Read, key};
 
-use super::{GROUPS_MAX, GroupLife, groups, progress, read::page, rows::before};
 use crate::{
     boundary::{Boundary, Retention},
     fault::Fault,
     positions::{self, PositionReader},
-    seeded,
+    retention,
 };
 
 /// The events that a [`RemoveSettled`](crate::command::RemoveSettled) removes, as a range of their physical keys; nothing
@@ -23,12 +19,7 @@ pub fn removable(source: &(impl Read + ?Sized), boundary: &Boundary) -> Result<O
         return Ok(None);
     }
     let hash = boundary.hash();
-    let mut end = None;
-    let all = groups(source, hash, "", GROUPS_MAX)?;
-    for group in all.groups.iter().filter(|group| !group.is_deleted) {
-        let done = done_to(source, &group.life)?;
-        end = Some(end.map_or(done, |end: Position| end.min(done)));
-    }
+    let end = retention::of_groups(source, boundary)?.into_iter().map(|hold| hold.position).min();
     let Some(mut end) = end else { return Ok(None) };
     if let Some(relay) = positions::committed(source, hash, &PositionReader::Relay)? {
         end = end.min(relay.position);
@@ -36,20 +27,4 @@ pub fn removable(source: &(impl Read + ?Sized), boundary: &Boundary) -> Result<O
     // All events before it are removed; starting here avoids their deletion markers.
     let range = KeyRange::new(key::position_upper(hash, boundary.removed_to), key::position_upper(hash, end));
     Ok((!range.is_empty()).then_some(range))
-}
-
-/// Up to where a group needs no event any more.
-fn done_to(source: &(impl Read + ?Sized), group: &GroupLife) -> Result<Position, Fault> {
-    let mut done = progress(source, group)?.map_or(Position::START, |progress| progress.floor);
-    for place in [GroupPlace::Retry, GroupPlace::Parked] {
-        let range = tables::group_places_range(group.boundary, place, group.epoch);
-        let position = |physical: &[u8], _: &[u8]| Ok(tables::parse_group_place(physical)?);
-        let (first, _) = page(source, &range, position, 1)?;
-        if let Some(first) = first.first()
-            && !seeded!(RemovesParked)
-        {
-            done = done.min(before(*first));
-        }
-    }
-    Ok(done)
 }

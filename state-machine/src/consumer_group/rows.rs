@@ -24,6 +24,8 @@ pub struct Group {
     /// It was deleted, and its rows are being removed: nothing takes effect on it but
     /// [`DeleteGroup`](crate::command::DeleteGroup), until that says that there is no more.
     pub is_deleted: bool,
+    /// The definition at its creation, once that was changed. Repeating the creation still succeeds.
+    pub original: Option<Box<GroupDefinition>>,
 }
 
 impl Group {
@@ -34,16 +36,24 @@ impl Group {
             created_at_ms: self.created_at_ms,
             definition: Some(self.definition.to_record()),
             deleted: self.is_deleted,
+            revision: self.life.revision,
+            original: self.original.as_deref().map(GroupDefinition::to_record),
         }
     }
 
     /// Reads a row of the group `name`; nothing if it is invalid.
     pub fn from_record(boundary: BoundaryHash, name: &str, row: record::ConsumerGroupRow) -> Option<Self> {
         Some(Self {
-            life: GroupLife { boundary, name: name.to_owned(), epoch: EventId::new(row.epoch).ok()? },
+            life: GroupLife {
+                boundary,
+                name: name.to_owned(),
+                epoch: EventId::new(row.epoch).ok()?,
+                revision: row.revision,
+            },
             definition: GroupDefinition::from_record(row.definition?).ok()?,
             created_at_ms: row.created_at_ms,
             is_deleted: row.deleted,
+            original: row.original.map(GroupDefinition::from_record).transpose().ok()?.map(Box::new),
         })
     }
 
@@ -177,6 +187,13 @@ pub(crate) fn is_extended(physical: &[u8], value: &[u8]) -> bool {
     matches!(tables::parse_group_row(physical), Ok(GroupRow::Group))
         && Group::decode(physical, value)
             .is_ok_and(|group| group.definition.query.is_some_and(|query| query.is_extended()))
+}
+
+/// Whether a row of the table is of a group that was changed or rewound, which needs feature level 14.
+pub(crate) fn is_revised(physical: &[u8], value: &[u8]) -> bool {
+    matches!(tables::parse_group_row(physical), Ok(GroupRow::Group))
+        && Group::decode(physical, value)
+            .is_ok_and(|group| group.life.revision > 0 || group.original.is_some())
 }
 
 /// Whether a row of the table is well formed.

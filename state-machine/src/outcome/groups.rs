@@ -4,10 +4,10 @@ use tidemark_storage::Position;
 
 use crate::consumer_group::{Group, definition::GroupDefinitionError};
 
-/// The answer to the creation of a consumer group.
+/// The answer to the creation or update of a consumer group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CreateGroupOutcome {
-    /// It was created.
+    /// It was created or updated.
     Created(Group),
     /// A group of this name and definition was there already, wherever it began.
     AlreadyExists(Group),
@@ -15,7 +15,7 @@ pub enum CreateGroupOutcome {
     Rejected(GroupRejection),
 }
 
-/// Why a consumer group was not created.
+/// Why a consumer group was not created or updated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupRejection {
     /// The definition is invalid.
@@ -33,6 +33,20 @@ pub enum GroupRejection {
         /// Bucket of the clock and last event id.
         frontier: Position,
     },
+    /// The start position is before the cut.
+    Removed {
+        /// The cut.
+        removed_to: Position,
+    },
+    /// The group to update is gone, or has another revision.
+    Outdated,
+    /// A rewind would move the floor forward.
+    AfterFloor {
+        /// The floor.
+        floor: Position,
+    },
+    /// The group has too many settled ranges to be rewound in one step.
+    TooManyRanges,
 }
 
 /// The answer to the deletion of a consumer group.

@@ -156,7 +156,7 @@ pub enum ImportRejection {
 /// The answer to one position that was to be committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PositionOutcome {
-    /// This is stored now: the position of the request, or a later one of before.
+    /// This is stored now: the position of the request, or the one of before if it would have moved the other way.
     Committed(Position),
     /// Nothing was written.
     Rejected(PositionRejection),
@@ -174,6 +174,13 @@ pub enum PositionRejection {
     },
     /// The committing duty no longer holds its lease.
     LeaseLost,
+    /// There is no position to rewind or delete.
+    NotStored,
+    /// The target of a rewind is before the cut.
+    Removed {
+        /// The cut.
+        removed_to: Position,
+    },
 }
 
 /// The answer to the change of a scheduled event.
@@ -284,6 +291,16 @@ pub enum AppendRejection {
         /// Index of the event within the save.
         event_index: u32,
     },
+    /// The boundary removes events, and its owner has not accepted conditions on a partial history.
+    ConditionsRefused {
+        /// The cut.
+        removed_to: Position,
+    },
+    /// A `fire_if` names a removed position.
+    FireIfRemoved {
+        /// The cut.
+        removed_to: Position,
+    },
 }
 
 /// The furthest that an event can be scheduled ahead of the replicated clock, in milliseconds: 100 years of
@@ -317,6 +334,8 @@ pub enum CatalogRejection {
     TooEarly,
     /// The boundary of the catalog stays.
     Reserved,
+    /// The boundary has conditions, which a limit without a partial history would refuse.
+    HasConditions,
 }
 
 /// The answer to the removal of the next rows of a deleted boundary.

@@ -9,7 +9,7 @@ use tidemark_storage::{BoundaryHash, EventId, Position, Read, tables::Idempotenc
 
 use crate::{
     boundary::Boundary,
-    command::AppendRequest,
+    command::{AppendRequest, FEATURE_LEVEL_RETENTION},
     context::{CheckedHistory, ObservationKind},
     cross_check,
     fault::Fault,
@@ -17,7 +17,7 @@ use crate::{
     index::plan::Planner,
     outcome::{AppendOutcome, AppendRejection},
     read::{self, Budget, Latest, Unlimited, latest::latest_planned, unchanged},
-    seeded,
+    retention, seeded,
 };
 
 /// What the check of a save found.
@@ -137,6 +137,13 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
             Ok(known) => known,
             Err(rejection) => return Ok(HistoryCheck::Rejected(rejection)),
         };
+        let follows_cut = (boundary.cut().is_some() || boundary.refuses_conditions())
+            && read::feature_level(source)? >= FEATURE_LEVEL_RETENTION;
+        if follows_cut && boundary.refuses_conditions() && request.context.is_some() {
+            return Ok(HistoryCheck::Rejected(AppendRejection::ConditionsRefused {
+                removed_to: boundary.removed_to,
+            }));
+        }
         let mut frontier = Position::new(boundary.clock_bucket(clock_ms), last_event_id);
         if seeded!(FrontierLate) {
             frontier.prepare_position += 1;
@@ -148,6 +155,13 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
             let observation_index = index as u32;
             if kind == ObservationKind::After && observation.position > frontier {
                 return Ok(HistoryCheck::BeyondHead { observation_index, head: frontier });
+            }
+            if follows_cut && boundary.cuts_off(observation, kind) {
+                return Ok(HistoryCheck::Differs {
+                    observation_index,
+                    expected: observation.position,
+                    actual: retention::REMOVED,
+                });
             }
             let checked = request.checked.as_ref();
             let known = checked.map(|checked| (checked.frontier, checked.observed_expires_at_ms[index]));

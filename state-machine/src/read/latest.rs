@@ -93,7 +93,7 @@ impl PreparedQuery {
     /// The first and the last position that a match can have in `boundary`.
     pub(super) fn positions(&self, boundary: &Boundary) -> (Position, Position) {
         let (first, last) = self.times.positions(boundary.definition.time_bucket_ms);
-        (first, self.until.map_or(last, |until| until.min(last)))
+        (first.max(boundary.removed_to), self.until.map_or(last, |until| until.min(last)))
     }
 }
 

@@ -151,7 +151,8 @@ fn end(
     direction: Direction,
 ) -> Result<Option<Position>, Fault> {
     let (hash, now) = (boundary.hash(), boundary.clock_bucket(clock_ms(source)?));
-    let range = KeyRange::new(key::position_lower(hash, from), key::due_upper(hash, now));
+    let range =
+        KeyRange::new(key::position_lower(hash, from.max(boundary.removed_to)), key::due_upper(hash, now));
     let mut found = Ok(None);
     if !range.is_empty() {
         source.scan(&range, direction, &mut |physical, _| {

@@ -34,7 +34,7 @@ pub(super) fn latest_match(
     let first = if observed > after {
         Some(observed)
     } else {
-        step(after.max(Position::START), Direction::Ascending)
+        step(after.max(Position::START).max(boundary.removed_to), Direction::Ascending)
     };
     let Some(first) =
         first.filter(|first| (Position::START..=last).contains(first) && boundary.allows_shortcuts())

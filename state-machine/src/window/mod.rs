@@ -157,6 +157,7 @@ mod tests {
             placement_group: 0,
             idempotency_retention_ms: 1,
             retention: Retention::default(),
+            policy: Default::default(),
         };
         Boundary {
             definition,
@@ -167,6 +168,8 @@ mod tests {
             changed_at: Position::START,
             erasure: None,
             removed_to: Position::NONE,
+            original_hash: None,
+            trim: Default::default(),
         }
     }
 

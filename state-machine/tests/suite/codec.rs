@@ -36,7 +36,7 @@ fn context() -> WriteContext {
 }
 
 fn billing() -> GroupLife {
-    GroupLife { boundary: BoundaryHash(5), name: "billing".into(), epoch: id(9) }
+    GroupLife { boundary: BoundaryHash(5), name: "billing".into(), epoch: id(9), revision: 0 }
 }
 
 fn place(prepare_position: i64) -> Position {
@@ -223,7 +223,12 @@ fn commands() -> Vec<Command> {
                 .to_vec(),
         }),
         Command::ReplayParked(ParkedRange { time_ms: 3, group: billing(), first: place(1), last: place(2) }),
-        Command::RemoveSettled(RemoveSettled { time_ms: 3, boundary: BoundaryHash(5), incarnation: id(1) }),
+        Command::RemoveSettled(RemoveSettled {
+            time_ms: 3,
+            boundary: BoundaryHash(5),
+            incarnation: id(1),
+            step: None,
+        }),
         Command::PurgeParked(ParkedRange { time_ms: 3, group: billing(), first: place(1), last: place(2) }),
         Command::CommitPositions(CommitPositions {
             time_ms: 4,
@@ -234,6 +239,7 @@ fn commands() -> Vec<Command> {
                     reader: PositionReader::Subscriber("billing".into()),
                     position: Position { commit_position: 3, prepare_position: 7 },
                     fence: None,
+                    action: Default::default(),
                 },
                 PositionCommit {
                     boundary: BoundaryHash(6),
@@ -241,6 +247,7 @@ fn commands() -> Vec<Command> {
                     reader: PositionReader::Relay,
                     position: Position::START,
                     fence: Some(Fence { lease: LeaseName::relay(BoundaryHash(6), id(2)), epoch: id(9) }),
+                    action: Default::default(),
                 },
             ],
         }),

@@ -297,7 +297,8 @@ impl Run {
         let group = self.group.clone().expect("just created");
         let advances = vec![FloorAdvance { group, after: None, to }];
         self.apply(&Command::AdvanceFloors(AdvanceFloors { time_ms, advances }));
-        let outcome = self.apply(&Command::RemoveSettled(RemoveSettled { time_ms, boundary, incarnation }));
+        let outcome =
+            self.apply(&Command::RemoveSettled(RemoveSettled { time_ms, boundary, incarnation, step: None }));
         assert_eq!(outcome, Outcome::RemoveSettled(RemoveSettledOutcome::Removed { more: false }));
         self.reference.events.retain(|event| event.position() > to);
     }

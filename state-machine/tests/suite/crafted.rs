@@ -35,6 +35,8 @@ fn boundary(name: &str, state: BoundaryState) -> Boundary {
         changed_at: Position::NONE,
         erasure: None,
         removed_to: Position::NONE,
+        original_hash: None,
+        trim: Default::default(),
     }
 }
 

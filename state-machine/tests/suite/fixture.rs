@@ -173,6 +173,8 @@ impl Replica {
             changed_at: Position::NONE,
             erasure: None,
             removed_to: Position::NONE,
+            original_hash: None,
+            trim: Default::default(),
         };
         let hash = boundary.hash();
         // The index on the event type is complete at once.

@@ -121,6 +121,7 @@ fn create(replica: &mut Replica, case: &mut TestCase) -> Boundary {
         } else {
             Retention::Everything
         },
+        policy: Default::default(),
     };
     replica.install(number(case, "time"), id(number(case, "id")), definition)
 }
@@ -382,7 +383,7 @@ fn row(replica: &Replica, key: &Bytes, value: Bytes) -> String {
         tables::COUNTERS => {
             let hash = BoundaryHash(u64::from_be_bytes(key[1..].try_into().expect("a hash")));
             let counters = counters(&*replica.snapshot(), hash).expect("readable");
-            let Counters { events, bytes, scheduled } = counters;
+            let Counters { events, bytes, scheduled, .. } = counters;
             format!("counters {} events={events} bytes={bytes} scheduled={scheduled}", name(hash))
         }
         tables::IDEMPOTENCY => {

@@ -167,7 +167,8 @@ impl Run {
     }
 
     fn remove_settled(&mut self) -> RemoveSettledOutcome {
-        let remove = RemoveSettled { time_ms: self.time_ms, boundary: orders(), incarnation: id(1) };
+        let remove =
+            RemoveSettled { time_ms: self.time_ms, boundary: orders(), incarnation: id(1), step: None };
         match self.apply(&Command::RemoveSettled(remove)) {
             Outcome::RemoveSettled(outcome) => outcome,
             other => panic!("{other:?}"),

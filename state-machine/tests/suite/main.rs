@@ -21,6 +21,7 @@ mod queries;
 mod query_reference;
 mod query_texts;
 mod reference;
+mod retention;
 mod scenarios;
 mod schedule;
 #[cfg(feature = "seeded-faults")]

@@ -129,7 +129,14 @@ fn append(replica: &mut Replica, time_ms: u64, event_id: u64) {
 }
 
 fn commit(incarnation: EventId, reader: PositionReader, position: Position) -> PositionCommit {
-    PositionCommit { boundary: orders(), incarnation, reader, position, fence: None }
+    PositionCommit {
+        boundary: orders(),
+        incarnation,
+        reader,
+        position,
+        fence: None,
+        action: Default::default(),
+    }
 }
 
 fn apply(replica: &mut Replica, time_ms: u64, commits: Vec<PositionCommit>) -> Vec<PositionOutcome> {

@@ -61,6 +61,8 @@ impl Reference {
             changed_at: Position::NONE,
             erasure: None,
             removed_to: Position::NONE,
+            original_hash: None,
+            trim: Default::default(),
         });
     }
 

@@ -26,15 +26,18 @@ type Prefix = [u8; 9];
 /// A removal counts as finished after this time without a further delete.
 const QUIET: Duration = Duration::from_secs(1);
 
+/// Steady retention never finishes, so its removals are also taken this long after the first one.
+const OVERDUE: Duration = Duration::from_secs(60);
+
 /// Smaller gaps are left to ordinary compactions.
 const WORTHWHILE_BYTES: u64 = 1 << 20;
 
 /// On a disk with ample room, a compaction rewrites at most this many bytes per freed byte.
 const REWRITTEN_MAX: u64 = 10;
 
-/// Where rows were removed, with the time and the sequence number of the last removal.
+/// Where rows were removed, with the times of the first and the last removal, and the sequence number of the last.
 #[derive(Default)]
-pub(super) struct Removals(Mutex<BTreeMap<Prefix, (Instant, u64)>>);
+pub(super) struct Removals(Mutex<BTreeMap<Prefix, (Instant, Instant, u64)>>);
 
 impl Removals {
     /// Notes removed keys, after their commit.
@@ -45,7 +48,8 @@ impl Removals {
             if last.replace(prefix) != Some(prefix)
                 && (prefix[0] == tables::INDEX_ENTRIES || tables::TABLES_OF_BOUNDARY.contains(&prefix[0]))
             {
-                removals.insert(*prefix, (now, sequence));
+                let first = removals.get(prefix).map_or(now, |(first, ..)| *first);
+                removals.insert(*prefix, (first, now, sequence));
             }
         }
     }
@@ -53,8 +57,10 @@ impl Removals {
     /// Takes those that are finished, and whose rows no view shows any more.
     fn take_finished(&self, family: Family, oldest_view: u64) -> Vec<Prefix> {
         let mut removals = self.0.lock();
-        let finished = removals.extract_if(.., |prefix, (at, sequence)| {
-            Family::of(prefix) == family && at.elapsed() >= QUIET && *sequence <= oldest_view
+        let finished = removals.extract_if(.., |prefix, (first, last, sequence)| {
+            Family::of(prefix) == family
+                && (last.elapsed() >= QUIET || first.elapsed() >= OVERDUE)
+                && *sequence <= oldest_view
         });
         finished.map(|(prefix, _)| prefix).collect()
     }

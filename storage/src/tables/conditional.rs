@@ -33,6 +33,7 @@ impl ConditionalKey {
 
 const CONDITIONAL_EVENT: u8 = 1;
 const CONDITIONAL_PENDING: u8 = 2;
+const CONDITIONAL_HOLD: u8 = 3;
 
 /// The physical key of a conditional event.
 pub fn conditional_key(key: &ConditionalKey) -> Bytes {
@@ -41,7 +42,7 @@ pub fn conditional_key(key: &ConditionalKey) -> Bytes {
     physical.freeze()
 }
 
-/// Reads the physical key of a conditional event; nothing if the row is one of [`pending_key`].
+/// Reads the physical key of a conditional event; nothing if the row is one of [`pending_key`] or [`hold_key`].
 pub fn parse_conditional_key(physical: &[u8]) -> Result<Option<ConditionalKey>> {
     let malformed = || Error::malformed("conditional events", physical.len());
     let (boundary, kind, rest) = match physical.split_at_checked(1 + 8 + 1) {
@@ -52,7 +53,7 @@ pub fn parse_conditional_key(physical: &[u8]) -> Result<Option<ConditionalKey>> 
         CONDITIONAL_EVENT => {
             ConditionalKey::decode(&[boundary, rest].concat()).map(Some).ok_or_else(malformed)
         }
-        CONDITIONAL_PENDING => Ok(None),
+        CONDITIONAL_PENDING | CONDITIONAL_HOLD => Ok(None),
         _ => Err(malformed()),
     }
 }
@@ -77,6 +78,24 @@ pub fn parse_pending_key(physical: &[u8]) -> Result<Position> {
 pub fn pending_from(boundary: BoundaryHash, from: Position) -> KeyRange {
     let whole = prefix_range(&conditional_prefix(boundary, CONDITIONAL_PENDING));
     KeyRange { lower: Some(pending_key(boundary, from)), upper: whole.upper }
+}
+
+/// The physical key that says that a pending event needs all events after `position`.
+pub fn hold_key(event: &ConditionalKey, position: Position) -> Bytes {
+    let mut physical = conditional_prefix(event.boundary, CONDITIONAL_HOLD);
+    physical.put_slice(&encode_position(position));
+    physical.put_u64(event.handle.get());
+    physical.freeze()
+}
+
+/// Reads position and handle in a physical key that [`hold_key`] made.
+pub fn parse_hold_key(physical: &[u8]) -> Result<(Position, u64)> {
+    if let Some((&[CONDITIONAL_EVENTS, .., CONDITIONAL_HOLD], rest)) = physical.split_at_checked(1 + 8 + 1)
+        && let Some((position, handle)) = rest.split_last_chunk()
+    {
+        return Ok((decode_position(position)?, u64::from_be_bytes(*handle)));
+    }
+    Err(Error::malformed("conditional events", physical.len()))
 }
 
 fn conditional_prefix(boundary: BoundaryHash, kind: u8) -> BytesMut {

@@ -51,6 +51,7 @@
 //! 'f' kind                   then                                       value
 //! 1 a conditional event      handle                                     ConditionalEventRow
 //! 2 one that is pending      bucket in which it comes due | handle      empty
+//! 3 its hold                 bucket | event id | handle                 empty
 //! ```
 //!
 //! The handle of a conditional event is the event id that its save took for it.

@@ -18,6 +18,8 @@ pub fn check(history: &History) -> Verdict {
                     Some("BoundaryCreated" | "BoundaryActivated" | "BoundaryProvisioningFailed"),
                     "BoundaryDeactivated"
                 )
+                | (Some("BoundaryActivated" | "BoundaryChanged"), "BoundaryChanged")
+                | (Some("BoundaryChanged"), "BoundaryDeactivated")
                 | (Some("BoundaryDeactivated"), "BoundaryDeleted")
         );
         // A creation is its own incarnation; the others name it.

@@ -28,8 +28,8 @@ use crate::{
     },
     workloads::{
         Nodes, catalog, churn::Churn, decisions, groups::Groups, ledger::LedgerClient,
-        registration::RegistrationClient, revocations::Revocations, schedules::Scheduler,
-        subscriber::Subscriber,
+        registration::RegistrationClient, retention::RetentionClient, revocations::Revocations,
+        schedules::Scheduler, subscriber::Subscriber,
     },
 };
 
@@ -229,6 +229,11 @@ fn start(
                     let churn = Churn::new(name.clone(), random.random(), processes, history);
                     clients.add(name, churn.run(until));
                 }
+                let ((processes, history), name) = (shared(), format!("limited_{round}"));
+                clients.add(
+                    name.clone(),
+                    RetentionClient::new(random.random(), processes, name).run(history, until),
+                );
             }
             Workload::Subscriptions => {
                 for (number, name) in (1..).zip([None, None, Some("named"), Some("named")]) {

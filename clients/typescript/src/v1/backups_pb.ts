@@ -209,7 +209,7 @@ export type FinishImportRequest = Message<"tidemark.v1.FinishImportRequest"> & {
   clockMs: bigint;
 
   /**
-   * The source cluster had removed settled events up to this position. Absent: it had removed none.
+   * The source cluster had removed all events up to this position. Absent: it had removed none.
    *
    * @generated from field: tidemark.v1.Position removed_to = 4;
    */

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/boundaries.proto.
  */
 export const file_tidemark_v1_boundaries: GenFile = /*@__PURE__*/
-  fileDesc("Chx0aWRlbWFyay92MS9ib3VuZGFyaWVzLnByb3RvEgt0aWRlbWFyay52MSIaCglQbGFjZW1lbnQSDQoFZ3JvdXAYASABKA0imAEKCVJldGVudGlvbhIXCgptYXhfYWdlX21zGAEgASgESACIAQESFwoKbWF4X2V2ZW50cxgCIAEoBEgBiAEBEhYKCW1heF9ieXRlcxgDIAEoBEgCiAEBEhUKDXVudGlsX3NldHRsZWQYBCABKAhCDQoLX21heF9hZ2VfbXNCDQoLX21heF9ldmVudHNCDAoKX21heF9ieXRlcyLHAQoSQm91bmRhcnlEZWZpbml0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSKQoJcGxhY2VtZW50GAMgASgLMhYudGlkZW1hcmsudjEuUGxhY2VtZW50EhYKDnRpbWVfYnVja2V0X21zGAQgASgEEikKCXJldGVudGlvbhgFIAEoCzIWLnRpZGVtYXJrLnYxLlJldGVudGlvbhIgChhpZGVtcG90ZW5jeV9yZXRlbnRpb25fbXMYBiABKAQi4wEKCEJvdW5kYXJ5EjMKCmRlZmluaXRpb24YASABKAsyHy50aWRlbWFyay52MS5Cb3VuZGFyeURlZmluaXRpb24SKQoFc3RhdGUYAiABKA4yGi50aWRlbWFyay52MS5Cb3VuZGFyeVN0YXRlEhMKC2luY2FybmF0aW9uGAMgASgEEi4KCmNyZWF0ZWRfYXQYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB2ZhaWx1cmUYBSABKAkSIQoFcXVvdGEYBiABKAsyEi50aWRlbWFyay52MS5RdW90YSJuChVDcmVhdGVCb3VuZGFyeVJlcXVlc3QSMwoKZGVmaW5pdGlvbhgBIAEoCzIfLnRpZGVtYXJrLnYxLkJvdW5kYXJ5RGVmaW5pdGlvbhIUCgd3YWl0X21zGAIgASgNSACIAQFCCgoIX3dhaXRfbXMiQQoWQ3JlYXRlQm91bmRhcnlSZXNwb25zZRInCghib3VuZGFyeRgBIAEoCzIVLnRpZGVtYXJrLnYxLkJvdW5kYXJ5IlUKEkdldEJvdW5kYXJ5UmVxdWVzdBIMCgRuYW1lGAEgASgJEjEKC2NvbnNpc3RlbmN5GAIgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5InMKE0dldEJvdW5kYXJ5UmVzcG9uc2USJwoIYm91bmRhcnkYASABKAsyFS50aWRlbWFyay52MS5Cb3VuZGFyeRIzCgpzdGF0aXN0aWNzGAIgASgLMh8udGlkZW1hcmsudjEuQm91bmRhcnlTdGF0aXN0aWNzIrMBChJCb3VuZGFyeVN0YXRpc3RpY3MSDgoGZXZlbnRzGAEgASgEEg0KBWJ5dGVzGAIgASgEEi0KDmZpcnN0X3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SLAoNbGFzdF9wb3NpdGlvbhgEIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEg4KBmdyb3VwcxgFIAEoBBIRCglzY2hlZHVsZWQYBiABKAQiJQoVRGVsZXRlQm91bmRhcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkiQQoWRGVsZXRlQm91bmRhcnlSZXNwb25zZRInCghib3VuZGFyeRgBIAEoCzIVLnRpZGVtYXJrLnYxLkJvdW5kYXJ5IkYKFFJldHJ5Qm91bmRhcnlSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoHd2FpdF9tcxgCIAEoDUgAiAEBQgoKCF93YWl0X21zIkAKFVJldHJ5Qm91bmRhcnlSZXNwb25zZRInCghib3VuZGFyeRgBIAEoCzIVLnRpZGVtYXJrLnYxLkJvdW5kYXJ5IoMBChVMaXN0Qm91bmRhcmllc1JlcXVlc3QSEQoJZnJvbV9uYW1lGAEgASgJEg0KBWNvdW50GAIgASgNEjEKC2NvbnNpc3RlbmN5GAMgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5EhUKDW5hbWVfY29udGFpbnMYBCABKAkiVgoWTGlzdEJvdW5kYXJpZXNSZXNwb25zZRIpCgpib3VuZGFyaWVzGAEgAygLMhUudGlkZW1hcmsudjEuQm91bmRhcnkSEQoJbmV4dF9uYW1lGAIgASgJIlIKBVF1b3RhEhkKEWV2ZW50c19wZXJfc2Vjb25kGAEgASgEEhgKEGJ5dGVzX3Blcl9zZWNvbmQYAiABKAQSFAoMc3RvcmVkX2J5dGVzGAMgASgEIkYKD1NldFF1b3RhUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIhCgVxdW90YRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1b3RhIjsKEFNldFF1b3RhUmVzcG9uc2USJwoIYm91bmRhcnkYASABKAsyFS50aWRlbWFyay52MS5Cb3VuZGFyeSrBAQoNQm91bmRhcnlTdGF0ZRIeChpCT1VOREFSWV9TVEFURV9VTlNQRUNJRklFRBAAEh8KG0JPVU5EQVJZX1NUQVRFX1BST1ZJU0lPTklORxABEhkKFUJPVU5EQVJZX1NUQVRFX0FDVElWRRACEhkKFUJPVU5EQVJZX1NUQVRFX0ZBSUxFRBADEhsKF0JPVU5EQVJZX1NUQVRFX0lOQUNUSVZFEAQSHAoYQk9VTkRBUllfU1RBVEVfSU1QT1JUSU5HEAUykAQKCkJvdW5kYXJpZXMSWQoOQ3JlYXRlQm91bmRhcnkSIi50aWRlbWFyay52MS5DcmVhdGVCb3VuZGFyeVJlcXVlc3QaIy50aWRlbWFyay52MS5DcmVhdGVCb3VuZGFyeVJlc3BvbnNlElAKC0dldEJvdW5kYXJ5Eh8udGlkZW1hcmsudjEuR2V0Qm91bmRhcnlSZXF1ZXN0GiAudGlkZW1hcmsudjEuR2V0Qm91bmRhcnlSZXNwb25zZRJZCg5MaXN0Qm91bmRhcmllcxIiLnRpZGVtYXJrLnYxLkxpc3RCb3VuZGFyaWVzUmVxdWVzdBojLnRpZGVtYXJrLnYxLkxpc3RCb3VuZGFyaWVzUmVzcG9uc2USWQoORGVsZXRlQm91bmRhcnkSIi50aWRlbWFyay52MS5EZWxldGVCb3VuZGFyeVJlcXVlc3QaIy50aWRlbWFyay52MS5EZWxldGVCb3VuZGFyeVJlc3BvbnNlElYKDVJldHJ5Qm91bmRhcnkSIS50aWRlbWFyay52MS5SZXRyeUJvdW5kYXJ5UmVxdWVzdBoiLnRpZGVtYXJrLnYxLlJldHJ5Qm91bmRhcnlSZXNwb25zZRJHCghTZXRRdW90YRIcLnRpZGVtYXJrLnYxLlNldFF1b3RhUmVxdWVzdBodLnRpZGVtYXJrLnYxLlNldFF1b3RhUmVzcG9uc2ViBnByb3RvMw", [file_google_protobuf_timestamp, file_tidemark_v1_types]);
+  fileDesc("Chx0aWRlbWFyay92MS9ib3VuZGFyaWVzLnByb3RvEgt0aWRlbWFyay52MSIaCglQbGFjZW1lbnQSDQoFZ3JvdXAYASABKA0iwQEKCVJldGVudGlvbhIXCgptYXhfYWdlX21zGAEgASgESACIAQESFwoKbWF4X2V2ZW50cxgCIAEoBEgBiAEBEhYKCW1heF9ieXRlcxgDIAEoBEgCiAEBEhUKDXVudGlsX3NldHRsZWQYBCABKAgSFwoPcGFydGlhbF9oaXN0b3J5GAUgASgIEg4KBnBhdXNlZBgGIAEoCEINCgtfbWF4X2FnZV9tc0INCgtfbWF4X2V2ZW50c0IMCgpfbWF4X2J5dGVzIscBChJCb3VuZGFyeURlZmluaXRpb24SDAoEbmFtZRgBIAEoCRITCgtkZXNjcmlwdGlvbhgCIAEoCRIpCglwbGFjZW1lbnQYAyABKAsyFi50aWRlbWFyay52MS5QbGFjZW1lbnQSFgoOdGltZV9idWNrZXRfbXMYBCABKAQSKQoJcmV0ZW50aW9uGAUgASgLMhYudGlkZW1hcmsudjEuUmV0ZW50aW9uEiAKGGlkZW1wb3RlbmN5X3JldGVudGlvbl9tcxgGIAEoBCLXAgoIQm91bmRhcnkSMwoKZGVmaW5pdGlvbhgBIAEoCzIfLnRpZGVtYXJrLnYxLkJvdW5kYXJ5RGVmaW5pdGlvbhIpCgVzdGF0ZRgCIAEoDjIaLnRpZGVtYXJrLnYxLkJvdW5kYXJ5U3RhdGUSEwoLaW5jYXJuYXRpb24YAyABKAQSLgoKY3JlYXRlZF9hdBgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHZmFpbHVyZRgFIAEoCRIhCgVxdW90YRgGIAEoCzISLnRpZGVtYXJrLnYxLlF1b3RhEikKCnJlbW92ZWRfdG8YByABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIuCgpoZWxkX3NpbmNlGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIXCg9wYXVzZWRfYnlfY2xvY2sYCSABKAgibgoVQ3JlYXRlQm91bmRhcnlSZXF1ZXN0EjMKCmRlZmluaXRpb24YASABKAsyHy50aWRlbWFyay52MS5Cb3VuZGFyeURlZmluaXRpb24SFAoHd2FpdF9tcxgCIAEoDUgAiAEBQgoKCF93YWl0X21zIkEKFkNyZWF0ZUJvdW5kYXJ5UmVzcG9uc2USJwoIYm91bmRhcnkYASABKAsyFS50aWRlbWFyay52MS5Cb3VuZGFyeSJVChJHZXRCb3VuZGFyeVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIxCgtjb25zaXN0ZW5jeRgCIAEoCzIcLnRpZGVtYXJrLnYxLlJlYWRDb25zaXN0ZW5jeSJzChNHZXRCb3VuZGFyeVJlc3BvbnNlEicKCGJvdW5kYXJ5GAEgASgLMhUudGlkZW1hcmsudjEuQm91bmRhcnkSMwoKc3RhdGlzdGljcxgCIAEoCzIfLnRpZGVtYXJrLnYxLkJvdW5kYXJ5U3RhdGlzdGljcyKzAQoSQm91bmRhcnlTdGF0aXN0aWNzEg4KBmV2ZW50cxgBIAEoBBINCgVieXRlcxgCIAEoBBItCg5maXJzdF9wb3NpdGlvbhgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEiwKDWxhc3RfcG9zaXRpb24YBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIOCgZncm91cHMYBSABKAQSEQoJc2NoZWR1bGVkGAYgASgEIiUKFURlbGV0ZUJvdW5kYXJ5UmVxdWVzdBIMCgRuYW1lGAEgASgJIkEKFkRlbGV0ZUJvdW5kYXJ5UmVzcG9uc2USJwoIYm91bmRhcnkYASABKAsyFS50aWRlbWFyay52MS5Cb3VuZGFyeSJGChRSZXRyeUJvdW5kYXJ5UmVxdWVzdBIMCgRuYW1lGAEgASgJEhQKB3dhaXRfbXMYAiABKA1IAIgBAUIKCghfd2FpdF9tcyJAChVSZXRyeUJvdW5kYXJ5UmVzcG9uc2USJwoIYm91bmRhcnkYASABKAsyFS50aWRlbWFyay52MS5Cb3VuZGFyeSKDAQoVTGlzdEJvdW5kYXJpZXNSZXF1ZXN0EhEKCWZyb21fbmFtZRgBIAEoCRINCgVjb3VudBgCIAEoDRIxCgtjb25zaXN0ZW5jeRgDIAEoCzIcLnRpZGVtYXJrLnYxLlJlYWRDb25zaXN0ZW5jeRIVCg1uYW1lX2NvbnRhaW5zGAQgASgJIlYKFkxpc3RCb3VuZGFyaWVzUmVzcG9uc2USKQoKYm91bmRhcmllcxgBIAMoCzIVLnRpZGVtYXJrLnYxLkJvdW5kYXJ5EhEKCW5leHRfbmFtZRgCIAEoCSJSCgVRdW90YRIZChFldmVudHNfcGVyX3NlY29uZBgBIAEoBBIYChBieXRlc19wZXJfc2Vjb25kGAIgASgEEhQKDHN0b3JlZF9ieXRlcxgDIAEoBCJGCg9TZXRRdW90YVJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSIQoFcXVvdGEYAiABKAsyEi50aWRlbWFyay52MS5RdW90YSI7ChBTZXRRdW90YVJlc3BvbnNlEicKCGJvdW5kYXJ5GAEgASgLMhUudGlkZW1hcmsudjEuQm91bmRhcnkigQMKFUNoYW5nZUJvdW5kYXJ5UmVxdWVzdBIMCgRuYW1lGAEgASgJEhgKC2Rlc2NyaXB0aW9uGAIgASgJSACIAQESJQoYaWRlbXBvdGVuY3lfcmV0ZW50aW9uX21zGAMgASgESAGIAQESFwoKbWF4X2FnZV9tcxgEIAEoBEgCiAEBEhcKCm1heF9ldmVudHMYBSABKARIA4gBARIWCgltYXhfYnl0ZXMYBiABKARIBIgBARIaCg11bnRpbF9zZXR0bGVkGAcgASgISAWIAQESFwoPcGFydGlhbF9oaXN0b3J5GAggASgIEhMKBnBhdXNlZBgJIAEoCEgGiAEBEg8KB2NvbmZpcm0YCiABKAhCDgoMX2Rlc2NyaXB0aW9uQhsKGV9pZGVtcG90ZW5jeV9yZXRlbnRpb25fbXNCDQoLX21heF9hZ2VfbXNCDQoLX21heF9ldmVudHNCDAoKX21heF9ieXRlc0IQCg5fdW50aWxfc2V0dGxlZEIJCgdfcGF1c2VkInEKFkNoYW5nZUJvdW5kYXJ5UmVzcG9uc2USJwoIYm91bmRhcnkYASABKAsyFS50aWRlbWFyay52MS5Cb3VuZGFyeRIuCgdwcmV2aWV3GAIgASgLMh0udGlkZW1hcmsudjEuUmV0ZW50aW9uUHJldmlldyJDChBSZXRlbnRpb25QcmV2aWV3Eg4KBmV2ZW50cxgBIAEoBBINCgVieXRlcxgCIAEoBBIQCghpc19leGFjdBgDIAEoCCJXChBMaXN0SG9sZHNSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEjEKC2NvbnNpc3RlbmN5GAIgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5IjUKEUxpc3RIb2xkc1Jlc3BvbnNlEiAKBWhvbGRzGAEgAygLMhEudGlkZW1hcmsudjEuSG9sZCJiCgRIb2xkEiMKBGtpbmQYASABKA4yFS50aWRlbWFyay52MS5Ib2xkS2luZBIMCgRuYW1lGAIgASgJEicKCHBvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24qwQEKDUJvdW5kYXJ5U3RhdGUSHgoaQk9VTkRBUllfU1RBVEVfVU5TUEVDSUZJRUQQABIfChtCT1VOREFSWV9TVEFURV9QUk9WSVNJT05JTkcQARIZChVCT1VOREFSWV9TVEFURV9BQ1RJVkUQAhIZChVCT1VOREFSWV9TVEFURV9GQUlMRUQQAxIbChdCT1VOREFSWV9TVEFURV9JTkFDVElWRRAEEhwKGEJPVU5EQVJZX1NUQVRFX0lNUE9SVElORxAFKqABCghIb2xkS2luZBIZChVIT0xEX0tJTkRfVU5TUEVDSUZJRUQQABITCg9IT0xEX0tJTkRfR1JPVVAQARIUChBIT0xEX0tJTkRfUEFSS0VEEAISGAoUSE9MRF9LSU5EX1NVQlNDUklCRVIQAxITCg9IT0xEX0tJTkRfUkVMQVkQBBIfChtIT0xEX0tJTkRfQ09ORElUSU9OQUxfRVZFTlQQBTK3BQoKQm91bmRhcmllcxJZCg5DcmVhdGVCb3VuZGFyeRIiLnRpZGVtYXJrLnYxLkNyZWF0ZUJvdW5kYXJ5UmVxdWVzdBojLnRpZGVtYXJrLnYxLkNyZWF0ZUJvdW5kYXJ5UmVzcG9uc2USUAoLR2V0Qm91bmRhcnkSHy50aWRlbWFyay52MS5HZXRCb3VuZGFyeVJlcXVlc3QaIC50aWRlbWFyay52MS5HZXRCb3VuZGFyeVJlc3BvbnNlElkKDkxpc3RCb3VuZGFyaWVzEiIudGlkZW1hcmsudjEuTGlzdEJvdW5kYXJpZXNSZXF1ZXN0GiMudGlkZW1hcmsudjEuTGlzdEJvdW5kYXJpZXNSZXNwb25zZRJZCg5EZWxldGVCb3VuZGFyeRIiLnRpZGVtYXJrLnYxLkRlbGV0ZUJvdW5kYXJ5UmVxdWVzdBojLnRpZGVtYXJrLnYxLkRlbGV0ZUJvdW5kYXJ5UmVzcG9uc2USVgoNUmV0cnlCb3VuZGFyeRIhLnRpZGVtYXJrLnYxLlJldHJ5Qm91bmRhcnlSZXF1ZXN0GiIudGlkZW1hcmsudjEuUmV0cnlCb3VuZGFyeVJlc3BvbnNlEkcKCFNldFF1b3RhEhwudGlkZW1hcmsudjEuU2V0UXVvdGFSZXF1ZXN0Gh0udGlkZW1hcmsudjEuU2V0UXVvdGFSZXNwb25zZRJZCg5DaGFuZ2VCb3VuZGFyeRIiLnRpZGVtYXJrLnYxLkNoYW5nZUJvdW5kYXJ5UmVxdWVzdBojLnRpZGVtYXJrLnYxLkNoYW5nZUJvdW5kYXJ5UmVzcG9uc2USSgoJTGlzdEhvbGRzEh0udGlkZW1hcmsudjEuTGlzdEhvbGRzUmVxdWVzdBoeLnRpZGVtYXJrLnYxLkxpc3RIb2xkc1Jlc3BvbnNlYgZwcm90bzM", [file_google_protobuf_timestamp, file_tidemark_v1_types]);
 
 /**
  * @generated from message tidemark.v1.Placement
@@ -36,6 +36,8 @@ export const PlacementSchema: GenMessage<Placement> = /*@__PURE__*/
   messageDesc(file_tidemark_v1_boundaries, 0);
 
 /**
+ * The oldest event is removed while any limit is exceeded and nothing holds it. Limits count only events that have happened.
+ *
  * @generated from message tidemark.v1.Retention
  */
 export type Retention = Message<"tidemark.v1.Retention"> & {
@@ -61,6 +63,21 @@ export type Retention = Message<"tidemark.v1.Retention"> & {
    * @generated from field: bool until_settled = 4;
    */
   untilSettled: boolean;
+
+  /**
+   * Conditions are checked against the remaining events. Without this, a boundary with a limit or a cut refuses them. It cannot be
+   * taken back, and `until_settled` implies it.
+   *
+   * @generated from field: bool partial_history = 5;
+   */
+  partialHistory: boolean;
+
+  /**
+   * Nothing is removed.
+   *
+   * @generated from field: bool paused = 6;
+   */
+  paused: boolean;
 };
 
 /**
@@ -157,6 +174,27 @@ export type Boundary = Message<"tidemark.v1.Boundary"> & {
    * @generated from field: tidemark.v1.Quota quota = 6;
    */
   quota?: Quota | undefined;
+
+  /**
+   * The cut: retention has removed all events up to here. Absent: none.
+   *
+   * @generated from field: tidemark.v1.Position removed_to = 7;
+   */
+  removedTo?: Position | undefined;
+
+  /**
+   * Since when a hold has kept a limit exceeded. Absent: none does.
+   *
+   * @generated from field: google.protobuf.Timestamp held_since = 8;
+   */
+  heldSince?: Timestamp | undefined;
+
+  /**
+   * Retention paused itself, because the clock moved on by more than seven days at once.
+   *
+   * @generated from field: bool paused_by_clock = 9;
+   */
+  pausedByClock: boolean;
 };
 
 /**
@@ -517,6 +555,205 @@ export const SetQuotaResponseSchema: GenMessage<SetQuotaResponse> = /*@__PURE__*
   messageDesc(file_tidemark_v1_boundaries, 17);
 
 /**
+ * Absent fields stay as they are.
+ *
+ * @generated from message tidemark.v1.ChangeBoundaryRequest
+ */
+export type ChangeBoundaryRequest = Message<"tidemark.v1.ChangeBoundaryRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: optional string description = 2;
+   */
+  description?: string | undefined;
+
+  /**
+   * Applies to the keys of later saves.
+   *
+   * @generated from field: optional uint64 idempotency_retention_ms = 3;
+   */
+  idempotencyRetentionMs?: bigint | undefined;
+
+  /**
+   * As in `Retention`. 0 lifts the limit.
+   *
+   * @generated from field: optional uint64 max_age_ms = 4;
+   */
+  maxAgeMs?: bigint | undefined;
+
+  /**
+   * @generated from field: optional uint64 max_events = 5;
+   */
+  maxEvents?: bigint | undefined;
+
+  /**
+   * @generated from field: optional uint64 max_bytes = 6;
+   */
+  maxBytes?: bigint | undefined;
+
+  /**
+   * @generated from field: optional bool until_settled = 7;
+   */
+  untilSettled?: boolean | undefined;
+
+  /**
+   * @generated from field: bool partial_history = 8;
+   */
+  partialHistory: boolean;
+
+  /**
+   * @generated from field: optional bool paused = 9;
+   */
+  paused?: boolean | undefined;
+
+  /**
+   * Allows a change that adds or lowers a limit, or sets `until_settled`.
+   *
+   * @generated from field: bool confirm = 10;
+   */
+  confirm: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.ChangeBoundaryRequest.
+ * Use `create(ChangeBoundaryRequestSchema)` to create a new message.
+ */
+export const ChangeBoundaryRequestSchema: GenMessage<ChangeBoundaryRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_boundaries, 18);
+
+/**
+ * @generated from message tidemark.v1.ChangeBoundaryResponse
+ */
+export type ChangeBoundaryResponse = Message<"tidemark.v1.ChangeBoundaryResponse"> & {
+  /**
+   * The boundary as it is now.
+   *
+   * @generated from field: tidemark.v1.Boundary boundary = 1;
+   */
+  boundary?: Boundary | undefined;
+
+  /**
+   * Set if nothing was changed, because the request needs `confirm`.
+   *
+   * @generated from field: tidemark.v1.RetentionPreview preview = 2;
+   */
+  preview?: RetentionPreview | undefined;
+};
+
+/**
+ * Describes the message tidemark.v1.ChangeBoundaryResponse.
+ * Use `create(ChangeBoundaryResponseSchema)` to create a new message.
+ */
+export const ChangeBoundaryResponseSchema: GenMessage<ChangeBoundaryResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_boundaries, 19);
+
+/**
+ * The events that a retention would remove now if nothing held them.
+ *
+ * @generated from message tidemark.v1.RetentionPreview
+ */
+export type RetentionPreview = Message<"tidemark.v1.RetentionPreview"> & {
+  /**
+   * @generated from field: uint64 events = 1;
+   */
+  events: bigint;
+
+  /**
+   * @generated from field: uint64 bytes = 2;
+   */
+  bytes: bigint;
+
+  /**
+   * False: counting ended early, so there are more.
+   *
+   * @generated from field: bool is_exact = 3;
+   */
+  isExact: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.RetentionPreview.
+ * Use `create(RetentionPreviewSchema)` to create a new message.
+ */
+export const RetentionPreviewSchema: GenMessage<RetentionPreview> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_boundaries, 20);
+
+/**
+ * @generated from message tidemark.v1.ListHoldsRequest
+ */
+export type ListHoldsRequest = Message<"tidemark.v1.ListHoldsRequest"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * @generated from field: tidemark.v1.ReadConsistency consistency = 2;
+   */
+  consistency?: ReadConsistency | undefined;
+};
+
+/**
+ * Describes the message tidemark.v1.ListHoldsRequest.
+ * Use `create(ListHoldsRequestSchema)` to create a new message.
+ */
+export const ListHoldsRequestSchema: GenMessage<ListHoldsRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_boundaries, 21);
+
+/**
+ * @generated from message tidemark.v1.ListHoldsResponse
+ */
+export type ListHoldsResponse = Message<"tidemark.v1.ListHoldsResponse"> & {
+  /**
+   * The 100 earliest, ascending by position. Of conditional events only the earliest is listed.
+   *
+   * @generated from field: repeated tidemark.v1.Hold holds = 1;
+   */
+  holds: Hold[];
+};
+
+/**
+ * Describes the message tidemark.v1.ListHoldsResponse.
+ * Use `create(ListHoldsResponseSchema)` to create a new message.
+ */
+export const ListHoldsResponseSchema: GenMessage<ListHoldsResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_boundaries, 22);
+
+/**
+ * Keeps all events after its position.
+ *
+ * @generated from message tidemark.v1.Hold
+ */
+export type Hold = Message<"tidemark.v1.Hold"> & {
+  /**
+   * @generated from field: tidemark.v1.HoldKind kind = 1;
+   */
+  kind: HoldKind;
+
+  /**
+   * The name of the group or subscriber, or the handle of the conditional event.
+   *
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * @generated from field: tidemark.v1.Position position = 3;
+   */
+  position?: Position | undefined;
+};
+
+/**
+ * Describes the message tidemark.v1.Hold.
+ * Use `create(HoldSchema)` to create a new message.
+ */
+export const HoldSchema: GenMessage<Hold> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_boundaries, 23);
+
+/**
  * @generated from enum tidemark.v1.BoundaryState
  */
 export enum BoundaryState {
@@ -566,6 +803,51 @@ export enum BoundaryState {
  */
 export const BoundaryStateSchema: GenEnum<BoundaryState> = /*@__PURE__*/
   enumDesc(file_tidemark_v1_boundaries, 0);
+
+/**
+ * @generated from enum tidemark.v1.HoldKind
+ */
+export enum HoldKind {
+  /**
+   * @generated from enum value: HOLD_KIND_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * A group's floor, or an event that it retries.
+   *
+   * @generated from enum value: HOLD_KIND_GROUP = 1;
+   */
+  GROUP = 1,
+
+  /**
+   * An event that a group has parked.
+   *
+   * @generated from enum value: HOLD_KIND_PARKED = 2;
+   */
+  PARKED = 2,
+
+  /**
+   * @generated from enum value: HOLD_KIND_SUBSCRIBER = 3;
+   */
+  SUBSCRIBER = 3,
+
+  /**
+   * @generated from enum value: HOLD_KIND_RELAY = 4;
+   */
+  RELAY = 4,
+
+  /**
+   * @generated from enum value: HOLD_KIND_CONDITIONAL_EVENT = 5;
+   */
+  CONDITIONAL_EVENT = 5,
+}
+
+/**
+ * Describes the enum tidemark.v1.HoldKind.
+ */
+export const HoldKindSchema: GenEnum<HoldKind> = /*@__PURE__*/
+  enumDesc(file_tidemark_v1_boundaries, 1);
 
 /**
  * Namespaces, each with one ordered log.
@@ -631,6 +913,26 @@ export const Boundaries: GenService<{
     methodKind: "unary";
     input: typeof SetQuotaRequestSchema;
     output: typeof SetQuotaResponseSchema;
+  },
+  /**
+   * Changes a boundary's description or retention. Without `confirm`, a tighter retention only reports what it would remove.
+   *
+   * @generated from rpc tidemark.v1.Boundaries.ChangeBoundary
+   */
+  changeBoundary: {
+    methodKind: "unary";
+    input: typeof ChangeBoundaryRequestSchema;
+    output: typeof ChangeBoundaryResponseSchema;
+  },
+  /**
+   * Lists what keeps retention from removing events.
+   *
+   * @generated from rpc tidemark.v1.Boundaries.ListHolds
+   */
+  listHolds: {
+    methodKind: "unary";
+    input: typeof ListHoldsRequestSchema;
+    output: typeof ListHoldsResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_tidemark_v1_boundaries, 0);

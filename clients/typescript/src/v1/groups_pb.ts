@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/groups.proto.
  */
 export const file_tidemark_v1_groups: GenFile = /*@__PURE__*/
-  fileDesc("Chh0aWRlbWFyay92MS9ncm91cHMucHJvdG8SC3RpZGVtYXJrLnYxItQBCg9Hcm91cERlZmluaXRpb24SDAoEbmFtZRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5EhYKDmFja190aW1lb3V0X21zGAMgASgEEhQKDG1heF9hdHRlbXB0cxgEIAEoDRIbChNzaG9ydGVzdF9iYWNrb2ZmX21zGAUgASgEEhoKEmxvbmdlc3RfYmFja29mZl9tcxgGIAEoBBIVCg1tYXhfaW5fZmxpZ2h0GAcgASgNEhIKCm9yZGVyZWRfYnkYCCABKAkihwEKEkNyZWF0ZUdyb3VwUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIwCgpkZWZpbml0aW9uGAIgASgLMhwudGlkZW1hcmsudjEuR3JvdXBEZWZpbml0aW9uEi0KDmFmdGVyX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iOAoTQ3JlYXRlR3JvdXBSZXNwb25zZRIhCgVncm91cBgBIAEoCzISLnRpZGVtYXJrLnYxLkdyb3VwIjQKEkRlbGV0ZUdyb3VwUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIMCgRuYW1lGAIgASgJIhUKE0RlbGV0ZUdyb3VwUmVzcG9uc2UiZAoPR2V0R3JvdXBSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEgwKBG5hbWUYAiABKAkSMQoLY29uc2lzdGVuY3kYAyABKAsyHC50aWRlbWFyay52MS5SZWFkQ29uc2lzdGVuY3kiNQoQR2V0R3JvdXBSZXNwb25zZRIhCgVncm91cBgBIAEoCzISLnRpZGVtYXJrLnYxLkdyb3VwIqgBChFMaXN0R3JvdXBzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIRCglmcm9tX25hbWUYAiABKAkSDQoFY291bnQYAyABKA0SMQoLY29uc2lzdGVuY3kYBCABKAsyHC50aWRlbWFyay52MS5SZWFkQ29uc2lzdGVuY3kSFQoNbmFtZV9jb250YWlucxgFIAEoCRIVCg1mcm9tX2JvdW5kYXJ5GAYgASgJImIKEkxpc3RHcm91cHNSZXNwb25zZRIiCgZncm91cHMYASADKAsyEi50aWRlbWFyay52MS5Hcm91cBIRCgluZXh0X25hbWUYAiABKAkSFQoNbmV4dF9ib3VuZGFyeRgDIAEoCSKUAwoFR3JvdXASMAoKZGVmaW5pdGlvbhgBIAEoCzIcLnRpZGVtYXJrLnYxLkdyb3VwRGVmaW5pdGlvbhINCgVlcG9jaBgCIAEoBBIuCgpjcmVhdGVkX2F0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIkCgVmbG9vchgEIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEg8KB2JhY2tsb2cYBSABKAQSEQoJaW5fZmxpZ2h0GAYgASgEEhAKCHJldHJ5aW5nGAcgASgEEg4KBnBhcmtlZBgIIAEoBBIbChNvbGRlc3RfdW5zZXR0bGVkX21zGAkgASgEEhEKCWRlbGl2ZXJlZBgKIAEoBBITCgtyZWRlbGl2ZXJlZBgLIAEoBBIoCgljb25zdW1lcnMYDCADKAsyFS50aWRlbWFyay52MS5Db25zdW1lchITCgtpbmNhcm5hdGlvbhgNIAEoBBIYChBiYWNrbG9nX2lzX2V4YWN0GA4gASgIEhAKCGJvdW5kYXJ5GA8gASgJIjwKCENvbnN1bWVyEgwKBG5hbWUYASABKAkSDwoHbm9kZV9pZBgCIAEoBBIRCglpbl9mbGlnaHQYAyABKAQipAEKEUxpc3RQYXJrZWRSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEg0KBWdyb3VwGAIgASgJEiwKDWZyb21fcG9zaXRpb24YAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhINCgVjb3VudBgEIAEoDRIxCgtjb25zaXN0ZW5jeRgFIAEoCzIcLnRpZGVtYXJrLnYxLlJlYWRDb25zaXN0ZW5jeSJsChJMaXN0UGFya2VkUmVzcG9uc2USKAoGZXZlbnRzGAEgAygLMhgudGlkZW1hcmsudjEuUGFya2VkRXZlbnQSLAoNbmV4dF9wb3NpdGlvbhgCIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uIqoBCgtQYXJrZWRFdmVudBIhCgVldmVudBgBIAEoCzISLnRpZGVtYXJrLnYxLkV2ZW50EicKCHBvc2l0aW9uGAIgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SEAoIYXR0ZW1wdHMYAyABKA0SDgoGcmVhc29uGAQgASgJEi0KCXBhcmtlZF9hdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAigQEKE1JlcGxheVBhcmtlZFJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSDQoFZ3JvdXAYAiABKAkSJAoFZmlyc3QYAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIjCgRsYXN0GAQgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iVgoUUmVwbGF5UGFya2VkUmVzcG9uc2USEAoIcmVwbGF5ZWQYASABKAQSLAoNbmV4dF9wb3NpdGlvbhgCIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uIoABChJQdXJnZVBhcmtlZFJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSDQoFZ3JvdXAYAiABKAkSJAoFZmlyc3QYAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIjCgRsYXN0GAQgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iJQoTUHVyZ2VQYXJrZWRSZXNwb25zZRIOCgZwdXJnZWQYASABKAQiggEKDkNvbnN1bWVSZXF1ZXN0EigKBG9wZW4YASABKAsyGC50aWRlbWFyay52MS5Db25zdW1lT3BlbkgAEhAKBmNyZWRpdBgCIAEoDUgAEiwKBnNldHRsZRgDIAEoCzIaLnRpZGVtYXJrLnYxLlNldHRsZVJlcXVlc3RIAEIGCgRpdGVtIrIBCgtDb25zdW1lT3BlbhIQCghib3VuZGFyeRgBIAEoCRINCgVncm91cBgCIAEoCRIVCg1jb25zdW1lcl9uYW1lGAMgASgJEg4KBmNyZWRpdBgEIAEoDRIsCgZjcmVhdGUYBSABKAsyHC50aWRlbWFyay52MS5Hcm91cERlZmluaXRpb24SLQoOYWZ0ZXJfcG9zaXRpb24YBiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbiKTAgoNU2V0dGxlUmVxdWVzdBISCgpyZXF1ZXN0X2lkGAEgASgEEiwKCmRlbGl2ZXJpZXMYAiADKAsyGC50aWRlbWFyay52MS5EZWxpdmVyeVRhZxIfCgNhY2sYAyABKAsyEC50aWRlbWFyay52MS5BY2tIABIhCgRuYWNrGAQgASgLMhEudGlkZW1hcmsudjEuTmFja0gAEiUKBmV4dGVuZBgFIAEoCzITLnRpZGVtYXJrLnYxLkV4dGVuZEgAEiEKBHBhcmsYBiABKAsyES50aWRlbWFyay52MS5QYXJrSAASJwoHcmVsZWFzZRgHIAEoCzIULnRpZGVtYXJrLnYxLlJlbGVhc2VIAEIJCgd2ZXJkaWN0IjQKC0RlbGl2ZXJ5VGFnEhQKDGRlbGl2ZXJ5X3RhZxgBIAEoDBIPCgdhdHRlbXB0GAIgASgNIgUKA0FjayI6CgROYWNrEhUKCGRlbGF5X21zGAEgASgESACIAQESDgoGcmVhc29uGAIgASgJQgsKCV9kZWxheV9tcyIICgZFeHRlbmQiCQoHUmVsZWFzZSIWCgRQYXJrEg4KBnJlYXNvbhgBIAEoCSLcAQoPQ29uc3VtZVJlc3BvbnNlEi4KB3N0YXJ0ZWQYASABKAsyGy50aWRlbWFyay52MS5Db25zdW1lU3RhcnRlZEgAEi0KCmRlbGl2ZXJpZXMYAiABKAsyFy50aWRlbWFyay52MS5EZWxpdmVyaWVzSAASLgoHc2V0dGxlZBgDIAEoCzIbLnRpZGVtYXJrLnYxLlNldHRsZVJlc3BvbnNlSAASMgoJaGVhcnRiZWF0GAQgASgLMh0udGlkZW1hcmsudjEuQ29uc3VtZUhlYXJ0YmVhdEgAQgYKBGl0ZW0iRAoOQ29uc3VtZVN0YXJ0ZWQSDwoHbm9kZV9pZBgBIAEoBBIhCgVncm91cBgCIAEoCzISLnRpZGVtYXJrLnYxLkdyb3VwIjcKCkRlbGl2ZXJpZXMSKQoKZGVsaXZlcmllcxgBIAMoCzIVLnRpZGVtYXJrLnYxLkRlbGl2ZXJ5IlQKCERlbGl2ZXJ5EiEKBWV2ZW50GAEgASgLMhIudGlkZW1hcmsudjEuRXZlbnQSFAoMZGVsaXZlcnlfdGFnGAIgASgMEg8KB2F0dGVtcHQYAyABKA0iUAoOU2V0dGxlUmVzcG9uc2USEgoKcmVxdWVzdF9pZBgBIAEoBBIqCgdyZXN1bHRzGAIgAygOMhkudGlkZW1hcmsudjEuU2V0dGxlUmVzdWx0IhIKEENvbnN1bWVIZWFydGJlYXQq2AEKDFNldHRsZVJlc3VsdBIdChlTRVRUTEVfUkVTVUxUX1VOU1BFQ0lGSUVEEAASFgoSU0VUVExFX1JFU1VMVF9ET05FEAESGAoUU0VUVExFX1JFU1VMVF9QQVJLRUQQAhIXChNTRVRUTEVfUkVTVUxUX1NUQUxFEAMSHQoZU0VUVExFX1JFU1VMVF9VTktOT1dOX1RBRxAEEhwKGFNFVFRMRV9SRVNVTFRfR1JPVVBfR09ORRAFEiEKHVNFVFRMRV9SRVNVTFRfVU5LTk9XTl9PVVRDT01FEAYyhAUKBkdyb3VwcxJQCgtDcmVhdGVHcm91cBIfLnRpZGVtYXJrLnYxLkNyZWF0ZUdyb3VwUmVxdWVzdBogLnRpZGVtYXJrLnYxLkNyZWF0ZUdyb3VwUmVzcG9uc2USUAoLRGVsZXRlR3JvdXASHy50aWRlbWFyay52MS5EZWxldGVHcm91cFJlcXVlc3QaIC50aWRlbWFyay52MS5EZWxldGVHcm91cFJlc3BvbnNlEkcKCEdldEdyb3VwEhwudGlkZW1hcmsudjEuR2V0R3JvdXBSZXF1ZXN0Gh0udGlkZW1hcmsudjEuR2V0R3JvdXBSZXNwb25zZRJNCgpMaXN0R3JvdXBzEh4udGlkZW1hcmsudjEuTGlzdEdyb3Vwc1JlcXVlc3QaHy50aWRlbWFyay52MS5MaXN0R3JvdXBzUmVzcG9uc2USTQoKTGlzdFBhcmtlZBIeLnRpZGVtYXJrLnYxLkxpc3RQYXJrZWRSZXF1ZXN0Gh8udGlkZW1hcmsudjEuTGlzdFBhcmtlZFJlc3BvbnNlElMKDFJlcGxheVBhcmtlZBIgLnRpZGVtYXJrLnYxLlJlcGxheVBhcmtlZFJlcXVlc3QaIS50aWRlbWFyay52MS5SZXBsYXlQYXJrZWRSZXNwb25zZRJQCgtQdXJnZVBhcmtlZBIfLnRpZGVtYXJrLnYxLlB1cmdlUGFya2VkUmVxdWVzdBogLnRpZGVtYXJrLnYxLlB1cmdlUGFya2VkUmVzcG9uc2USSAoHQ29uc3VtZRIbLnRpZGVtYXJrLnYxLkNvbnN1bWVSZXF1ZXN0GhwudGlkZW1hcmsudjEuQ29uc3VtZVJlc3BvbnNlKAEwAWIGcHJvdG8z", [file_google_protobuf_timestamp, file_tidemark_v1_event_store, file_tidemark_v1_types]);
+  fileDesc("Chh0aWRlbWFyay92MS9ncm91cHMucHJvdG8SC3RpZGVtYXJrLnYxItQBCg9Hcm91cERlZmluaXRpb24SDAoEbmFtZRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5EhYKDmFja190aW1lb3V0X21zGAMgASgEEhQKDG1heF9hdHRlbXB0cxgEIAEoDRIbChNzaG9ydGVzdF9iYWNrb2ZmX21zGAUgASgEEhoKEmxvbmdlc3RfYmFja29mZl9tcxgGIAEoBBIVCg1tYXhfaW5fZmxpZ2h0GAcgASgNEhIKCm9yZGVyZWRfYnkYCCABKAkihwEKEkNyZWF0ZUdyb3VwUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIwCgpkZWZpbml0aW9uGAIgASgLMhwudGlkZW1hcmsudjEuR3JvdXBEZWZpbml0aW9uEi0KDmFmdGVyX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iOAoTQ3JlYXRlR3JvdXBSZXNwb25zZRIhCgVncm91cBgBIAEoCzISLnRpZGVtYXJrLnYxLkdyb3VwIrIBChJDaGFuZ2VHcm91cFJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSDAoEbmFtZRgCIAEoCRIWCg5hY2tfdGltZW91dF9tcxgDIAEoBBIUCgxtYXhfYXR0ZW1wdHMYBCABKA0SGwoTc2hvcnRlc3RfYmFja29mZl9tcxgFIAEoBBIaChJsb25nZXN0X2JhY2tvZmZfbXMYBiABKAQSFQoNbWF4X2luX2ZsaWdodBgHIAEoDSI4ChNDaGFuZ2VHcm91cFJlc3BvbnNlEiEKBWdyb3VwGAEgASgLMhIudGlkZW1hcmsudjEuR3JvdXAijgEKElJld2luZEdyb3VwUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIMCgRuYW1lGAIgASgJEi0KDmFmdGVyX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SKQoFc2luY2UYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIjgKE1Jld2luZEdyb3VwUmVzcG9uc2USIQoFZ3JvdXAYASABKAsyEi50aWRlbWFyay52MS5Hcm91cCI0ChJEZWxldGVHcm91cFJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSDAoEbmFtZRgCIAEoCSIVChNEZWxldGVHcm91cFJlc3BvbnNlImQKD0dldEdyb3VwUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIMCgRuYW1lGAIgASgJEjEKC2NvbnNpc3RlbmN5GAMgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5IjUKEEdldEdyb3VwUmVzcG9uc2USIQoFZ3JvdXAYASABKAsyEi50aWRlbWFyay52MS5Hcm91cCKoAQoRTGlzdEdyb3Vwc1JlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSEQoJZnJvbV9uYW1lGAIgASgJEg0KBWNvdW50GAMgASgNEjEKC2NvbnNpc3RlbmN5GAQgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5EhUKDW5hbWVfY29udGFpbnMYBSABKAkSFQoNZnJvbV9ib3VuZGFyeRgGIAEoCSJiChJMaXN0R3JvdXBzUmVzcG9uc2USIgoGZ3JvdXBzGAEgAygLMhIudGlkZW1hcmsudjEuR3JvdXASEQoJbmV4dF9uYW1lGAIgASgJEhUKDW5leHRfYm91bmRhcnkYAyABKAkilAMKBUdyb3VwEjAKCmRlZmluaXRpb24YASABKAsyHC50aWRlbWFyay52MS5Hcm91cERlZmluaXRpb24SDQoFZXBvY2gYAiABKAQSLgoKY3JlYXRlZF9hdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJAoFZmxvb3IYBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIPCgdiYWNrbG9nGAUgASgEEhEKCWluX2ZsaWdodBgGIAEoBBIQCghyZXRyeWluZxgHIAEoBBIOCgZwYXJrZWQYCCABKAQSGwoTb2xkZXN0X3Vuc2V0dGxlZF9tcxgJIAEoBBIRCglkZWxpdmVyZWQYCiABKAQSEwoLcmVkZWxpdmVyZWQYCyABKAQSKAoJY29uc3VtZXJzGAwgAygLMhUudGlkZW1hcmsudjEuQ29uc3VtZXISEwoLaW5jYXJuYXRpb24YDSABKAQSGAoQYmFja2xvZ19pc19leGFjdBgOIAEoCBIQCghib3VuZGFyeRgPIAEoCSI8CghDb25zdW1lchIMCgRuYW1lGAEgASgJEg8KB25vZGVfaWQYAiABKAQSEQoJaW5fZmxpZ2h0GAMgASgEIqQBChFMaXN0UGFya2VkUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRINCgVncm91cBgCIAEoCRIsCg1mcm9tX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SDQoFY291bnQYBCABKA0SMQoLY29uc2lzdGVuY3kYBSABKAsyHC50aWRlbWFyay52MS5SZWFkQ29uc2lzdGVuY3kibAoSTGlzdFBhcmtlZFJlc3BvbnNlEigKBmV2ZW50cxgBIAMoCzIYLnRpZGVtYXJrLnYxLlBhcmtlZEV2ZW50EiwKDW5leHRfcG9zaXRpb24YAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbiKqAQoLUGFya2VkRXZlbnQSIQoFZXZlbnQYASABKAsyEi50aWRlbWFyay52MS5FdmVudBInCghwb3NpdGlvbhgCIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEhAKCGF0dGVtcHRzGAMgASgNEg4KBnJlYXNvbhgEIAEoCRItCglwYXJrZWRfYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIoEBChNSZXBsYXlQYXJrZWRSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEg0KBWdyb3VwGAIgASgJEiQKBWZpcnN0GAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SIwoEbGFzdBgEIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uIlYKFFJlcGxheVBhcmtlZFJlc3BvbnNlEhAKCHJlcGxheWVkGAEgASgEEiwKDW5leHRfcG9zaXRpb24YAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbiKAAQoSUHVyZ2VQYXJrZWRSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEg0KBWdyb3VwGAIgASgJEiQKBWZpcnN0GAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SIwoEbGFzdBgEIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uIiUKE1B1cmdlUGFya2VkUmVzcG9uc2USDgoGcHVyZ2VkGAEgASgEIoIBCg5Db25zdW1lUmVxdWVzdBIoCgRvcGVuGAEgASgLMhgudGlkZW1hcmsudjEuQ29uc3VtZU9wZW5IABIQCgZjcmVkaXQYAiABKA1IABIsCgZzZXR0bGUYAyABKAsyGi50aWRlbWFyay52MS5TZXR0bGVSZXF1ZXN0SABCBgoEaXRlbSKyAQoLQ29uc3VtZU9wZW4SEAoIYm91bmRhcnkYASABKAkSDQoFZ3JvdXAYAiABKAkSFQoNY29uc3VtZXJfbmFtZRgDIAEoCRIOCgZjcmVkaXQYBCABKA0SLAoGY3JlYXRlGAUgASgLMhwudGlkZW1hcmsudjEuR3JvdXBEZWZpbml0aW9uEi0KDmFmdGVyX3Bvc2l0aW9uGAYgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24ikwIKDVNldHRsZVJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoBBIsCgpkZWxpdmVyaWVzGAIgAygLMhgudGlkZW1hcmsudjEuRGVsaXZlcnlUYWcSHwoDYWNrGAMgASgLMhAudGlkZW1hcmsudjEuQWNrSAASIQoEbmFjaxgEIAEoCzIRLnRpZGVtYXJrLnYxLk5hY2tIABIlCgZleHRlbmQYBSABKAsyEy50aWRlbWFyay52MS5FeHRlbmRIABIhCgRwYXJrGAYgASgLMhEudGlkZW1hcmsudjEuUGFya0gAEicKB3JlbGVhc2UYByABKAsyFC50aWRlbWFyay52MS5SZWxlYXNlSABCCQoHdmVyZGljdCI0CgtEZWxpdmVyeVRhZxIUCgxkZWxpdmVyeV90YWcYASABKAwSDwoHYXR0ZW1wdBgCIAEoDSIFCgNBY2siOgoETmFjaxIVCghkZWxheV9tcxgBIAEoBEgAiAEBEg4KBnJlYXNvbhgCIAEoCUILCglfZGVsYXlfbXMiCAoGRXh0ZW5kIgkKB1JlbGVhc2UiFgoEUGFyaxIOCgZyZWFzb24YASABKAki3AEKD0NvbnN1bWVSZXNwb25zZRIuCgdzdGFydGVkGAEgASgLMhsudGlkZW1hcmsudjEuQ29uc3VtZVN0YXJ0ZWRIABItCgpkZWxpdmVyaWVzGAIgASgLMhcudGlkZW1hcmsudjEuRGVsaXZlcmllc0gAEi4KB3NldHRsZWQYAyABKAsyGy50aWRlbWFyay52MS5TZXR0bGVSZXNwb25zZUgAEjIKCWhlYXJ0YmVhdBgEIAEoCzIdLnRpZGVtYXJrLnYxLkNvbnN1bWVIZWFydGJlYXRIAEIGCgRpdGVtIkQKDkNvbnN1bWVTdGFydGVkEg8KB25vZGVfaWQYASABKAQSIQoFZ3JvdXAYAiABKAsyEi50aWRlbWFyay52MS5Hcm91cCI3CgpEZWxpdmVyaWVzEikKCmRlbGl2ZXJpZXMYASADKAsyFS50aWRlbWFyay52MS5EZWxpdmVyeSJUCghEZWxpdmVyeRIhCgVldmVudBgBIAEoCzISLnRpZGVtYXJrLnYxLkV2ZW50EhQKDGRlbGl2ZXJ5X3RhZxgCIAEoDBIPCgdhdHRlbXB0GAMgASgNIlAKDlNldHRsZVJlc3BvbnNlEhIKCnJlcXVlc3RfaWQYASABKAQSKgoHcmVzdWx0cxgCIAMoDjIZLnRpZGVtYXJrLnYxLlNldHRsZVJlc3VsdCISChBDb25zdW1lSGVhcnRiZWF0KtgBCgxTZXR0bGVSZXN1bHQSHQoZU0VUVExFX1JFU1VMVF9VTlNQRUNJRklFRBAAEhYKElNFVFRMRV9SRVNVTFRfRE9ORRABEhgKFFNFVFRMRV9SRVNVTFRfUEFSS0VEEAISFwoTU0VUVExFX1JFU1VMVF9TVEFMRRADEh0KGVNFVFRMRV9SRVNVTFRfVU5LTk9XTl9UQUcQBBIcChhTRVRUTEVfUkVTVUxUX0dST1VQX0dPTkUQBRIhCh1TRVRUTEVfUkVTVUxUX1VOS05PV05fT1VUQ09NRRAGMqgGCgZHcm91cHMSUAoLQ3JlYXRlR3JvdXASHy50aWRlbWFyay52MS5DcmVhdGVHcm91cFJlcXVlc3QaIC50aWRlbWFyay52MS5DcmVhdGVHcm91cFJlc3BvbnNlElAKC0RlbGV0ZUdyb3VwEh8udGlkZW1hcmsudjEuRGVsZXRlR3JvdXBSZXF1ZXN0GiAudGlkZW1hcmsudjEuRGVsZXRlR3JvdXBSZXNwb25zZRJHCghHZXRHcm91cBIcLnRpZGVtYXJrLnYxLkdldEdyb3VwUmVxdWVzdBodLnRpZGVtYXJrLnYxLkdldEdyb3VwUmVzcG9uc2USTQoKTGlzdEdyb3VwcxIeLnRpZGVtYXJrLnYxLkxpc3RHcm91cHNSZXF1ZXN0Gh8udGlkZW1hcmsudjEuTGlzdEdyb3Vwc1Jlc3BvbnNlEk0KCkxpc3RQYXJrZWQSHi50aWRlbWFyay52MS5MaXN0UGFya2VkUmVxdWVzdBofLnRpZGVtYXJrLnYxLkxpc3RQYXJrZWRSZXNwb25zZRJTCgxSZXBsYXlQYXJrZWQSIC50aWRlbWFyay52MS5SZXBsYXlQYXJrZWRSZXF1ZXN0GiEudGlkZW1hcmsudjEuUmVwbGF5UGFya2VkUmVzcG9uc2USUAoLUHVyZ2VQYXJrZWQSHy50aWRlbWFyay52MS5QdXJnZVBhcmtlZFJlcXVlc3QaIC50aWRlbWFyay52MS5QdXJnZVBhcmtlZFJlc3BvbnNlEkgKB0NvbnN1bWUSGy50aWRlbWFyay52MS5Db25zdW1lUmVxdWVzdBocLnRpZGVtYXJrLnYxLkNvbnN1bWVSZXNwb25zZSgBMAESUAoLQ2hhbmdlR3JvdXASHy50aWRlbWFyay52MS5DaGFuZ2VHcm91cFJlcXVlc3QaIC50aWRlbWFyay52MS5DaGFuZ2VHcm91cFJlc3BvbnNlElAKC1Jld2luZEdyb3VwEh8udGlkZW1hcmsudjEuUmV3aW5kR3JvdXBSZXF1ZXN0GiAudGlkZW1hcmsudjEuUmV3aW5kR3JvdXBSZXNwb25zZWIGcHJvdG8z", [file_google_protobuf_timestamp, file_tidemark_v1_event_store, file_tidemark_v1_types]);
 
 /**
  * @generated from message tidemark.v1.GroupDefinition
@@ -133,6 +133,125 @@ export const CreateGroupResponseSchema: GenMessage<CreateGroupResponse> = /*@__P
   messageDesc(file_tidemark_v1_groups, 2);
 
 /**
+ * The settings are those of `GroupDefinition`; 0 leaves one as it is.
+ *
+ * @generated from message tidemark.v1.ChangeGroupRequest
+ */
+export type ChangeGroupRequest = Message<"tidemark.v1.ChangeGroupRequest"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * @generated from field: uint64 ack_timeout_ms = 3;
+   */
+  ackTimeoutMs: bigint;
+
+  /**
+   * @generated from field: uint32 max_attempts = 4;
+   */
+  maxAttempts: number;
+
+  /**
+   * @generated from field: uint64 shortest_backoff_ms = 5;
+   */
+  shortestBackoffMs: bigint;
+
+  /**
+   * @generated from field: uint64 longest_backoff_ms = 6;
+   */
+  longestBackoffMs: bigint;
+
+  /**
+   * @generated from field: uint32 max_in_flight = 7;
+   */
+  maxInFlight: number;
+};
+
+/**
+ * Describes the message tidemark.v1.ChangeGroupRequest.
+ * Use `create(ChangeGroupRequestSchema)` to create a new message.
+ */
+export const ChangeGroupRequestSchema: GenMessage<ChangeGroupRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_groups, 3);
+
+/**
+ * @generated from message tidemark.v1.ChangeGroupResponse
+ */
+export type ChangeGroupResponse = Message<"tidemark.v1.ChangeGroupResponse"> & {
+  /**
+   * @generated from field: tidemark.v1.Group group = 1;
+   */
+  group?: Group | undefined;
+};
+
+/**
+ * Describes the message tidemark.v1.ChangeGroupResponse.
+ * Use `create(ChangeGroupResponseSchema)` to create a new message.
+ */
+export const ChangeGroupResponseSchema: GenMessage<ChangeGroupResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_groups, 4);
+
+/**
+ * @generated from message tidemark.v1.RewindGroupRequest
+ */
+export type RewindGroupRequest = Message<"tidemark.v1.RewindGroupRequest"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * Events after this position are delivered again. (0,0): all that remain. Set this or `since`.
+   *
+   * @generated from field: tidemark.v1.Position after_position = 3;
+   */
+  afterPosition?: Position | undefined;
+
+  /**
+   * Events from the time bucket of this moment on are delivered again.
+   *
+   * @generated from field: google.protobuf.Timestamp since = 4;
+   */
+  since?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message tidemark.v1.RewindGroupRequest.
+ * Use `create(RewindGroupRequestSchema)` to create a new message.
+ */
+export const RewindGroupRequestSchema: GenMessage<RewindGroupRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_groups, 5);
+
+/**
+ * @generated from message tidemark.v1.RewindGroupResponse
+ */
+export type RewindGroupResponse = Message<"tidemark.v1.RewindGroupResponse"> & {
+  /**
+   * @generated from field: tidemark.v1.Group group = 1;
+   */
+  group?: Group | undefined;
+};
+
+/**
+ * Describes the message tidemark.v1.RewindGroupResponse.
+ * Use `create(RewindGroupResponseSchema)` to create a new message.
+ */
+export const RewindGroupResponseSchema: GenMessage<RewindGroupResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_groups, 6);
+
+/**
  * @generated from message tidemark.v1.DeleteGroupRequest
  */
 export type DeleteGroupRequest = Message<"tidemark.v1.DeleteGroupRequest"> & {
@@ -152,7 +271,7 @@ export type DeleteGroupRequest = Message<"tidemark.v1.DeleteGroupRequest"> & {
  * Use `create(DeleteGroupRequestSchema)` to create a new message.
  */
 export const DeleteGroupRequestSchema: GenMessage<DeleteGroupRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 3);
+  messageDesc(file_tidemark_v1_groups, 7);
 
 /**
  * @generated from message tidemark.v1.DeleteGroupResponse
@@ -165,7 +284,7 @@ export type DeleteGroupResponse = Message<"tidemark.v1.DeleteGroupResponse"> & {
  * Use `create(DeleteGroupResponseSchema)` to create a new message.
  */
 export const DeleteGroupResponseSchema: GenMessage<DeleteGroupResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 4);
+  messageDesc(file_tidemark_v1_groups, 8);
 
 /**
  * @generated from message tidemark.v1.GetGroupRequest
@@ -194,7 +313,7 @@ export type GetGroupRequest = Message<"tidemark.v1.GetGroupRequest"> & {
  * Use `create(GetGroupRequestSchema)` to create a new message.
  */
 export const GetGroupRequestSchema: GenMessage<GetGroupRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 5);
+  messageDesc(file_tidemark_v1_groups, 9);
 
 /**
  * @generated from message tidemark.v1.GetGroupResponse
@@ -211,7 +330,7 @@ export type GetGroupResponse = Message<"tidemark.v1.GetGroupResponse"> & {
  * Use `create(GetGroupResponseSchema)` to create a new message.
  */
 export const GetGroupResponseSchema: GenMessage<GetGroupResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 6);
+  messageDesc(file_tidemark_v1_groups, 10);
 
 /**
  * @generated from message tidemark.v1.ListGroupsRequest
@@ -266,7 +385,7 @@ export type ListGroupsRequest = Message<"tidemark.v1.ListGroupsRequest"> & {
  * Use `create(ListGroupsRequestSchema)` to create a new message.
  */
 export const ListGroupsRequestSchema: GenMessage<ListGroupsRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 7);
+  messageDesc(file_tidemark_v1_groups, 11);
 
 /**
  * @generated from message tidemark.v1.ListGroupsResponse
@@ -297,7 +416,7 @@ export type ListGroupsResponse = Message<"tidemark.v1.ListGroupsResponse"> & {
  * Use `create(ListGroupsResponseSchema)` to create a new message.
  */
 export const ListGroupsResponseSchema: GenMessage<ListGroupsResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 8);
+  messageDesc(file_tidemark_v1_groups, 12);
 
 /**
  * @generated from message tidemark.v1.Group
@@ -407,7 +526,7 @@ export type Group = Message<"tidemark.v1.Group"> & {
  * Use `create(GroupSchema)` to create a new message.
  */
 export const GroupSchema: GenMessage<Group> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 9);
+  messageDesc(file_tidemark_v1_groups, 13);
 
 /**
  * A connected consumer.
@@ -438,7 +557,7 @@ export type Consumer = Message<"tidemark.v1.Consumer"> & {
  * Use `create(ConsumerSchema)` to create a new message.
  */
 export const ConsumerSchema: GenMessage<Consumer> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 10);
+  messageDesc(file_tidemark_v1_groups, 14);
 
 /**
  * @generated from message tidemark.v1.ListParkedRequest
@@ -479,7 +598,7 @@ export type ListParkedRequest = Message<"tidemark.v1.ListParkedRequest"> & {
  * Use `create(ListParkedRequestSchema)` to create a new message.
  */
 export const ListParkedRequestSchema: GenMessage<ListParkedRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 11);
+  messageDesc(file_tidemark_v1_groups, 15);
 
 /**
  * @generated from message tidemark.v1.ListParkedResponse
@@ -503,7 +622,7 @@ export type ListParkedResponse = Message<"tidemark.v1.ListParkedResponse"> & {
  * Use `create(ListParkedResponseSchema)` to create a new message.
  */
 export const ListParkedResponseSchema: GenMessage<ListParkedResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 12);
+  messageDesc(file_tidemark_v1_groups, 16);
 
 /**
  * @generated from message tidemark.v1.ParkedEvent
@@ -542,7 +661,7 @@ export type ParkedEvent = Message<"tidemark.v1.ParkedEvent"> & {
  * Use `create(ParkedEventSchema)` to create a new message.
  */
 export const ParkedEventSchema: GenMessage<ParkedEvent> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 13);
+  messageDesc(file_tidemark_v1_groups, 17);
 
 /**
  * @generated from message tidemark.v1.ReplayParkedRequest
@@ -576,7 +695,7 @@ export type ReplayParkedRequest = Message<"tidemark.v1.ReplayParkedRequest"> & {
  * Use `create(ReplayParkedRequestSchema)` to create a new message.
  */
 export const ReplayParkedRequestSchema: GenMessage<ReplayParkedRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 14);
+  messageDesc(file_tidemark_v1_groups, 18);
 
 /**
  * @generated from message tidemark.v1.ReplayParkedResponse
@@ -600,7 +719,7 @@ export type ReplayParkedResponse = Message<"tidemark.v1.ReplayParkedResponse"> &
  * Use `create(ReplayParkedResponseSchema)` to create a new message.
  */
 export const ReplayParkedResponseSchema: GenMessage<ReplayParkedResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 15);
+  messageDesc(file_tidemark_v1_groups, 19);
 
 /**
  * @generated from message tidemark.v1.PurgeParkedRequest
@@ -634,7 +753,7 @@ export type PurgeParkedRequest = Message<"tidemark.v1.PurgeParkedRequest"> & {
  * Use `create(PurgeParkedRequestSchema)` to create a new message.
  */
 export const PurgeParkedRequestSchema: GenMessage<PurgeParkedRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 16);
+  messageDesc(file_tidemark_v1_groups, 20);
 
 /**
  * @generated from message tidemark.v1.PurgeParkedResponse
@@ -651,7 +770,7 @@ export type PurgeParkedResponse = Message<"tidemark.v1.PurgeParkedResponse"> & {
  * Use `create(PurgeParkedResponseSchema)` to create a new message.
  */
 export const PurgeParkedResponseSchema: GenMessage<PurgeParkedResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 17);
+  messageDesc(file_tidemark_v1_groups, 21);
 
 /**
  * @generated from message tidemark.v1.ConsumeRequest
@@ -690,7 +809,7 @@ export type ConsumeRequest = Message<"tidemark.v1.ConsumeRequest"> & {
  * Use `create(ConsumeRequestSchema)` to create a new message.
  */
 export const ConsumeRequestSchema: GenMessage<ConsumeRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 18);
+  messageDesc(file_tidemark_v1_groups, 22);
 
 /**
  * @generated from message tidemark.v1.ConsumeOpen
@@ -742,7 +861,7 @@ export type ConsumeOpen = Message<"tidemark.v1.ConsumeOpen"> & {
  * Use `create(ConsumeOpenSchema)` to create a new message.
  */
 export const ConsumeOpenSchema: GenMessage<ConsumeOpen> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 19);
+  messageDesc(file_tidemark_v1_groups, 23);
 
 /**
  * Reports the result of one or more deliveries.
@@ -813,7 +932,7 @@ export type SettleRequest = Message<"tidemark.v1.SettleRequest"> & {
  * Use `create(SettleRequestSchema)` to create a new message.
  */
 export const SettleRequestSchema: GenMessage<SettleRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 20);
+  messageDesc(file_tidemark_v1_groups, 24);
 
 /**
  * @generated from message tidemark.v1.DeliveryTag
@@ -839,7 +958,7 @@ export type DeliveryTag = Message<"tidemark.v1.DeliveryTag"> & {
  * Use `create(DeliveryTagSchema)` to create a new message.
  */
 export const DeliveryTagSchema: GenMessage<DeliveryTag> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 21);
+  messageDesc(file_tidemark_v1_groups, 25);
 
 /**
  * @generated from message tidemark.v1.Ack
@@ -852,7 +971,7 @@ export type Ack = Message<"tidemark.v1.Ack"> & {
  * Use `create(AckSchema)` to create a new message.
  */
 export const AckSchema: GenMessage<Ack> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 22);
+  messageDesc(file_tidemark_v1_groups, 26);
 
 /**
  * @generated from message tidemark.v1.Nack
@@ -878,7 +997,7 @@ export type Nack = Message<"tidemark.v1.Nack"> & {
  * Use `create(NackSchema)` to create a new message.
  */
 export const NackSchema: GenMessage<Nack> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 23);
+  messageDesc(file_tidemark_v1_groups, 27);
 
 /**
  * @generated from message tidemark.v1.Extend
@@ -891,7 +1010,7 @@ export type Extend = Message<"tidemark.v1.Extend"> & {
  * Use `create(ExtendSchema)` to create a new message.
  */
 export const ExtendSchema: GenMessage<Extend> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 24);
+  messageDesc(file_tidemark_v1_groups, 28);
 
 /**
  * Releasing also sets the consumer's credit to 0. Unless the consumer gives new credit, the end of its stream releases
@@ -907,7 +1026,7 @@ export type Release = Message<"tidemark.v1.Release"> & {
  * Use `create(ReleaseSchema)` to create a new message.
  */
 export const ReleaseSchema: GenMessage<Release> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 25);
+  messageDesc(file_tidemark_v1_groups, 29);
 
 /**
  * @generated from message tidemark.v1.Park
@@ -924,7 +1043,7 @@ export type Park = Message<"tidemark.v1.Park"> & {
  * Use `create(ParkSchema)` to create a new message.
  */
 export const ParkSchema: GenMessage<Park> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 26);
+  messageDesc(file_tidemark_v1_groups, 30);
 
 /**
  * @generated from message tidemark.v1.ConsumeResponse
@@ -971,7 +1090,7 @@ export type ConsumeResponse = Message<"tidemark.v1.ConsumeResponse"> & {
  * Use `create(ConsumeResponseSchema)` to create a new message.
  */
 export const ConsumeResponseSchema: GenMessage<ConsumeResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 27);
+  messageDesc(file_tidemark_v1_groups, 31);
 
 /**
  * @generated from message tidemark.v1.ConsumeStarted
@@ -997,7 +1116,7 @@ export type ConsumeStarted = Message<"tidemark.v1.ConsumeStarted"> & {
  * Use `create(ConsumeStartedSchema)` to create a new message.
  */
 export const ConsumeStartedSchema: GenMessage<ConsumeStarted> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 28);
+  messageDesc(file_tidemark_v1_groups, 32);
 
 /**
  * @generated from message tidemark.v1.Deliveries
@@ -1014,7 +1133,7 @@ export type Deliveries = Message<"tidemark.v1.Deliveries"> & {
  * Use `create(DeliveriesSchema)` to create a new message.
  */
 export const DeliveriesSchema: GenMessage<Deliveries> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 29);
+  messageDesc(file_tidemark_v1_groups, 33);
 
 /**
  * @generated from message tidemark.v1.Delivery
@@ -1043,7 +1162,7 @@ export type Delivery = Message<"tidemark.v1.Delivery"> & {
  * Use `create(DeliverySchema)` to create a new message.
  */
 export const DeliverySchema: GenMessage<Delivery> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 30);
+  messageDesc(file_tidemark_v1_groups, 34);
 
 /**
  * @generated from message tidemark.v1.SettleResponse
@@ -1067,7 +1186,7 @@ export type SettleResponse = Message<"tidemark.v1.SettleResponse"> & {
  * Use `create(SettleResponseSchema)` to create a new message.
  */
 export const SettleResponseSchema: GenMessage<SettleResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 31);
+  messageDesc(file_tidemark_v1_groups, 35);
 
 /**
  * @generated from message tidemark.v1.ConsumeHeartbeat
@@ -1080,7 +1199,7 @@ export type ConsumeHeartbeat = Message<"tidemark.v1.ConsumeHeartbeat"> & {
  * Use `create(ConsumeHeartbeatSchema)` to create a new message.
  */
 export const ConsumeHeartbeatSchema: GenMessage<ConsumeHeartbeat> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 32);
+  messageDesc(file_tidemark_v1_groups, 36);
 
 /**
  * @generated from enum tidemark.v1.SettleResult
@@ -1221,6 +1340,26 @@ export const Groups: GenService<{
     methodKind: "bidi_streaming";
     input: typeof ConsumeRequestSchema;
     output: typeof ConsumeResponseSchema;
+  },
+  /**
+   * Changes a group's settings. Its consumers are disconnected as at a change of leader.
+   *
+   * @generated from rpc tidemark.v1.Groups.ChangeGroup
+   */
+  changeGroup: {
+    methodKind: "unary";
+    input: typeof ChangeGroupRequestSchema;
+    output: typeof ChangeGroupResponseSchema;
+  },
+  /**
+   * Moves a group's floor back, and forgets what was settled, retried or parked after it. Consumers are disconnected, too.
+   *
+   * @generated from rpc tidemark.v1.Groups.RewindGroup
+   */
+  rewindGroup: {
+    methodKind: "unary";
+    input: typeof RewindGroupRequestSchema;
+    output: typeof RewindGroupResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_tidemark_v1_groups, 0);

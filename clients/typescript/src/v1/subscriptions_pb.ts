@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/subscriptions.proto.
  */
 export const file_tidemark_v1_subscriptions: GenFile = /*@__PURE__*/
-  fileDesc("Ch90aWRlbWFyay92MS9zdWJzY3JpcHRpb25zLnByb3RvEgt0aWRlbWFyay52MSL3AQofQ2F0Y2hVcFN1YnNjcmliZVRvRXZlbnRzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5Ei0KDmFmdGVyX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SFwoPc3Vic2NyaWJlcl9uYW1lGAQgASgJEjEKC2NvbnNpc3RlbmN5GAUgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5Eg4KBnJlc3VtZRgGIAEoCBIUCgxoZWFydGJlYXRfbXMYByABKA0i4wEKIENhdGNoVXBTdWJzY3JpYmVUb0V2ZW50c1Jlc3BvbnNlEjMKB3N0YXJ0ZWQYASABKAsyIC50aWRlbWFyay52MS5TdWJzY3JpcHRpb25TdGFydGVkSAASKQoGZXZlbnRzGAIgASgLMhcudGlkZW1hcmsudjEuRXZlbnRCYXRjaEgAEioKCWNhdWdodF91cBgDIAEoCzIVLnRpZGVtYXJrLnYxLkNhdWdodFVwSAASKwoJaGVhcnRiZWF0GAQgASgLMhYudGlkZW1hcmsudjEuSGVhcnRiZWF0SABCBgoEaXRlbSJkChNTdWJzY3JpcHRpb25TdGFydGVkEg8KB25vZGVfaWQYASABKAQSLQoOYWZ0ZXJfcG9zaXRpb24YAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhINCgVlcG9jaBgDIAEoBCIwCgpFdmVudEJhdGNoEiIKBmV2ZW50cxgBIAMoCzISLnRpZGVtYXJrLnYxLkV2ZW50IkUKCENhdWdodFVwEicKCHBvc2l0aW9uGAEgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SEAoIY2xvY2tfbXMYAiABKAQiNAoJSGVhcnRiZWF0EicKCHBvc2l0aW9uGAEgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iawoVQ29tbWl0UG9zaXRpb25SZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEhcKD3N1YnNjcmliZXJfbmFtZRgCIAEoCRInCghwb3NpdGlvbhgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uIkEKFkNvbW1pdFBvc2l0aW9uUmVzcG9uc2USJwoIcG9zaXRpb24YASABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbiJPChhMaXN0U3Vic2NyaXB0aW9uc1JlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSEgoKZnJvbV90b2tlbhgCIAEoDBINCgVjb3VudBgDIAEoDSKSAQoZTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZRIwCg1zdWJzY3JpcHRpb25zGAEgAygLMhkudGlkZW1hcmsudjEuU3Vic2NyaXB0aW9uEi8KCnVuYW5zd2VyZWQYAiADKAsyGy50aWRlbWFyay52MS5VbmFuc3dlcmVkTm9kZRISCgpuZXh0X3Rva2VuGAMgASgMIjIKDlVuYW5zd2VyZWROb2RlEg8KB25vZGVfaWQYASABKAQSDwoHcHJvYmxlbRgCIAEoCSKVAwoMU3Vic2NyaXB0aW9uEhAKCGJvdW5kYXJ5GAEgASgJEhcKD3N1YnNjcmliZXJfbmFtZRgCIAEoCRIPCgdub2RlX2lkGAMgASgEEi4KCnN0YXJ0ZWRfYXQYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWVwb2NoGAUgASgEEicKCHBvc2l0aW9uGAYgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SMQoSY29tbWl0dGVkX3Bvc2l0aW9uGAcgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SMAoMY29tbWl0dGVkX2F0GAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBISCgpsYWdfZXZlbnRzGAkgASgEEg4KBmxhZ19tcxgKIAEoBBITCgtldmVudHNfc2VudBgLIAEoBBIhCgVxdWVyeRgMIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5EgoKAmlkGA0gASgEEhQKDGxhZ19pc19leGFjdBgOIAEoCDLJAgoNU3Vic2NyaXB0aW9ucxJ5ChhDYXRjaFVwU3Vic2NyaWJlVG9FdmVudHMSLC50aWRlbWFyay52MS5DYXRjaFVwU3Vic2NyaWJlVG9FdmVudHNSZXF1ZXN0Gi0udGlkZW1hcmsudjEuQ2F0Y2hVcFN1YnNjcmliZVRvRXZlbnRzUmVzcG9uc2UwARJZCg5Db21taXRQb3NpdGlvbhIiLnRpZGVtYXJrLnYxLkNvbW1pdFBvc2l0aW9uUmVxdWVzdBojLnRpZGVtYXJrLnYxLkNvbW1pdFBvc2l0aW9uUmVzcG9uc2USYgoRTGlzdFN1YnNjcmlwdGlvbnMSJS50aWRlbWFyay52MS5MaXN0U3Vic2NyaXB0aW9uc1JlcXVlc3QaJi50aWRlbWFyay52MS5MaXN0U3Vic2NyaXB0aW9uc1Jlc3BvbnNlYgZwcm90bzM", [file_google_protobuf_timestamp, file_tidemark_v1_event_store, file_tidemark_v1_types]);
+  fileDesc("Ch90aWRlbWFyay92MS9zdWJzY3JpcHRpb25zLnByb3RvEgt0aWRlbWFyay52MSL3AQofQ2F0Y2hVcFN1YnNjcmliZVRvRXZlbnRzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5Ei0KDmFmdGVyX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SFwoPc3Vic2NyaWJlcl9uYW1lGAQgASgJEjEKC2NvbnNpc3RlbmN5GAUgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5Eg4KBnJlc3VtZRgGIAEoCBIUCgxoZWFydGJlYXRfbXMYByABKA0i4wEKIENhdGNoVXBTdWJzY3JpYmVUb0V2ZW50c1Jlc3BvbnNlEjMKB3N0YXJ0ZWQYASABKAsyIC50aWRlbWFyay52MS5TdWJzY3JpcHRpb25TdGFydGVkSAASKQoGZXZlbnRzGAIgASgLMhcudGlkZW1hcmsudjEuRXZlbnRCYXRjaEgAEioKCWNhdWdodF91cBgDIAEoCzIVLnRpZGVtYXJrLnYxLkNhdWdodFVwSAASKwoJaGVhcnRiZWF0GAQgASgLMhYudGlkZW1hcmsudjEuSGVhcnRiZWF0SABCBgoEaXRlbSKPAQoTU3Vic2NyaXB0aW9uU3RhcnRlZBIPCgdub2RlX2lkGAEgASgEEi0KDmFmdGVyX3Bvc2l0aW9uGAIgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SDQoFZXBvY2gYAyABKAQSKQoKcmVtb3ZlZF90bxgEIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uIjAKCkV2ZW50QmF0Y2gSIgoGZXZlbnRzGAEgAygLMhIudGlkZW1hcmsudjEuRXZlbnQiRQoIQ2F1Z2h0VXASJwoIcG9zaXRpb24YASABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIQCghjbG9ja19tcxgCIAEoBCI0CglIZWFydGJlYXQSJwoIcG9zaXRpb24YASABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbiJrChVDb21taXRQb3NpdGlvblJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSFwoPc3Vic2NyaWJlcl9uYW1lGAIgASgJEicKCHBvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iQQoWQ29tbWl0UG9zaXRpb25SZXNwb25zZRInCghwb3NpdGlvbhgBIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uInAKFURlbGV0ZVBvc2l0aW9uUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIZCg9zdWJzY3JpYmVyX25hbWUYAiABKAlIABIPCgVyZWxheRgDIAEoCEgAEhAKBnNvdXJjZRgEIAEoCUgAQgcKBW93bmVyIhgKFkRlbGV0ZVBvc2l0aW9uUmVzcG9uc2UinAEKFVJld2luZFBvc2l0aW9uUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIXCg9zdWJzY3JpYmVyX25hbWUYAiABKAkSLQoOYWZ0ZXJfcG9zaXRpb24YAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIpCgVzaW5jZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiQQoWUmV3aW5kUG9zaXRpb25SZXNwb25zZRInCghwb3NpdGlvbhgBIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uIk8KGExpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRISCgpmcm9tX3Rva2VuGAIgASgMEg0KBWNvdW50GAMgASgNIpIBChlMaXN0U3Vic2NyaXB0aW9uc1Jlc3BvbnNlEjAKDXN1YnNjcmlwdGlvbnMYASADKAsyGS50aWRlbWFyay52MS5TdWJzY3JpcHRpb24SLwoKdW5hbnN3ZXJlZBgCIAMoCzIbLnRpZGVtYXJrLnYxLlVuYW5zd2VyZWROb2RlEhIKCm5leHRfdG9rZW4YAyABKAwiMgoOVW5hbnN3ZXJlZE5vZGUSDwoHbm9kZV9pZBgBIAEoBBIPCgdwcm9ibGVtGAIgASgJIpUDCgxTdWJzY3JpcHRpb24SEAoIYm91bmRhcnkYASABKAkSFwoPc3Vic2NyaWJlcl9uYW1lGAIgASgJEg8KB25vZGVfaWQYAyABKAQSLgoKc3RhcnRlZF9hdBgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDQoFZXBvY2gYBSABKAQSJwoIcG9zaXRpb24YBiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIxChJjb21taXR0ZWRfcG9zaXRpb24YByABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIwCgxjb21taXR0ZWRfYXQYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmxhZ19ldmVudHMYCSABKAQSDgoGbGFnX21zGAogASgEEhMKC2V2ZW50c19zZW50GAsgASgEEiEKBXF1ZXJ5GAwgASgLMhIudGlkZW1hcmsudjEuUXVlcnkSCgoCaWQYDSABKAQSFAoMbGFnX2lzX2V4YWN0GA4gASgIMv8DCg1TdWJzY3JpcHRpb25zEnkKGENhdGNoVXBTdWJzY3JpYmVUb0V2ZW50cxIsLnRpZGVtYXJrLnYxLkNhdGNoVXBTdWJzY3JpYmVUb0V2ZW50c1JlcXVlc3QaLS50aWRlbWFyay52MS5DYXRjaFVwU3Vic2NyaWJlVG9FdmVudHNSZXNwb25zZTABElkKDkNvbW1pdFBvc2l0aW9uEiIudGlkZW1hcmsudjEuQ29tbWl0UG9zaXRpb25SZXF1ZXN0GiMudGlkZW1hcmsudjEuQ29tbWl0UG9zaXRpb25SZXNwb25zZRJiChFMaXN0U3Vic2NyaXB0aW9ucxIlLnRpZGVtYXJrLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBomLnRpZGVtYXJrLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVzcG9uc2USWQoORGVsZXRlUG9zaXRpb24SIi50aWRlbWFyay52MS5EZWxldGVQb3NpdGlvblJlcXVlc3QaIy50aWRlbWFyay52MS5EZWxldGVQb3NpdGlvblJlc3BvbnNlElkKDlJld2luZFBvc2l0aW9uEiIudGlkZW1hcmsudjEuUmV3aW5kUG9zaXRpb25SZXF1ZXN0GiMudGlkZW1hcmsudjEuUmV3aW5kUG9zaXRpb25SZXNwb25zZWIGcHJvdG8z", [file_google_protobuf_timestamp, file_tidemark_v1_event_store, file_tidemark_v1_types]);
 
 /**
  * @generated from message tidemark.v1.CatchUpSubscribeToEventsRequest
@@ -144,6 +144,13 @@ export type SubscriptionStarted = Message<"tidemark.v1.SubscriptionStarted"> & {
    * @generated from field: uint64 epoch = 3;
    */
   epoch: bigint;
+
+  /**
+   * The cut: retention has removed all events up to here. Absent: none.
+   *
+   * @generated from field: tidemark.v1.Position removed_to = 4;
+   */
+  removedTo?: Position | undefined;
 };
 
 /**
@@ -268,6 +275,118 @@ export const CommitPositionResponseSchema: GenMessage<CommitPositionResponse> = 
   messageDesc(file_tidemark_v1_subscriptions, 7);
 
 /**
+ * @generated from message tidemark.v1.DeletePositionRequest
+ */
+export type DeletePositionRequest = Message<"tidemark.v1.DeletePositionRequest"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * @generated from oneof tidemark.v1.DeletePositionRequest.owner
+   */
+  owner: {
+    /**
+     * @generated from field: string subscriber_name = 2;
+     */
+    value: string;
+    case: "subscriberName";
+  } | {
+    /**
+     * The checkpoint of the boundary's relay. Must be true.
+     *
+     * @generated from field: bool relay = 3;
+     */
+    value: boolean;
+    case: "relay";
+  } | {
+    /**
+     * A tracked source. The next save may then carry any position of it.
+     *
+     * @generated from field: string source = 4;
+     */
+    value: string;
+    case: "source";
+  } | { case: undefined; value?: undefined };
+};
+
+/**
+ * Describes the message tidemark.v1.DeletePositionRequest.
+ * Use `create(DeletePositionRequestSchema)` to create a new message.
+ */
+export const DeletePositionRequestSchema: GenMessage<DeletePositionRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_subscriptions, 8);
+
+/**
+ * @generated from message tidemark.v1.DeletePositionResponse
+ */
+export type DeletePositionResponse = Message<"tidemark.v1.DeletePositionResponse"> & {
+};
+
+/**
+ * Describes the message tidemark.v1.DeletePositionResponse.
+ * Use `create(DeletePositionResponseSchema)` to create a new message.
+ */
+export const DeletePositionResponseSchema: GenMessage<DeletePositionResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_subscriptions, 9);
+
+/**
+ * @generated from message tidemark.v1.RewindPositionRequest
+ */
+export type RewindPositionRequest = Message<"tidemark.v1.RewindPositionRequest"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * @generated from field: string subscriber_name = 2;
+   */
+  subscriberName: string;
+
+  /**
+   * Events after this position are delivered again. (0,0): all that remain. Set this or `since`.
+   *
+   * @generated from field: tidemark.v1.Position after_position = 3;
+   */
+  afterPosition?: Position | undefined;
+
+  /**
+   * Events from the time bucket of this moment on are delivered again.
+   *
+   * @generated from field: google.protobuf.Timestamp since = 4;
+   */
+  since?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message tidemark.v1.RewindPositionRequest.
+ * Use `create(RewindPositionRequestSchema)` to create a new message.
+ */
+export const RewindPositionRequestSchema: GenMessage<RewindPositionRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_subscriptions, 10);
+
+/**
+ * @generated from message tidemark.v1.RewindPositionResponse
+ */
+export type RewindPositionResponse = Message<"tidemark.v1.RewindPositionResponse"> & {
+  /**
+   * The position that is stored now.
+   *
+   * @generated from field: tidemark.v1.Position position = 1;
+   */
+  position?: Position | undefined;
+};
+
+/**
+ * Describes the message tidemark.v1.RewindPositionResponse.
+ * Use `create(RewindPositionResponseSchema)` to create a new message.
+ */
+export const RewindPositionResponseSchema: GenMessage<RewindPositionResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_subscriptions, 11);
+
+/**
  * @generated from message tidemark.v1.ListSubscriptionsRequest
  */
 export type ListSubscriptionsRequest = Message<"tidemark.v1.ListSubscriptionsRequest"> & {
@@ -298,7 +417,7 @@ export type ListSubscriptionsRequest = Message<"tidemark.v1.ListSubscriptionsReq
  * Use `create(ListSubscriptionsRequestSchema)` to create a new message.
  */
 export const ListSubscriptionsRequestSchema: GenMessage<ListSubscriptionsRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_subscriptions, 8);
+  messageDesc(file_tidemark_v1_subscriptions, 12);
 
 /**
  * @generated from message tidemark.v1.ListSubscriptionsResponse
@@ -331,7 +450,7 @@ export type ListSubscriptionsResponse = Message<"tidemark.v1.ListSubscriptionsRe
  * Use `create(ListSubscriptionsResponseSchema)` to create a new message.
  */
 export const ListSubscriptionsResponseSchema: GenMessage<ListSubscriptionsResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_subscriptions, 9);
+  messageDesc(file_tidemark_v1_subscriptions, 13);
 
 /**
  * @generated from message tidemark.v1.UnansweredNode
@@ -353,7 +472,7 @@ export type UnansweredNode = Message<"tidemark.v1.UnansweredNode"> & {
  * Use `create(UnansweredNodeSchema)` to create a new message.
  */
 export const UnansweredNodeSchema: GenMessage<UnansweredNode> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_subscriptions, 10);
+  messageDesc(file_tidemark_v1_subscriptions, 14);
 
 /**
  * @generated from message tidemark.v1.Subscription
@@ -458,7 +577,7 @@ export type Subscription = Message<"tidemark.v1.Subscription"> & {
  * Use `create(SubscriptionSchema)` to create a new message.
  */
 export const SubscriptionSchema: GenMessage<Subscription> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_subscriptions, 11);
+  messageDesc(file_tidemark_v1_subscriptions, 15);
 
 /**
  * Streams events as they happen, from any node.
@@ -478,7 +597,7 @@ export const Subscriptions: GenService<{
     output: typeof CatchUpSubscribeToEventsResponseSchema;
   },
   /**
-   * Stores a subscriber's position. The stored position never goes back.
+   * Stores a subscriber's position. An earlier position than the stored one changes nothing.
    *
    * @generated from rpc tidemark.v1.Subscriptions.CommitPosition
    */
@@ -496,6 +615,26 @@ export const Subscriptions: GenService<{
     methodKind: "unary";
     input: typeof ListSubscriptionsRequestSchema;
     output: typeof ListSubscriptionsResponseSchema;
+  },
+  /**
+   * Deletes a stored position, which releases the events that it holds. NOT_FOUND if there is none.
+   *
+   * @generated from rpc tidemark.v1.Subscriptions.DeletePosition
+   */
+  deletePosition: {
+    methodKind: "unary";
+    input: typeof DeletePositionRequestSchema;
+    output: typeof DeletePositionResponseSchema;
+  },
+  /**
+   * Moves a subscriber's stored position back. SUBSCRIBER_BUSY while the subscriber is connected.
+   *
+   * @generated from rpc tidemark.v1.Subscriptions.RewindPosition
+   */
+  rewindPosition: {
+    methodKind: "unary";
+    input: typeof RewindPositionRequestSchema;
+    output: typeof RewindPositionResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_tidemark_v1_subscriptions, 0);

@@ -155,3 +155,21 @@ async fn an_empty_stream_that_has_given_too_few_numbers_gets_the_events_after_th
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retention_waits_for_a_relay_that_has_published_nothing_yet() {
+    let Some(program) = nats::programs().pop() else { return };
+    let mut server = NatsServer::start(&program).await;
+    let cluster = cluster(1, &server, RelayMode::Event, |_| {}).await;
+    let client = cluster.client(0).await;
+    server.kill();
+    let retention = Some(v1::Retention { max_events: Some(1), ..Default::default() });
+    create(&client, v1::BoundaryDefinition { retention, ..boundary("orders") }).await;
+    save(&client, 0..5).await;
+    let orders = async || client.get_boundary("orders").await.unwrap().boundary.unwrap();
+    wait_until("the limit is held", async || orders().await.held_since.is_some()).await;
+    assert_eq!(client.list_holds("orders").await.unwrap()[0].kind(), v1::HoldKind::Relay);
+    server.start_again().await;
+    wait_for_events(&server, 5).await;
+    wait_until("the published events are removed", async || orders().await.removed_to.is_some()).await;
+}

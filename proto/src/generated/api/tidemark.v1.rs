@@ -104,7 +104,10 @@ pub struct Error {
     pub message: ::prost::alloc::string::String,
     #[prost(enumeration = "Reason", tag = "3")]
     pub reason: i32,
-    #[prost(oneof = "error::Detail", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
+    #[prost(
+        oneof = "error::Detail",
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
+    )]
     pub detail: ::core::option::Option<error::Detail>,
 }
 /// Nested message and enum types in `Error`.
@@ -135,6 +138,8 @@ pub mod error {
         SubscriberBusy(super::SubscriberBusy),
         #[prost(message, tag = "15")]
         MemberOutdated(super::MemberOutdated),
+        #[prost(message, tag = "16")]
+        HistoryRemoved(super::HistoryRemoved),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -162,6 +167,15 @@ pub struct ContextConflict {
     pub expected: ::core::option::Option<Position>,
     #[prost(message, optional, tag = "3")]
     pub actual: ::core::option::Option<Position>,
+    /// The observation names a position that retention has removed. `actual` is (0,0) then.
+    #[prost(bool, tag = "4")]
+    pub removed: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HistoryRemoved {
+    /// The cut: all events up to here were removed. Absent: none yet.
+    #[prost(message, optional, tag = "1")]
+    pub removed_to: ::core::option::Option<Position>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BoundaryUnavailable {
@@ -359,6 +373,8 @@ pub enum Reason {
     Unauthenticated = 33,
     /// The call was meant for another cluster; detail Subject has the identity of this node's cluster.
     OtherCluster = 34,
+    /// The request needs events that retention has removed or may remove; detail HistoryRemoved.
+    HistoryRemoved = 35,
 }
 impl Reason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -402,6 +418,7 @@ impl Reason {
             Self::MemberOutdated => "MEMBER_OUTDATED",
             Self::Unauthenticated => "UNAUTHENTICATED",
             Self::OtherCluster => "OTHER_CLUSTER",
+            Self::HistoryRemoved => "HISTORY_REMOVED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -442,6 +459,7 @@ impl Reason {
             "MEMBER_OUTDATED" => Some(Self::MemberOutdated),
             "UNAUTHENTICATED" => Some(Self::Unauthenticated),
             "OTHER_CLUSTER" => Some(Self::OtherCluster),
+            "HISTORY_REMOVED" => Some(Self::HistoryRemoved),
             _ => None,
         }
     }
@@ -993,6 +1011,9 @@ pub struct ReadState {
     /// Whatever becomes visible in the boundary later sorts after this position. Use it as `Observation.after`.
     #[prost(message, optional, tag = "6")]
     pub head_position: ::core::option::Option<Position>,
+    /// The cut: retention has removed all events up to here. Absent: none.
+    #[prost(message, optional, tag = "7")]
+    pub removed_to: ::core::option::Option<Position>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PingRequest {
@@ -2292,6 +2313,7 @@ pub struct Placement {
     #[prost(uint32, tag = "1")]
     pub group: u32,
 }
+/// The oldest event is removed while any limit is exceeded and nothing holds it. Limits count only events that have happened.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Retention {
     #[prost(uint64, optional, tag = "1")]
@@ -2304,6 +2326,13 @@ pub struct Retention {
     /// see only the remaining events.
     #[prost(bool, tag = "4")]
     pub until_settled: bool,
+    /// Conditions are checked against the remaining events. Without this, a boundary with a limit or a cut refuses them. It cannot be
+    /// taken back, and `until_settled` implies it.
+    #[prost(bool, tag = "5")]
+    pub partial_history: bool,
+    /// Nothing is removed.
+    #[prost(bool, tag = "6")]
+    pub paused: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BoundaryDefinition {
@@ -2340,6 +2369,15 @@ pub struct Boundary {
     /// Absent: it has none.
     #[prost(message, optional, tag = "6")]
     pub quota: ::core::option::Option<Quota>,
+    /// The cut: retention has removed all events up to here. Absent: none.
+    #[prost(message, optional, tag = "7")]
+    pub removed_to: ::core::option::Option<Position>,
+    /// Since when a hold has kept a limit exceeded. Absent: none does.
+    #[prost(message, optional, tag = "8")]
+    pub held_since: ::core::option::Option<::prost_types::Timestamp>,
+    /// Retention paused itself, because the clock moved on by more than seven days at once.
+    #[prost(bool, tag = "9")]
+    pub paused_by_clock: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateBoundaryRequest {
@@ -2459,6 +2497,77 @@ pub struct SetQuotaResponse {
     #[prost(message, optional, tag = "1")]
     pub boundary: ::core::option::Option<Boundary>,
 }
+/// Absent fields stay as they are.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeBoundaryRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "2")]
+    pub description: ::core::option::Option<::prost::alloc::string::String>,
+    /// Applies to the keys of later saves.
+    #[prost(uint64, optional, tag = "3")]
+    pub idempotency_retention_ms: ::core::option::Option<u64>,
+    /// As in `Retention`. 0 lifts the limit.
+    #[prost(uint64, optional, tag = "4")]
+    pub max_age_ms: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "5")]
+    pub max_events: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "6")]
+    pub max_bytes: ::core::option::Option<u64>,
+    #[prost(bool, optional, tag = "7")]
+    pub until_settled: ::core::option::Option<bool>,
+    #[prost(bool, tag = "8")]
+    pub partial_history: bool,
+    #[prost(bool, optional, tag = "9")]
+    pub paused: ::core::option::Option<bool>,
+    /// Allows a change that adds or lowers a limit, or sets `until_settled`.
+    #[prost(bool, tag = "10")]
+    pub confirm: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeBoundaryResponse {
+    /// The boundary as it is now.
+    #[prost(message, optional, tag = "1")]
+    pub boundary: ::core::option::Option<Boundary>,
+    /// Set if nothing was changed, because the request needs `confirm`.
+    #[prost(message, optional, tag = "2")]
+    pub preview: ::core::option::Option<RetentionPreview>,
+}
+/// The events that a retention would remove now if nothing held them.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetentionPreview {
+    #[prost(uint64, tag = "1")]
+    pub events: u64,
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
+    /// False: counting ended early, so there are more.
+    #[prost(bool, tag = "3")]
+    pub is_exact: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListHoldsRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub consistency: ::core::option::Option<ReadConsistency>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListHoldsResponse {
+    /// The 100 earliest, ascending by position. Of conditional events only the earliest is listed.
+    #[prost(message, repeated, tag = "1")]
+    pub holds: ::prost::alloc::vec::Vec<Hold>,
+}
+/// Keeps all events after its position.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Hold {
+    #[prost(enumeration = "HoldKind", tag = "1")]
+    pub kind: i32,
+    /// The name of the group or subscriber, or the handle of the conditional event.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub position: ::core::option::Option<Position>,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum BoundaryState {
@@ -2498,6 +2607,46 @@ impl BoundaryState {
             "BOUNDARY_STATE_FAILED" => Some(Self::Failed),
             "BOUNDARY_STATE_INACTIVE" => Some(Self::Inactive),
             "BOUNDARY_STATE_IMPORTING" => Some(Self::Importing),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum HoldKind {
+    Unspecified = 0,
+    /// A group's floor, or an event that it retries.
+    Group = 1,
+    /// An event that a group has parked.
+    Parked = 2,
+    Subscriber = 3,
+    Relay = 4,
+    ConditionalEvent = 5,
+}
+impl HoldKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "HOLD_KIND_UNSPECIFIED",
+            Self::Group => "HOLD_KIND_GROUP",
+            Self::Parked => "HOLD_KIND_PARKED",
+            Self::Subscriber => "HOLD_KIND_SUBSCRIBER",
+            Self::Relay => "HOLD_KIND_RELAY",
+            Self::ConditionalEvent => "HOLD_KIND_CONDITIONAL_EVENT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "HOLD_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "HOLD_KIND_GROUP" => Some(Self::Group),
+            "HOLD_KIND_PARKED" => Some(Self::Parked),
+            "HOLD_KIND_SUBSCRIBER" => Some(Self::Subscriber),
+            "HOLD_KIND_RELAY" => Some(Self::Relay),
+            "HOLD_KIND_CONDITIONAL_EVENT" => Some(Self::ConditionalEvent),
             _ => None,
         }
     }
@@ -2744,6 +2893,56 @@ pub mod boundaries_client {
                 .insert(GrpcMethod::new("tidemark.v1.Boundaries", "SetQuota"));
             self.inner.unary(req, path, codec).await
         }
+        /// Changes a boundary's description or retention. Without `confirm`, a tighter retention only reports what it would remove.
+        pub async fn change_boundary(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangeBoundaryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeBoundaryResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Boundaries/ChangeBoundary",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Boundaries", "ChangeBoundary"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists what keeps retention from removing events.
+        pub async fn list_holds(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListHoldsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListHoldsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Boundaries/ListHolds",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Boundaries", "ListHolds"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2807,6 +3006,22 @@ pub mod boundaries_server {
             tonic::Response<super::SetQuotaResponse>,
             tonic::Status,
         >;
+        /// Changes a boundary's description or retention. Without `confirm`, a tighter retention only reports what it would remove.
+        async fn change_boundary(
+            &self,
+            request: tonic::Request<super::ChangeBoundaryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeBoundaryResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        /// Lists what keeps retention from removing events.
+        async fn list_holds(
+            &self,
+            request: tonic::Request<super::ListHoldsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListHoldsResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
     }
     /// Namespaces, each with one ordered log.
     #[derive(Debug)]
@@ -3155,6 +3370,96 @@ pub mod boundaries_server {
                     };
                     Box::pin(fut)
                 }
+                "/tidemark.v1.Boundaries/ChangeBoundary" => {
+                    #[allow(non_camel_case_types)]
+                    struct ChangeBoundarySvc<T: Boundaries>(pub Arc<T>);
+                    impl<
+                        T: Boundaries,
+                    > tonic::server::UnaryService<super::ChangeBoundaryRequest>
+                    for ChangeBoundarySvc<T> {
+                        type Response = super::ChangeBoundaryResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ChangeBoundaryRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Boundaries>::change_boundary(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ChangeBoundarySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Boundaries/ListHolds" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListHoldsSvc<T: Boundaries>(pub Arc<T>);
+                    impl<
+                        T: Boundaries,
+                    > tonic::server::UnaryService<super::ListHoldsRequest>
+                    for ListHoldsSvc<T> {
+                        type Response = super::ListHoldsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListHoldsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Boundaries>::list_holds(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListHoldsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -3260,7 +3565,7 @@ pub struct FinishImportRequest {
     /// The replicated clock of the source cluster when the rows were read.
     #[prost(uint64, tag = "3")]
     pub clock_ms: u64,
-    /// The source cluster had removed settled events up to this position. Absent: it had removed none.
+    /// The source cluster had removed all events up to this position. Absent: it had removed none.
     #[prost(message, optional, tag = "4")]
     pub removed_to: ::core::option::Option<Position>,
 }
@@ -3857,6 +4162,47 @@ pub struct CreateGroupRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateGroupResponse {
+    #[prost(message, optional, tag = "1")]
+    pub group: ::core::option::Option<Group>,
+}
+/// The settings are those of `GroupDefinition`; 0 leaves one as it is.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeGroupRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub ack_timeout_ms: u64,
+    #[prost(uint32, tag = "4")]
+    pub max_attempts: u32,
+    #[prost(uint64, tag = "5")]
+    pub shortest_backoff_ms: u64,
+    #[prost(uint64, tag = "6")]
+    pub longest_backoff_ms: u64,
+    #[prost(uint32, tag = "7")]
+    pub max_in_flight: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangeGroupResponse {
+    #[prost(message, optional, tag = "1")]
+    pub group: ::core::option::Option<Group>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RewindGroupRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Events after this position are delivered again. (0,0): all that remain. Set this or `since`.
+    #[prost(message, optional, tag = "3")]
+    pub after_position: ::core::option::Option<Position>,
+    /// Events from the time bucket of this moment on are delivered again.
+    #[prost(message, optional, tag = "4")]
+    pub since: ::core::option::Option<::prost_types::Timestamp>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RewindGroupResponse {
     #[prost(message, optional, tag = "1")]
     pub group: ::core::option::Option<Group>,
 }
@@ -4543,6 +4889,56 @@ pub mod groups_client {
                 .insert(GrpcMethod::new("tidemark.v1.Groups", "Consume"));
             self.inner.streaming(req, path, codec).await
         }
+        /// Changes a group's settings. Its consumers are disconnected as at a change of leader.
+        pub async fn change_group(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangeGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeGroupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Groups/ChangeGroup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Groups", "ChangeGroup"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Moves a group's floor back, and forgets what was settled, retried or parked after it. Consumers are disconnected, too.
+        pub async fn rewind_group(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RewindGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RewindGroupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Groups/RewindGroup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Groups", "RewindGroup"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -4623,6 +5019,22 @@ pub mod groups_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::ConsumeRequest>>,
         ) -> std::result::Result<tonic::Response<Self::ConsumeStream>, tonic::Status>;
+        /// Changes a group's settings. Its consumers are disconnected as at a change of leader.
+        async fn change_group(
+            &self,
+            request: tonic::Request<super::ChangeGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeGroupResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        /// Moves a group's floor back, and forgets what was settled, retried or parked after it. Consumers are disconnected, too.
+        async fn rewind_group(
+            &self,
+            request: tonic::Request<super::RewindGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RewindGroupResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
     }
     /// Consumer groups: consumers share the events of a boundary and settle each one. A group is durable, and collects
     /// events even while no consumer is connected. To publish over a stream, use EventStore.SaveEventsStream.
@@ -5055,6 +5467,96 @@ pub mod groups_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Groups/ChangeGroup" => {
+                    #[allow(non_camel_case_types)]
+                    struct ChangeGroupSvc<T: Groups>(pub Arc<T>);
+                    impl<
+                        T: Groups,
+                    > tonic::server::UnaryService<super::ChangeGroupRequest>
+                    for ChangeGroupSvc<T> {
+                        type Response = super::ChangeGroupResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ChangeGroupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Groups>::change_group(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ChangeGroupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Groups/RewindGroup" => {
+                    #[allow(non_camel_case_types)]
+                    struct RewindGroupSvc<T: Groups>(pub Arc<T>);
+                    impl<
+                        T: Groups,
+                    > tonic::server::UnaryService<super::RewindGroupRequest>
+                    for RewindGroupSvc<T> {
+                        type Response = super::RewindGroupResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RewindGroupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Groups>::rewind_group(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RewindGroupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -7865,6 +8367,9 @@ pub struct SubscriptionStarted {
     /// The epoch of the lease on the subscriber name. 0: the subscription has no name.
     #[prost(uint64, tag = "3")]
     pub epoch: u64,
+    /// The cut: retention has removed all events up to here. Absent: none.
+    #[prost(message, optional, tag = "4")]
+    pub removed_to: ::core::option::Option<Position>,
 }
 /// The node has sent every event that was visible at its last read. Sent again whenever a lagging subscriber catches up.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7895,6 +8400,48 @@ pub struct CommitPositionRequest {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CommitPositionResponse {
     /// The stored position: that of the request, or a later position that was already stored.
+    #[prost(message, optional, tag = "1")]
+    pub position: ::core::option::Option<Position>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeletePositionRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    #[prost(oneof = "delete_position_request::Owner", tags = "2, 3, 4")]
+    pub owner: ::core::option::Option<delete_position_request::Owner>,
+}
+/// Nested message and enum types in `DeletePositionRequest`.
+pub mod delete_position_request {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Owner {
+        #[prost(string, tag = "2")]
+        SubscriberName(::prost::alloc::string::String),
+        /// The checkpoint of the boundary's relay. Must be true.
+        #[prost(bool, tag = "3")]
+        Relay(bool),
+        /// A tracked source. The next save may then carry any position of it.
+        #[prost(string, tag = "4")]
+        Source(::prost::alloc::string::String),
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeletePositionResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RewindPositionRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub subscriber_name: ::prost::alloc::string::String,
+    /// Events after this position are delivered again. (0,0): all that remain. Set this or `since`.
+    #[prost(message, optional, tag = "3")]
+    pub after_position: ::core::option::Option<Position>,
+    /// Events from the time bucket of this moment on are delivered again.
+    #[prost(message, optional, tag = "4")]
+    pub since: ::core::option::Option<::prost_types::Timestamp>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RewindPositionResponse {
+    /// The position that is stored now.
     #[prost(message, optional, tag = "1")]
     pub position: ::core::option::Option<Position>,
 }
@@ -8097,7 +8644,7 @@ pub mod subscriptions_client {
                 );
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Stores a subscriber's position. The stored position never goes back.
+        /// Stores a subscriber's position. An earlier position than the stored one changes nothing.
         pub async fn commit_position(
             &mut self,
             request: impl tonic::IntoRequest<super::CommitPositionRequest>,
@@ -8149,6 +8696,56 @@ pub mod subscriptions_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Deletes a stored position, which releases the events that it holds. NOT_FOUND if there is none.
+        pub async fn delete_position(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeletePositionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeletePositionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Subscriptions/DeletePosition",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Subscriptions", "DeletePosition"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Moves a subscriber's stored position back. SUBSCRIBER_BUSY while the subscriber is connected.
+        pub async fn rewind_position(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RewindPositionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RewindPositionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Subscriptions/RewindPosition",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Subscriptions", "RewindPosition"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -8182,7 +8779,7 @@ pub mod subscriptions_server {
             tonic::Response<Self::CatchUpSubscribeToEventsStream>,
             tonic::Status,
         >;
-        /// Stores a subscriber's position. The stored position never goes back.
+        /// Stores a subscriber's position. An earlier position than the stored one changes nothing.
         async fn commit_position(
             &self,
             request: tonic::Request<super::CommitPositionRequest>,
@@ -8198,6 +8795,22 @@ pub mod subscriptions_server {
             tonic::Response<super::ListSubscriptionsResponse>,
             tonic::Status,
         >;
+        /// Deletes a stored position, which releases the events that it holds. NOT_FOUND if there is none.
+        async fn delete_position(
+            &self,
+            request: tonic::Request<super::DeletePositionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeletePositionResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        /// Moves a subscriber's stored position back. SUBSCRIBER_BUSY while the subscriber is connected.
+        async fn rewind_position(
+            &self,
+            request: tonic::Request<super::RewindPositionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RewindPositionResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
     }
     /// Streams events as they happen, from any node.
     #[derive(Debug)]
@@ -8405,6 +9018,96 @@ pub mod subscriptions_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListSubscriptionsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Subscriptions/DeletePosition" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeletePositionSvc<T: Subscriptions>(pub Arc<T>);
+                    impl<
+                        T: Subscriptions,
+                    > tonic::server::UnaryService<super::DeletePositionRequest>
+                    for DeletePositionSvc<T> {
+                        type Response = super::DeletePositionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeletePositionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Subscriptions>::delete_position(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeletePositionSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Subscriptions/RewindPosition" => {
+                    #[allow(non_camel_case_types)]
+                    struct RewindPositionSvc<T: Subscriptions>(pub Arc<T>);
+                    impl<
+                        T: Subscriptions,
+                    > tonic::server::UnaryService<super::RewindPositionRequest>
+                    for RewindPositionSvc<T> {
+                        type Response = super::RewindPositionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RewindPositionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Subscriptions>::rewind_position(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RewindPositionSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

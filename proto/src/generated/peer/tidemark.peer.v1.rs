@@ -513,7 +513,7 @@ pub mod position_result {
 pub struct PositionRejection {
     #[prost(enumeration = "position_rejection::Why", tag = "1")]
     pub why: i32,
-    /// With WHY_BEYOND: the end of the boundary.
+    /// With WHY_BEYOND: the end of the boundary. With WHY_REMOVED: its cut.
     #[prost(message, optional, tag = "2")]
     pub frontier: ::core::option::Option<crate::record::Position>,
 }
@@ -536,6 +536,8 @@ pub mod position_rejection {
         BoundaryGone = 1,
         Beyond = 2,
         LeaseLost = 3,
+        NotStored = 4,
+        Removed = 5,
     }
     impl Why {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -548,6 +550,8 @@ pub mod position_rejection {
                 Self::BoundaryGone => "WHY_BOUNDARY_GONE",
                 Self::Beyond => "WHY_BEYOND",
                 Self::LeaseLost => "WHY_LEASE_LOST",
+                Self::NotStored => "WHY_NOT_STORED",
+                Self::Removed => "WHY_REMOVED",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -557,6 +561,8 @@ pub mod position_rejection {
                 "WHY_BOUNDARY_GONE" => Some(Self::BoundaryGone),
                 "WHY_BEYOND" => Some(Self::Beyond),
                 "WHY_LEASE_LOST" => Some(Self::LeaseLost),
+                "WHY_NOT_STORED" => Some(Self::NotStored),
+                "WHY_REMOVED" => Some(Self::Removed),
                 _ => None,
             }
         }

@@ -335,6 +335,9 @@ pub struct PositionCommit {
     /// Present if a duty commits: refused unless the lease is still held under this epoch.
     #[prost(message, optional, tag = "6")]
     pub fence: ::core::option::Option<Fence>,
+    /// All but the first need feature level 14.
+    #[prost(enumeration = "position_commit::Action", tag = "7")]
+    pub action: i32,
 }
 /// Nested message and enum types in `PositionCommit`.
 pub mod position_commit {
@@ -356,6 +359,8 @@ pub mod position_commit {
         Subscriber = 1,
         /// The relay of the boundary.
         Relay = 2,
+        /// A tracked source, by name. Only with ACTION_DELETE.
+        Source = 3,
     }
     impl Reader {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -367,6 +372,7 @@ pub mod position_commit {
                 Self::Unspecified => "READER_UNSPECIFIED",
                 Self::Subscriber => "READER_SUBSCRIBER",
                 Self::Relay => "READER_RELAY",
+                Self::Source => "READER_SOURCE",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -375,6 +381,46 @@ pub mod position_commit {
                 "READER_UNSPECIFIED" => Some(Self::Unspecified),
                 "READER_SUBSCRIBER" => Some(Self::Subscriber),
                 "READER_RELAY" => Some(Self::Relay),
+                "READER_SOURCE" => Some(Self::Source),
+                _ => None,
+            }
+        }
+    }
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Action {
+        Advance = 0,
+        Rewind = 1,
+        Delete = 2,
+    }
+    impl Action {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Advance => "ACTION_ADVANCE",
+                Self::Rewind => "ACTION_REWIND",
+                Self::Delete => "ACTION_DELETE",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "ACTION_ADVANCE" => Some(Self::Advance),
+                "ACTION_REWIND" => Some(Self::Rewind),
+                "ACTION_DELETE" => Some(Self::Delete),
                 _ => None,
             }
         }
@@ -514,6 +560,9 @@ pub struct GroupLife {
     /// The event id that its creation consumed.
     #[prost(fixed64, tag = "3")]
     pub epoch: u64,
+    /// Changes and rewinds so far.
+    #[prost(uint64, tag = "4")]
+    pub revision: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GroupDefinition {
@@ -648,7 +697,7 @@ pub struct ParkedRange {
     #[prost(message, optional, tag = "4")]
     pub last: ::core::option::Option<Position>,
 }
-/// Removes the next events that every consumer group of a boundary has settled.
+/// Removes the oldest events of a boundary, as far as its retention allows.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveSettled {
     #[prost(fixed64, tag = "1")]
@@ -657,6 +706,30 @@ pub struct RemoveSettled {
     pub boundary_hash: u64,
     #[prost(fixed64, tag = "3")]
     pub incarnation: u64,
+    /// From feature level 14 on.
+    #[prost(message, optional, tag = "4")]
+    pub step: ::core::option::Option<TrimStep>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TrimStep {
+    /// The earliest hold of subscribers and of the relay that the leader has found. Absent: none.
+    #[prost(message, optional, tag = "1")]
+    pub up_to: ::core::option::Option<Position>,
+    #[prost(uint32, tag = "2")]
+    pub events_max: u32,
+}
+/// Changes the settings of a consumer group, or rewinds it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UpdateGroup {
+    #[prost(fixed64, tag = "1")]
+    pub time_ms: u64,
+    #[prost(message, optional, tag = "2")]
+    pub group: ::core::option::Option<GroupLife>,
+    #[prost(message, optional, tag = "3")]
+    pub definition: ::core::option::Option<GroupDefinition>,
+    /// All events after this position are delivered again.
+    #[prost(message, optional, tag = "4")]
+    pub rewind_to: ::core::option::Option<Position>,
 }
 /// The replicated row of one consumer group, under its name.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -670,6 +743,11 @@ pub struct ConsumerGroupRow {
     /// Its rows are being removed.
     #[prost(bool, tag = "4")]
     pub deleted: bool,
+    #[prost(uint64, tag = "5")]
+    pub revision: u64,
+    /// The definition at its creation; absent until the first change.
+    #[prost(message, optional, tag = "6")]
+    pub original: ::core::option::Option<GroupDefinition>,
 }
 /// The replicated row of one consumer group's progress.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1079,9 +1157,16 @@ pub struct BoundaryRow {
     pub changed_at: ::core::option::Option<Position>,
     #[prost(enumeration = "boundary_row::Retention", tag = "13")]
     pub retention: i32,
-    /// Events up to here were removed because they were settled; absent: none was.
+    /// The cut: all events up to here were removed. Absent: none was.
     #[prost(message, optional, tag = "14")]
     pub removed_to: ::core::option::Option<Position>,
+    #[prost(message, optional, tag = "15")]
+    pub policy: ::core::option::Option<RetentionPolicy>,
+    #[prost(message, optional, tag = "16")]
+    pub trim: ::core::option::Option<TrimState>,
+    /// xxHash64 of the data of its `BoundaryCreated`; absent until the first change.
+    #[prost(fixed64, optional, tag = "17")]
+    pub original_hash: ::core::option::Option<u64>,
     /// The progress of removing an inactive boundary's data.
     #[prost(oneof = "boundary_row::Erasure", tags = "11, 12")]
     pub erasure: ::core::option::Option<boundary_row::Erasure>,
@@ -1186,6 +1271,37 @@ pub mod boundary_row {
         Erased(bool),
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetentionPolicy {
+    #[prost(uint64, optional, tag = "1")]
+    pub max_age_ms: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "2")]
+    pub max_events: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "3")]
+    pub max_bytes: ::core::option::Option<u64>,
+    #[prost(bool, tag = "4")]
+    pub partial_history: bool,
+    #[prost(bool, tag = "5")]
+    pub paused: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TrimState {
+    /// Time of the last trim or change; 0: there was none.
+    #[prost(fixed64, tag = "1")]
+    pub trimmed_at_ms: u64,
+    /// Retention paused itself, because a trim came more than seven days after that time.
+    #[prost(bool, tag = "2")]
+    pub paused_by_clock: bool,
+    /// Since when a hold has kept a limit exceeded.
+    #[prost(fixed64, optional, tag = "3")]
+    pub held_since_ms: ::core::option::Option<u64>,
+    /// Scheduled and pending events below this physical key have the rows of feature level 14.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub upgraded_below: ::prost::bytes::Bytes,
+    /// Write contexts without counts are still to be looked for from this event id on.
+    #[prost(uint64, tag = "5")]
+    pub uncounted_contexts_from: u64,
+}
 /// The replicated row of one boundary's counters.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CountersRow {
@@ -1197,6 +1313,9 @@ pub struct CountersRow {
     /// Events in the schedule.
     #[prost(uint64, tag = "3")]
     pub scheduled: u64,
+    /// Their part of `bytes`, as far as their rows record it.
+    #[prost(uint64, tag = "4")]
+    pub scheduled_bytes: u64,
 }
 /// The replicated row of one idempotency key.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1304,7 +1423,7 @@ pub struct ChangeGroups {
     /// One for each GroupLife in the change, in the same order.
     #[prost(fixed64, repeated, tag = "1")]
     pub incarnations: ::prost::alloc::vec::Vec<u64>,
-    #[prost(oneof = "change_groups::Change", tags = "2, 3, 4, 5, 6")]
+    #[prost(oneof = "change_groups::Change", tags = "2, 3, 4, 5, 6, 7")]
     pub change: ::core::option::Option<change_groups::Change>,
 }
 /// Nested message and enum types in `ChangeGroups`.
@@ -1321,6 +1440,9 @@ pub mod change_groups {
         Replay(super::ParkedRange),
         #[prost(message, tag = "6")]
         Purge(super::ParkedRange),
+        /// From feature level 14 on.
+        #[prost(message, tag = "7")]
+        Update(super::UpdateGroup),
     }
 }
 #[cfg_attr(

@@ -6,6 +6,7 @@ mod describe;
 mod fan_out;
 mod forward;
 mod list;
+mod update;
 
 pub(super) use consume::first;
 
@@ -53,11 +54,16 @@ impl Api {
     ) -> Result<v1::CreateGroupResponse, ApiError> {
         let wanted = validate::create_group(request, &self.limits)?;
         let group = self.ensure_group(&wanted, deadline).await?;
-        // It exists, even if the leader cannot say any more what it does.
+        Ok(v1::CreateGroupResponse {
+            group: Some(self.describe_stored(&request.boundary, &group, deadline).await),
+        })
+    }
+
+    /// The group exists, even if the leader cannot say any more what it does.
+    async fn describe_stored(&self, boundary: &str, group: &Group, deadline: Instant) -> v1::Group {
         let described =
-            self.describe_group(&request.boundary, &group.life.name, ReadLevel::Linearizable, deadline).await;
-        let group = described.unwrap_or_else(|_| describe::definition(&group));
-        Ok(v1::CreateGroupResponse { group: Some(group) })
+            self.describe_group(boundary, &group.life.name, ReadLevel::Linearizable, deadline).await;
+        described.unwrap_or_else(|_| describe::definition(group))
     }
 
     async fn ensure_group(&self, wanted: &ValidGroup, deadline: Instant) -> Result<Group, ApiError> {
@@ -92,15 +98,9 @@ impl Api {
                 start: wanted.after,
             };
             let work = WriteRequest::Single(UnstampedCommand::Group(GroupRequest::Create(create)));
-            let error = match self.router.submit(work, deadline).await? {
-                WriteAnswer::Group(GroupAnswer::Created(
-                    CreateGroupOutcome::Created(group) | CreateGroupOutcome::AlreadyExists(group),
-                )) => return Ok(group),
-                WriteAnswer::Group(GroupAnswer::Created(CreateGroupOutcome::Rejected(rejection))) => {
-                    errors::group_rejection(rejection, "", "")
-                }
-                WriteAnswer::Refused(error) => error,
-                _ => return Err(mismatch()),
+            let error = match group_in(self.router.submit(work, deadline).await?) {
+                Ok(group) => return Ok(group),
+                Err(error) => error,
             };
             match error {
                 // An earlier group of this name is being removed.
@@ -227,6 +227,20 @@ impl Api {
                 }))
             });
         found.await?.0.ok_or_else(|| unknown(name))
+    }
+}
+
+/// The group that was created or updated. An error lacks the names.
+fn group_in(answer: WriteAnswer) -> Result<Group, ApiError> {
+    match answer {
+        WriteAnswer::Group(GroupAnswer::Created(
+            CreateGroupOutcome::Created(group) | CreateGroupOutcome::AlreadyExists(group),
+        )) => Ok(group),
+        WriteAnswer::Group(GroupAnswer::Created(CreateGroupOutcome::Rejected(rejection))) => {
+            Err(errors::group_rejection(rejection, "", ""))
+        }
+        WriteAnswer::Refused(error) => Err(error),
+        _ => Err(mismatch()),
     }
 }
 

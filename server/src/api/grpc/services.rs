@@ -121,6 +121,8 @@ service! {
         retry_boundary(RetryBoundaryRequest) -> RetryBoundaryResponse = api.retry_boundary(request, deadline);
         list_boundaries(ListBoundariesRequest) -> ListBoundariesResponse =
             api.visible_boundaries(request, &pass, deadline);
+        change_boundary(ChangeBoundaryRequest) -> ChangeBoundaryResponse = api.change_boundary(&request, deadline);
+        list_holds(ListHoldsRequest) -> ListHoldsResponse = api.list_holds(&request, deadline);
         set_quota(SetQuotaRequest) -> SetQuotaResponse = api.set_quota(request, deadline);
     }
 }
@@ -142,6 +144,8 @@ service! {
 
 service! {
     Subscriptions [api, request, pass, deadline] {
+        delete_position(DeletePositionRequest) -> DeletePositionResponse = api.delete_position(&request, deadline);
+        rewind_position(RewindPositionRequest) -> RewindPositionResponse = api.rewind_position(&request, deadline);
         list_subscriptions(ListSubscriptionsRequest) -> ListSubscriptionsResponse =
             api.visible_subscriptions(request, &pass, deadline);
     }
@@ -183,6 +187,8 @@ service! {
     Groups [api, request, pass, deadline] {
         create_group(CreateGroupRequest) -> CreateGroupResponse = api.create_group(&request, deadline);
         delete_group(DeleteGroupRequest) -> DeleteGroupResponse = api.delete_group(&request, deadline);
+        change_group(ChangeGroupRequest) -> ChangeGroupResponse = api.change_group(&request, deadline);
+        rewind_group(RewindGroupRequest) -> RewindGroupResponse = api.rewind_group(&request, deadline);
         get_group(GetGroupRequest) -> GetGroupResponse = api.get_group(&request, deadline);
         list_groups(ListGroupsRequest) -> ListGroupsResponse = api.visible_groups(request, &pass, deadline);
         list_parked(ListParkedRequest) -> ListParkedResponse = api.list_parked(&request, deadline);

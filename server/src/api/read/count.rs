@@ -2,6 +2,7 @@
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::read::{self, PreparedQuery};
+use tidemark_storage::Direction;
 use tokio::time::Instant;
 
 use crate::{
@@ -28,6 +29,7 @@ impl Api {
             read::count_events(snapshot, boundary, (from, valid.until), asked.as_ref(), &mut budget())
         });
         let ((count, next), state) = counted.await?;
+        super::gap::check(valid.from, Direction::Ascending, &state)?;
         Ok(v1::CountEventsResponse {
             count,
             next_position: next.map(position_to_message),

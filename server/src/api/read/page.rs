@@ -33,6 +33,7 @@ impl Api {
             beginnings.read_events(snapshot, boundary, &request, asked.as_ref(), &mut budget())
         });
         let (page, state) = page.await?;
+        super::gap::check(request.from, request.direction, &state)?;
         answer(page, size, state).map_err(|fault| errors::fault(&fault))
     }
 }

@@ -50,6 +50,7 @@ impl Api {
                 Ok((batch.encoded_len() <= bytes_max).then_some((batch, next, context)))
             });
         let (page, state) = page.await?;
+        super::gap::check(request.from, request.direction, &state)?;
         Ok(page.map(|(batch, next, context)| v1::EventPage {
             batch: Some(batch),
             next_position: next.map(position_to_message),

@@ -134,6 +134,7 @@ impl Reading {
         if *self.incarnation.get_or_insert(incarnation) != incarnation {
             return Err(ApiError::BoundaryDeleted { boundary: self.request.boundary.clone() });
         }
+        super::gap::check(request.from, request.direction, &state)?;
         Ok((page, state))
     }
 }

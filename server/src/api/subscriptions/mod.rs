@@ -2,6 +2,7 @@
 
 mod lag;
 mod listing;
+mod positions;
 
 pub(crate) use listing::Deliveries;
 pub(super) use listing::token;
@@ -9,12 +10,19 @@ pub(super) use listing::token;
 use std::sync::Arc;
 
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::{PositionRejection, command::PositionCommit, positions::PositionReader};
+use tidemark_state_machine::{
+    command::{PositionAction, PositionCommit},
+    positions::PositionReader,
+};
 use tidemark_storage::{BoundaryHash, EventId};
 use tokio::time::Instant;
 
 use super::{Api, validate};
-use crate::{convert::position_to_message, reads::ReadLevel, subscriptions::SubscriptionStream};
+use crate::{
+    convert::{errors, position_to_message},
+    reads::ReadLevel,
+    subscriptions::SubscriptionStream,
+};
 
 impl Api {
     /// Subscribes: all matching events after a position, then those that are still to come. The first read is as fresh
@@ -86,26 +94,12 @@ impl Api {
                 reader: PositionReader::Subscriber(subscriber.clone()),
                 position,
                 fence: None,
+                action: PositionAction::Advance,
             };
-            let rejection = match self.subscriptions.commit(commit, deadline).await? {
-                Ok(stored) => {
-                    return Ok(v1::CommitPositionResponse { position: Some(position_to_message(stored)) });
-                }
-                Err(rejection) => rejection,
-            };
-            Err(match rejection {
-                PositionRejection::BoundaryGone => {
-                    ApiError::BoundaryDeleted { boundary: request.boundary.clone() }
-                }
-                PositionRejection::LeaseLost => ApiError::LeaseLost,
-                PositionRejection::Beyond { frontier } => ApiError::invalid(
-                    "position",
-                    format!(
-                        "is after everything that has happened so far, up to {}/{}",
-                        frontier.commit_position, frontier.prepare_position
-                    ),
-                ),
-            })
+            let stored = self.subscriptions.commit(commit, deadline).await?;
+            let stored =
+                stored.map_err(|rejection| errors::position_rejection(rejection, &request.boundary))?;
+            Ok(v1::CommitPositionResponse { position: Some(position_to_message(stored)) })
         };
         self.reads.with_boundary(&request.boundary, deadline, submit).await
     }

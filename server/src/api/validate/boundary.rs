@@ -1,19 +1,23 @@
-//! Checks the definition of a boundary that is to be created.
+//! Checks the definition of a boundary that is to be created or changed.
 
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::boundary::{
-    BoundaryDefinition, DESCRIPTION_BYTES_MAX, IDEMPOTENCY_RETENTION_MS_DEFAULT,
-    IDEMPOTENCY_RETENTION_MS_MAX, NAME_BYTES_MAX, Retention, TIME_BUCKET_MS_MAX, is_valid_name,
+use tidemark_state_machine::{
+    boundary::{
+        BoundaryDefinition, DESCRIPTION_BYTES_MAX, IDEMPOTENCY_RETENTION_MS_DEFAULT,
+        IDEMPOTENCY_RETENTION_MS_MAX, NAME_BYTES_MAX, Retention, TIME_BUCKET_MS_MAX, is_valid_name,
+    },
+    retention::RetentionPolicy,
 };
 
 use super::field::Field;
+use crate::convert::definition_to_message;
 
 /// Checks `definition`. A `time_bucket_ms` of 0 stays one: what it means depends on whether the name was used before.
 ///
 /// The bounds are those that every replica holds the catalog to, so none can refuse what passes here.
 ///
 /// # Errors
-/// [`ApiError::InvalidRequest`] with the field, [`ApiError::LimitExceeded`], [`ApiError::NotSupported`].
+/// [`ApiError::InvalidRequest`] with the field, [`ApiError::LimitExceeded`].
 pub fn boundary_definition(definition: &v1::BoundaryDefinition) -> Result<BoundaryDefinition, ApiError> {
     let name = Field::Request("definition.name");
     name.required(&definition.name)?;
@@ -35,7 +39,12 @@ pub fn boundary_definition(definition: &v1::BoundaryDefinition) -> Result<Bounda
         definition.idempotency_retention_ms,
         IDEMPOTENCY_RETENTION_MS_MAX,
     )?;
-    let retention = retention(definition.retention.as_ref())?;
+    let v1::Retention { max_age_ms, max_events, max_bytes, until_settled, partial_history, paused } =
+        definition.retention.unwrap_or_default();
+    if [max_age_ms, max_events, max_bytes].contains(&Some(0)) {
+        return Err(Field::Request("definition.retention")
+            .invalid("a limit must be at least 1; omit it to keep all events"));
+    }
     Ok(BoundaryDefinition {
         name: definition.name.clone(),
         description: definition.description.clone(),
@@ -45,18 +54,34 @@ pub fn boundary_definition(definition: &v1::BoundaryDefinition) -> Result<Bounda
             0 => IDEMPOTENCY_RETENTION_MS_DEFAULT,
             retention_ms => retention_ms,
         },
-        retention,
+        retention: if until_settled { Retention::UntilSettled } else { Retention::Everything },
+        policy: RetentionPolicy { max_age_ms, max_events, max_bytes, partial_history, paused },
     })
 }
 
-fn retention(asked: Option<&v1::Retention>) -> Result<Retention, ApiError> {
-    match asked {
-        None => Ok(Retention::Everything),
-        Some(v1::Retention { max_age_ms: None, max_events: None, max_bytes: None, until_settled }) => {
-            Ok(if *until_settled { Retention::UntilSettled } else { Retention::Everything })
-        }
-        Some(_) => Err(ApiError::NotSupported { what: "definition.retention".to_owned() }),
-    }
+/// The definition that `request` makes of the present one.
+pub(crate) fn changed_definition(
+    request: &v1::ChangeBoundaryRequest,
+    present: &BoundaryDefinition,
+) -> Result<BoundaryDefinition, ApiError> {
+    let mut wanted = definition_to_message(present.clone());
+    let before = wanted.retention.unwrap_or_default();
+    let limit = |asked: Option<u64>, before| asked.or(before).filter(|limit| *limit > 0);
+    let until_settled = request.until_settled.unwrap_or(before.until_settled);
+    wanted.retention = Some(v1::Retention {
+        max_age_ms: limit(request.max_age_ms, before.max_age_ms),
+        max_events: limit(request.max_events, before.max_events),
+        max_bytes: limit(request.max_bytes, before.max_bytes),
+        until_settled,
+        partial_history: request.partial_history
+            || before.partial_history
+            || before.until_settled && !until_settled,
+        paused: request.paused.unwrap_or(before.paused),
+    });
+    wanted.description = request.description.clone().unwrap_or(wanted.description);
+    wanted.idempotency_retention_ms =
+        request.idempotency_retention_ms.unwrap_or(wanted.idempotency_retention_ms);
+    boundary_definition(&wanted)
 }
 
 fn at_most(field: &'static str, value_ms: u64, maximum_ms: u64) -> Result<(), ApiError> {

@@ -177,6 +177,21 @@ fn definition(
     Ok(definition)
 }
 
+/// The definition that `request` makes of the present one. Apply checks its bounds.
+pub(crate) fn changed_settings(
+    request: &v1::ChangeGroupRequest,
+    present: GroupDefinition,
+) -> GroupDefinition {
+    GroupDefinition {
+        ack_timeout_ms: or(request.ack_timeout_ms, present.ack_timeout_ms),
+        max_attempts: or(request.max_attempts, present.max_attempts),
+        shortest_backoff_ms: or(request.shortest_backoff_ms, present.shortest_backoff_ms),
+        longest_backoff_ms: or(request.longest_backoff_ms, present.longest_backoff_ms),
+        max_in_flight: or(request.max_in_flight, present.max_in_flight),
+        ..present
+    }
+}
+
 /// What was asked for, unless that is nothing.
 fn or<T: Default + PartialEq>(asked: T, usual: T) -> T {
     if asked == T::default() { usual } else { asked }

@@ -53,6 +53,8 @@ impl Replica {
             changed_at: Position::NONE,
             erasure: None,
             removed_to: Position::NONE,
+            original_hash: None,
+            trim: Default::default(),
         };
         let mut batch = Batch::new();
         batch.put(tables::boundary_key(boundary.hash()), boundary.encode());

@@ -149,7 +149,7 @@ fn encode_group_request(request: GroupRequest) -> Option<forward_request::Kind> 
 fn decode_group_change(change: record::ChangeGroups) -> Result<GroupRequest, Malformed> {
     let change = ChangeGroups::from_record(change)?;
     match change.change {
-        GroupChange::Delete(_) | GroupChange::Replay(_) | GroupChange::Purge(_) => {
+        GroupChange::Delete(_) | GroupChange::Replay(_) | GroupChange::Purge(_) | GroupChange::Update(_) => {
             Ok(GroupRequest::Change { term: None, change })
         }
         // Only the leader that delivered knows these.
@@ -402,6 +402,10 @@ fn encode_position(outcome: PositionOutcome) -> PositionResult {
         PositionOutcome::Committed(stored) => position_result::Result::Committed(position_to_record(stored)),
         PositionOutcome::Rejected(PositionRejection::BoundaryGone) => rejected(Why::BoundaryGone, None),
         PositionOutcome::Rejected(PositionRejection::LeaseLost) => rejected(Why::LeaseLost, None),
+        PositionOutcome::Rejected(PositionRejection::NotStored) => rejected(Why::NotStored, None),
+        PositionOutcome::Rejected(PositionRejection::Removed { removed_to }) => {
+            rejected(Why::Removed, Some(position_to_record(removed_to)))
+        }
         PositionOutcome::Rejected(PositionRejection::Beyond { frontier }) => {
             rejected(Why::Beyond, Some(position_to_record(frontier)))
         }
@@ -423,6 +427,10 @@ fn decode_position(result: PositionResult) -> Option<PositionOutcome> {
                     PositionRejection::Beyond { frontier: position_from_record(rejection.frontier?) }
                 }
                 Why::LeaseLost => PositionRejection::LeaseLost,
+                Why::NotStored => PositionRejection::NotStored,
+                Why::Removed => {
+                    PositionRejection::Removed { removed_to: position_from_record(rejection.frontier?) }
+                }
             })
         }
     })

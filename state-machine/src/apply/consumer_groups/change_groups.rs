@@ -1,6 +1,6 @@
 //! Applies a change of consumer groups in the incarnations that it names.
 
-use super::{advance_floors, delete_group, purge_parked, replay_parked, settle};
+use super::{advance_floors, delete_group, purge_parked, replay_parked, settle, update_group};
 use crate::{
     command::{ChangeGroups, GroupChange},
     fault::Fault,
@@ -16,5 +16,6 @@ pub(crate) fn apply(state: &mut State<'_>, command: &ChangeGroups) -> Result<Out
         GroupChange::Advance(advance) => advance_floors::apply(state, advance, all),
         GroupChange::Replay(range) => replay_parked::apply(state, range, only),
         GroupChange::Purge(range) => purge_parked::apply(state, range, only),
+        GroupChange::Update(update) => update_group::apply(state, update, only),
     }
 }

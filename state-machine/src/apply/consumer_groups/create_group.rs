@@ -34,7 +34,13 @@ fn created(state: &mut State<'_>, create: &CreateGroup, now_ms: u64) -> Result<C
     };
     match consumer_group::group(&state.overlay, create.boundary, &create.definition.name)? {
         Some(known) if known.is_deleted => return rejected(GroupRejection::BeingDeleted),
-        Some(known) if known.definition.is_same_as(&create.definition) => {
+        Some(known)
+            if known.definition.is_same_as(&create.definition)
+                || known
+                    .original
+                    .as_ref()
+                    .is_some_and(|original| original.is_same_as(&create.definition)) =>
+        {
             return Ok(CreateGroupOutcome::AlreadyExists(known));
         }
         Some(_) => return rejected(GroupRejection::GroupExists),
@@ -49,12 +55,16 @@ fn created(state: &mut State<'_>, create: &CreateGroup, now_ms: u64) -> Result<C
     if start > frontier {
         return rejected(GroupRejection::Beyond { frontier });
     }
+    if state.has_retention() && boundary.has_gap_after(start) {
+        return rejected(GroupRejection::Removed { removed_to: boundary.removed_to });
+    }
     let name = create.definition.name.clone();
     let group = Group {
-        life: GroupLife { boundary: create.boundary, name, epoch: create.event_id },
+        life: GroupLife { boundary: create.boundary, name, epoch: create.event_id, revision: 0 },
         definition: create.definition.clone(),
         created_at_ms: now_ms,
         is_deleted: false,
+        original: None,
     };
     GroupPlaces::begin(&mut state.overlay, &group, start);
     state.touched.insert(create.boundary);

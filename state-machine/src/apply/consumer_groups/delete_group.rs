@@ -34,7 +34,7 @@ fn deleted(
     let life = &delete.group;
     let is_active = state.boundary_of(life, incarnation)?.is_some();
     let group = consumer_group::group(&state.overlay, life.boundary, &life.name)?;
-    let Some(group) = group.filter(|group| is_active && group.life == *life) else {
+    let Some(group) = group.filter(|group| is_active && group.life.epoch == life.epoch) else {
         return Ok(DeleteGroupOutcome::GroupGone);
     };
     state.touched.insert(life.boundary);

@@ -5,6 +5,6 @@ pub(super) mod change_groups;
 pub(super) mod create_group;
 pub(super) mod delete_group;
 pub(super) mod purge_parked;
-pub(super) mod remove_settled;
 pub(super) mod replay_parked;
 pub(super) mod settle;
+pub(super) mod update_group;

@@ -39,7 +39,12 @@ pub fn run(replica: &mut Replica, case: &mut TestCase) -> String {
         "remove-settled" => {
             let (boundary, time_ms) = (named(replica, case), number(case, "time"));
             let incarnation = boundary.incarnation;
-            Command::RemoveSettled(RemoveSettled { time_ms, boundary: boundary.hash(), incarnation })
+            Command::RemoveSettled(RemoveSettled {
+                time_ms,
+                boundary: boundary.hash(),
+                incarnation,
+                step: None,
+            })
         }
         "group" => return describe_group(replica, case),
         other => panic!("no directive {other}"),
@@ -72,7 +77,7 @@ fn life(replica: &Replica, case: &mut TestCase) -> GroupLife {
     let name: String = argument(case, "group").expect("a group is named");
     let group = consumer_group::group(&*replica.snapshot(), boundary, &name).expect("readable");
     match argument(case, "epoch") {
-        Some(epoch) => GroupLife { boundary, name, epoch: id(epoch) },
+        Some(epoch) => GroupLife { boundary, name, epoch: id(epoch), revision: 0 },
         None => group.expect("the group exists").life,
     }
 }

@@ -2,7 +2,7 @@
 
 use tidemark_state_machine::{
     PositionReader,
-    command::{CommitPositions, PositionCommit},
+    command::{ChangeGroups, CommitPositions, GroupChange, PositionCommit, UpdateGroup},
     counters::counters,
     read,
 };
@@ -57,6 +57,7 @@ fn what_the_relay_has_not_published_stays() {
         reader: PositionReader::Relay,
         position: events[4],
         fence: None,
+        action: Default::default(),
     };
     run.apply(&Command::CommitPositions(CommitPositions { time_ms: run.time_ms, commits: vec![commit] }));
     run.remove_settled();
@@ -93,8 +94,38 @@ fn a_boundary_that_keeps_everything_loses_nothing_and_neither_does_another_life(
         let events = run.append(10, None);
         run.advance(&group, None, events[9]);
         let (time_ms, incarnation) = (run.time_ms, id(incarnation));
-        let remove = RemoveSettled { time_ms, boundary: orders(), incarnation };
+        let remove = RemoveSettled { time_ms, boundary: orders(), incarnation, step: None };
         assert_eq!(run.apply(&Command::RemoveSettled(remove)), Outcome::RemoveSettled(expected));
         assert_eq!(count(&run), 10);
     }
+}
+
+#[test]
+fn a_rewind_forgets_what_is_after_its_position_and_fences_late_commands() {
+    let mut run = Run::new();
+    let events = run.append(6, None);
+    let old = run.created(definition("work"));
+    let park =
+        |position| Settlement { position, verdict: Verdict::Park { attempt: 1, reason: String::new() } };
+    let retry = Settlement {
+        position: events[4],
+        verdict: Verdict::Nack { attempt: 1, retry_at_ms: 0, reason: String::new() },
+    };
+    run.settle(&old, vec![park(events[1]), park(events[2]), retry, park(events[5])]);
+    run.advance(&old, None, events[3]);
+    let update = UpdateGroup {
+        time_ms: run.time_ms,
+        group: old.clone(),
+        definition: definition("work"),
+        rewind_to: Some(events[1]),
+    };
+    run.apply(&Command::ChangeGroups(ChangeGroups {
+        change: GroupChange::Update(Box::new(update)),
+        incarnations: vec![id(1)],
+    }));
+    assert_eq!(run.advance(&old, None, events[3]), FloorOutcome::GroupGone);
+    let new = GroupLife { revision: 1, ..old };
+    let progress = consumer_group::progress(&*run.snapshot(), &new).unwrap().unwrap();
+    assert_eq!((progress.floor, progress.settled, progress.retries, progress.parked), (events[1], 0, 0, 1));
+    assert_eq!(run.settle(&new, events[2..].iter().copied().map(park).collect()), [SettleOutcome::Done; 4]);
 }

@@ -19,12 +19,27 @@ class BoundaryState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     BOUNDARY_STATE_FAILED: _ClassVar[BoundaryState]
     BOUNDARY_STATE_INACTIVE: _ClassVar[BoundaryState]
     BOUNDARY_STATE_IMPORTING: _ClassVar[BoundaryState]
+
+class HoldKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    HOLD_KIND_UNSPECIFIED: _ClassVar[HoldKind]
+    HOLD_KIND_GROUP: _ClassVar[HoldKind]
+    HOLD_KIND_PARKED: _ClassVar[HoldKind]
+    HOLD_KIND_SUBSCRIBER: _ClassVar[HoldKind]
+    HOLD_KIND_RELAY: _ClassVar[HoldKind]
+    HOLD_KIND_CONDITIONAL_EVENT: _ClassVar[HoldKind]
 BOUNDARY_STATE_UNSPECIFIED: BoundaryState
 BOUNDARY_STATE_PROVISIONING: BoundaryState
 BOUNDARY_STATE_ACTIVE: BoundaryState
 BOUNDARY_STATE_FAILED: BoundaryState
 BOUNDARY_STATE_INACTIVE: BoundaryState
 BOUNDARY_STATE_IMPORTING: BoundaryState
+HOLD_KIND_UNSPECIFIED: HoldKind
+HOLD_KIND_GROUP: HoldKind
+HOLD_KIND_PARKED: HoldKind
+HOLD_KIND_SUBSCRIBER: HoldKind
+HOLD_KIND_RELAY: HoldKind
+HOLD_KIND_CONDITIONAL_EVENT: HoldKind
 
 class Placement(_message.Message):
     __slots__ = ("group",)
@@ -33,16 +48,20 @@ class Placement(_message.Message):
     def __init__(self, group: _Optional[int] = ...) -> None: ...
 
 class Retention(_message.Message):
-    __slots__ = ("max_age_ms", "max_events", "max_bytes", "until_settled")
+    __slots__ = ("max_age_ms", "max_events", "max_bytes", "until_settled", "partial_history", "paused")
     MAX_AGE_MS_FIELD_NUMBER: _ClassVar[int]
     MAX_EVENTS_FIELD_NUMBER: _ClassVar[int]
     MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
     UNTIL_SETTLED_FIELD_NUMBER: _ClassVar[int]
+    PARTIAL_HISTORY_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
     max_age_ms: int
     max_events: int
     max_bytes: int
     until_settled: bool
-    def __init__(self, max_age_ms: _Optional[int] = ..., max_events: _Optional[int] = ..., max_bytes: _Optional[int] = ..., until_settled: bool = ...) -> None: ...
+    partial_history: bool
+    paused: bool
+    def __init__(self, max_age_ms: _Optional[int] = ..., max_events: _Optional[int] = ..., max_bytes: _Optional[int] = ..., until_settled: bool = ..., partial_history: bool = ..., paused: bool = ...) -> None: ...
 
 class BoundaryDefinition(_message.Message):
     __slots__ = ("name", "description", "placement", "time_bucket_ms", "retention", "idempotency_retention_ms")
@@ -61,20 +80,26 @@ class BoundaryDefinition(_message.Message):
     def __init__(self, name: _Optional[str] = ..., description: _Optional[str] = ..., placement: _Optional[_Union[Placement, _Mapping]] = ..., time_bucket_ms: _Optional[int] = ..., retention: _Optional[_Union[Retention, _Mapping]] = ..., idempotency_retention_ms: _Optional[int] = ...) -> None: ...
 
 class Boundary(_message.Message):
-    __slots__ = ("definition", "state", "incarnation", "created_at", "failure", "quota")
+    __slots__ = ("definition", "state", "incarnation", "created_at", "failure", "quota", "removed_to", "held_since", "paused_by_clock")
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     CREATED_AT_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
     QUOTA_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_TO_FIELD_NUMBER: _ClassVar[int]
+    HELD_SINCE_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_BY_CLOCK_FIELD_NUMBER: _ClassVar[int]
     definition: BoundaryDefinition
     state: BoundaryState
     incarnation: int
     created_at: _timestamp_pb2.Timestamp
     failure: str
     quota: Quota
-    def __init__(self, definition: _Optional[_Union[BoundaryDefinition, _Mapping]] = ..., state: _Optional[_Union[BoundaryState, str]] = ..., incarnation: _Optional[int] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., failure: _Optional[str] = ..., quota: _Optional[_Union[Quota, _Mapping]] = ...) -> None: ...
+    removed_to: _types_pb2.Position
+    held_since: _timestamp_pb2.Timestamp
+    paused_by_clock: bool
+    def __init__(self, definition: _Optional[_Union[BoundaryDefinition, _Mapping]] = ..., state: _Optional[_Union[BoundaryState, str]] = ..., incarnation: _Optional[int] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., failure: _Optional[str] = ..., quota: _Optional[_Union[Quota, _Mapping]] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., held_since: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., paused_by_clock: bool = ...) -> None: ...
 
 class CreateBoundaryRequest(_message.Message):
     __slots__ = ("definition", "wait_ms")
@@ -191,3 +216,69 @@ class SetQuotaResponse(_message.Message):
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     boundary: Boundary
     def __init__(self, boundary: _Optional[_Union[Boundary, _Mapping]] = ...) -> None: ...
+
+class ChangeBoundaryRequest(_message.Message):
+    __slots__ = ("name", "description", "idempotency_retention_ms", "max_age_ms", "max_events", "max_bytes", "until_settled", "partial_history", "paused", "confirm")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
+    IDEMPOTENCY_RETENTION_MS_FIELD_NUMBER: _ClassVar[int]
+    MAX_AGE_MS_FIELD_NUMBER: _ClassVar[int]
+    MAX_EVENTS_FIELD_NUMBER: _ClassVar[int]
+    MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_SETTLED_FIELD_NUMBER: _ClassVar[int]
+    PARTIAL_HISTORY_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
+    CONFIRM_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    description: str
+    idempotency_retention_ms: int
+    max_age_ms: int
+    max_events: int
+    max_bytes: int
+    until_settled: bool
+    partial_history: bool
+    paused: bool
+    confirm: bool
+    def __init__(self, name: _Optional[str] = ..., description: _Optional[str] = ..., idempotency_retention_ms: _Optional[int] = ..., max_age_ms: _Optional[int] = ..., max_events: _Optional[int] = ..., max_bytes: _Optional[int] = ..., until_settled: bool = ..., partial_history: bool = ..., paused: bool = ..., confirm: bool = ...) -> None: ...
+
+class ChangeBoundaryResponse(_message.Message):
+    __slots__ = ("boundary", "preview")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    PREVIEW_FIELD_NUMBER: _ClassVar[int]
+    boundary: Boundary
+    preview: RetentionPreview
+    def __init__(self, boundary: _Optional[_Union[Boundary, _Mapping]] = ..., preview: _Optional[_Union[RetentionPreview, _Mapping]] = ...) -> None: ...
+
+class RetentionPreview(_message.Message):
+    __slots__ = ("events", "bytes", "is_exact")
+    EVENTS_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    IS_EXACT_FIELD_NUMBER: _ClassVar[int]
+    events: int
+    bytes: int
+    is_exact: bool
+    def __init__(self, events: _Optional[int] = ..., bytes: _Optional[int] = ..., is_exact: bool = ...) -> None: ...
+
+class ListHoldsRequest(_message.Message):
+    __slots__ = ("boundary", "consistency")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    consistency: _types_pb2.ReadConsistency
+    def __init__(self, boundary: _Optional[str] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ...) -> None: ...
+
+class ListHoldsResponse(_message.Message):
+    __slots__ = ("holds",)
+    HOLDS_FIELD_NUMBER: _ClassVar[int]
+    holds: _containers.RepeatedCompositeFieldContainer[Hold]
+    def __init__(self, holds: _Optional[_Iterable[_Union[Hold, _Mapping]]] = ...) -> None: ...
+
+class Hold(_message.Message):
+    __slots__ = ("kind", "name", "position")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    kind: HoldKind
+    name: str
+    position: _types_pb2.Position
+    def __init__(self, kind: _Optional[_Union[HoldKind, str]] = ..., name: _Optional[str] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...

@@ -393,20 +393,22 @@ class CriterionPlan(_message.Message):
     def __init__(self, criterion: _Optional[_Union[_types_pb2.Criterion, _Mapping]] = ..., indexes: _Optional[_Iterable[str]] = ..., description: _Optional[str] = ..., filters: _Optional[_Iterable[_Union[_types_pb2.Tag, _Mapping]]] = ...) -> None: ...
 
 class ReadState(_message.Message):
-    __slots__ = ("node_id", "applied_index", "applied_event_id", "clock_ms", "leader_contact_ms", "head_position")
+    __slots__ = ("node_id", "applied_index", "applied_event_id", "clock_ms", "leader_contact_ms", "head_position", "removed_to")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     APPLIED_INDEX_FIELD_NUMBER: _ClassVar[int]
     APPLIED_EVENT_ID_FIELD_NUMBER: _ClassVar[int]
     CLOCK_MS_FIELD_NUMBER: _ClassVar[int]
     LEADER_CONTACT_MS_FIELD_NUMBER: _ClassVar[int]
     HEAD_POSITION_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_TO_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     applied_index: int
     applied_event_id: int
     clock_ms: int
     leader_contact_ms: int
     head_position: _types_pb2.Position
-    def __init__(self, node_id: _Optional[int] = ..., applied_index: _Optional[int] = ..., applied_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., leader_contact_ms: _Optional[int] = ..., head_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
+    removed_to: _types_pb2.Position
+    def __init__(self, node_id: _Optional[int] = ..., applied_index: _Optional[int] = ..., applied_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., leader_contact_ms: _Optional[int] = ..., head_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class PingRequest(_message.Message):
     __slots__ = ("payload",)

@@ -65,6 +65,48 @@ class CreateGroupResponse(_message.Message):
     group: Group
     def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ...) -> None: ...
 
+class ChangeGroupRequest(_message.Message):
+    __slots__ = ("boundary", "name", "ack_timeout_ms", "max_attempts", "shortest_backoff_ms", "longest_backoff_ms", "max_in_flight")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    ACK_TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    MAX_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    SHORTEST_BACKOFF_MS_FIELD_NUMBER: _ClassVar[int]
+    LONGEST_BACKOFF_MS_FIELD_NUMBER: _ClassVar[int]
+    MAX_IN_FLIGHT_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    name: str
+    ack_timeout_ms: int
+    max_attempts: int
+    shortest_backoff_ms: int
+    longest_backoff_ms: int
+    max_in_flight: int
+    def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ..., ack_timeout_ms: _Optional[int] = ..., max_attempts: _Optional[int] = ..., shortest_backoff_ms: _Optional[int] = ..., longest_backoff_ms: _Optional[int] = ..., max_in_flight: _Optional[int] = ...) -> None: ...
+
+class ChangeGroupResponse(_message.Message):
+    __slots__ = ("group",)
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    group: Group
+    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ...) -> None: ...
+
+class RewindGroupRequest(_message.Message):
+    __slots__ = ("boundary", "name", "after_position", "since")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    AFTER_POSITION_FIELD_NUMBER: _ClassVar[int]
+    SINCE_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    name: str
+    after_position: _types_pb2.Position
+    since: _timestamp_pb2.Timestamp
+    def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., since: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+
+class RewindGroupResponse(_message.Message):
+    __slots__ = ("group",)
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    group: Group
+    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ...) -> None: ...
+
 class DeleteGroupRequest(_message.Message):
     __slots__ = ("boundary", "name")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]

@@ -42,14 +42,16 @@ class CatchUpSubscribeToEventsResponse(_message.Message):
     def __init__(self, started: _Optional[_Union[SubscriptionStarted, _Mapping]] = ..., events: _Optional[_Union[EventBatch, _Mapping]] = ..., caught_up: _Optional[_Union[CaughtUp, _Mapping]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ...) -> None: ...
 
 class SubscriptionStarted(_message.Message):
-    __slots__ = ("node_id", "after_position", "epoch")
+    __slots__ = ("node_id", "after_position", "epoch", "removed_to")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     AFTER_POSITION_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_TO_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     after_position: _types_pb2.Position
     epoch: int
-    def __init__(self, node_id: _Optional[int] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., epoch: _Optional[int] = ...) -> None: ...
+    removed_to: _types_pb2.Position
+    def __init__(self, node_id: _Optional[int] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., epoch: _Optional[int] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class EventBatch(_message.Message):
     __slots__ = ("events",)
@@ -82,6 +84,40 @@ class CommitPositionRequest(_message.Message):
     def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class CommitPositionResponse(_message.Message):
+    __slots__ = ("position",)
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    position: _types_pb2.Position
+    def __init__(self, position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
+
+class DeletePositionRequest(_message.Message):
+    __slots__ = ("boundary", "subscriber_name", "relay", "source")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    SUBSCRIBER_NAME_FIELD_NUMBER: _ClassVar[int]
+    RELAY_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    subscriber_name: str
+    relay: bool
+    source: str
+    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., relay: bool = ..., source: _Optional[str] = ...) -> None: ...
+
+class DeletePositionResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class RewindPositionRequest(_message.Message):
+    __slots__ = ("boundary", "subscriber_name", "after_position", "since")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    SUBSCRIBER_NAME_FIELD_NUMBER: _ClassVar[int]
+    AFTER_POSITION_FIELD_NUMBER: _ClassVar[int]
+    SINCE_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    subscriber_name: str
+    after_position: _types_pb2.Position
+    since: _timestamp_pb2.Timestamp
+    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., since: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+
+class RewindPositionResponse(_message.Message):
     __slots__ = ("position",)
     POSITION_FIELD_NUMBER: _ClassVar[int]
     position: _types_pb2.Position

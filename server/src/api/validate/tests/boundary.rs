@@ -29,6 +29,7 @@ fn a_full_definition_is_taken_as_it_is() {
         placement_group: 3,
         idempotency_retention_ms: 60_000,
         retention: Retention::Everything,
+        policy: Default::default(),
     };
     assert_eq!(boundary_definition(&definition), Ok(expected));
 }

@@ -23,7 +23,7 @@ fn at(prepare_position: i64) -> Position {
 }
 
 fn billing() -> GroupLife {
-    GroupLife { boundary: BOUNDARY, name: "billing".to_owned(), epoch: id(4) }
+    GroupLife { boundary: BOUNDARY, name: "billing".to_owned(), epoch: id(4), revision: 0 }
 }
 
 fn index() -> IndexDefinition {
@@ -42,7 +42,14 @@ fn every_request_that_a_follower_sends_round_trips() {
     let range = ParkedRange { time_ms, group: billing(), first: at(1), last: at(2) };
     let delete = DeleteGroup { time_ms, group: billing() };
     let reader = PositionReader::Subscriber("audit".to_owned());
-    let commits = vec![PositionCommit { boundary, incarnation, reader, position: at(6), fence: None }];
+    let commits = vec![PositionCommit {
+        boundary,
+        incarnation,
+        reader,
+        position: at(6),
+        fence: None,
+        action: Default::default(),
+    }];
     let rows = vec![(Bytes::from("key"), Bytes::from("value"))];
     let commands = [
         UnstampedCommand::Digest(11),
@@ -136,6 +143,7 @@ fn what_only_a_leader_proposes_is_neither_sent_nor_accepted() {
             time_ms: 0,
             boundary: BOUNDARY,
             incarnation: id(3),
+            step: None,
         })),
         UnstampedCommand::Group(GroupRequest::Change { term: Some(1), change }),
     ] {
@@ -154,6 +162,7 @@ fn every_answer_round_trips() {
         definition: GroupDefinition::new("billing"),
         created_at_ms: 8,
         is_deleted: false,
+        original: None,
     };
     let mut answers = vec![
         WriteAnswer::Append(AppendOutcome::Written(written)),

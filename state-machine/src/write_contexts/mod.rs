@@ -4,24 +4,28 @@
 //! A row is found by the event ids of an entry, which follow each other: the context of a save stands in the last row that
 //! begins no later than the save.
 
+mod entry;
+mod removal;
+
 use std::{collections::BTreeMap, ops::ControlFlow};
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
-use tidemark_storage::{
-    BoundaryHash, Direction, EventId, KeyRange, Position, Read,
-    tables::{self, POSITION_LENGTH},
-};
+use bytes::{Bytes, BytesMut};
+use tidemark_storage::{BoundaryHash, Direction, EventId, KeyRange, Position, Read, tables};
 
-use crate::{context::WriteContext, fault::Fault, state::State};
+pub(crate) use entry::Usage;
+pub(crate) use removal::{GoneEvents, count_gone, remove_uncounted};
+
+use self::entry::Entry;
+use crate::{context::WriteContext, fault::Fault, scan::first_rows, state::State};
 
 /// A row of this size takes no further context, because reading one context reads its whole row.
 const ROW_BYTES_MAX: usize = 16 << 10;
 
-/// Rows that a search holds at a time.
-const ROWS_PER_SCAN: usize = 64;
+/// From feature level 14 on, a save is at most this many event ids after the key of its row.
+const ROW_IDS_MAX: u64 = 1_024;
 
-/// Position and length before each context.
-const HEAD_LENGTH: usize = POSITION_LENGTH + 4;
+/// Rows and bytes that a search holds at a time.
+const SCAN: (usize, usize) = (64, 64 * ROW_BYTES_MAX);
 
 /// The contexts that one entry adds.
 #[derive(Debug, Default)]
@@ -47,8 +51,13 @@ impl NewContexts {
         boundary: BoundaryHash,
         first: Position,
         context: &WriteContext,
+        usage: Usage,
     ) {
-        let is_full = |row: &Row| row.contexts.len() >= ROW_BYTES_MAX;
+        let usage = state.has_retention().then_some(usage);
+        let is_full = |row: &Row| {
+            row.contexts.len() >= ROW_BYTES_MAX
+                || usage.is_some() && first.parts().1.get() - row.first.get() > ROW_IDS_MAX
+        };
         if self.0.get(&boundary).is_some_and(is_full)
             && let Some(full) = self.0.remove(&boundary)
         {
@@ -58,11 +67,7 @@ impl NewContexts {
             .0
             .entry(boundary)
             .or_insert_with(|| Row { first: first.parts().1, contexts: BytesMut::new() });
-        let encoded = context.encoded();
-        row.contexts.reserve(HEAD_LENGTH + encoded.len());
-        row.contexts.put_slice(&tables::encode_position(first));
-        row.contexts.put_u32(u32::try_from(encoded.len()).expect("an entry of the log is smaller"));
-        row.contexts.put_slice(encoded);
+        Entry { position: first, usage, context: context.encoded() }.put(&mut row.contexts);
     }
 
     /// Writes the rows.
@@ -71,20 +76,14 @@ impl NewContexts {
     }
 }
 
-/// Takes the next context from the rest of a row: the position of its save, and its encoded form. Nothing if it is malformed.
-fn take_next(rest: &mut Bytes) -> Option<(Bytes, Bytes)> {
-    let position = (rest.len() >= HEAD_LENGTH).then(|| rest.split_to(POSITION_LENGTH))?;
-    let length = Some(rest.get_u32() as usize).filter(|length| *length <= rest.len())?;
-    Some((position, rest.split_to(length)))
-}
-
 /// The contexts in the value of a row; nothing unless it is well formed.
 pub(crate) fn decode_all(row: &Bytes) -> Option<Vec<WriteContext>> {
-    let (mut rest, mut contexts) = (row.clone(), Vec::new());
-    while !rest.is_empty() {
-        contexts.push(WriteContext::decode(take_next(&mut rest)?.1).ok()?);
-    }
-    Some(contexts)
+    entry::split(row.clone())?.into_iter().map(|entry| WriteContext::decode(entry.context).ok()).collect()
+}
+
+/// Whether the value of a row needs feature level 14.
+pub(crate) fn has_counts(row: &Bytes) -> bool {
+    entry::split(row.clone()).is_some_and(|entries| entries.iter().any(|entry| entry.usage.is_some()))
 }
 
 /// The context of the save of `boundary` whose first event is at `first`; nothing if it had none, or if there was no such
@@ -94,15 +93,9 @@ pub(crate) fn find(
     boundary: BoundaryHash,
     first: Position,
 ) -> Result<Option<WriteContext>, Fault> {
-    let Some((key, mut rest)) = row_of(source, boundary, first.parts().1)? else { return Ok(None) };
-    let wanted = tables::encode_position(first);
-    while !rest.is_empty() {
-        let (position, encoded) = take_next(&mut rest).ok_or_else(|| corrupt(&key))?;
-        if position[..] == wanted {
-            return WriteContext::decode(encoded).map(Some).map_err(|_| corrupt(&key));
-        }
-    }
-    Ok(None)
+    let Some((key, row)) = row_of(source, boundary, first.parts().1)? else { return Ok(None) };
+    let found = entries(&key, row)?.into_iter().find(|entry| entry.position == first);
+    found.map(|entry| WriteContext::decode(entry.context).map_err(|_| corrupt(&key))).transpose()
 }
 
 /// Visits the contexts of `boundary` with the positions of their saves, in the order of event ids from `from` on. `visit` may read
@@ -117,13 +110,11 @@ pub(crate) fn visit_from(
     let first_row = row_of(source, boundary, from)?;
     let mut lower = first_row.map_or_else(|| tables::write_contexts_key(boundary, from), |(key, _)| key);
     loop {
-        let rows = rows(source, &KeyRange::new(lower, upper.clone()), Direction::Ascending, ROWS_PER_SCAN)?;
+        let rows = first_rows(source, &KeyRange::new(lower, upper.clone()), Direction::Ascending, SCAN)?;
         let Some((last, _)) = rows.last() else { return Ok(()) };
         lower = tables::just_after(last);
-        for (key, mut rest) in rows {
-            while !rest.is_empty() {
-                let (position, encoded) = take_next(&mut rest).ok_or_else(|| corrupt(&key))?;
-                let position = tables::decode_position(&position)?;
+        for (key, row) in rows {
+            for Entry { position, context: encoded, .. } in entries(&key, row)? {
                 let context = || WriteContext::decode(encoded).map_err(|_| corrupt(&key));
                 if position.parts().1 >= from && visit(position, context()?)?.is_break() {
                     return Ok(());
@@ -139,29 +130,18 @@ fn row_of(
     boundary: BoundaryHash,
     first: EventId,
 ) -> Result<Option<(Bytes, Bytes)>, Fault> {
-    let upper = tables::just_after(&tables::write_contexts_key(boundary, first));
-    let range = KeyRange::new(tables::write_contexts_key(boundary, EventId::ZERO), upper);
-    Ok(rows(source, &range, Direction::Descending, 1)?.pop())
+    Ok(first_rows(source, &ids_range(boundary, 0, first.get())?, Direction::Descending, (1, usize::MAX))?
+        .pop())
 }
 
-/// At most `count` rows; fewer if they are large.
-fn rows(
-    source: &(impl Read + ?Sized),
-    range: &KeyRange,
-    direction: Direction,
-    count: usize,
-) -> Result<Vec<(Bytes, Bytes)>, Fault> {
-    let (mut rows, mut bytes) = (Vec::new(), 0);
-    source.scan(range, direction, &mut |key, value| {
-        rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
-        bytes += value.len();
-        if rows.len() < count && bytes < count * ROW_BYTES_MAX {
-            ControlFlow::Continue(())
-        } else {
-            ControlFlow::Break(())
-        }
-    })?;
-    Ok(rows)
+/// The rows that begin at these event ids or between them.
+fn ids_range(boundary: BoundaryHash, first: u64, last: u64) -> Result<KeyRange, Fault> {
+    let key = |id| EventId::new(id).map(|id| tables::write_contexts_key(boundary, id));
+    Ok(KeyRange::new(key(first)?, tables::just_after(&key(last)?)))
+}
+
+fn entries(key: &[u8], row: Bytes) -> Result<Vec<Entry>, Fault> {
+    entry::split(row).ok_or_else(|| corrupt(key))
 }
 
 fn corrupt(key: &[u8]) -> Fault {

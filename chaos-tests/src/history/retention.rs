@@ -1,0 +1,31 @@
+//! What the only client of a boundary with limits did and saw.
+
+use tidemark_storage::Position;
+
+/// No limit that the client sets is lower.
+pub const KEPT_EVENTS_MIN: u64 = 3;
+
+/// One step of that client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Retained {
+    /// A save was acknowledged.
+    Saved {
+        /// Of its event.
+        position: Position,
+        /// What its event is about.
+        seat: u32,
+        /// Its condition was that no event after this position is about the seat.
+        after: Option<Position>,
+    },
+    /// A subscriber's position is stored, and is at most this; nothing: it may be deleted.
+    Holds(Option<Position>),
+    /// A linearizable read or a subscription got all events after a position without an error.
+    Read {
+        /// Nothing: from the oldest remaining event on.
+        after: Option<Position>,
+        /// What it got.
+        events: Vec<Position>,
+        /// The cut that the node reported.
+        cut: Position,
+    },
+}

@@ -1,0 +1,178 @@
+//! The retention of boundaries: its flags, `tidemark boundary change`, and its problems.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use clap::{ArgGroup, Args};
+use serde_json::{Value, json};
+use tidemark_client::{ApiError, Client, Error};
+use tidemark_proto::{
+    text::retention,
+    v1::{Boundary, BoundaryState, ChangeBoundaryRequest, Hold, Retention},
+};
+
+use crate::{
+    access::quota::size,
+    arguments::{
+        position::shown,
+        time::{DurationError, parse_duration},
+    },
+    boundary,
+    exit::CliError,
+    output::{Form, Output, bytes, counted},
+};
+
+/// Which events a boundary keeps.
+#[derive(Args, Debug)]
+pub struct RetentionArgs {
+    /// Removes events that are older than this, for example 30d. 0 is no limit.
+    #[arg(long, value_name = "DURATION", value_parser = age_ms)]
+    keep: Option<u64>,
+    /// Removes the oldest events while there are more than this. 0 is no limit.
+    #[arg(long, value_name = "EVENTS")]
+    keep_events: Option<u64>,
+    /// Removes the oldest events while they take more than this, for example 50GiB. 0 is no limit.
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    keep_bytes: Option<u64>,
+    /// Removes the events that all consumer groups have settled. Implies --partial-history.
+    #[arg(long)]
+    until_settled: bool,
+    /// Allows conditions although they see only the remaining events. This cannot be undone.
+    #[arg(long)]
+    partial_history: bool,
+}
+
+fn age_ms(text: &str) -> Result<u64, DurationError> {
+    if text == "0" { Ok(0) } else { parse_duration(text).map(|age| age.as_millis() as u64) }
+}
+
+impl RetentionArgs {
+    /// The retention of a new boundary.
+    pub fn to_message(&self) -> Option<Retention> {
+        let [max_age_ms, max_events, max_bytes] =
+            [self.keep, self.keep_events, self.keep_bytes].map(|limit| limit.filter(|limit| *limit > 0));
+        let Self { until_settled, partial_history, .. } = *self;
+        Some(Retention { max_age_ms, max_events, max_bytes, until_settled, partial_history, paused: false })
+            .filter(|kept| *kept != Retention::default())
+    }
+}
+
+const LIMITS: [&str; 4] = ["keep", "keep_events", "keep_bytes", "until_settled"];
+const OTHER_CHANGES: [&str; 6] =
+    ["partial_history", "keep_all", "pause", "resume", "description", "idempotency_retention"];
+
+/// What to change. Everything else stays.
+#[derive(Args, Debug)]
+#[command(group(ArgGroup::new("change").args(LIMITS).args(OTHER_CHANGES).required(true).multiple(true)))]
+pub struct ChangeArgs {
+    /// Name of the boundary.
+    name: String,
+    #[command(flatten)]
+    retention: RetentionArgs,
+    /// Lifts all limits, and --until-settled.
+    #[arg(long, conflicts_with_all = LIMITS)]
+    keep_all: bool,
+    /// Removes nothing until --resume.
+    #[arg(long, conflicts_with = "resume")]
+    pause: bool,
+    /// Ends a pause. All events beyond the limits are then removed.
+    #[arg(long)]
+    resume: bool,
+    /// A new description.
+    #[arg(long)]
+    description: Option<String>,
+    /// How long the idempotency keys of later saves are kept, for example 12h.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    idempotency_retention: Option<Duration>,
+    /// Applies a tighter retention. Without this flag, the command only reports what would be removed.
+    #[arg(long)]
+    yes: bool,
+}
+
+/// Runs `tidemark boundary change`.
+pub async fn change(client: &Client, args: ChangeArgs, output: Output) -> Result<(), CliError> {
+    let (limits, lifted) = (&args.retention, args.keep_all.then_some(0));
+    let request = ChangeBoundaryRequest {
+        name: args.name.clone(),
+        description: args.description,
+        idempotency_retention_ms: args.idempotency_retention.map(|time| time.as_millis() as u64),
+        max_age_ms: limits.keep.or(lifted),
+        max_events: limits.keep_events.or(lifted),
+        max_bytes: limits.keep_bytes.or(lifted),
+        until_settled: (limits.until_settled || args.keep_all).then_some(limits.until_settled),
+        partial_history: limits.partial_history,
+        paused: (args.pause || args.resume).then_some(args.pause),
+        confirm: args.yes,
+    };
+    let answer = client.change_boundary(request).await?;
+    let boundary = answer.boundary.unwrap_or_default();
+    match (output.form(), answer.preview) {
+        (Form::Json, preview) => {
+            let mut json = boundary::as_json(&boundary);
+            json["applied"] = preview.is_none().into();
+            json["preview"] = json!(preview.map(
+                |found| json!({"events": found.events, "bytes": found.bytes, "is_exact": found.is_exact})
+            ));
+            output.json(&json)
+        }
+        (Form::Human, None) => output.line(format!(
+            "boundary {} is changed; events are kept: {}",
+            args.name,
+            retention::kept(&boundary)
+        )),
+        (Form::Human, Some(found)) => output.line(format!(
+            "nothing was changed. With --yes, {}{} ({}) would be removed now, except those that are held",
+            if found.is_exact { "" } else { "at least " },
+            counted(found.events, "event"),
+            bytes(found.bytes)
+        )),
+    }
+}
+
+/// The holds of a boundary that removes events, if the caller may see them and the node knows the call.
+pub async fn holds(client: &Client, boundary: &Boundary) -> Result<Vec<Hold>, Error> {
+    if retention::of(boundary).is_none() || boundary.state() != BoundaryState::Active {
+        return Ok(Vec::new());
+    }
+    match client.list_holds(boundary::name(boundary)).await {
+        Err(Error::Api(ApiError::PermissionDenied { .. } | ApiError::Transport { .. })) => Ok(Vec::new()),
+        holds => holds,
+    }
+}
+
+/// What is wrong with the retention of a boundary now, and the next command.
+pub fn problem(boundary: &Boundary, holds: &[Hold]) -> Option<(String, String)> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    retention::problem(boundary, holds.first(), now.as_millis() as u64)
+}
+
+/// The pauses and long holds of all boundaries that the caller may see.
+pub async fn problems(client: &Client) -> Result<Vec<String>, Error> {
+    let mut problems = Vec::new();
+    for boundary in client.list_boundaries().await?.iter().filter(|boundary| problem(boundary, &[]).is_some())
+    {
+        problems.extend(
+            problem(boundary, &holds(client, boundary).await?).map(|(what, next)| format!("{what}: {next}")),
+        );
+    }
+    Ok(problems)
+}
+
+/// Limits, pause and cut of a boundary.
+pub fn as_json(boundary: &Boundary) -> Value {
+    let kept = boundary.definition.as_ref().and_then(|definition| definition.retention).unwrap_or_default();
+    json!({
+        "max_age_ms": kept.max_age_ms,
+        "max_events": kept.max_events,
+        "max_bytes": kept.max_bytes,
+        "until_settled": kept.until_settled,
+        "partial_history": kept.partial_history || kept.until_settled,
+        "paused": kept.paused,
+        "removed_to": boundary.removed_to.map(|cut| shown(Some(&cut))),
+    })
+}
+
+/// One hold.
+pub fn hold_json(hold: &Hold) -> Value {
+    let kind = hold.kind().as_str_name().trim_start_matches("HOLD_KIND_").to_lowercase();
+    json!({"kind": kind, "name": hold.name, "position": shown(hold.position.as_ref())})
+}

@@ -1,0 +1,116 @@
+//! Deletes and rewinds stored positions.
+
+use tidemark_proto::{
+    ApiError,
+    v1::{self, delete_position_request::Owner},
+};
+use tidemark_state_machine::{
+    Boundary, PositionOutcome, PositionReader,
+    command::{CommitPositions, PositionAction, PositionCommit},
+};
+use tidemark_storage::Position;
+use tokio::time::Instant;
+
+use crate::{
+    api::{
+        Api,
+        validate::{self, RewindTarget},
+    },
+    convert::{errors, position_to_message},
+    reads::ReadLevel,
+    write_path::{UnstampedCommand, WriteAnswer, WriteRequest},
+};
+
+impl Api {
+    /// Deletes the position of a subscriber, of the relay or of a tracked source.
+    ///
+    /// # Errors
+    ///
+    /// [`ApiError`]; [`ApiError::NotFound`] if none is stored.
+    pub async fn delete_position(
+        &self,
+        request: &v1::DeletePositionRequest,
+        deadline: Instant,
+    ) -> Result<v1::DeletePositionResponse, ApiError> {
+        let checked = |field, name: &String| {
+            validate::group_of(&request.boundary, field, name, &self.limits).map(|()| name.clone())
+        };
+        let reader = match &request.owner {
+            Some(Owner::SubscriberName(name)) => {
+                PositionReader::Subscriber(checked("subscriber_name", name)?)
+            }
+            Some(Owner::Source(name)) => PositionReader::Source(checked("source", name)?),
+            Some(Owner::Relay(true)) => PositionReader::Relay,
+            Some(Owner::Relay(false)) | None => {
+                return Err(ApiError::invalid("owner", "set subscriber_name, relay or source"));
+            }
+        };
+        let boundary = self.current_boundary(&request.boundary, deadline).await?;
+        self.change_position(&boundary, reader, PositionAction::Delete, Position::START, deadline).await?;
+        Ok(v1::DeletePositionResponse {})
+    }
+
+    /// Moves a subscriber's stored position back.
+    ///
+    /// # Errors
+    ///
+    /// [`ApiError`]; [`ApiError::SubscriberBusy`] while the subscriber is connected, because its next commit would undo this.
+    pub async fn rewind_position(
+        &self,
+        request: &v1::RewindPositionRequest,
+        deadline: Instant,
+    ) -> Result<v1::RewindPositionResponse, ApiError> {
+        let name = &request.subscriber_name;
+        validate::group_of(&request.boundary, "subscriber_name", name, &self.limits)?;
+        let target = RewindTarget::new(request.after_position, request.since)?;
+        let boundary = self.current_boundary(&request.boundary, deadline).await?;
+        let _name = self.subscriptions.reserve_name(&boundary, name, deadline).await?;
+        let (reader, position) = (PositionReader::Subscriber(name.clone()), target.position(&boundary));
+        let stored =
+            self.change_position(&boundary, reader, PositionAction::Rewind, position, deadline).await?;
+        if stored != position {
+            return Err(errors::not_backward(stored));
+        }
+        Ok(v1::RewindPositionResponse { position: Some(position_to_message(stored)) })
+    }
+
+    async fn current_boundary(&self, name: &str, deadline: Instant) -> Result<Boundary, ApiError> {
+        validate::boundary_of(name, &self.limits)?;
+        Ok(self
+            .reads
+            .read(name, ReadLevel::Linearizable, deadline, |_, boundary| Ok(boundary.clone()))
+            .await?
+            .0)
+    }
+
+    /// In a command of its own, because the commits of subscribers need no feature level.
+    async fn change_position(
+        &self,
+        boundary: &Boundary,
+        reader: PositionReader,
+        action: PositionAction,
+        position: Position,
+        deadline: Instant,
+    ) -> Result<Position, ApiError> {
+        let commit = PositionCommit {
+            boundary: boundary.hash(),
+            incarnation: boundary.incarnation,
+            reader,
+            position,
+            fence: None,
+            action,
+        };
+        let command =
+            UnstampedCommand::CommitPositions(CommitPositions { time_ms: 0, commits: vec![commit] });
+        match self.router.submit(WriteRequest::Single(command), deadline).await? {
+            WriteAnswer::CommitPositions(outcomes) if outcomes.len() == 1 => match outcomes[0] {
+                PositionOutcome::Committed(stored) => Ok(stored),
+                PositionOutcome::Rejected(rejection) => {
+                    Err(errors::position_rejection(rejection, &boundary.definition.name))
+                }
+            },
+            WriteAnswer::Refused(error) => Err(error),
+            _ => Err(ApiError::Internal { what: "match an answer to a change of a position".to_owned() }),
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! Checks where a group or a stored position is to be rewound to.
+
+use prost_types::Timestamp;
+use tidemark_proto::{ApiError, v1};
+use tidemark_state_machine::{Boundary, command::TIME_MS_MAX};
+use tidemark_storage::{EventId, Position};
+
+use super::read::place;
+
+#[derive(Clone, Copy)]
+pub(crate) enum RewindTarget {
+    After(Position),
+    Since { time_ms: u64 },
+}
+
+impl RewindTarget {
+    pub(crate) fn new(after: Option<v1::Position>, since: Option<Timestamp>) -> Result<Self, ApiError> {
+        match (after, since) {
+            (Some(after), None) => place("after_position", Some(&after)).map(Self::After),
+            (None, Some(Timestamp { seconds, nanos })) => {
+                let time_ms = seconds.saturating_mul(1_000).saturating_add((nanos / 1_000_000).into());
+                Ok(Self::Since { time_ms: u64::try_from(time_ms).unwrap_or(0).min(TIME_MS_MAX) })
+            }
+            _ => Err(ApiError::invalid("after_position", "set exactly one of after_position and since")),
+        }
+    }
+
+    /// The position after which events are delivered again.
+    pub(crate) fn position(self, boundary: &Boundary) -> Position {
+        match self {
+            Self::After(position) => position,
+            Self::Since { time_ms } => Position::new(boundary.clock_bucket(time_ms), EventId::ZERO),
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Proposes the trims of all boundaries with retention, while this node leads.
+
+use std::{collections::VecDeque, ops::ControlFlow, time::Duration};
+
+use tidemark_raft::{
+    Handle,
+    environment::{Environment, Executor},
+};
+use tidemark_state_machine::{
+    BoundaryState, Fault, RemoveSettledOutcome,
+    command::{FEATURE_LEVEL_RETENTION, Trim, TrimStep},
+    read, retention,
+};
+use tidemark_storage::BoundaryHash;
+use tokio::{sync::watch, time::Instant};
+
+use super::{LeaderTask, Term, while_leading};
+use crate::write_path::{GroupAnswer, GroupRequest, UnstampedCommand, WriteAnswer, WritePath, WriteRequest};
+
+/// The pause after a round that left nothing, and the time after which a long round plans again.
+const ROUND: Duration = Duration::from_secs(1);
+
+const STEP_PAUSE: Duration = Duration::from_millis(1);
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Events of the smallest step beside saves, which wait for it, and of a step while nothing is saved.
+const BUSY_STEP: u64 = 32;
+const IDLE_STEP: u64 = 1_024;
+
+/// `has_relay`: an event relay is configured.
+pub(crate) fn start(
+    raft: Handle,
+    environment: Environment,
+    executor: &dyn Executor,
+    write_path: WritePath,
+    has_relay: bool,
+) {
+    let (leadership, catalog_changes) = (raft.leadership(), raft.catalog_changes());
+    let trimmer =
+        Trimmer { raft, environment, write_path, has_relay, catalog_changes, boundaries: None, saved: 0 };
+    executor.spawn(Box::pin(while_leading(leadership, trimmer)));
+}
+
+struct Trimmer {
+    raft: Handle,
+    environment: Environment,
+    write_path: WritePath,
+    has_relay: bool,
+    catalog_changes: watch::Receiver<u64>,
+    /// Those that remove events, unless the catalog has changed since.
+    boundaries: Option<Vec<BoundaryHash>>,
+    /// The last event id when the previous round began.
+    saved: u64,
+}
+
+impl LeaderTask for Trimmer {
+    async fn round(&mut self, _: &mut Term) -> ControlFlow<()> {
+        let trims = self.plan().await.unwrap_or_else(|fault| {
+            tracing::error!(%fault, "cannot find the events that retention removes");
+            Vec::new()
+        });
+        if !self.trim(trims).await {
+            tokio::time::sleep(ROUND).await;
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+impl Trimmer {
+    async fn plan(&mut self) -> Result<Vec<Trim>, Fault> {
+        if self.catalog_changes.borrow_and_update().has_changed() {
+            self.boundaries = None;
+        }
+        let leading = self.write_path.leading().borrow().clone();
+        let has_work = self.boundaries.as_ref().is_none_or(|known| !known.is_empty());
+        let Some(leading) = leading.filter(|_| has_work) else { return Ok(Vec::new()) };
+        let (db, known, has_relay) = (self.raft.database(), self.boundaries.take(), self.has_relay);
+        let now_ms = leading.clock.now_ms();
+        let search = move || {
+            let snapshot = db.snapshot()?;
+            let mut boundaries = match known {
+                Some(known) => known
+                    .into_iter()
+                    .filter_map(|hash| read::boundary(&*snapshot, hash).transpose())
+                    .collect::<Result<_, _>>()?,
+                None => read::boundaries(&*snapshot, None, usize::MAX)?.boundaries,
+            };
+            boundaries
+                .retain(|known| known.state == BoundaryState::Active && known.definition.removes_events());
+            let has_steps = read::feature_level(&*snapshot)? >= FEATURE_LEVEL_RETENTION;
+            let mut trims = Vec::new();
+            // Age counts only after other members have confirmed the time that this node stamps.
+            for boundary in boundaries
+                .iter()
+                .filter(|known| leading.may_remove || known.definition.policy.max_age_ms.is_none())
+            {
+                let step = retention::next_step(&*snapshot, boundary, has_relay, now_ms)?;
+                let (boundary, incarnation) = (boundary.hash(), boundary.incarnation);
+                trims.extend(step.map(|step| Trim {
+                    time_ms: 0,
+                    boundary,
+                    incarnation,
+                    step: has_steps.then_some(step),
+                }));
+            }
+            Ok::<_, Fault>((boundaries.iter().map(|known| known.hash()).collect(), trims))
+        };
+        let (boundaries, trims) = self.environment.blocking(search).await?;
+        self.boundaries = Some(boundaries);
+        Ok(trims)
+    }
+
+    /// Takes steps in turn, each boundary at least one; whether any has more to remove.
+    async fn trim(&mut self, trims: Vec<Trim>) -> bool {
+        let last_id = || self.raft.progress().borrow().last_event_id;
+        let (began, mut first_steps, mut saved) = (Instant::now(), trims.len(), last_id());
+        let idle_at = std::mem::replace(&mut self.saved, saved);
+        let (mut trims, mut until) = (VecDeque::from(trims), began);
+        while (first_steps > 0 || Instant::now() < until)
+            && let Some(mut trim) = trims.pop_front()
+        {
+            if first_steps > 0 {
+                // Thousands of small boundaries must leave time for a busy one.
+                (first_steps, until) = (first_steps - 1, began + ROUND + 4 * began.elapsed());
+            }
+            // More than was saved during the previous step, so that retention outpaces any load.
+            let before = std::mem::replace(&mut saved, last_id());
+            let events = if saved == idle_at { IDLE_STEP } else { ((saved - before) / 2 * 3).max(BUSY_STEP) };
+            trim.step = trim
+                .step
+                .map(|step| TrimStep { events_max: events.min(TrimStep::EVENTS_MAX.into()) as u32, ..step });
+            let request = WriteRequest::Single(UnstampedCommand::Group(GroupRequest::RemoveSettled(trim)));
+            match self.write_path.submit(request, Instant::now() + STEP_TIMEOUT).await {
+                Ok(WriteAnswer::Group(GroupAnswer::RemovedSettled(RemoveSettledOutcome::Removed {
+                    more: true,
+                }))) => trims.push_back(trim),
+                Ok(_) => {}
+                Err(error) => {
+                    tracing::debug!(%error, "could not remove old events");
+                    return false;
+                }
+            }
+            tokio::time::sleep(STEP_PAUSE).await;
+        }
+        !trims.is_empty()
+    }
+}

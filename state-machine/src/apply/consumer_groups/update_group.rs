@@ -1,0 +1,48 @@
+//! Applies a change of a group's settings, or its rewind. The new revision fences what the leader has in flight for the old one,
+//! such as an advance of the floor.
+
+use tidemark_storage::EventId;
+
+use crate::{
+    command::UpdateGroup,
+    consumer_group::{GroupDefinition, GroupPlaces, SETTLED_MAX},
+    fault::Fault,
+    outcome::{CreateGroupOutcome, GroupRejection, Outcome},
+    state::State,
+};
+
+pub(crate) fn apply(
+    state: &mut State<'_>,
+    update: &UpdateGroup,
+    incarnation: Option<EventId>,
+) -> Result<Outcome, Fault> {
+    state.advance_clock(update.time_ms)?;
+    let rejected = |rejection| Ok(Outcome::CreateGroup(CreateGroupOutcome::Rejected(rejection)));
+    let Some((boundary, mut group)) = state.group(&update.group, incarnation)? else {
+        return rejected(GroupRejection::Outdated);
+    };
+    let GroupDefinition { name, query, ordering, .. } = group.definition.clone();
+    let definition = GroupDefinition { name, query, ordering, ..update.definition };
+    if let Err(error) = definition.check() {
+        return rejected(GroupRejection::Definition(error));
+    }
+    if let Some(position) = update.rewind_to {
+        let places = GroupPlaces::load(&mut state.overlay, &group)?;
+        if boundary.has_gap_after(position) {
+            return rejected(GroupRejection::Removed { removed_to: boundary.removed_to });
+        } else if position > places.progress.floor {
+            return rejected(GroupRejection::AfterFloor { floor: places.progress.floor });
+        } else if places.progress.settled > 2 * SETTLED_MAX {
+            return rejected(GroupRejection::TooManyRanges);
+        }
+        places.rewind(position)?;
+    }
+    if definition != group.definition {
+        let before = std::mem::replace(&mut group.definition, definition);
+        group.original.get_or_insert(Box::new(before));
+    }
+    group.life.revision = group.life.revision.wrapping_add(1);
+    group.store(&mut state.overlay);
+    state.touched.insert(group.life.boundary);
+    Ok(Outcome::CreateGroup(CreateGroupOutcome::Created(group)))
+}

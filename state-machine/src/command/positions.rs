@@ -1,0 +1,93 @@
+//! The command that changes stored positions, and its conversion from and to what is logged.
+
+use tidemark_proto::record::{self, position_commit::Reader};
+use tidemark_storage::{BoundaryHash, EventId, Position};
+
+pub use record::position_commit::Action as PositionAction;
+
+use super::{FEATURE_LEVEL_POSITIONS, FEATURE_LEVEL_RETENTION, checked_id, checked_time};
+use crate::{
+    context::position_to_record,
+    fault::Malformed,
+    lease::Fence,
+    positions::{PositionReader, place_from_record},
+};
+
+/// Advances, rewinds or deletes stored positions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommitPositions {
+    /// The leader's stamp, milliseconds since 1970; at most [`TIME_MS_MAX`](super::TIME_MS_MAX).
+    pub time_ms: u64,
+    /// In the order in which they are answered.
+    pub commits: Vec<PositionCommit>,
+}
+
+/// How far one reader of one boundary has come.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PositionCommit {
+    /// The boundary.
+    pub boundary: BoundaryHash,
+    /// The life of the boundary that was read.
+    pub incarnation: EventId,
+    /// Who has read.
+    pub reader: PositionReader,
+    /// Everything up to here, itself included, is done with.
+    pub position: Position,
+    /// Present if a duty commits: refused unless the lease is still held under this epoch.
+    pub fence: Option<Fence>,
+    /// An advance never moves the stored position back, and a rewind never forward.
+    pub action: PositionAction,
+}
+
+impl CommitPositions {
+    /// The feature level that a replica must support to apply it.
+    pub fn feature_level(&self) -> u32 {
+        let only_advances = self.commits.iter().all(|commit| commit.action == PositionAction::Advance);
+        if only_advances { FEATURE_LEVEL_POSITIONS } else { FEATURE_LEVEL_RETENTION }
+    }
+
+    /// The command as it is forwarded and logged.
+    pub fn to_record(&self) -> record::CommitPositions {
+        record::CommitPositions {
+            time_ms: self.time_ms,
+            commits: self.commits.iter().map(PositionCommit::to_record).collect(),
+        }
+    }
+
+    /// Reads a forwarded or logged command.
+    pub fn from_record(commit: record::CommitPositions) -> Result<Self, Malformed> {
+        Ok(Self {
+            time_ms: checked_time(commit.time_ms)?,
+            commits: commit.commits.into_iter().map(PositionCommit::from_record).collect::<Result<_, _>>()?,
+        })
+    }
+}
+
+impl PositionCommit {
+    fn to_record(&self) -> record::PositionCommit {
+        record::PositionCommit {
+            boundary_hash: self.boundary.0,
+            incarnation: self.incarnation.get(),
+            reader: self.reader.kind().into(),
+            name: self.reader.name().to_owned(),
+            position: Some(position_to_record(self.position)),
+            fence: self.fence.as_ref().map(Fence::to_record),
+            action: self.action.into(),
+        }
+    }
+
+    fn from_record(commit: record::PositionCommit) -> Result<Self, Malformed> {
+        let action = PositionAction::try_from(commit.action).map_err(|_| Malformed::Reader)?;
+        Ok(Self {
+            boundary: BoundaryHash(commit.boundary_hash),
+            incarnation: checked_id(commit.incarnation)?,
+            reader: match (commit.reader(), action) {
+                (Reader::Source, PositionAction::Delete) => PositionReader::Source(commit.name),
+                _ => PositionReader::new(commit.reader, commit.name)?,
+            },
+            action,
+            position: place_from_record(commit.position)?,
+            fence: commit.fence.map(Fence::from_record).transpose()?,
+        })
+    }
+}

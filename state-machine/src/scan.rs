@@ -1,0 +1,46 @@
+//! Bounded scans that copy what they find.
+
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use tidemark_storage::{Direction, KeyRange, Read};
+
+use crate::fault::Fault;
+
+pub(crate) fn first_key(source: &(impl Read + ?Sized), range: &KeyRange) -> Result<Option<Bytes>, Fault> {
+    let mut first = None;
+    if !range.is_empty() {
+        source.scan(range, Direction::Ascending, &mut |key, _| {
+            first = Some(Bytes::copy_from_slice(key));
+            ControlFlow::Break(())
+        })?;
+    }
+    Ok(first)
+}
+
+/// The first rows in `direction`, until there are `count_max` or their values have `bytes_max`.
+pub(crate) fn first_rows(
+    source: &(impl Read + ?Sized),
+    range: &KeyRange,
+    direction: Direction,
+    (count_max, bytes_max): (usize, usize),
+) -> Result<Vec<(Bytes, Bytes)>, Fault> {
+    let (mut rows, mut bytes) = (Vec::new(), 0);
+    if !range.is_empty() {
+        source.scan(range, direction, &mut |key, value| {
+            rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+            bytes += value.len();
+            if rows.len() < count_max && bytes < bytes_max {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        })?;
+    }
+    Ok(rows)
+}
+
+/// Whether a limit has ended [`first_rows`].
+pub(crate) fn is_full(rows: &[(Bytes, Bytes)], (count_max, bytes_max): (usize, usize)) -> bool {
+    rows.len() >= count_max || rows.iter().map(|(_, value)| value.len()).sum::<usize>() >= bytes_max
+}
