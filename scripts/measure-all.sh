@@ -2,7 +2,7 @@
 # Measures the sections of docs/benchmarks.md, with their sizes: `measure-all.sh PROGRAM BASELINE [SECTION…]`.
 # That page says what to build first. A command that fails or misses a limit does not stop the others.
 set -euo pipefail
-sections=(builds delivery operations counts peers conditions growth backups subscriptions schedules console clients soak)
+sections=(builds delivery operations counts peers conditions growth backups retention subscriptions schedules console clients soak)
 usage() {
     printf '%s\n' "$1" "usage: $0 PROGRAM BASELINE [SECTION…]" "sections: ${sections[*]}" >&2
     exit 2
@@ -51,6 +51,7 @@ section_growth() {
     short growth --engine sqlite 1e5 1e7
 }
 section_backups() { short operations --events 1e6 --only backup restore verify; }
+section_retention() { for engine in rocksdb sqlite; do long retention --engine $engine; done; }
 section_subscriptions() {
     for engine in rocksdb sqlite; do chaos "$program" $engine subscriptions --seconds 10 --stall 20 --kills 5; done
     servers=$(scripts/nats-servers.sh)

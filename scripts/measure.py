@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the tables of docs/benchmarks.md, and prints them as Markdown. Progress goes to standard error.
 
-    scripts/measure.py [--runs 5] [--seconds 3] peers|builds|conditions|counts|growth|operations|console|soak [--help]
+    scripts/measure.py [--runs 5] [--seconds 3] TABLE [--help]
 
 All servers listen on loopback and keep their data in a temporary directory, which is removed at the end.
 """
@@ -20,6 +20,7 @@ from benchmarks import (
     growth,
     operations,
     peers,
+    retention,
     soak,
 )
 from benchmarks.figures import Settings
@@ -32,7 +33,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=int, default=3, help="of each run, after one second of warm-up")
     parser.add_argument("--directory", type=Path, help="on the disk to measure [default: the temporary directory]")
     tables = parser.add_subparsers(required=True)
-    for table in (peers, builds, conditions, counts, growth, operations, console, soak):
+    for table in (peers, builds, conditions, counts, growth, operations, retention, console, soak):
         own = tables.add_parser(table.__name__.split(".")[-1], help=table.__doc__, description=table.__doc__)
         own.add_argument("--engine", choices=["rocksdb", "sqlite"], default="rocksdb")
         table.add_arguments(own)

@@ -271,3 +271,13 @@ fn a_reader_that_is_not_told_of_the_cut_misses_events() {
 fn an_after_that_ignores_the_cut_books_a_seat_twice() {
     caught(1, &["after-ignores-cut"], &["after_covers_removed"]);
 }
+
+#[test]
+fn a_scrub_that_keeps_a_segment_leaves_old_entries() {
+    caught(1, &["scrub-keeps-segment"], &["scrub_leaves_no_log"]);
+}
+
+#[test]
+fn a_scrub_that_skips_its_replay_loses_entries() {
+    caught(1, &["scrub-skips-replay"], &["replicas_equal"]);
+}

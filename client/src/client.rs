@@ -112,6 +112,18 @@ impl Client {
         .await
     }
 
+    /// Asks every member to replace its files, so that removed data leaves them. Returns the id of the scrub, which is finished
+    /// when `scrub_finished` of [`cluster_info`](Self::cluster_info) has reached it.
+    ///
+    /// # Errors
+    /// The same as for [`get_events`](Self::get_events).
+    pub async fn scrub(&self) -> Result<u64, Error> {
+        let answer = self.call(self.timeouts(), &v1::ScrubRequest {}, |channel, request| async move {
+            ClusterClient::new(channel).scrub(request).await
+        });
+        Ok(answer.await?.scrub_id)
+    }
+
     /// Adds, promotes, removes or replaces a member of the cluster, or hands leadership over. A repeated change does no
     /// harm.
     ///

@@ -110,6 +110,10 @@ groups:
         expr: tidemark_retention_held_seconds > 3600
         annotations:
           summary: A hold keeps a boundary above its limit. `tidemark boundary show` lists all holds.
+      - alert: TidemarkScrubStalled
+        expr: tidemark_scrub_pending_seconds > 86400
+        annotations:
+          summary: A scrub has not finished within a day. `tidemark cluster status` shows what it waits for.
       - alert: TidemarkNatsUnreachable
         expr: tidemark_nats_unreachable == 1
         for: 5m

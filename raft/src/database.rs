@@ -1,6 +1,6 @@
 //! The replica's current database and the switch to another one.
 //!
-//! `kv/CURRENT` names the directory in use (`db-1`, `db-2`, …). A received snapshot is built in the next
+//! `kv/CURRENT` names the directory in use (`db-1`, `db-2`, …). A received snapshot or a scrub's copy is built in the next
 //! directory; the switch is an atomic rename of the pointer file, so a crash leaves the old or the new state.
 
 mod reporting;
@@ -12,7 +12,11 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use tidemark_storage::contract::{Db, Engine};
+use parking_lot::Mutex;
+use tidemark_storage::{
+    contract::{Db, Engine},
+    error::{Error, Usage},
+};
 use tokio::sync::watch;
 
 use self::reporting::ReportingDb;
@@ -35,6 +39,7 @@ pub struct Databases {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
     current: ArcSwap<Opened>,
+    destroying: Mutex<()>,
     /// The first disk failure or damage found in the current database or in its successor.
     fault: watch::Sender<Option<String>>,
 }
@@ -73,7 +78,7 @@ impl Databases {
         let fault = watch::Sender::new(None);
         let db = Arc::new(ReportingDb::new(opened, fault.clone()));
         let current = ArcSwap::from_pointee(Opened { number, db });
-        Ok(Self { engine, vfs, dir: dir.to_owned(), current, fault })
+        Ok(Self { engine, vfs, dir: dir.to_owned(), current, fault, destroying: Mutex::default() })
     }
 
     /// The database in use. Readers take a snapshot of it and let go.
@@ -91,43 +96,51 @@ impl Databases {
         &self.dir
     }
 
-    /// Whether no snapshot was ever installed.
+    /// Whether the database was never replaced.
     pub(crate) fn is_first(&self) -> bool {
         self.current.load().number == 1
     }
 
     /// An empty database beside the current one; there is one at a time.
-    pub(crate) fn create_fresh(&self) -> Result<Fresh, tidemark_storage::error::Error> {
+    pub(crate) fn create_fresh(&self) -> Result<Fresh, Error> {
         let number = self.current.load().number + 1;
         let dir = directory(&self.dir, number);
-        let created = self.engine.destroy(&dir).and_then(|()| self.engine.create(&dir));
+        let created = self.destroy_fresh().and_then(|()| self.engine.create(&dir));
         let db = created.inspect_err(|error| reporting::report(error, &self.fault))?;
         Ok(Fresh { number, db: Arc::new(ReportingDb::new(db, self.fault.clone())) })
     }
 
-    /// Makes `fresh`, which must be flushed, the current database. Returns what is needed to remove the old one.
-    pub(crate) fn switch(&self, fresh: Fresh) -> Result<Retired, StartError> {
-        files::replace(&*self.vfs, &self.dir.join(POINTER), pointer_text(fresh.number).as_bytes())?;
+    /// Makes `fresh`, which must be flushed, the current database. Returns the old one.
+    pub(crate) fn switch(&self, fresh: Fresh) -> Result<Arc<dyn Db>, StartError> {
+        // After a failure the pointer may name either database, so the replica must stop.
+        files::replace(&*self.vfs, &self.dir.join(POINTER), pointer_text(fresh.number).as_bytes())
+            .inspect_err(|error| {
+                self.fault.send_modify(|fault| _ = fault.get_or_insert_with(|| error.to_string()))
+            })?;
         let old = self.current.swap(Arc::new(Opened { number: fresh.number, db: fresh.db }));
         old.db.retire();
-        Ok(Retired { engine: Arc::clone(&self.engine), dir: directory(&self.dir, old.number), opened: old })
+        Ok(old.db.clone())
     }
-}
 
-/// A database that is no longer current but may still have readers.
-pub(crate) struct Retired {
-    engine: Arc<dyn Engine>,
-    dir: PathBuf,
-    opened: Arc<Opened>,
-}
-
-impl Retired {
-    /// Closes the database and removes its files. Call it when no snapshot of it can be alive any more.
-    pub(crate) fn destroy(self) {
-        drop(self.opened);
-        if let Err(error) = self.engine.destroy(&self.dir) {
-            tracing::warn!(dir = %self.dir.display(), %error, "could not remove a replaced database; it may be deleted by hand");
+    /// Removes the files of all replaced databases. One that still has a reader stays; returns whether none did.
+    pub(crate) fn destroy_replaced(&self) -> Result<bool, Error> {
+        let _one_at_a_time = self.destroying.lock();
+        let mut are_gone = true;
+        for number in 1..self.current.load().number {
+            match self.engine.destroy(&directory(&self.dir, number)) {
+                Err(Error::Usage(Usage::InUse(_))) => are_gone = false,
+                destroyed => destroyed?,
+            }
         }
+        Ok(are_gone)
+    }
+
+    /// Removes the files of a fresh database that was given up. After a failed switch it may be the current one on disk, and stays.
+    pub(crate) fn destroy_fresh(&self) -> Result<(), Error> {
+        if self.fault.borrow().is_some() {
+            return Ok(());
+        }
+        self.engine.destroy(&directory(&self.dir, self.current.load().number + 1))
     }
 }
 

@@ -21,7 +21,7 @@ use futures::{
     future::{BoxFuture, join},
 };
 use openraft::{AsyncRuntime, SnapshotPolicy, errors::RaftError};
-use tidemark_state_machine::Fault;
+use tidemark_state_machine::{Fault, scrub::Scrubs};
 use tidemark_storage::contract::Engine;
 
 use self::{
@@ -215,7 +215,8 @@ fn check_log_reaches_state(options: &Options, replica: &Replica) -> Result<(), S
     let last = replica.log.last_log_id().map_or(0, |log_id| log_id.index);
     // An installed snapshot may be ahead of the log, which openraft then purges. Without one, apply waits for the
     // log, so a database that is ahead has a log that lost its end.
-    if applied > last && replica.databases.is_first() {
+    let is_scrubbed = || Scrubs::read(&*replica.databases.current()).is_ok_and(|scrubs| scrubs.scrubbed > 0);
+    if applied > last && (replica.databases.is_first() || is_scrubbed()) {
         return Err(StartError::LogBehindDatabase { dir: options.data_dir.clone(), applied, last });
     }
     Ok(())
@@ -336,12 +337,12 @@ fn assemble<RT: AsyncRuntime>(
         .spawn(join(Arc::clone(&members).attend(leadership.clone()), disk_monitor.run()).map(drop).boxed());
 
     let peer_handler: Arc<OnceLock<Arc<dyn PeerHandler>>> = Arc::default();
-    let receiver = snapshot::Receiver::new(
+    let receiver = Arc::new(snapshot::Receiver::new(
         Arc::clone(&replica.databases),
         identity.cluster_id,
         options.group_id,
         replica.progress.subscribe(),
-    );
+    ));
     let peer = Service::<RT> {
         raft: raft.clone(),
         environment: environment.clone(),
@@ -350,7 +351,7 @@ fn assemble<RT: AsyncRuntime>(
         activity: Arc::clone(&activity),
         digests: Arc::clone(&replica.digests),
         read_index,
-        receiver,
+        receiver: Arc::clone(&receiver),
         peer_handler: Arc::clone(&peer_handler),
     };
     Handle {
@@ -369,6 +370,7 @@ fn assemble<RT: AsyncRuntime>(
             barrier,
             peer_handler,
             peer: Arc::new(peer),
+            receiver,
             snapshot: options.snapshot,
         }),
     }

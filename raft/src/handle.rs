@@ -138,6 +138,8 @@ pub(crate) trait Consensus: Send + Sync + 'static {
     async fn hand_over(&self, to: NodeId, deadline: Instant) -> Result<(), ChangeError>;
     async fn change_members(&self, change: &MemberChange, deadline: Instant) -> Result<(), ChangeError>;
     async fn trigger_snapshot(&self);
+    /// Asks for a purge up to an applied entry. Consensus may delay it.
+    async fn purge_log(&self, upto: u64);
     async fn wait_for_recovery(&self);
     async fn shutdown(&self);
     fn status(&self) -> Status;
@@ -174,6 +176,7 @@ pub(crate) struct Inner {
     pub(crate) barrier: ReadIndex,
     pub(crate) peer_handler: Arc<OnceLock<Arc<dyn PeerHandler>>>,
     pub(crate) peer: Arc<dyn Peer>,
+    pub(crate) receiver: Arc<snapshot::Receiver>,
     /// How copies of the state are sent.
     pub(crate) snapshot: snapshot::Options,
 }
@@ -264,7 +267,7 @@ impl Handle {
         self.inner.replica.wake_ups.wake(&[boundary]);
     }
 
-    /// The current database. A snapshot install replaces it, so take it anew for each read.
+    /// The current database. A snapshot or a scrub replaces it, so take it anew for each read.
     pub fn database(&self) -> Arc<dyn Db> {
         self.inner.replica.databases.current()
     }

@@ -27,6 +27,7 @@ mod members;
 pub mod network;
 pub mod peer;
 mod progress;
+pub mod scrub;
 pub mod snapshot;
 pub mod space;
 pub mod stores;

@@ -65,6 +65,10 @@ def verify(cluster: Cluster) -> None:
     cluster.program.output("cluster", "verify", "--patience=3600")
 
 
+def scrub(cluster: Cluster) -> None:
+    cluster.program.output("cluster", "scrub", "--wait")
+
+
 def join(cluster: Cluster) -> None:
     """Until the new node has caught up and votes."""
     address, peer_address = free_addresses(2)
@@ -82,6 +86,7 @@ OPERATIONS: dict[str, Callable[[Cluster], None]] = {
     "backup": back_up,
     "restore": restore,
     "verify": verify,
+    "scrub": scrub,
     "index": build_index,
     "join": join,
 }

@@ -26,6 +26,9 @@ pub mod lease_holder;
 // The boundaries that this node knows, and their provisioning.
 pub mod catalog;
 
+// When this node scrubs its files, and when all members have.
+mod scrub;
+
 // One view of a boundary, as fresh as the caller asks.
 pub mod reads;
 

@@ -37,6 +37,7 @@ mod recent_values;
 pub mod retention;
 mod scan;
 pub mod schedule;
+pub mod scrub;
 pub mod seeded_faults;
 mod state;
 pub mod stored_event;

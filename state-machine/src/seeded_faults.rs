@@ -172,11 +172,15 @@ mod planted {
         GapUntold,
         /// An `after` before the cut holds if no remaining event matches.
         AfterIgnoresCut,
+        /// A scrub leaves the old segments of the log.
+        ScrubKeepsSegment,
+        /// A scrub does not apply to its copy what was committed meanwhile.
+        ScrubSkipsReplay,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 68] = [
+        pub const ALL: [(&'static str, Self); 70] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -245,6 +249,8 @@ mod planted {
             ("trims-past-hold", Self::TrimsPastHold),
             ("gap-untold", Self::GapUntold),
             ("after-ignores-cut", Self::AfterIgnoresCut),
+            ("scrub-keeps-segment", Self::ScrubKeepsSegment),
+            ("scrub-skips-replay", Self::ScrubSkipsReplay),
         ];
 
         /// The fault of this name.

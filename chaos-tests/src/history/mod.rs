@@ -21,7 +21,7 @@ pub use self::{
     leases::{Contended, EPOCH_KEY, Held, LeaseAnswer, LeaseChange, LeaseStep},
     replicas::{AppliedEntry, ClockSeen, Election, FinalState, LogView, LoggedEntry},
     requests::{Append, Level, Lookup, Outcome, Read},
-    retention::{KEPT_EVENTS_MIN, Retained},
+    retention::{KEPT_EVENTS_MIN, Retained, Scrubbed},
     schedules::{Planned, Shown},
     subscriptions::{Subscribed, Told},
 };
@@ -71,6 +71,8 @@ pub struct History {
     pub clocks: Vec<ClockSeen>,
     /// In the order in which it happened, for each boundary with limits.
     pub retained: Vec<Vec<Retained>>,
+    /// One for each node, in a run with a scrub.
+    pub scrubbed: Vec<Scrubbed>,
 }
 
 impl History {

@@ -1,4 +1,4 @@
-//! What the only client of a boundary with limits did and saw.
+//! What the only client of a boundary with limits did and saw, and what a scrub has left.
 
 use tidemark_storage::Position;
 
@@ -28,4 +28,15 @@ pub enum Retained {
         /// The cut that the node reported.
         cut: Position,
     },
+}
+
+/// The log of one node after a scrub was finished.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Scrubbed {
+    /// The node.
+    pub node: u64,
+    /// An entry that was applied before the request.
+    pub before_request: u64,
+    /// The node's log was purged up to here.
+    pub purged: Option<u64>,
 }

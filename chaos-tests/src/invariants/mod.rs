@@ -29,7 +29,7 @@ pub use self::{
     },
     leases::{fenced_effects, lease_linearizable, leases_run_their_time, one_holder},
     reads::{at_least_reads, latest_linearizable, linearizable_reads, reads_are_prefixes},
-    retention::{after_covers_removed, cut_within_bounds, no_silent_gap},
+    retention::{after_covers_removed, cut_within_bounds, no_silent_gap, scrub_leaves_no_log},
     saves::{
         acknowledged_once, idempotent_repeats, nothing_unasked, one_attempt_per_entry, positions_increase,
         real_time_order, rejected_absent, unknown_at_most_once,
@@ -107,6 +107,7 @@ pub const ALL: &[(&str, Check)] = &[
     ("no_silent_gap", no_silent_gap::check),
     ("cut_within_bounds", cut_within_bounds::check),
     ("after_covers_removed", after_covers_removed::check),
+    ("scrub_leaves_no_log", scrub_leaves_no_log::check),
 ];
 
 /// Every violation, one per invariant.

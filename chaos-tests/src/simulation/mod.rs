@@ -20,6 +20,7 @@ mod node;
 mod nodes;
 mod panics;
 mod run;
+mod scrub;
 #[cfg(test)]
 mod slow_disks;
 mod snapshot;

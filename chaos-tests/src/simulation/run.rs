@@ -19,7 +19,7 @@ use super::{
     nemesis::Nemesis,
     network::Quality,
     node::{ADMIN_TOKEN, Profile},
-    panics,
+    panics, scrub,
     trace::{Step, Trace, TraceHash, What},
 };
 use crate::{
@@ -65,6 +65,9 @@ const GROUPS_EVERY: u64 = 4;
 
 /// Seeds divisible by this have no indexes.
 const UNINDEXED_EVERY: u64 = 3;
+
+/// One of this many runs has scrubs.
+const SCRUBS_EVERY: u64 = 3;
 
 /// How long things break, in simulated time.
 const SAFETY_PHASE: Duration = Duration::from_secs(25);
@@ -348,6 +351,9 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
         let revocations = Revocations::new(random.random(), cluster.clone(), GUARDED, ADMIN_TOKEN.text());
         books.push(tokio::spawn(revocations.run(Arc::clone(&history), until)));
     }
+    let scrubs = (seed % SCRUBS_EVERY == 1).then(|| {
+        tokio::spawn(scrub::request(cluster.clone(), Duration::from_millis(random.random_range(1..6_000))))
+    });
     if !consumes {
         let client = RetentionClient::new(random.random(), cluster.clone(), "limited".to_owned());
         books.push(tokio::spawn(client.run(Arc::clone(&history), until)));
@@ -364,6 +370,12 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
         client.await.map_err(|error| Failure::Panicked(error.to_string()))?;
     }
     converge(&cluster).await?;
+    if let Some(scrubs) = scrubs {
+        let before_request = scrubs.await.map_err(|error| Failure::Panicked(error.to_string()))?;
+        let scrubbed = scrub::finished(&cluster, before_request).await?;
+        history.lock().scrubbed = scrubbed;
+        converge(&cluster).await?;
+    }
     compare_logs(&cluster, &history).await?;
     let finals = final_states(&cluster).await?;
     let steps = trace.steps();

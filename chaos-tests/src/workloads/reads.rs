@@ -84,8 +84,10 @@ pub(super) async fn latest_by_criteria(
 /// What the node answers.
 pub(crate) async fn catalog(nodes: &impl Nodes, node: u64) -> Result<Vec<CatalogEntry>, String> {
     let events = all_events(nodes, node, ADMIN_BOUNDARY).await?;
-    let is_about_boundary =
-        |event: &&v1::Event| event.attributes.iter().all(|attribute| attribute.key != SUBJECT_ATTRIBUTE);
+    let is_about_boundary = |event: &&v1::Event| {
+        event.attributes.iter().all(|attribute| attribute.key != SUBJECT_ATTRIBUTE)
+            && !event.event_type.starts_with("Scrub")
+    };
     Ok(events.iter().filter(is_about_boundary).map(history::catalog_entry).collect())
 }
 

@@ -2,6 +2,7 @@
 
 pub mod force_new;
 mod members;
+mod scrub;
 mod verdict;
 
 use std::time::Duration;
@@ -9,6 +10,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use tidemark_client::Client;
+use tidemark_proto::text::scrub::progress;
 use tidemark_proto::v1::{
     CompareReplicasResponse, CostlyCondition, GetClusterInfoResponse, MemberInfo, Role,
 };
@@ -32,6 +34,8 @@ pub enum ClusterCommand {
     Status,
     /// Compares the digests of all replicas at one entry of the log.
     Verify(VerifyArgs),
+    /// Replaces the files of all members, so that deleted, expired and removed events leave their disks.
+    Scrub(scrub::ScrubArgs),
     /// Reserves an id for a node that will start with `--join`.
     Add(members::AddArgs),
     /// Makes a learner a voter as soon as it has caught up.
@@ -62,6 +66,7 @@ pub async fn run(api: &Client, command: ClusterCommand, output: Output) -> Resul
             let compared = api.compare_replicas(Duration::from_secs(u64::from(args.patience))).await?;
             verify(&compared, output)
         }
+        ClusterCommand::Scrub(args) => scrub::run(api, &args, output).await,
         ClusterCommand::Add(args) => members::add(api, args, output).await,
         ClusterCommand::Promote(args) => members::promote(api, args, output).await,
         ClusterCommand::Remove(args) => members::remove(api, &args, output).await,
@@ -94,6 +99,7 @@ async fn status(client: &Client, output: Output) -> Result<(), CliError> {
         Form::Json => {
             let mut json = status_json(info, &verdict);
             json["retention_problems"] = problems.into();
+            json["scrub"] = json!({"wanted": info.scrub_wanted, "finished": info.scrub_finished, "progress": progress(info)});
             output.json(&json)?;
         }
         Form::Human => {
@@ -115,7 +121,7 @@ async fn status(client: &Client, output: Output) -> Result<(), CliError> {
             for costly in info.members.iter().flat_map(|member| &member.costly_conditions) {
                 output.line(output.paint(Tone::Warning, &costly_text(costly)))?;
             }
-            for text in upgrade_to_finish(info).into_iter().chain(problems) {
+            for text in upgrade_to_finish(info).into_iter().chain(progress(info)).chain(problems) {
                 output.line(output.paint(Tone::Warning, &text))?;
             }
         }

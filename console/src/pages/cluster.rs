@@ -4,7 +4,10 @@ use maud::{Markup, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
-    text::figures::{bytes, grouped},
+    text::{
+        figures::{bytes, grouped},
+        scrub,
+    },
     v1::{self, MemberInfo, Role, change_members_request, cluster_client::ClusterClient},
 };
 
@@ -45,6 +48,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
     let body = html! {
         div #members data-refresh {
             p { (summary(visit, &cluster)) }
+            @if let Some(progress) = scrub::progress(&cluster).filter(|_| problems::has_figures(&cluster)) { p.notice { "The " (progress) "." } }
             (problems::list(problems::of_cluster(&cluster, visit.node.wall_clock_ms)))
             (MEMBERS.of(cluster.members.iter().map(|member| row(visit, &cluster, member)), "This node knows no members yet."))
         }

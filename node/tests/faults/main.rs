@@ -7,6 +7,7 @@ mod connections;
 mod equal_disks;
 mod host_names;
 mod removed;
+mod scrub;
 #[path = "../support/skip.rs"]
 mod skip;
 

@@ -133,8 +133,7 @@ async fn a_limit_is_previewed_held_released_and_told_to_readers() {
 async fn conditions_need_the_owners_consent_and_do_not_reach_behind_the_cut() {
     let operator = Operator::new().await;
     operator.ok("boundary create orders").await;
-    let book =
-        format!("put orders Booked seat=12A --expect 'after {}: seat=12A'", operator.fill(1).await[0]);
+    let book = format!("put orders Booked seat=12A --expect 'after {}: seat=12A'", operator.fill(1).await[0]);
     operator.ok(&book).await;
     let booked = operator.client.get_events(everything("orders")).await.unwrap().events.remove(1);
     let at = operator.fill(2).await;

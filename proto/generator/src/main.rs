@@ -36,7 +36,7 @@ const SECRETS: [&str; 4] = [
 ];
 
 /// Methods that services got after they were published.
-const LATER_METHODS: [&str; 10] = [
+const LATER_METHODS: [&str; 11] = [
     "change_boundary",
     "change_group",
     "count_events",
@@ -47,6 +47,7 @@ const LATER_METHODS: [&str; 10] = [
     "list_holds",
     "rewind_group",
     "rewind_position",
+    "scrub",
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {

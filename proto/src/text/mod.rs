@@ -6,4 +6,5 @@ pub mod grant;
 pub mod index;
 pub mod invisible;
 pub mod retention;
+pub mod scrub;
 pub mod times;

@@ -60,6 +60,10 @@ impl<RT: AsyncRuntime> Consensus for OpenraftConsensus<RT> {
         self.members.change(change, deadline).await
     }
 
+    async fn purge_log(&self, upto: u64) {
+        super::log_cutter::purge(&self.raft, upto).await;
+    }
+
     async fn trigger_snapshot(&self) {
         // As above.
         let _ = self.raft.trigger().snapshot().await;

@@ -63,14 +63,7 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
                 continue;
             }
             tracing::info!(upto, applied = applied.index, "cutting the log");
-            // openraft purges only after a snapshot; building one here means flushing.
-            let is_triggered = self.raft.trigger().snapshot().await.is_ok();
-            if !is_triggered || wait_for_snapshot(&self.raft, upto).await.is_none() {
-                continue;
-            }
-            if self.raft.trigger().purge_log(upto).await.is_err() {
-                return;
-            }
+            purge(&self.raft, upto).await;
         }
     }
 
@@ -96,8 +89,12 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
         usual.max(reached.chain([wanted]).min()).filter(|upto| Some(*upto) > stats.purged_index)
     }
 
-    /// Whether the log has to stay as it is, for a member that would need another snapshot otherwise.
+    /// Whether the log has to stay as it is, for a scrub or for a member that would need another snapshot otherwise.
     async fn waits(&mut self, upto: u64) -> bool {
+        let is_replayed = self.replica.copied_index.lock().is_some_and(|copied| copied < upto);
+        if is_replayed && self.has_room().await {
+            return true;
+        }
         let lagging = self.replica.catch_ups.lagging(upto);
         let waited_for = std::mem::replace(&mut self.waits_for, lagging);
         let Some(member) = lagging else { return false };
@@ -121,6 +118,13 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
         let (vfs, data_dir) = (Arc::clone(&self.replica.environment.vfs), self.data_dir.clone());
         let free = self.replica.environment.blocking(move || vfs.free_bytes(&data_dir)).await;
         !self.space.is_low() && free.is_ok_and(|free| free >= self.replica.log.stats().bytes_on_disk)
+    }
+}
+
+/// openraft purges only after a snapshot; building one here means flushing. An error means that consensus has ended.
+pub(super) async fn purge<RT: AsyncRuntime>(raft: &Raft<RT>, upto: u64) {
+    if raft.trigger().snapshot().await.is_ok() && wait_for_snapshot(raft, upto).await.is_some() {
+        let _ = raft.trigger().purge_log(upto).await;
     }
 }
 

@@ -151,6 +151,12 @@ impl LogHandle {
         self.request(|done| Request::Flush { done }).await
     }
 
+    /// Begins a new segment, and returns the sequence number of the newest one.
+    pub(crate) async fn roll(&self) -> Result<u64, Arc<Error>> {
+        self.request(|done| Request::Roll { done }).await?;
+        Ok(self.shared().state.lock().index.segments().next_back().map_or(0, |segment| segment.sequence))
+    }
+
     /// Writes and syncs everything requested so far and a closing record, and ends the log; its directory can be
     /// opened again. A second close has nothing to do.
     ///

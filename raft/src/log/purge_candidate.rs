@@ -3,6 +3,14 @@
 use super::LogHandle;
 
 impl LogHandle {
+    /// The purge that removes all segments before `sequence`; none if there are none. Only a purge removes a segment, even one
+    /// without entries.
+    pub(crate) fn purge_before(&self, sequence: u64) -> Option<u64> {
+        let state = self.shared().state.lock();
+        let older = state.index.segments().filter(|segment| segment.sequence < sequence);
+        older.map(|segment| segment.last_entry().unwrap_or(state.first())).max()
+    }
+
     /// Index of the last entry that may go so that entries of at least `keep_bytes` remain after it; none when
     /// nothing can go. What purges do with it is another question: they never pass the purge limit.
     pub fn purge_candidate(&self, keep_bytes: u64) -> Option<u64> {

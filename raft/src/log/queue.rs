@@ -29,6 +29,8 @@ pub(super) enum Request {
     Committed(Option<LogId>),
     /// Complete when everything before is durable.
     Flush { done: Completion },
+    /// Begin a new segment.
+    Roll { done: Completion },
     /// Write the closing record and end.
     Close { done: Completion },
 }
@@ -47,6 +49,7 @@ impl Request {
             Self::Append { done, .. }
             | Self::Vote { done, .. }
             | Self::Flush { done }
+            | Self::Roll { done }
             | Self::Close { done } => Some(done),
             Self::Truncate { .. } | Self::Purge { .. } | Self::Committed(_) => None,
         }

@@ -126,9 +126,11 @@ impl LogWriter {
         let requests = self.shared.queue.take(BATCH_BYTES_MAX);
         let must_sync = |request: &Request| match request {
             Request::Append { .. } => !seeded!(CountsUnsynced),
-            Request::Vote { .. } | Request::Purge { .. } | Request::Flush { .. } | Request::Close { .. } => {
-                true
-            }
+            Request::Vote { .. }
+            | Request::Purge { .. }
+            | Request::Flush { .. }
+            | Request::Roll { .. }
+            | Request::Close { .. } => true,
             // A truncation that is lost brings back entries whose removal was never acknowledged; a lost
             // `committed` only makes the restart slower.
             Request::Truncate { .. } | Request::Committed(_) => false,
@@ -152,6 +154,7 @@ impl LogWriter {
                 // Only the latest matters.
                 Request::Committed(_) if Some(position) != last_committed => {}
                 Request::Flush { .. } => {}
+                Request::Roll { .. } => self.roll(&mut batch.effects)?,
                 Request::Close { .. } => self.put_closing()?,
                 Request::Vote { .. }
                 | Request::Truncate { .. }
@@ -253,6 +256,7 @@ impl LogWriter {
                 Request::Purge { .. }
                 | Request::Committed(_)
                 | Request::Flush { .. }
+                | Request::Roll { .. }
                 | Request::Close { .. } => {}
             }
         }
@@ -330,7 +334,8 @@ impl LogWriter {
                 self.put(header, &[], effects)?;
                 self.carried.committed = *committed;
             }
-            Request::Append { .. } | Request::Flush { .. } | Request::Close { .. } => {}
+            Request::Append { .. } | Request::Flush { .. } | Request::Roll { .. } | Request::Close { .. } => {
+            }
         }
         Ok(())
     }

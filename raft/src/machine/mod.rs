@@ -9,6 +9,7 @@
 
 mod digests;
 mod proposals;
+mod replacement;
 
 use std::{
     io,
@@ -27,7 +28,8 @@ use parking_lot::Mutex;
 use prost::Message;
 use tidemark_proto::record;
 use tidemark_state_machine::{
-    Command, Fault, Outcome, StateMachine, index::backfill::IndexBackfill, schedule::NextMoments,
+    ChunkBuilder, Command, Fault, Outcome, StateMachine, index::backfill::IndexBackfill,
+    schedule::NextMoments,
 };
 use tidemark_storage::{
     Read,
@@ -38,6 +40,7 @@ use tokio::sync::{Notify, watch};
 
 pub use digests::Digests;
 use proposals::Proposals;
+pub(crate) use replacement::Replacement;
 
 use crate::{
     catch_up::CatchUps,
@@ -64,9 +67,6 @@ const CHUNK_BYTES: usize = 8 * 1024 * 1024;
 /// A larger chunk gains more from a core of its own than it loses by changing threads.
 const SHORT_CHUNK_BYTES: usize = 128 * 1024;
 
-/// A replaced database is kept this long: the longest that a snapshot of it may live.
-const SNAPSHOT_LIFETIME: Duration = Duration::from_secs(60);
-
 /// What the state machine, its snapshot builders and the group's duties share.
 pub(crate) struct Replica {
     pub(crate) environment: Environment,
@@ -90,6 +90,10 @@ pub(crate) struct Replica {
     pub(crate) catch_ups: Arc<CatchUps>,
     pub(crate) proposals: Proposals,
     pub(crate) applying: Stopwatch,
+    /// Taken for each chunk. A scrub holds it while its copy takes the last entries.
+    pub(crate) apply_turn: tokio::sync::Mutex<()>,
+    /// The last entry in a scrub's copy, while there is one. The log keeps the entries after it.
+    pub(crate) copied_index: Mutex<Option<u64>>,
     /// Why nothing more is applied, in our own words.
     fault: OnceLock<String>,
     group_id: u32,
@@ -128,6 +132,8 @@ impl Replica {
             catch_ups: Arc::default(),
             proposals: Proposals::default(),
             applying: Stopwatch::default(),
+            apply_turn: tokio::sync::Mutex::default(),
+            copied_index: Mutex::default(),
             fault: OnceLock::new(),
             machine: Mutex::new(StateMachine::new()),
             environment,
@@ -152,6 +158,10 @@ impl Replica {
     ) -> Result<Option<Duration>, Fault> {
         // Nothing else may commit between the reads of the step and its batch.
         let _machine = self.machine.lock();
+        // The step would be missing in a scrub's copy.
+        if self.copied_index.lock().is_some() {
+            return Ok(None);
+        }
         let (db, began) = (self.databases.current(), self.environment.clock.monotonic());
         let Some(batch) = backfill.step(&*db, rows)? else { return Ok(None) };
         if !batch.is_empty() {
@@ -191,23 +201,7 @@ impl Replica {
             let mut digest = None;
             for entry in entries.by_ref() {
                 last = Some(entry.log_id);
-                let outcome = match entry.payload {
-                    Payload::Blank => None,
-                    Payload::Normal(command) => {
-                        let term = convert::log_id_to_record(&entry.log_id).term;
-                        Some(match self.proposals.find(&command.0) {
-                            Some(batch) => chunk.apply_proposed(term, &batch)?,
-                            None => chunk.apply(term, &Command::decode(command.0, self.group_id)?)?,
-                        })
-                    }
-                    Payload::Membership(membership) => {
-                        let stored = StoredMembership::new(last, membership);
-                        chunk.set_membership(
-                            convert::stored_membership_to_record(&stored).encode_to_vec().into(),
-                        );
-                        None
-                    }
-                };
+                let outcome = self.apply_entry(&mut chunk, entry)?;
                 let ends_chunk = outcome.as_ref().is_some_and(Outcome::ends_chunk);
                 if let Some(Outcome::Digest { digest_id }) = outcome {
                     digest = Some(digest_id);
@@ -263,6 +257,24 @@ impl Replica {
         Ok(applied)
     }
 
+    fn apply_entry(&self, chunk: &mut ChunkBuilder<'_>, entry: Entry) -> Result<Option<Outcome>, Fault> {
+        Ok(match entry.payload {
+            Payload::Blank => None,
+            Payload::Normal(command) => {
+                let term = convert::log_id_to_record(&entry.log_id).term;
+                Some(match self.proposals.find(&command.0) {
+                    Some(batch) => chunk.apply_proposed(term, &batch)?,
+                    None => chunk.apply(term, &Command::decode(command.0, self.group_id)?)?,
+                })
+            }
+            Payload::Membership(membership) => {
+                let stored = StoredMembership::new(Some(entry.log_id), membership);
+                chunk.set_membership(convert::stored_membership_to_record(&stored).encode_to_vec().into());
+                None
+            }
+        })
+    }
+
     fn view(&self) -> Result<Option<View>, Fault> {
         let snapshot = self.databases.current().snapshot()?;
         // The log id comes from the view itself: meta older than the data would make the receiver apply twice.
@@ -277,9 +289,7 @@ impl Replica {
         let progress =
             received.database.db.snapshot().map_err(Fault::from).and_then(|view| read_progress(&*view));
         let progress = progress.map_err(io::Error::other)?;
-        let retired = self.databases.switch(received.database);
-        let retired =
-            retired.inspect_err(|error| _ = self.fault.set(error.to_string())).map_err(io::Error::other)?;
+        self.switch(received.database).map_err(io::Error::other)?;
         // The new state is on stable storage, so the log may go up to it, as consensus demands next: an entry after
         // the snapshot would leave a gap otherwise.
         self.log.set_purge_limit(progress.index());
@@ -291,11 +301,6 @@ impl Replica {
         self.digests.skip(progress.index());
         self.progress.send_replace(progress);
         self.wake_ups.wake_all();
-        let environment = self.environment.clone();
-        self.environment.executor.spawn(Box::pin(async move {
-            tokio::time::sleep(SNAPSHOT_LIFETIME).await;
-            environment.blocking(move || retired.destroy()).await;
-        }));
         Ok(())
     }
 }
@@ -359,6 +364,7 @@ impl<RT: AsyncRuntime> Machine<RT> {
         let Some(last) = entries.last() else { return Ok(()) };
         self.replica.log.wait_durable(last.log_id.index).await.map_err(io::Error::other)?;
         let replica = Arc::clone(&self.replica);
+        let _turn = self.replica.apply_turn.lock().await;
         let _work = self.replica.applying.start();
         // An index build holds the lock for milliseconds.
         let is_short = entries.iter().map(payload_bytes).sum::<usize>() <= SHORT_CHUNK_BYTES

@@ -216,7 +216,7 @@ pub(crate) struct Service<RT: AsyncRuntime> {
     pub(crate) activity: Arc<RaftCounters>,
     pub(crate) digests: Arc<Digests>,
     pub(crate) read_index: ReadIndex,
-    pub(crate) receiver: snapshot::Receiver,
+    pub(crate) receiver: Arc<snapshot::Receiver>,
     pub(crate) peer_handler: Arc<OnceLock<Arc<dyn PeerHandler>>>,
 }
 

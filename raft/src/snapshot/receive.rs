@@ -155,6 +155,12 @@ impl Receiver {
         Ok((self.busy.lock().await, is_overtaken))
     }
 
+    /// The turn at the directory beside the current one, unless a snapshot is being received. The next snapshot cancels the token.
+    pub(crate) fn lend_turn(&self) -> Option<(MutexGuard<'_, ()>, CancellationToken)> {
+        let is_overtaken = self.last_sender.lock().is_overtaken.clone();
+        Some((self.busy.try_lock().ok()?, is_overtaken))
+    }
+
     async fn create_database(&self, environment: &Environment) -> Result<Fresh, PeerError> {
         let give_up = Instant::now() + LAST_BLOCK;
         loop {

@@ -5,11 +5,12 @@ use std::time::Duration;
 use futures::{StreamExt, stream::FuturesUnordered};
 use tidemark_proto::{ApiError, peer, v1};
 use tidemark_raft::{MemberStatus, Role, clocks::Clocks, disk_health::DiskProblem, peer::PeerError};
-use tidemark_state_machine::conditional::due;
+use tidemark_state_machine::{conditional::due, scrub::ScrubEvent};
 use tokio::time::Instant;
 
 use super::Api;
 use crate::{
+    access::author,
     convert::errors,
     reads::Readiness,
     write_path::{UnstampedCommand, WriteAnswer, WriteRequest},
@@ -68,6 +69,8 @@ impl Api {
             feature_level: self.raft.contacts().own_feature_level(),
             disk: self.raft.space().own(),
             costly_conditions,
+            scrubbed: self.scrubber.scrubs().scrubbed,
+            scrub_activity: self.scrubber.activity(),
             disk_problem: disk_problem.map(|problem| problem.to_string()).unwrap_or_default(),
             disk_bytes: self.raft.space().disk_bytes().unwrap_or(0),
             certificate_expires_at_ms: self.access.certificate_expires_at_ms(),
@@ -118,6 +121,21 @@ impl Api {
         Some(leading.clock.speed_percent())
     }
 
+    /// Asks every member to replace its files, so that removed data leaves them.
+    ///
+    /// # Errors
+    ///
+    /// [`ApiError`]. After a repeated request, members that have begun scrub twice.
+    pub async fn scrub(
+        &self,
+        _: &v1::ScrubRequest,
+        deadline: Instant,
+    ) -> Result<v1::ScrubResponse, ApiError> {
+        self.reads.serving(deadline).await?;
+        let position = self.scrubber.save(ScrubEvent::Requested, author(), deadline).await?;
+        Ok(v1::ScrubResponse { scrub_id: position.parts().1.get() })
+    }
+
     /// Every member, asked now.
     pub async fn cluster_info(&self) -> v1::GetClusterInfoResponse {
         let status = self.raft.status();
@@ -158,6 +176,8 @@ impl Api {
             leader_id,
             term,
             members,
+            scrub_wanted: self.scrubber.scrubs().wanted,
+            scrub_finished: self.scrubber.scrubs().finished,
             max_clock_offset_ms: self.write_path().clock_options().offset_max_ms(),
             feature_level: self.raft.progress().borrow().feature_level,
         }
@@ -219,6 +239,8 @@ impl Api {
                 min_free_bytes: described.disk.map_or(0, |disk| disk.min_free_bytes),
                 costly_conditions: described.costly_conditions.into_iter().map(costly_condition).collect(),
                 disk_problem: described.disk_problem,
+                scrubbed: described.scrubbed,
+                scrub_activity: described.scrub_activity,
                 disk_bytes: described.disk_bytes,
                 certificate_expires_at_ms: described.certificate_expires_at_ms,
                 peer_certificate_expires_at_ms: described.peer_certificate_expires_at_ms,

@@ -41,6 +41,7 @@ use crate::{
     lease_holder::LeaseHolder,
     reads::{Readiness, StateReader},
     relay_status::RelayStates,
+    scrub::Scrubber,
     subscriptions::Subscriptions,
     write_path::{Router, WritePath},
 };
@@ -62,6 +63,7 @@ pub struct Api {
     groups: Groups,
     relays: Arc<RelayStates>,
     backups: Backups,
+    scrubber: Arc<Scrubber>,
     reads: Arc<StateReader>,
     request_timeout: Duration,
     started: Duration,
@@ -126,6 +128,14 @@ impl Api {
             limits,
             readiness,
         ));
+        let scrubber = Scrubber::start(
+            raft.clone(),
+            environment.clone(),
+            &*background,
+            Arc::clone(&router),
+            Arc::clone(&catalog),
+            leases.clone(),
+        );
         let subscriptions =
             Subscriptions::new(Arc::clone(&reads), Arc::clone(&router), Arc::clone(&background), leases);
         let write_path = router.write_path().clone();
@@ -155,6 +165,7 @@ impl Api {
             groups,
             relays,
             backups: Backups::default(),
+            scrubber,
             reads,
             request_timeout,
             started,
@@ -222,6 +233,10 @@ impl Api {
     pub(crate) fn gate(self: Arc<Self>) -> Gate<Self> {
         let (access, timeout) = (Arc::clone(&self.access), self.request_timeout);
         Gate::new(self, access, timeout)
+    }
+
+    pub(crate) fn scrubber(&self) -> &Scrubber {
+        &self.scrubber
     }
 
     pub(crate) fn reads(&self) -> &StateReader {

@@ -34,6 +34,7 @@ pub(super) struct Backlogs {
     relays: Vec<Backlog>,
     unmeasured_groups: u64,
     retentions: Retentions,
+    scrub_ms: u64,
 }
 
 impl Backlogs {
@@ -45,6 +46,10 @@ impl Backlogs {
         clock: &Arc<dyn Clock>,
     ) -> Result<Self, Fault> {
         let mut all = Self::default();
+        let scrubs = sources.api.scrubber().scrubs();
+        if scrubs.finished < scrubs.wanted {
+            all.scrub_ms = clock.wall_ms().saturating_sub(scrubs.wanted_at_ms);
+        }
         let mut subscribers = deliveries.subscriptions.clone();
         subscribers.retain(|one| !one.subscriber_name.is_empty());
         if matches!(*sources.raft.leadership().borrow(), Leadership::Ready { .. }) {
@@ -136,6 +141,11 @@ impl Backlogs {
             family("age_seconds", "Age of the oldest event that waits", |one| one.age_ms as f64 / 1e3)?;
         }
         self.retentions.write(page)?;
+        page.gauge(
+            "tidemark_scrub_pending_seconds",
+            "Time since a scrub was requested, while it is unfinished",
+            self.scrub_ms as f64 / 1e3,
+        )?;
         page.gauge(
             "tidemark_unmeasured_groups",
             "Groups whose backlog this scrape had no time for",

@@ -17,6 +17,7 @@ const MODULES: &[(&str, &[&str])] = &[
     ("leader_tasks", &["scan_budget", "write_path"]),
     ("lease_holder", &["write_path"]),
     ("catalog", &["convert", "write_path", "leader_tasks", "lease_holder"]),
+    ("scrub", &["write_path", "lease_holder", "catalog"]),
     ("reads", &["config", "convert", "scan_budget", "telemetry", "catalog"]),
     ("consumer_groups", &["convert", "scan_budget", "write_path", "leader_tasks"]),
     ("subscriptions", &["convert", "write_path", "lease_holder", "reads"]),

@@ -15,7 +15,9 @@ use crate::{
     fault::Fault,
     index::{entry::type_prefix, progress::Progress},
     outcome::CatalogRejection,
-    retention, seeded,
+    retention,
+    scrub::ScrubEvent,
+    seeded,
     state::State,
 };
 
@@ -25,6 +27,7 @@ pub(crate) enum Change {
     /// With the row that it changes; none: the boundary is new.
     Boundary(CatalogEvent, Option<Box<Boundary>>),
     Access(AccessEvent, Verifier),
+    Scrub(ScrubEvent),
 }
 
 /// Checks a request that writes to the catalog: one event that happens at once, and fits to the row of its boundary.
@@ -37,6 +40,12 @@ pub(crate) fn admit(
         return Ok(Err(CatalogRejection::Malformed));
     }
     let stored = StoredEvent::decode(event.stored.clone()).ok();
+    if let Some(event) = stored.as_ref().and_then(ScrubEvent::parse) {
+        return Ok(event
+            .fits(&state.overlay)?
+            .then_some(Change::Scrub(event))
+            .ok_or(CatalogRejection::Outdated));
+    }
     if let Some(event) = stored.as_ref().and_then(AccessEvent::parse) {
         let verifier = request.context.as_ref().map(|context| context.verifier().clone()).unwrap_or_default();
         // The node that proposed it has checked it, so the rows have changed since.
@@ -166,6 +175,10 @@ pub(crate) fn take_effect(
     state.cache.catalog_changed = true;
     let (event, before) = match change {
         Change::Boundary(event, before) => (event, before.map(|before| *before)),
+        Change::Scrub(event) => {
+            event.take_effect(state, position);
+            return Ok(());
+        }
         Change::Access(event, verifier) => {
             return access::take_effect(state, (event, verifier), position, now_ms);
         }

@@ -242,17 +242,7 @@ impl CatalogEvent {
 
     /// The event as it is saved. `event_id` is its label; `metadata` is JSON, or nothing.
     pub fn to_event(&self, event_id: String, metadata: Bytes) -> EventToAppend {
-        let name = attribute::Value::Text(self.name().to_owned());
-        let stored = StoredEvent {
-            boundary: ADMIN_BOUNDARY.to_owned(),
-            event_id,
-            event_type: self.event_type().to_owned(),
-            data: self.data(),
-            metadata,
-            attributes: vec![Attribute { key: NAME_ATTRIBUTE.to_owned(), value: Some(name) }],
-            ..StoredEvent::default()
-        };
-        EventToAppend { stored: stored.encode_to_vec().into(), due: Due::Now, ttl_ms: None, fire_if: None }
+        to_save(self.name(), self.event_type(), self.data(), event_id, metadata)
     }
 
     fn data(&self) -> Bytes {
@@ -325,6 +315,27 @@ impl CatalogEvent {
             _ => Err(MalformedCatalogEvent),
         }
     }
+}
+
+/// An event of the catalog about the boundary `name`.
+pub(crate) fn to_save(
+    name: &str,
+    event_type: &str,
+    data: Bytes,
+    event_id: String,
+    metadata: Bytes,
+) -> EventToAppend {
+    let name = attribute::Value::Text(name.to_owned());
+    let stored = StoredEvent {
+        boundary: ADMIN_BOUNDARY.to_owned(),
+        event_id,
+        event_type: event_type.to_owned(),
+        data,
+        metadata,
+        attributes: vec![Attribute { key: NAME_ATTRIBUTE.to_owned(), value: Some(name) }],
+        ..StoredEvent::default()
+    };
+    EventToAppend { stored: stored.encode_to_vec().into(), due: Due::Now, ttl_ms: None, fire_if: None }
 }
 
 fn json(data: &impl Serialize) -> Bytes {

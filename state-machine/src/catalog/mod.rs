@@ -26,7 +26,7 @@ use tidemark_storage::BoundaryHash;
 
 pub(crate) use change::{admit, begin_life, take_effect};
 pub use event::{BoundaryLife, CatalogEvent, MalformedCatalogEvent, NAME_ATTRIBUTE};
-pub(crate) use event::{is_about_import, is_about_retention, removes_settled};
+pub(crate) use event::{is_about_import, is_about_retention, removes_settled, to_save};
 
 #[doc(hidden)]
 pub use BoundaryLife as Life;

@@ -147,15 +147,15 @@ pub(super) fn check_batch<R: Borrow<AppendRequest>>(
 impl AppendRequest {
     /// The feature level that a replica must support to apply this request.
     pub fn feature_level(&self) -> u32 {
-        if self.boundary == catalog::admin_hash()
-            && self.events.iter().any(|event| catalog::is_about_retention(&event.stored))
-        {
+        if self.writes_to_catalog(crate::scrub::is_about_scrub) {
+            super::FEATURE_LEVEL_SCRUB
+        } else if self.writes_to_catalog(catalog::is_about_retention) {
             super::FEATURE_LEVEL_RETENTION
-        } else if self.is_about_access() {
+        } else if self.writes_to_catalog(access::is_about_access) {
             super::FEATURE_LEVEL_ACCESS
         } else if self.is_extended() {
             super::FEATURE_LEVEL_NAMES
-        } else if self.is_about_import() {
+        } else if self.writes_to_catalog(catalog::is_about_import) {
             FEATURE_LEVEL_AGREED
         } else if self.has_conditional() {
             FEATURE_LEVEL_CONDITIONAL
@@ -172,9 +172,8 @@ impl AppendRequest {
         }
     }
 
-    fn is_about_access(&self) -> bool {
-        self.boundary == catalog::admin_hash()
-            && self.events.iter().any(|event| access::is_about_access(&event.stored))
+    fn writes_to_catalog(&self, is_meant: fn(&Bytes) -> bool) -> bool {
+        self.boundary == catalog::admin_hash() && self.events.iter().any(|event| is_meant(&event.stored))
     }
 
     fn is_extended(&self) -> bool {
@@ -183,11 +182,6 @@ impl AppendRequest {
                 || crate::stored_event::repeats_an_attribute(&event.stored)
         };
         self.context.as_ref().is_some_and(WriteContext::is_extended) || self.events.iter().any(of_event)
-    }
-
-    fn is_about_import(&self) -> bool {
-        self.boundary == catalog::admin_hash()
-            && self.events.iter().any(|event| catalog::is_about_import(&event.stored))
     }
 
     /// Whether it creates a boundary that older releases would keep everything of.

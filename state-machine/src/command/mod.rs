@@ -88,8 +88,11 @@ pub const FEATURE_LEVEL_NONCE: u32 = 13;
 /// The feature level of limits and holds, and of changes of boundaries, groups and stored positions.
 pub const FEATURE_LEVEL_RETENTION: u32 = 14;
 
+/// The feature level of scrubs.
+pub const FEATURE_LEVEL_SCRUB: u32 = 15;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_RETENTION;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_SCRUB;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.

@@ -99,10 +99,8 @@ fn step_of(
     let hash = boundary.hash();
     let indexes = BoundaryIndexes::load(source, hash, boundary.incarnation)?;
     let mut progress = Progress::load(source, hash)?;
-    // Of a life that is over only what is to be removed is left.
-    let prefixes = if boundary.state == BoundaryState::Deleted { Vec::new() } else { indexes.prefixes() };
-    let dropped = progress.prefixes().find(|known| !prefixes.iter().any(|prefix| prefix == known));
-    if let Some(dropped) = dropped.map(<[u8]>::to_vec) {
+    let prefixes = living_prefixes(boundary, &indexes);
+    if let Some(dropped) = first_dropped(&progress, &prefixes) {
         return remove(source, hash, &dropped, progress, &mut backfill.removed, rows_max).map(Some);
     }
     if backfill.removes_only {
@@ -120,6 +118,22 @@ fn step_of(
     together.iter().for_each(|prefix| progress.set(prefix, cursor));
     batch.put(tables::local_indexes_key(hash), progress.encode());
     Ok(Some(batch))
+}
+
+/// Of a life that is over only what is to be removed is left.
+fn living_prefixes(boundary: &Boundary, indexes: &BoundaryIndexes) -> Vec<Vec<u8>> {
+    if boundary.state == BoundaryState::Deleted { Vec::new() } else { indexes.prefixes() }
+}
+
+fn first_dropped(progress: &Progress, living: &[Vec<u8>]) -> Option<Vec<u8>> {
+    progress.prefixes().find(|known| !living.iter().any(|prefix| prefix == known)).map(<[u8]>::to_vec)
+}
+
+/// Whether this replica still has entries of a dropped index or of a deleted life of `boundary`.
+pub(crate) fn has_dropped(source: &(impl Read + ?Sized), boundary: &Boundary) -> Result<bool, Fault> {
+    let indexes = BoundaryIndexes::load(source, boundary.hash(), boundary.incarnation)?;
+    Ok(first_dropped(&Progress::load(source, boundary.hash())?, &living_prefixes(boundary, &indexes))
+        .is_some())
 }
 
 /// Once the members have agreed on names, each index needs a pass that begins after that. Types have no names.

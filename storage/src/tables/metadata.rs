@@ -80,6 +80,21 @@ pub fn cluster_nonce_key() -> Bytes {
     metadata_key(CLUSTER_NONCE)
 }
 
+/// The row of the latest request for a scrub.
+pub fn scrub_wanted_key() -> Bytes {
+    metadata_key("scrub/wanted")
+}
+
+/// The row of the latest scrub that all members have finished.
+pub fn scrub_finished_key() -> Bytes {
+    metadata_key("scrub/finished")
+}
+
+/// The row of the latest scrub that this replica has finished.
+pub fn scrubbed_key() -> Bytes {
+    metadata_key("local/scrubbed")
+}
+
 /// The row of the format version.
 pub fn format_key() -> Bytes {
     metadata_key(FORMAT)

@@ -10,7 +10,39 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/cluster.proto.
  */
 export const file_tidemark_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("Chl0aWRlbWFyay92MS9jbHVzdGVyLnByb3RvEgt0aWRlbWFyay52MSKHAgoUQ2hhbmdlTWVtYmVyc1JlcXVlc3QSJQoDYWRkGAEgASgLMhYudGlkZW1hcmsudjEuQWRkTWVtYmVySAASLQoHcHJvbW90ZRgCIAEoCzIaLnRpZGVtYXJrLnYxLlByb21vdGVNZW1iZXJIABIrCgZyZW1vdmUYAyABKAsyGS50aWRlbWFyay52MS5SZW1vdmVNZW1iZXJIABItCgdyZXBsYWNlGAQgASgLMhoudGlkZW1hcmsudjEuUmVwbGFjZU1lbWJlckgAEjMKCHRyYW5zZmVyGAUgASgLMh8udGlkZW1hcmsudjEuVHJhbnNmZXJMZWFkZXJzaGlwSABCCAoGY2hhbmdlIigKFUNoYW5nZU1lbWJlcnNSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEIkoKCUFkZE1lbWJlchIUCgxwZWVyX2FkZHJlc3MYASABKAkSEAoIc3RvcmVfaWQYAiABKAwSFQoNc3RheXNfbGVhcm5lchgDIAEoCCIgCg1Qcm9tb3RlTWVtYmVyEg8KB25vZGVfaWQYASABKAQiHwoMUmVtb3ZlTWVtYmVyEg8KB25vZGVfaWQYASABKAQiNgoNUmVwbGFjZU1lbWJlchIPCgdub2RlX2lkGAEgASgEEhQKDHN1Y2Nlc3Nvcl9pZBgCIAEoBCIlChJUcmFuc2ZlckxlYWRlcnNoaXASDwoHbm9kZV9pZBgBIAEoBCIXChVHZXRDbHVzdGVySW5mb1JlcXVlc3Qi6AEKFkdldENsdXN0ZXJJbmZvUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoDBIQCghncm91cF9pZBgCIAEoDRIPCgdub2RlX2lkGAMgASgEEhEKCWxlYWRlcl9pZBgEIAEoBBIMCgR0ZXJtGAUgASgEEigKB21lbWJlcnMYBiADKAsyFy50aWRlbWFyay52MS5NZW1iZXJJbmZvEhsKE21heF9jbG9ja19vZmZzZXRfbXMYByABKAQSFQoNZmVhdHVyZV9sZXZlbBgIIAEoDRIYChBjbHVzdGVyX2lkZW50aXR5GAkgASgJIi0KE0dldE5vZGVTdGF0ZVJlcXVlc3QSFgoOY2hlY2tfc2NoZWR1bGUYASABKAgisQEKFEdldE5vZGVTdGF0ZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAQSJQoFc3RhdGUYAiABKA4yFi50aWRlbWFyay52MS5Ob2RlU3RhdGUSHgoRcXVvcnVtX2NvbnRhY3RfbXMYAyABKARIAIgBARIVCg13YWxsX2Nsb2NrX21zGAQgASgEEhQKDHVuZGVjaWRlZF9tcxgFIAEoBEIUChJfcXVvcnVtX2NvbnRhY3RfbXMi6QcKCk1lbWJlckluZm8SDwoHbm9kZV9pZBgBIAEoBBIUCgxwZWVyX2FkZHJlc3MYAiABKAkSFgoOY2xpZW50X2FkZHJlc3MYAyABKAkSDQoFdm90ZXIYBCABKAgSEQoJcmVhY2hhYmxlGAUgASgIEg8KB3Byb2JsZW0YBiABKAkSHwoEcm9sZRgHIAEoDjIRLnRpZGVtYXJrLnYxLlJvbGUSDwoHdmVyc2lvbhgIIAEoCRIOCgZlbmdpbmUYCSABKAkSDAoEdGVybRgKIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgLIAEoBBIXCg9jb21taXR0ZWRfaW5kZXgYDCABKAQSFQoNYXBwbGllZF9pbmRleBgNIAEoBBIdChVkdXJhYmxlX2FwcGxpZWRfaW5kZXgYDiABKAQSFwoPZmlyc3RfbG9nX2luZGV4GA8gASgEEhEKCWxvZ19ieXRlcxgQIAEoBBIWCg5kYXRhYmFzZV9ieXRlcxgRIAEoBBIVCg1sYXN0X2V2ZW50X2lkGBIgASgEEhAKCGNsb2NrX21zGBMgASgEEhEKCXVwdGltZV9tcxgUIAEoBBITCgtsYWdfZW50cmllcxgVIAEoBBIUCgxmc3luY19wNTBfdXMYFiABKAQSFAoMZnN5bmNfcDk5X3VzGBcgASgEEhQKDG5hdHNfcHJvYmxlbRgYIAEoCRIVCg1iZWNvbWVzX3ZvdGVyGBkgASgIEhAKCHN0b3JlX2lkGBogASgMEhwKD2Nsb2NrX29mZnNldF9tcxgbIAEoEkgAiAEBEhwKD3N0YW1wX29mZnNldF9tcxgcIAEoEkgBiAEBEhUKDWZlYXR1cmVfbGV2ZWwYHSABKA0SFwoKZnJlZV9ieXRlcxgeIAEoBEgCiAEBEhYKDm1pbl9mcmVlX2J5dGVzGB8gASgEEjcKEWNvc3RseV9jb25kaXRpb25zGCAgAygLMhwudGlkZW1hcmsudjEuQ29zdGx5Q29uZGl0aW9uEhIKCmRpc2tfYnl0ZXMYISABKAQSJgoZY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tcxgiIAEoBEgDiAEBEisKHnBlZXJfY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tcxgjIAEoBEgEiAEBEhQKDGRpc2tfcHJvYmxlbRgkIAEoCUISChBfY2xvY2tfb2Zmc2V0X21zQhIKEF9zdGFtcF9vZmZzZXRfbXNCDQoLX2ZyZWVfYnl0ZXNCHAoaX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXNCIQofX3BlZXJfY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tcyJLCg9Db3N0bHlDb25kaXRpb24SEAoIYm91bmRhcnkYASABKAkSDgoGZmllbGRzGAIgAygJEhYKDmJ1ZGdldF9wZXJjZW50GAMgASgNIiwKFkNvbXBhcmVSZXBsaWNhc1JlcXVlc3QSEgoKdGltZW91dF9tcxgBIAEoDSJWChdDb21wYXJlUmVwbGljYXNSZXNwb25zZRINCgVlcXVhbBgBIAEoCBIsCghyZXBsaWNhcxgCIAMoCzIaLnRpZGVtYXJrLnYxLlJlcGxpY2FEaWdlc3QiawoNUmVwbGljYURpZ2VzdBIPCgdub2RlX2lkGAEgASgEEg4KBmRpZ2VzdBgCIAEoDBIVCg1hcHBsaWVkX2luZGV4GAMgASgEEhEKCXJvd19jb3VudBgEIAEoBBIPCgdwcm9ibGVtGAUgASgJKo0BCglOb2RlU3RhdGUSGgoWTk9ERV9TVEFURV9VTlNQRUNJRklFRBAAEhYKEk5PREVfU1RBVEVfU0VSVklORxABEhgKFE5PREVfU1RBVEVfTk9fTEVBREVSEAISGQoVTk9ERV9TVEFURV9SRUNPVkVSSU5HEAMSFwoTTk9ERV9TVEFURV9TVE9QUElORxAEKmYKBFJvbGUSFAoQUk9MRV9VTlNQRUNJRklFRBAAEg8KC1JPTEVfTEVBREVSEAESEQoNUk9MRV9GT0xMT1dFUhACEhIKDlJPTEVfQ0FORElEQVRFEAMSEAoMUk9MRV9MRUFSTkVSEAQy7wIKB0NsdXN0ZXISWQoOR2V0Q2x1c3RlckluZm8SIi50aWRlbWFyay52MS5HZXRDbHVzdGVySW5mb1JlcXVlc3QaIy50aWRlbWFyay52MS5HZXRDbHVzdGVySW5mb1Jlc3BvbnNlElMKDEdldE5vZGVTdGF0ZRIgLnRpZGVtYXJrLnYxLkdldE5vZGVTdGF0ZVJlcXVlc3QaIS50aWRlbWFyay52MS5HZXROb2RlU3RhdGVSZXNwb25zZRJcCg9Db21wYXJlUmVwbGljYXMSIy50aWRlbWFyay52MS5Db21wYXJlUmVwbGljYXNSZXF1ZXN0GiQudGlkZW1hcmsudjEuQ29tcGFyZVJlcGxpY2FzUmVzcG9uc2USVgoNQ2hhbmdlTWVtYmVycxIhLnRpZGVtYXJrLnYxLkNoYW5nZU1lbWJlcnNSZXF1ZXN0GiIudGlkZW1hcmsudjEuQ2hhbmdlTWVtYmVyc1Jlc3BvbnNlYgZwcm90bzM");
+  fileDesc("Chl0aWRlbWFyay92MS9jbHVzdGVyLnByb3RvEgt0aWRlbWFyay52MSIOCgxTY3J1YlJlcXVlc3QiIQoNU2NydWJSZXNwb25zZRIQCghzY3J1Yl9pZBgBIAEoBCKHAgoUQ2hhbmdlTWVtYmVyc1JlcXVlc3QSJQoDYWRkGAEgASgLMhYudGlkZW1hcmsudjEuQWRkTWVtYmVySAASLQoHcHJvbW90ZRgCIAEoCzIaLnRpZGVtYXJrLnYxLlByb21vdGVNZW1iZXJIABIrCgZyZW1vdmUYAyABKAsyGS50aWRlbWFyay52MS5SZW1vdmVNZW1iZXJIABItCgdyZXBsYWNlGAQgASgLMhoudGlkZW1hcmsudjEuUmVwbGFjZU1lbWJlckgAEjMKCHRyYW5zZmVyGAUgASgLMh8udGlkZW1hcmsudjEuVHJhbnNmZXJMZWFkZXJzaGlwSABCCAoGY2hhbmdlIigKFUNoYW5nZU1lbWJlcnNSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEIkoKCUFkZE1lbWJlchIUCgxwZWVyX2FkZHJlc3MYASABKAkSEAoIc3RvcmVfaWQYAiABKAwSFQoNc3RheXNfbGVhcm5lchgDIAEoCCIgCg1Qcm9tb3RlTWVtYmVyEg8KB25vZGVfaWQYASABKAQiHwoMUmVtb3ZlTWVtYmVyEg8KB25vZGVfaWQYASABKAQiNgoNUmVwbGFjZU1lbWJlchIPCgdub2RlX2lkGAEgASgEEhQKDHN1Y2Nlc3Nvcl9pZBgCIAEoBCIlChJUcmFuc2ZlckxlYWRlcnNoaXASDwoHbm9kZV9pZBgBIAEoBCIXChVHZXRDbHVzdGVySW5mb1JlcXVlc3QilgIKFkdldENsdXN0ZXJJbmZvUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoDBIQCghncm91cF9pZBgCIAEoDRIPCgdub2RlX2lkGAMgASgEEhEKCWxlYWRlcl9pZBgEIAEoBBIMCgR0ZXJtGAUgASgEEigKB21lbWJlcnMYBiADKAsyFy50aWRlbWFyay52MS5NZW1iZXJJbmZvEhsKE21heF9jbG9ja19vZmZzZXRfbXMYByABKAQSFQoNZmVhdHVyZV9sZXZlbBgIIAEoDRIYChBjbHVzdGVyX2lkZW50aXR5GAkgASgJEhQKDHNjcnViX3dhbnRlZBgKIAEoBBIWCg5zY3J1Yl9maW5pc2hlZBgLIAEoBCItChNHZXROb2RlU3RhdGVSZXF1ZXN0EhYKDmNoZWNrX3NjaGVkdWxlGAEgASgIIrEBChRHZXROb2RlU3RhdGVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEEiUKBXN0YXRlGAIgASgOMhYudGlkZW1hcmsudjEuTm9kZVN0YXRlEh4KEXF1b3J1bV9jb250YWN0X21zGAMgASgESACIAQESFQoNd2FsbF9jbG9ja19tcxgEIAEoBBIUCgx1bmRlY2lkZWRfbXMYBSABKARCFAoSX3F1b3J1bV9jb250YWN0X21zIpMICgpNZW1iZXJJbmZvEg8KB25vZGVfaWQYASABKAQSFAoMcGVlcl9hZGRyZXNzGAIgASgJEhYKDmNsaWVudF9hZGRyZXNzGAMgASgJEg0KBXZvdGVyGAQgASgIEhEKCXJlYWNoYWJsZRgFIAEoCBIPCgdwcm9ibGVtGAYgASgJEh8KBHJvbGUYByABKA4yES50aWRlbWFyay52MS5Sb2xlEg8KB3ZlcnNpb24YCCABKAkSDgoGZW5naW5lGAkgASgJEgwKBHRlcm0YCiABKAQSFgoObGFzdF9sb2dfaW5kZXgYCyABKAQSFwoPY29tbWl0dGVkX2luZGV4GAwgASgEEhUKDWFwcGxpZWRfaW5kZXgYDSABKAQSHQoVZHVyYWJsZV9hcHBsaWVkX2luZGV4GA4gASgEEhcKD2ZpcnN0X2xvZ19pbmRleBgPIAEoBBIRCglsb2dfYnl0ZXMYECABKAQSFgoOZGF0YWJhc2VfYnl0ZXMYESABKAQSFQoNbGFzdF9ldmVudF9pZBgSIAEoBBIQCghjbG9ja19tcxgTIAEoBBIRCgl1cHRpbWVfbXMYFCABKAQSEwoLbGFnX2VudHJpZXMYFSABKAQSFAoMZnN5bmNfcDUwX3VzGBYgASgEEhQKDGZzeW5jX3A5OV91cxgXIAEoBBIUCgxuYXRzX3Byb2JsZW0YGCABKAkSFQoNYmVjb21lc192b3RlchgZIAEoCBIQCghzdG9yZV9pZBgaIAEoDBIcCg9jbG9ja19vZmZzZXRfbXMYGyABKBJIAIgBARIcCg9zdGFtcF9vZmZzZXRfbXMYHCABKBJIAYgBARIVCg1mZWF0dXJlX2xldmVsGB0gASgNEhcKCmZyZWVfYnl0ZXMYHiABKARIAogBARIWCg5taW5fZnJlZV9ieXRlcxgfIAEoBBI3ChFjb3N0bHlfY29uZGl0aW9ucxggIAMoCzIcLnRpZGVtYXJrLnYxLkNvc3RseUNvbmRpdGlvbhISCgpkaXNrX2J5dGVzGCEgASgEEiYKGWNlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMYIiABKARIA4gBARIrCh5wZWVyX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMYIyABKARIBIgBARIUCgxkaXNrX3Byb2JsZW0YJCABKAkSEAoIc2NydWJiZWQYJSABKAQSFgoOc2NydWJfYWN0aXZpdHkYJiABKAlCEgoQX2Nsb2NrX29mZnNldF9tc0ISChBfc3RhbXBfb2Zmc2V0X21zQg0KC19mcmVlX2J5dGVzQhwKGl9jZXJ0aWZpY2F0ZV9leHBpcmVzX2F0X21zQiEKH19wZWVyX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMiSwoPQ29zdGx5Q29uZGl0aW9uEhAKCGJvdW5kYXJ5GAEgASgJEg4KBmZpZWxkcxgCIAMoCRIWCg5idWRnZXRfcGVyY2VudBgDIAEoDSIsChZDb21wYXJlUmVwbGljYXNSZXF1ZXN0EhIKCnRpbWVvdXRfbXMYASABKA0iVgoXQ29tcGFyZVJlcGxpY2FzUmVzcG9uc2USDQoFZXF1YWwYASABKAgSLAoIcmVwbGljYXMYAiADKAsyGi50aWRlbWFyay52MS5SZXBsaWNhRGlnZXN0ImsKDVJlcGxpY2FEaWdlc3QSDwoHbm9kZV9pZBgBIAEoBBIOCgZkaWdlc3QYAiABKAwSFQoNYXBwbGllZF9pbmRleBgDIAEoBBIRCglyb3dfY291bnQYBCABKAQSDwoHcHJvYmxlbRgFIAEoCSqNAQoJTm9kZVN0YXRlEhoKFk5PREVfU1RBVEVfVU5TUEVDSUZJRUQQABIWChJOT0RFX1NUQVRFX1NFUlZJTkcQARIYChROT0RFX1NUQVRFX05PX0xFQURFUhACEhkKFU5PREVfU1RBVEVfUkVDT1ZFUklORxADEhcKE05PREVfU1RBVEVfU1RPUFBJTkcQBCpmCgRSb2xlEhQKEFJPTEVfVU5TUEVDSUZJRUQQABIPCgtST0xFX0xFQURFUhABEhEKDVJPTEVfRk9MTE9XRVIQAhISCg5ST0xFX0NBTkRJREFURRADEhAKDFJPTEVfTEVBUk5FUhAEMq8DCgdDbHVzdGVyElkKDkdldENsdXN0ZXJJbmZvEiIudGlkZW1hcmsudjEuR2V0Q2x1c3RlckluZm9SZXF1ZXN0GiMudGlkZW1hcmsudjEuR2V0Q2x1c3RlckluZm9SZXNwb25zZRJTCgxHZXROb2RlU3RhdGUSIC50aWRlbWFyay52MS5HZXROb2RlU3RhdGVSZXF1ZXN0GiEudGlkZW1hcmsudjEuR2V0Tm9kZVN0YXRlUmVzcG9uc2USXAoPQ29tcGFyZVJlcGxpY2FzEiMudGlkZW1hcmsudjEuQ29tcGFyZVJlcGxpY2FzUmVxdWVzdBokLnRpZGVtYXJrLnYxLkNvbXBhcmVSZXBsaWNhc1Jlc3BvbnNlElYKDUNoYW5nZU1lbWJlcnMSIS50aWRlbWFyay52MS5DaGFuZ2VNZW1iZXJzUmVxdWVzdBoiLnRpZGVtYXJrLnYxLkNoYW5nZU1lbWJlcnNSZXNwb25zZRI+CgVTY3J1YhIZLnRpZGVtYXJrLnYxLlNjcnViUmVxdWVzdBoaLnRpZGVtYXJrLnYxLlNjcnViUmVzcG9uc2ViBnByb3RvMw");
+
+/**
+ * @generated from message tidemark.v1.ScrubRequest
+ */
+export type ScrubRequest = Message<"tidemark.v1.ScrubRequest"> & {
+};
+
+/**
+ * Describes the message tidemark.v1.ScrubRequest.
+ * Use `create(ScrubRequestSchema)` to create a new message.
+ */
+export const ScrubRequestSchema: GenMessage<ScrubRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 0);
+
+/**
+ * @generated from message tidemark.v1.ScrubResponse
+ */
+export type ScrubResponse = Message<"tidemark.v1.ScrubResponse"> & {
+  /**
+   * The scrub is finished when `GetClusterInfoResponse.scrub_finished` is at least this.
+   *
+   * @generated from field: uint64 scrub_id = 1;
+   */
+  scrubId: bigint;
+};
+
+/**
+ * Describes the message tidemark.v1.ScrubResponse.
+ * Use `create(ScrubResponseSchema)` to create a new message.
+ */
+export const ScrubResponseSchema: GenMessage<ScrubResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 1);
 
 /**
  * @generated from message tidemark.v1.ChangeMembersRequest
@@ -57,7 +89,7 @@ export type ChangeMembersRequest = Message<"tidemark.v1.ChangeMembersRequest"> &
  * Use `create(ChangeMembersRequestSchema)` to create a new message.
  */
 export const ChangeMembersRequestSchema: GenMessage<ChangeMembersRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 0);
+  messageDesc(file_tidemark_v1_cluster, 2);
 
 /**
  * @generated from message tidemark.v1.ChangeMembersResponse
@@ -76,7 +108,7 @@ export type ChangeMembersResponse = Message<"tidemark.v1.ChangeMembersResponse">
  * Use `create(ChangeMembersResponseSchema)` to create a new message.
  */
 export const ChangeMembersResponseSchema: GenMessage<ChangeMembersResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 1);
+  messageDesc(file_tidemark_v1_cluster, 3);
 
 /**
  * Reserves an id for a node that will start at this address with `--join`. The node begins as a learner.
@@ -111,7 +143,7 @@ export type AddMember = Message<"tidemark.v1.AddMember"> & {
  * Use `create(AddMemberSchema)` to create a new message.
  */
 export const AddMemberSchema: GenMessage<AddMember> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 2);
+  messageDesc(file_tidemark_v1_cluster, 4);
 
 /**
  * Makes a learner a voter as soon as its log has caught up.
@@ -130,7 +162,7 @@ export type PromoteMember = Message<"tidemark.v1.PromoteMember"> & {
  * Use `create(PromoteMemberSchema)` to create a new message.
  */
 export const PromoteMemberSchema: GenMessage<PromoteMember> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 3);
+  messageDesc(file_tidemark_v1_cluster, 5);
 
 /**
  * Removes a member. A leader hands leadership over first.
@@ -149,7 +181,7 @@ export type RemoveMember = Message<"tidemark.v1.RemoveMember"> & {
  * Use `create(RemoveMemberSchema)` to create a new message.
  */
 export const RemoveMemberSchema: GenMessage<RemoveMember> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 4);
+  messageDesc(file_tidemark_v1_cluster, 6);
 
 /**
  * Replaces one member with another, in one step.
@@ -175,7 +207,7 @@ export type ReplaceMember = Message<"tidemark.v1.ReplaceMember"> & {
  * Use `create(ReplaceMemberSchema)` to create a new message.
  */
 export const ReplaceMemberSchema: GenMessage<ReplaceMember> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 5);
+  messageDesc(file_tidemark_v1_cluster, 7);
 
 /**
  * @generated from message tidemark.v1.TransferLeadership
@@ -194,7 +226,7 @@ export type TransferLeadership = Message<"tidemark.v1.TransferLeadership"> & {
  * Use `create(TransferLeadershipSchema)` to create a new message.
  */
 export const TransferLeadershipSchema: GenMessage<TransferLeadership> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 6);
+  messageDesc(file_tidemark_v1_cluster, 8);
 
 /**
  * @generated from message tidemark.v1.GetClusterInfoRequest
@@ -207,7 +239,7 @@ export type GetClusterInfoRequest = Message<"tidemark.v1.GetClusterInfoRequest">
  * Use `create(GetClusterInfoRequestSchema)` to create a new message.
  */
 export const GetClusterInfoRequestSchema: GenMessage<GetClusterInfoRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 7);
+  messageDesc(file_tidemark_v1_cluster, 9);
 
 /**
  * @generated from message tidemark.v1.GetClusterInfoResponse
@@ -267,6 +299,18 @@ export type GetClusterInfoResponse = Message<"tidemark.v1.GetClusterInfoResponse
    * @generated from field: string cluster_identity = 9;
    */
   clusterIdentity: string;
+
+  /**
+   * The ids of the latest scrub that was requested, and of the latest that all members have finished. 0: none.
+   *
+   * @generated from field: uint64 scrub_wanted = 10;
+   */
+  scrubWanted: bigint;
+
+  /**
+   * @generated from field: uint64 scrub_finished = 11;
+   */
+  scrubFinished: bigint;
 };
 
 /**
@@ -274,7 +318,7 @@ export type GetClusterInfoResponse = Message<"tidemark.v1.GetClusterInfoResponse
  * Use `create(GetClusterInfoResponseSchema)` to create a new message.
  */
 export const GetClusterInfoResponseSchema: GenMessage<GetClusterInfoResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 8);
+  messageDesc(file_tidemark_v1_cluster, 10);
 
 /**
  * @generated from message tidemark.v1.GetNodeStateRequest
@@ -293,7 +337,7 @@ export type GetNodeStateRequest = Message<"tidemark.v1.GetNodeStateRequest"> & {
  * Use `create(GetNodeStateRequestSchema)` to create a new message.
  */
 export const GetNodeStateRequestSchema: GenMessage<GetNodeStateRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 9);
+  messageDesc(file_tidemark_v1_cluster, 11);
 
 /**
  * @generated from message tidemark.v1.GetNodeStateResponse
@@ -336,7 +380,7 @@ export type GetNodeStateResponse = Message<"tidemark.v1.GetNodeStateResponse"> &
  * Use `create(GetNodeStateResponseSchema)` to create a new message.
  */
 export const GetNodeStateResponseSchema: GenMessage<GetNodeStateResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 10);
+  messageDesc(file_tidemark_v1_cluster, 12);
 
 /**
  * @generated from message tidemark.v1.MemberInfo
@@ -554,6 +598,20 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
    * @generated from field: string disk_problem = 36;
    */
   diskProblem: string;
+
+  /**
+   * The id of the latest scrub that the member has finished. It may be 0 again once all members have.
+   *
+   * @generated from field: uint64 scrubbed = 37;
+   */
+  scrubbed: bigint;
+
+  /**
+   * What its scrub does or waits for; empty if it has none to do.
+   *
+   * @generated from field: string scrub_activity = 38;
+   */
+  scrubActivity: string;
 };
 
 /**
@@ -561,7 +619,7 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
  * Use `create(MemberInfoSchema)` to create a new message.
  */
 export const MemberInfoSchema: GenMessage<MemberInfo> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 11);
+  messageDesc(file_tidemark_v1_cluster, 13);
 
 /**
  * Checks of one boundary's conditions that used more than a tenth of the scan budget. As the boundary grows, such
@@ -595,7 +653,7 @@ export type CostlyCondition = Message<"tidemark.v1.CostlyCondition"> & {
  * Use `create(CostlyConditionSchema)` to create a new message.
  */
 export const CostlyConditionSchema: GenMessage<CostlyCondition> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 12);
+  messageDesc(file_tidemark_v1_cluster, 14);
 
 /**
  * @generated from message tidemark.v1.CompareReplicasRequest
@@ -614,7 +672,7 @@ export type CompareReplicasRequest = Message<"tidemark.v1.CompareReplicasRequest
  * Use `create(CompareReplicasRequestSchema)` to create a new message.
  */
 export const CompareReplicasRequestSchema: GenMessage<CompareReplicasRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 13);
+  messageDesc(file_tidemark_v1_cluster, 15);
 
 /**
  * @generated from message tidemark.v1.CompareReplicasResponse
@@ -638,7 +696,7 @@ export type CompareReplicasResponse = Message<"tidemark.v1.CompareReplicasRespon
  * Use `create(CompareReplicasResponseSchema)` to create a new message.
  */
 export const CompareReplicasResponseSchema: GenMessage<CompareReplicasResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 14);
+  messageDesc(file_tidemark_v1_cluster, 16);
 
 /**
  * @generated from message tidemark.v1.ReplicaDigest
@@ -677,7 +735,7 @@ export type ReplicaDigest = Message<"tidemark.v1.ReplicaDigest"> & {
  * Use `create(ReplicaDigestSchema)` to create a new message.
  */
 export const ReplicaDigestSchema: GenMessage<ReplicaDigest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 15);
+  messageDesc(file_tidemark_v1_cluster, 17);
 
 /**
  * @generated from enum tidemark.v1.NodeState
@@ -800,6 +858,17 @@ export const Cluster: GenService<{
     methodKind: "unary";
     input: typeof ChangeMembersRequestSchema;
     output: typeof ChangeMembersResponseSchema;
+  },
+  /**
+   * Makes every member replace its database and its log, so that removed data leaves their files. Returns when the request is
+   * stored; `GetClusterInfo` shows the progress.
+   *
+   * @generated from rpc tidemark.v1.Cluster.Scrub
+   */
+  scrub: {
+    methodKind: "unary";
+    input: typeof ScrubRequestSchema;
+    output: typeof ScrubResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_tidemark_v1_cluster, 0);

@@ -6334,6 +6334,14 @@ pub mod indexes_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScrubRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScrubResponse {
+    /// The scrub is finished when `GetClusterInfoResponse.scrub_finished` is at least this.
+    #[prost(uint64, tag = "1")]
+    pub scrub_id: u64,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeMembersRequest {
     #[prost(oneof = "change_members_request::Change", tags = "1, 2, 3, 4, 5")]
@@ -6428,6 +6436,11 @@ pub struct GetClusterInfoResponse {
     /// As in `GetServerInfoResponse`.
     #[prost(string, tag = "9")]
     pub cluster_identity: ::prost::alloc::string::String,
+    /// The ids of the latest scrub that was requested, and of the latest that all members have finished. 0: none.
+    #[prost(uint64, tag = "10")]
+    pub scrub_wanted: u64,
+    #[prost(uint64, tag = "11")]
+    pub scrub_finished: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetNodeStateRequest {
@@ -6542,6 +6555,12 @@ pub struct MemberInfo {
     /// Set while the member's disk is stalled, or far slower than those of a majority.
     #[prost(string, tag = "36")]
     pub disk_problem: ::prost::alloc::string::String,
+    /// The id of the latest scrub that the member has finished. It may be 0 again once all members have.
+    #[prost(uint64, tag = "37")]
+    pub scrubbed: u64,
+    /// What its scrub does or waits for; empty if it has none to do.
+    #[prost(string, tag = "38")]
+    pub scrub_activity: ::prost::alloc::string::String,
 }
 /// Checks of one boundary's conditions that used more than a tenth of the scan budget. As the boundary grows, such
 /// conditions will be refused.
@@ -6848,6 +6867,28 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("tidemark.v1.Cluster", "ChangeMembers"));
             self.inner.unary(req, path, codec).await
         }
+        /// Makes every member replace its database and its log, so that removed data leaves their files. Returns when the request is
+        /// stored; `GetClusterInfo` shows the progress.
+        pub async fn scrub(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ScrubRequest>,
+        ) -> std::result::Result<tonic::Response<super::ScrubResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Cluster/Scrub",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("tidemark.v1.Cluster", "Scrub"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -6895,6 +6936,12 @@ pub mod cluster_server {
             tonic::Response<super::ChangeMembersResponse>,
             tonic::Status,
         >;
+        /// Makes every member replace its database and its log, so that removed data leaves their files. Returns when the request is
+        /// stored; `GetClusterInfo` shows the progress.
+        async fn scrub(
+            &self,
+            request: tonic::Request<super::ScrubRequest>,
+        ) -> std::result::Result<tonic::Response<super::ScrubResponse>, tonic::Status> { drop(request); Err(tonic::Status::unimplemented("")) }
     }
     #[derive(Debug)]
     pub struct ClusterServer<T> {
@@ -7137,6 +7184,49 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ChangeMembersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Cluster/Scrub" => {
+                    #[allow(non_camel_case_types)]
+                    struct ScrubSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::ScrubRequest>
+                    for ScrubSvc<T> {
+                        type Response = super::ScrubResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ScrubRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::scrub(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ScrubSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

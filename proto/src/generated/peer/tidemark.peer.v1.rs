@@ -700,6 +700,11 @@ pub struct DescribeResponse {
     pub peer_certificate_expires_at_ms: ::core::option::Option<u64>,
     #[prost(string, tag = "28")]
     pub disk_problem: ::prost::alloc::string::String,
+    /// These two as in `tidemark.v1.MemberInfo`.
+    #[prost(uint64, tag = "29")]
+    pub scrubbed: u64,
+    #[prost(string, tag = "30")]
+    pub scrub_activity: ::prost::alloc::string::String,
 }
 /// As `tidemark.v1.CostlyCondition`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

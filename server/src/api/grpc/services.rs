@@ -225,6 +225,7 @@ service! {
 
 service! {
     Cluster [api, request, pass, deadline] {
+        scrub(ScrubRequest) -> ScrubResponse = api.scrub(&request, deadline);
         change_members(ChangeMembersRequest) -> ChangeMembersResponse = api.change_members(request, deadline);
     }
 

@@ -33,6 +33,16 @@ ROLE_FOLLOWER: Role
 ROLE_CANDIDATE: Role
 ROLE_LEARNER: Role
 
+class ScrubRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ScrubResponse(_message.Message):
+    __slots__ = ("scrub_id",)
+    SCRUB_ID_FIELD_NUMBER: _ClassVar[int]
+    scrub_id: int
+    def __init__(self, scrub_id: _Optional[int] = ...) -> None: ...
+
 class ChangeMembersRequest(_message.Message):
     __slots__ = ("add", "promote", "remove", "replace", "transfer")
     ADD_FIELD_NUMBER: _ClassVar[int]
@@ -94,7 +104,7 @@ class GetClusterInfoRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class GetClusterInfoResponse(_message.Message):
-    __slots__ = ("cluster_id", "group_id", "node_id", "leader_id", "term", "members", "max_clock_offset_ms", "feature_level", "cluster_identity")
+    __slots__ = ("cluster_id", "group_id", "node_id", "leader_id", "term", "members", "max_clock_offset_ms", "feature_level", "cluster_identity", "scrub_wanted", "scrub_finished")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -104,6 +114,8 @@ class GetClusterInfoResponse(_message.Message):
     MAX_CLOCK_OFFSET_MS_FIELD_NUMBER: _ClassVar[int]
     FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_IDENTITY_FIELD_NUMBER: _ClassVar[int]
+    SCRUB_WANTED_FIELD_NUMBER: _ClassVar[int]
+    SCRUB_FINISHED_FIELD_NUMBER: _ClassVar[int]
     cluster_id: bytes
     group_id: int
     node_id: int
@@ -113,7 +125,9 @@ class GetClusterInfoResponse(_message.Message):
     max_clock_offset_ms: int
     feature_level: int
     cluster_identity: str
-    def __init__(self, cluster_id: _Optional[bytes] = ..., group_id: _Optional[int] = ..., node_id: _Optional[int] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberInfo, _Mapping]]] = ..., max_clock_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., cluster_identity: _Optional[str] = ...) -> None: ...
+    scrub_wanted: int
+    scrub_finished: int
+    def __init__(self, cluster_id: _Optional[bytes] = ..., group_id: _Optional[int] = ..., node_id: _Optional[int] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberInfo, _Mapping]]] = ..., max_clock_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., cluster_identity: _Optional[str] = ..., scrub_wanted: _Optional[int] = ..., scrub_finished: _Optional[int] = ...) -> None: ...
 
 class GetNodeStateRequest(_message.Message):
     __slots__ = ("check_schedule",)
@@ -136,7 +150,7 @@ class GetNodeStateResponse(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., state: _Optional[_Union[NodeState, str]] = ..., quorum_contact_ms: _Optional[int] = ..., wall_clock_ms: _Optional[int] = ..., undecided_ms: _Optional[int] = ...) -> None: ...
 
 class MemberInfo(_message.Message):
-    __slots__ = ("node_id", "peer_address", "client_address", "voter", "reachable", "problem", "role", "version", "engine", "term", "last_log_index", "committed_index", "applied_index", "durable_applied_index", "first_log_index", "log_bytes", "database_bytes", "last_event_id", "clock_ms", "uptime_ms", "lag_entries", "fsync_p50_us", "fsync_p99_us", "nats_problem", "becomes_voter", "store_id", "clock_offset_ms", "stamp_offset_ms", "feature_level", "free_bytes", "min_free_bytes", "costly_conditions", "disk_bytes", "certificate_expires_at_ms", "peer_certificate_expires_at_ms", "disk_problem")
+    __slots__ = ("node_id", "peer_address", "client_address", "voter", "reachable", "problem", "role", "version", "engine", "term", "last_log_index", "committed_index", "applied_index", "durable_applied_index", "first_log_index", "log_bytes", "database_bytes", "last_event_id", "clock_ms", "uptime_ms", "lag_entries", "fsync_p50_us", "fsync_p99_us", "nats_problem", "becomes_voter", "store_id", "clock_offset_ms", "stamp_offset_ms", "feature_level", "free_bytes", "min_free_bytes", "costly_conditions", "disk_bytes", "certificate_expires_at_ms", "peer_certificate_expires_at_ms", "disk_problem", "scrubbed", "scrub_activity")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     CLIENT_ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -173,6 +187,8 @@ class MemberInfo(_message.Message):
     CERTIFICATE_EXPIRES_AT_MS_FIELD_NUMBER: _ClassVar[int]
     PEER_CERTIFICATE_EXPIRES_AT_MS_FIELD_NUMBER: _ClassVar[int]
     DISK_PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    SCRUBBED_FIELD_NUMBER: _ClassVar[int]
+    SCRUB_ACTIVITY_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     peer_address: str
     client_address: str
@@ -209,7 +225,9 @@ class MemberInfo(_message.Message):
     certificate_expires_at_ms: int
     peer_certificate_expires_at_ms: int
     disk_problem: str
-    def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., voter: bool = ..., reachable: bool = ..., problem: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., version: _Optional[str] = ..., engine: _Optional[str] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., durable_applied_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_bytes: _Optional[int] = ..., database_bytes: _Optional[int] = ..., last_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., uptime_ms: _Optional[int] = ..., lag_entries: _Optional[int] = ..., fsync_p50_us: _Optional[int] = ..., fsync_p99_us: _Optional[int] = ..., nats_problem: _Optional[str] = ..., becomes_voter: bool = ..., store_id: _Optional[bytes] = ..., clock_offset_ms: _Optional[int] = ..., stamp_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., free_bytes: _Optional[int] = ..., min_free_bytes: _Optional[int] = ..., costly_conditions: _Optional[_Iterable[_Union[CostlyCondition, _Mapping]]] = ..., disk_bytes: _Optional[int] = ..., certificate_expires_at_ms: _Optional[int] = ..., peer_certificate_expires_at_ms: _Optional[int] = ..., disk_problem: _Optional[str] = ...) -> None: ...
+    scrubbed: int
+    scrub_activity: str
+    def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., voter: bool = ..., reachable: bool = ..., problem: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., version: _Optional[str] = ..., engine: _Optional[str] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., durable_applied_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_bytes: _Optional[int] = ..., database_bytes: _Optional[int] = ..., last_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., uptime_ms: _Optional[int] = ..., lag_entries: _Optional[int] = ..., fsync_p50_us: _Optional[int] = ..., fsync_p99_us: _Optional[int] = ..., nats_problem: _Optional[str] = ..., becomes_voter: bool = ..., store_id: _Optional[bytes] = ..., clock_offset_ms: _Optional[int] = ..., stamp_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., free_bytes: _Optional[int] = ..., min_free_bytes: _Optional[int] = ..., costly_conditions: _Optional[_Iterable[_Union[CostlyCondition, _Mapping]]] = ..., disk_bytes: _Optional[int] = ..., certificate_expires_at_ms: _Optional[int] = ..., peer_certificate_expires_at_ms: _Optional[int] = ..., disk_problem: _Optional[str] = ..., scrubbed: _Optional[int] = ..., scrub_activity: _Optional[str] = ...) -> None: ...
 
 class CostlyCondition(_message.Message):
     __slots__ = ("boundary", "fields", "budget_percent")

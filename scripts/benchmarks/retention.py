@@ -1,0 +1,69 @@
+"""Conditional saves on one node whose boundary has a limit: whether its size levels off, and the p99 of saves."""
+
+import argparse
+import json
+import subprocess
+import time
+from statistics import median
+
+from .cluster import Cluster
+from .figures import Settings, event_count, print_table, progress
+from .operations import Meanwhile, idle, scrub, under_load
+from .soak import sample
+
+PARTS = 5
+KEY_RETENTION = "10s"
+"""Idempotency keys have their own retention, and with its default they would outlast the run."""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--saves", type=event_count, default=10**7)
+    parser.add_argument("--keep", type=event_count, default=10**6, help="events")
+
+
+def events(cluster: Cluster) -> tuple[int, int]:
+    """How many were saved, and how many remain."""
+    shown = json.loads(cluster.program.output("boundary", "show", "bench", "--json"))
+    return int((shown["last_position"] or "0/0").split("/")[1]), int(shown["events"])
+
+
+def save_until(cluster: Cluster, saves: int) -> list[str]:
+    """At the peak rate. Returns the highest figures meanwhile, and the rows at the end."""
+    flags = ["--work=conditional", "--clients=256", "--warm-up=0", "--seconds=86400", "--stop-with-stdin"]
+    saved, samples = 0, []
+    with cluster.start_load(*flags, stdin=subprocess.PIPE) as load:
+        while saved < saves and load.poll() is None:
+            time.sleep(1)
+            saved, kept = events(cluster)
+            samples.append([kept, *sample(cluster)])
+        report = json.loads(load.communicate()[0])
+    verified = json.loads(cluster.program.output("cluster", "verify", "--json", "--patience=3600"))
+    highest = (max(figure) for figure in zip(*samples, strict=True))
+    figures = [saved, report["events_per_second"], report["errors"], verified["replicas"][0]["row_count"], *highest]
+    line = [f"{figure:,.0f}" for figure in figures]
+    progress(" | ".join(line))
+    return line
+
+
+def measure(settings: Settings, options: argparse.Namespace) -> None:
+    with Cluster(settings, 1) as limited, Cluster(settings, 1) as unlimited:
+        for cluster, limit in (unlimited, []), (limited, [f"--keep-events={options.keep}", "--partial-history"]):
+            cluster.start()
+            cluster.program.output("boundary", "create", "bench", f"--idempotency-retention={KEY_RETENTION}", *limit)
+        save_until(unlimited, options.keep)
+        lines = [save_until(limited, options.saves * part // PARTS) for part in range(1, PARTS + 1)]
+        sizes = ["rows", "events", "memory, MiB", "descriptors", "database, MiB", "log, MiB"]
+        print_table(["saves", "per second", "errors", *sizes], lines)
+
+        rate = round(limited.run("--work=conditional", f"--seconds={2 * settings.seconds}").per_second / 2)
+        turns = [[under_load(node, idle, rate) for node in (unlimited, limited)] for _ in range(settings.runs)]
+        runs = {"no limit": [turn[0] for turn in turns], "limit": [turn[1] for turn in turns]}
+        runs["limit and scrub"] = [under_load(limited, scrub, rate)]
+
+    def typical(own: list[Meanwhile]) -> list[str]:
+        names = ("seconds", "saves_per_second", "p99_ms", "max_ms", "fsync_ms")
+        figures = (f"{median(getattr(run, name) for run in own):,.2f}" for name in names)
+        return [*figures, str(sum(run.errors for run in own))]
+
+    head = ["at half the peak rate", "seconds", "saves/s", "p99, ms", "slowest, ms", "fsync, ms", "errors"]
+    print_table(head, ([name, *typical(own)] for name, own in runs.items()))
