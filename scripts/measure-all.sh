@@ -31,7 +31,7 @@ section_builds() {
 section_delivery() {
     for _ in {1..7}; do
         for build in "$baseline" "$program"; do
-            chaos "$build" rocksdb subscriptions --part latency --seconds 3 --part failover --kills 1
+            chaos "$build" rocksdb subscriptions --part latency --seconds 3 --part failover --kills 9
         done
     done
 }
@@ -58,7 +58,7 @@ section_subscriptions() {
     chaos "$program" rocksdb relay --part independence --nats "${servers##*:}"
 }
 section_schedules() {
-    chaos "$program" rocksdb schedules --seconds 15 --part lateness --part flood --part far --part expiry
+    chaos "$program" rocksdb schedules --part lateness --part flood --part far --part expiry
     chaos "$program" rocksdb groups --part throughput
 }
 section_console() { for engine in rocksdb sqlite; do short console --engine $engine; done; }
