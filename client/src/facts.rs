@@ -78,8 +78,9 @@ pub(crate) struct FactReader<'d> {
 struct Progress {
     /// That of the first read.
     head: Option<v1::Position>,
-    /// That of the last read.
+    /// Those of the last read.
     clock_ms: u64,
+    cut: Option<v1::Position>,
     events: usize,
 }
 
@@ -87,6 +88,14 @@ impl Progress {
     fn note(&mut self, state: Option<&v1::ReadState>) {
         self.head = self.head.or(state.and_then(|state| state.head_position));
         self.clock_ms = state.map_or(self.clock_ms, |state| state.clock_ms);
+        self.cut = state.map_or(self.cut, |state| state.removed_to);
+    }
+
+    fn is_gone(&self, event: &v1::Event) -> bool {
+        let expires_ms =
+            event.expires_at.map(|at| i128::from(at.seconds) * 1_000 + i128::from(at.nanos) / 1_000_000);
+        expires_ms.is_some_and(|at| at <= self.clock_ms.into())
+            || (self.cut.is_some() && !is_beyond(event.position, self.cut))
     }
 }
 
@@ -126,12 +135,9 @@ impl FactReader<'_> {
             progress.events += found.events().len();
             all.push((index, found));
         }
-        // The last read lacks what had expired by then, perhaps a part of the same save.
-        let earlier = all.iter().rev().skip(1).flat_map(|(_, found)| found.events());
-        let mut expiries = earlier.filter_map(|event| event.expires_at);
-        if expiries.any(|at| {
-            i128::from(at.seconds) * 1_000 + i128::from(at.nanos) / 1_000_000 <= progress.clock_ms.into()
-        }) {
+        // The last read lacks what had expired or was removed by then, perhaps a part of the same save.
+        if all.iter().rev().skip(1).flat_map(|(_, found)| found.events()).any(|event| progress.is_gone(event))
+        {
             return Ok(None);
         }
         all.sort_by_key(|(index, _)| *index);

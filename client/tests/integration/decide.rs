@@ -401,6 +401,22 @@ async fn facts_are_read_again_if_a_node_ignores_the_position_or_an_event_has_exp
 }
 
 #[tokio::test]
+async fn facts_are_read_again_if_the_cut_has_passed_one_of_them_meanwhile() {
+    let node = node();
+    node.state.latest.on(|read, _| {
+        let mut answer = latest_at(event([1, 2, 2, 3][read]), 3, 0)?;
+        answer.read_state.as_mut().unwrap().removed_to = (read > 0).then(|| at(1));
+        Ok(answer)
+    });
+    let latest = |name| Facts::latest(tag(name).eq(1));
+    let decided = client(&node).decide("flights", latest("a")).and(latest("b")).run(|context| {
+        assert_eq!(context.events().cloned().collect::<Vec<_>>(), events([2, 3]));
+        Ok::<_, Never>(Decision::nothing())
+    });
+    assert_eq!(decided.await.unwrap().attempts, 1);
+}
+
+#[tokio::test]
 async fn a_key_goes_with_each_save_to_a_node_that_cannot_look_it_up() {
     let node = node();
     record(&node, |attempt| if attempt == 0 { Reply::Refuse(conflict(1)) } else { Reply::Write });

@@ -13,12 +13,16 @@ SOLD = NewEvent("Sold", {"sku": "a"})
 CONFLICT = v1.Error(reason=v1.CONTEXT_CONFLICT)
 
 
-def latest_answer(number, head, clock_ms=0, **event):
+def latest_answer(number, head, clock_ms=0, cut=None, **event):
     position = {"commit_position": 1, "prepare_position": number}
     return v1.GetLatestByCriteriaResponse(
         results=[{"event": {"position": position, **event}}],
         context_position=position,
-        read_state={"head_position": head and {"commit_position": 1, "prepare_position": head}, "clock_ms": clock_ms},
+        read_state={
+            "head_position": head and {"commit_position": 1, "prepare_position": head},
+            "clock_ms": clock_ms,
+            "removed_to": cut and {"commit_position": 1, "prepare_position": cut},
+        },
     )
 
 
@@ -46,8 +50,17 @@ async def test_a_save_between_two_reads_is_seen_by_none_of_them(async_client, bo
         (latest_answer(1, 2, expires_at={"seconds": 1}), latest_answer(2, 2, clock_ms=1000), [4, 5]),
         (latest_answer(1, 2, expires_at={"seconds": 1}), latest_answer(2, 2, clock_ms=999), [1, 2]),
         (latest_answer(1, None), latest_answer(3, None), [1, 3]),
+        (latest_answer(1, 2), latest_answer(2, 2, cut=1), [4, 5]),
+        (latest_answer(2, 3), latest_answer(3, 3, cut=1), [2, 3]),
     ],
-    ids=["the node ignores the position", "an event has expired", "an event has not expired", "no head"],
+    ids=[
+        "the node ignores the position",
+        "an event has expired",
+        "an event has not expired",
+        "no head",
+        "removed",
+        "after the cut",
+    ],
 )
 async def test_reads_that_do_not_fit_together_are_repeated_without_an_attempt(mock, first, second, positions):
     mock.script["GetLatestByCriteria"] += [first, second, latest_answer(4, 5), latest_answer(5, 5)]

@@ -90,6 +90,8 @@ async function readOneState(reading: Reading, facts: readonly Facts[], eventsMax
         ? await readLatest(reading, each.query, until)
         : await readAll(reading, each, until, room, eventsMax);
     if (until && found.position.compare(until) > 0) return undefined;
+    const cut = view?.removedTo && positionOf(view.removedTo);
+    if (cut && all.some(({ events }) => events.some(({ position }) => position.compare(cut) <= 0))) return undefined;
     if (count === 0) until = view?.headPosition && positionOf(view.headPosition);
     clockMs = Math.max(clockMs, Number(view?.clockMs ?? 0));
     room -= found.events.length;

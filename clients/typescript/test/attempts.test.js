@@ -219,3 +219,19 @@ test("the latest matches are joined from pages of one view", async (t) => {
   const { fromIndex, count } = node.requests.GetLatestByCriteria.at(-1);
   assert.deepEqual([fromIndex, count], [0, 0]);
 });
+
+test("facts are read again if the cut has passed one of them meanwhile", async (t) => {
+  const answer = (number, removedTo) => ({
+    results: events(number).map((event) => ({ event })),
+    contextPosition: at(number),
+    readState: { headPosition: at(3), removedTo },
+  });
+  const answers = [answer(1), answer(2, at(1)), answer(2, at(1)), answer(3, at(1))];
+  const node = await mockNode(t, { GetLatestByCriteria: answers });
+  const seen = [];
+  await node.client().decide("b", [tm.latest("a=1"), tm.latest("a=2")], (context) => {
+    seen.push(ids(context.events));
+    return [];
+  });
+  assert.deepEqual(seen, [[2, 3]]);
+});

@@ -77,6 +77,10 @@ async def _read_one_state(
             return None
         if read and (pin is not cluster.topology.pin or (expiries and min(expiries) <= time_at(view.clock_ms))):
             return None
+        if view.HasField("removed_to"):
+            cut = position_of(view.removed_to)
+            if any(event.position <= cut for earlier in read.values() for event in earlier.events):
+                return None
         if not read and view.HasField("head_position"):
             head = position_of(view.head_position)
         expiries += [event.expires_at for event in found.events if event.expires_at]
