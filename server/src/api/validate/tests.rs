@@ -70,8 +70,3 @@ fn assert_over_limit<T: std::fmt::Debug>(
         ApiError::LimitExceeded { limit: limit.to_owned(), maximum, actual, kind: LimitKind::Size };
     assert_eq!(result.expect_err("it is over the limit"), expected);
 }
-
-#[track_caller]
-fn assert_not_supported<T: std::fmt::Debug>(result: Result<T, ApiError>, what: &str) {
-    assert_eq!(result.expect_err("it is not supported"), ApiError::NotSupported { what: what.to_owned() });
-}

@@ -5,7 +5,7 @@ use tidemark_state_machine::boundary::{
     BoundaryDefinition, DESCRIPTION_BYTES_MAX, IDEMPOTENCY_RETENTION_MS_MAX, Retention, TIME_BUCKET_MS_MAX,
 };
 
-use super::{assert_invalid, assert_not_supported, assert_too_large};
+use super::{assert_invalid, assert_too_large};
 use crate::api::validate::boundary_definition;
 
 fn definition(name: &str) -> v1::BoundaryDefinition {
@@ -66,15 +66,16 @@ fn sizes_and_times_are_allowed_to_their_bounds_and_no_further() {
 }
 
 #[test]
-fn events_are_kept_until_they_are_settled_and_by_no_other_measure() {
+fn events_are_kept_until_they_are_settled_or_up_to_a_limit_above_zero() {
     let settled = v1::BoundaryDefinition {
         retention: Some(v1::Retention { until_settled: true, ..Default::default() }),
         ..definition("flights")
     };
     assert_eq!(boundary_definition(&settled).map(|create| create.retention), Ok(Retention::UntilSettled));
-    let limited = v1::BoundaryDefinition {
-        retention: Some(v1::Retention { max_events: Some(10), ..Default::default() }),
+    let limited = |events| v1::BoundaryDefinition {
+        retention: Some(v1::Retention { max_events: Some(events), ..Default::default() }),
         ..definition("flights")
     };
-    assert_not_supported(boundary_definition(&limited), "definition.retention");
+    assert_eq!(boundary_definition(&limited(10)).map(|create| create.policy.max_events), Ok(Some(10)));
+    assert_invalid(boundary_definition(&limited(0)), "definition.retention", "at least 1");
 }
