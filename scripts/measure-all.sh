@@ -51,7 +51,7 @@ section_growth() {
     short growth --engine sqlite 1e5 1e7
 }
 section_backups() { short operations --events 1e6 --only backup restore verify; }
-section_retention() { for engine in rocksdb sqlite; do long retention --engine $engine; done; }
+section_retention() { for engine in rocksdb sqlite; do short retention --engine $engine; done; }
 section_subscriptions() {
     for engine in rocksdb sqlite; do chaos "$program" $engine subscriptions --seconds 10 --stall 20 --kills 5; done
     servers=$(scripts/nats-servers.sh)

@@ -8,7 +8,7 @@ from statistics import median
 
 from .cluster import Cluster
 from .figures import Settings, event_count, print_table, progress
-from .operations import Meanwhile, idle, scrub, under_load
+from .operations import SETTLE_SECONDS, Meanwhile, scrub, under_load
 from .soak import sample
 
 PARTS = 5
@@ -45,6 +45,11 @@ def save_until(cluster: Cluster, saves: int) -> list[str]:
     return line
 
 
+def two_flushes(_: Cluster) -> None:
+    """Flushes and compactions decide the p99, so each run must have the same number of them."""
+    time.sleep(20)
+
+
 def measure(settings: Settings, options: argparse.Namespace) -> None:
     with Cluster(settings, 1) as limited, Cluster(settings, 1) as unlimited:
         for cluster, limit in (unlimited, []), (limited, [f"--keep-events={options.keep}", "--partial-history"]):
@@ -55,8 +60,12 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
         sizes = ["rows", "events", "memory, MiB", "descriptors", "database, MiB", "log, MiB"]
         print_table(["saves", "per second", "errors", *sizes], lines)
 
-        rate = round(limited.run("--work=conditional", f"--seconds={2 * settings.seconds}").per_second / 2)
-        turns = [[under_load(node, idle, rate) for node in (unlimited, limited)] for _ in range(settings.runs)]
+        # Otherwise one node would remove its keys during the turn of the other.
+        for cluster in unlimited, limited:
+            cluster.program.output("boundary", "change", "bench", "--idempotency-retention=1d")
+        time.sleep(SETTLE_SECONDS)
+        rate = round(limited.run("--work=conditional", "--seconds=10").per_second / 2)
+        turns = [[under_load(node, two_flushes, rate) for node in (unlimited, limited)] for _ in range(settings.runs)]
         runs = {"no limit": [turn[0] for turn in turns], "limit": [turn[1] for turn in turns]}
         runs["limit and scrub"] = [under_load(limited, scrub, rate)]
 

@@ -137,9 +137,8 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
             Ok(known) => known,
             Err(rejection) => return Ok(HistoryCheck::Rejected(rejection)),
         };
-        let follows_cut = (boundary.cut().is_some() || boundary.refuses_conditions())
-            && read::feature_level(source)? >= FEATURE_LEVEL_RETENTION;
-        if follows_cut && boundary.refuses_conditions() && request.context.is_some() {
+        let follows_cut = || read::feature_level(source).map(|level| level >= FEATURE_LEVEL_RETENTION);
+        if boundary.refuses_conditions() && request.context.is_some() && follows_cut()? {
             return Ok(HistoryCheck::Rejected(AppendRejection::ConditionsRefused {
                 removed_to: boundary.removed_to,
             }));
@@ -156,7 +155,7 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
             if kind == ObservationKind::After && observation.position > frontier {
                 return Ok(HistoryCheck::BeyondHead { observation_index, head: frontier });
             }
-            if follows_cut && boundary.cuts_off(observation, kind) {
+            if boundary.cuts_off(observation, kind) && follows_cut()? {
                 return Ok(HistoryCheck::Differs {
                     observation_index,
                     expected: observation.position,
