@@ -231,3 +231,8 @@ fn a_follower_that_needs_purged_entries_catches_up_through_a_snapshot() {
         assert!(run.summary().acknowledged > 100);
     }
 }
+
+#[test]
+fn a_scrub_right_after_a_restart_purges_the_log() {
+    simulation::run(2_000_293).unwrap_or_else(|failure| panic!("{failure}"));
+}

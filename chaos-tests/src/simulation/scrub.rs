@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidemark_proto::v1;
+use tidemark_proto::{text::scrub::progress, v1};
 use tidemark_state_machine::scrub::Scrubs;
 use tokio::time::{Instant, sleep};
 
@@ -50,7 +50,11 @@ pub(super) async fn finished(
             return Ok(logs.collect());
         }
         if Instant::now() >= give_up {
-            return Err(Failure::NotConverged(format!("a scrub does not finish: {scrubs:?}")));
+            let deadline = Instant::now() + Duration::from_secs(5);
+            let info =
+                cluster.call(running[0].0, deadline, |api| async move { api.cluster_info().await }).await;
+            let progress = info.ok().as_ref().and_then(progress);
+            return Err(Failure::NotConverged(format!("a scrub does not finish: {scrubs:?}, {progress:?}")));
         }
         sleep(Duration::from_millis(100)).await;
     }

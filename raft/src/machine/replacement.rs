@@ -146,6 +146,8 @@ impl Replacement {
             return Ok(false);
         }
         replica.switch(self.fresh)?;
+        // Consensus takes the state at a start for a snapshot, flushed or not, and never repeats a purge that the log has shortened.
+        replica.log.set_purge_limit(self.index);
         *machine = self.machine;
         Ok(true)
     }
