@@ -1,6 +1,6 @@
 //! Replaces this member's database and log, so that no file keeps removed data (ADR 036).
 //!
-//! **Invariant**: the copy replaces the database only when it has applied the same entries and is on stable storage. The scrub
+//! **Invariant**: the copy replaces the database only when it has the same rows and is on stable storage. The scrub
 //! is recorded last, so after a crash at any step it begins again.
 
 use std::{sync::Arc, time::Duration};
@@ -11,20 +11,24 @@ use tidemark_state_machine::{
     seeded,
 };
 use tidemark_storage::{Batch, Durability, metadata, tables};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::{
     Handle,
     error::StartError,
     files,
-    machine::{Replacement, Replica},
+    machine::{Replacement, Replica, Step},
 };
 
-/// Bytes of rows or entries in one step. Other work waits for the processor no longer than that takes.
-const STEP_BYTES: usize = 64 << 10;
+/// A step copies this part of a snapshot's block. Other work waits for the processor no longer than that takes.
+const STEPS_PER_BLOCK: usize = 4;
 
-/// Apply is held up once the copy lacks no more entries than this.
-const LAST_ENTRIES: u64 = 16;
+/// Beside other writes, a step is followed by a pause of this multiple of its duration, up to a maximum.
+const REST_FACTOR: u32 = 7;
+const REST_MAX: Duration = Duration::from_millis(20);
+
+/// With a larger backlog, the copy no longer gives way to other work.
+const LAGGING_BYTES: usize = 16 << 20;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -38,9 +42,12 @@ pub enum ScrubError {
     /// The disk has no room for a second database.
     #[error("waits for disk space: a second database needs {0} bytes beyond limits.min_free_bytes")]
     NoRoom(u64),
-    /// A snapshot has arrived, or the log was cut for lack of room.
+    /// A snapshot has arrived, or the disk is nearly full.
     #[error("was interrupted by a snapshot or by a lack of disk space, and begins again")]
     Interrupted,
+    /// The copy lacks too many writes.
+    #[error("could not keep up with the saves, and begins again")]
+    Overtaken,
     /// A database cannot be read or written.
     #[error("failed, and tries again: {0}")]
     Database(#[from] Fault),
@@ -122,72 +129,51 @@ impl Handle {
     ) -> Result<(u64, u64)> {
         report("copies its database");
         let begun = self.on_disk(|replica| {
-            let (copy, view) = Replacement::begin(replica)?;
-            Ok((!has_leftovers(&*view)?).then_some((copy, Scrubs::read(&*view)?.wanted)))
+            let view = replica.databases.current().snapshot()?;
+            let id = Scrubs::read(&*view)?.wanted;
+            (!has_leftovers(&*view)?).then(|| Ok((Replacement::begin(replica)?, id))).transpose()
         });
         let (mut copy, id) = begun.await?.ok_or(ScrubError::Leftovers)?;
         let segment = self.log().roll().await?;
-        let (mut pace, mut bytes) = (self.copy_pace(), usize::MAX);
-        while bytes > 0 {
+        let (mut pace, mut last) = (self.copy_pace(), Step::default());
+        let step_bytes = self.inner.snapshot.block_bytes / STEPS_PER_BLOCK;
+        while !copy.has_all_rows() {
+            let began = Instant::now();
+            (copy, last) = self.step(copy, last, must_stop(), move |copy| copy.step(step_bytes)).await?;
+            if (1..LAGGING_BYTES).contains(&last.backlog_bytes) {
+                sleep(REST_MAX.min(began.elapsed() * REST_FACTOR)).await;
+            }
+            // The rows that only keep up with the saves do not count.
+            pace.sent(last.copied_bytes.saturating_sub(last.backlog_bytes));
             pace.wait().await;
-            (copy, bytes) = self.step(copy, must_stop, |copy| copy.copy_rows(STEP_BYTES)).await?;
-            pace.sent(bytes);
         }
 
         report("applies the newest entries to its copy");
-        copy = self.catch_up(copy, LAST_ENTRIES, must_stop).await?;
-        // This leaves little for the flush that holds apply up.
-        (copy, ()) = self.step(copy, must_stop, Replacement::flush).await?;
-        copy = self.catch_up(copy, LAST_ENTRIES, must_stop).await?;
-        let _held = self.inner.replica.apply_turn.lock().await;
-        copy = self.catch_up(copy, 0, must_stop).await?;
-        let is_switched = self.on_disk(move |_| copy.flush().map(|()| copy.switch())).await??;
-        is_switched.then_some((id, segment)).ok_or(ScrubError::Interrupted)
-    }
-
-    /// Replays the log until the copy lacks at most `entries_max`, or the gap stops shrinking.
-    async fn catch_up(
-        &self,
-        mut copy: Replacement,
-        entries_max: u64,
-        must_stop: &(dyn Fn() -> bool + Sync),
-    ) -> Result<Replacement> {
-        let mut gap_before = u64::MAX;
-        loop {
-            let applied = self.applied_index();
-            let gap = applied - copy.index;
-            if gap <= entries_max || gap >= std::mem::replace(&mut gap_before, gap) {
-                return Ok(copy);
-            }
-            while copy.index < applied {
-                let entries =
-                    self.log().reader().read_limited(copy.index + 1, applied + 1, STEP_BYTES as u64).await?;
-                if entries.first().is_none_or(|first| first.log_id.index != copy.index + 1) || must_stop() {
-                    self.inner.replica.environment.blocking(move || drop(copy)).await;
-                    return Err(ScrubError::Interrupted);
-                }
-                // Not in the background: it has to outpace apply.
-                copy = self.on_disk(move |_| copy.replay(entries).map(|()| copy)).await?;
-            }
+        // Each flush leaves less for the next one, and apply waits for that of the switch.
+        for _ in 0..3 {
+            (copy, last) = self.step(copy, last, must_stop(), Replacement::flush).await?;
         }
+        self.inner.replica.environment.blocking(move || copy.switch()).await.map(|()| (id, segment))
     }
 
-    /// Works on the copy in the background.
-    async fn step<T: Send + 'static>(
+    /// Works on the copy, in the background unless the `last` step found it lagging.
+    async fn step(
         &self,
         mut copy: Replacement,
-        must_stop: &(dyn Fn() -> bool + Sync),
-        work: fn(&mut Replacement) -> std::result::Result<T, Fault>,
-    ) -> Result<(Replacement, T)> {
-        let must_stop = must_stop();
+        last: Step,
+        must_stop: bool,
+        work: impl FnOnce(&mut Replacement) -> Result<Step> + Send + 'static,
+    ) -> Result<(Replacement, Step)> {
+        // Closing the copy blocks, too.
         let step = move || {
-            if must_stop {
-                Err(ScrubError::Interrupted)
-            } else {
-                Ok(work(&mut copy).map(|done| (copy, done))?)
-            }
+            if must_stop { Err(ScrubError::Interrupted) } else { work(&mut copy).map(|step| (copy, step)) }
         };
-        self.inner.replica.environment.background(step).await
+        let environment = &self.inner.replica.environment;
+        if last.backlog_bytes < LAGGING_BYTES {
+            environment.background(step).await
+        } else {
+            environment.blocking(step).await
+        }
     }
 
     async fn on_disk<T: Send + 'static>(

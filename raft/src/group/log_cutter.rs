@@ -89,12 +89,8 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
         usual.max(reached.chain([wanted]).min()).filter(|upto| Some(*upto) > stats.purged_index)
     }
 
-    /// Whether the log has to stay as it is, for a scrub or for a member that would need another snapshot otherwise.
+    /// Whether the log has to stay as it is, for a member that would need another snapshot otherwise.
     async fn waits(&mut self, upto: u64) -> bool {
-        let is_replayed = self.replica.copied_index.lock().is_some_and(|copied| copied < upto);
-        if is_replayed && self.has_room().await {
-            return true;
-        }
         let lagging = self.replica.catch_ups.lagging(upto);
         let waited_for = std::mem::replace(&mut self.waits_for, lagging);
         let Some(member) = lagging else { return false };

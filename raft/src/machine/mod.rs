@@ -33,14 +33,15 @@ use tidemark_state_machine::{
 };
 use tidemark_storage::{
     Read,
-    contract::{Db, Durability, Snapshot},
+    contract::{Db, Snapshot},
     metadata, tables,
 };
 use tokio::sync::{Notify, watch};
 
 pub use digests::Digests;
 use proposals::Proposals;
-pub(crate) use replacement::Replacement;
+use replacement::CopyBacklog;
+pub(crate) use replacement::{Replacement, Step};
 
 use crate::{
     catch_up::CatchUps,
@@ -90,10 +91,8 @@ pub(crate) struct Replica {
     pub(crate) catch_ups: Arc<CatchUps>,
     pub(crate) proposals: Proposals,
     pub(crate) applying: Stopwatch,
-    /// Taken for each chunk. A scrub holds it while its copy takes the last entries.
-    pub(crate) apply_turn: tokio::sync::Mutex<()>,
-    /// The last entry in a scrub's copy, while there is one. The log keeps the entries after it.
-    pub(crate) copied_index: Mutex<Option<u64>>,
+    /// Present while a scrub copies the database.
+    copy_backlog: Mutex<Option<CopyBacklog>>,
     /// Why nothing more is applied, in our own words.
     fault: OnceLock<String>,
     group_id: u32,
@@ -132,8 +131,7 @@ impl Replica {
             catch_ups: Arc::default(),
             proposals: Proposals::default(),
             applying: Stopwatch::default(),
-            apply_turn: tokio::sync::Mutex::default(),
-            copied_index: Mutex::default(),
+            copy_backlog: Mutex::default(),
             fault: OnceLock::new(),
             machine: Mutex::new(StateMachine::new()),
             environment,
@@ -156,18 +154,14 @@ impl Replica {
         backfill: &mut IndexBackfill,
         rows: usize,
     ) -> Result<Option<Duration>, Fault> {
-        // Nothing else may commit between the reads of the step and its batch.
-        let _machine = self.machine.lock();
-        // The step would be missing in a scrub's copy.
-        if self.copied_index.lock().is_some() {
-            return Ok(None);
-        }
-        let (db, began) = (self.databases.current(), self.environment.clock.monotonic());
-        let Some(batch) = backfill.step(&*db, rows)? else { return Ok(None) };
-        if !batch.is_empty() {
-            db.commit(batch, Durability::Buffered)?;
-        }
-        Ok(Some(self.environment.clock.monotonic().saturating_sub(began)))
+        self.between_chunks(|db| {
+            let began = self.environment.clock.monotonic();
+            let Some(batch) = backfill.step(db, rows)? else { return Ok(None) };
+            if !batch.is_empty() {
+                self.commit(db, batch)?;
+            }
+            Ok(Some(self.environment.clock.monotonic().saturating_sub(began)))
+        })
     }
 
     /// Puts everything applied so far on stable storage and lets the log be purged up to it. Blocks.
@@ -215,7 +209,7 @@ impl Replica {
             let chunk = chunk.finish(encode_log_id(&last))?;
             // Readers page by positions and wait for applied indexes: both may only grow.
             assert!(Some(last) > self.progress.borrow().log_id, "entries are applied once and in order");
-            db.commit(chunk.batch, Durability::Buffered)?;
+            self.commit(&*db, chunk.batch)?;
             if chunk.indexes_changed {
                 self.index_work.notify_one();
             }
@@ -289,10 +283,7 @@ impl Replica {
         let progress =
             received.database.db.snapshot().map_err(Fault::from).and_then(|view| read_progress(&*view));
         let progress = progress.map_err(io::Error::other)?;
-        self.switch(received.database).map_err(io::Error::other)?;
-        // The new state is on stable storage, so the log may go up to it, as consensus demands next: an entry after
-        // the snapshot would leave a gap otherwise.
-        self.log.set_purge_limit(progress.index());
+        self.switch(received.database, progress.index()).map_err(io::Error::other)?;
         *machine = StateMachine::new();
         // The received state has no index entries.
         self.index_work.notify_one();
@@ -364,7 +355,6 @@ impl<RT: AsyncRuntime> Machine<RT> {
         let Some(last) = entries.last() else { return Ok(()) };
         self.replica.log.wait_durable(last.log_id.index).await.map_err(io::Error::other)?;
         let replica = Arc::clone(&self.replica);
-        let _turn = self.replica.apply_turn.lock().await;
         let _work = self.replica.applying.start();
         // An index build holds the lock for milliseconds.
         let is_short = entries.iter().map(payload_bytes).sum::<usize>() <= SHORT_CHUNK_BYTES

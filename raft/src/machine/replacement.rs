@@ -1,17 +1,20 @@
 //! Replaces the database of a replica, and builds the copy that a scrub replaces it with. All functions block.
 
-use std::{ops::ControlFlow, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use tidemark_state_machine::{Fault, StateMachine, seeded};
+use tidemark_state_machine::{Fault, seeded};
 use tidemark_storage::{
     KeyRange,
-    contract::{BulkLoad, Db, Durability, Snapshot},
+    contract::{Batch, Db, Durability, Write},
     tables,
 };
 
-use super::{Replica, encode_log_id};
-use crate::{database::Fresh, error::StartError, types::Entry};
+use super::Replica;
+use crate::{database::Fresh, error::StartError, scrub::ScrubError};
+
+/// A copy that lacks more bytes of writes than this is given up.
+const BACKLOG_BYTES_MAX: usize = 512 << 20;
 
 /// Most readers of a replaced database end within this time, and then none of them has to close it.
 const READERS_PAUSE: Duration = Duration::from_secs(1);
@@ -23,9 +26,27 @@ impl Replica {
         write(&*self.databases.current())
     }
 
-    /// Makes `fresh` the current database, and removes the old one once its readers have ended. The caller holds apply up.
-    pub(super) fn switch(&self, fresh: Fresh) -> Result<(), StartError> {
+    /// Commits to the current database, and passes the writes on to a scrub's copy. The caller is the only writer.
+    pub(super) fn commit(&self, db: &dyn Db, batch: Batch) -> Result<(), Fault> {
+        let copied = self.copy_backlog.lock().is_some().then(|| batch.clone());
+        db.commit(batch, Durability::Buffered)?;
+        if let Some(batch) = copied {
+            let mut slot = self.copy_backlog.lock();
+            slot.take_if(|backlog| backlog.bytes > BACKLOG_BYTES_MAX);
+            if let Some(backlog) = &mut *slot {
+                backlog.bytes += batch.bytes();
+                backlog.batches.push(batch);
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes `fresh` the current database, and removes the old one once its readers have ended. It must have the entries up to
+    /// `index` on stable storage, and the caller holds apply up.
+    pub(super) fn switch(&self, fresh: Fresh, index: u64) -> Result<(), StartError> {
         let mut old = Some(self.databases.switch(fresh)?);
+        // Consensus may demand this purge next, and never repeats one that the log has shortened.
+        self.log.set_purge_limit(index);
         let (environment, databases) = (self.environment.clone(), Arc::downgrade(&self.databases));
         self.environment.executor.spawn(Box::pin(async move {
             loop {
@@ -46,109 +67,111 @@ impl Replica {
     }
 }
 
-/// Keeps the log for a copy, and pauses index builds, until it is dropped.
+/// What was committed to the database since the last step of its copy.
+#[derive(Default)]
+pub(super) struct CopyBacklog {
+    batches: Vec<Batch>,
+    bytes: usize,
+}
+
+/// Collects the backlog until it is dropped.
 struct Copying(Arc<Replica>);
 
 impl Drop for Copying {
     fn drop(&mut self) {
-        *self.0.copied_index.lock() = None;
-        self.0.index_work.notify_one();
+        *self.0.copy_backlog.lock() = None;
     }
 }
 
-/// The rows that are still to be copied.
-struct Source {
-    view: Arc<dyn Snapshot>,
-    rest: KeyRange,
-    load: Box<dyn BulkLoad>,
+/// A copy of the database in the making. No snapshot can be installed meanwhile, because that needs the same directory.
+///
+/// **Invariant**: below `rest`, the copy with its backlog equals the database. A write is in the database before it is in the
+/// backlog, so one that a step skips is in every later view.
+pub(crate) struct Replacement {
+    /// The rows that are still to be copied.
+    rest: Option<KeyRange>,
+    fresh: Fresh,
+    copying: Copying,
 }
 
-/// A copy of the database that catches up with it. No snapshot can be installed meanwhile, because that needs the same directory.
-pub(crate) struct Replacement {
-    source: Option<Source>,
-    fresh: Fresh,
-    machine: StateMachine,
-    copying: Copying,
-    /// The last entry that it has.
-    pub(crate) index: u64,
+/// The bytes that one step has handled.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Step {
+    pub(crate) copied_bytes: usize,
+    pub(crate) backlog_bytes: usize,
 }
 
 impl Replacement {
-    /// Returns the view that it is a copy of, too.
-    pub(crate) fn begin(replica: Arc<Replica>) -> Result<(Self, Arc<dyn Snapshot>), Fault> {
+    pub(crate) fn begin(replica: Arc<Replica>) -> Result<Self, Fault> {
         let fresh = replica.databases.create_fresh()?;
-        let load = Arc::clone(&fresh.db).bulk_load()?;
-        let _between_chunks = replica.machine.lock();
-        let (view, index) = (replica.databases.current().snapshot()?, replica.progress.borrow().index());
-        *replica.copied_index.lock() = Some(index);
-        let source = Some(Source { view: Arc::clone(&view), rest: KeyRange::ALL, load });
-        Ok((
-            Self {
-                source,
-                fresh,
-                machine: StateMachine::new(),
-                copying: Copying(Arc::clone(&replica)),
-                index,
-            },
-            view,
-        ))
+        replica.between_chunks(|_| *replica.copy_backlog.lock() = Some(CopyBacklog::default()));
+        Ok(Self { rest: Some(KeyRange::ALL), fresh, copying: Copying(replica) })
     }
 
-    /// Copies about `bytes_max` of rows, local ones included. Returns their bytes; 0 once all are copied.
-    pub(crate) fn copy_rows(&mut self, bytes_max: usize) -> Result<usize, Fault> {
-        let Some(mut source) = self.source.take() else { return Ok(0) };
-        let (mut rows, mut bytes) = (Vec::new(), 0);
-        source.view.copy(&source.rest, &mut |key, value| {
-            bytes += key.len() + value.len();
-            rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
-            if bytes < bytes_max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        })?;
-        if let Some((last, _)) = rows.last() {
-            source.rest.lower = Some(tables::just_after(last));
-            rows.into_iter().try_for_each(|(key, value)| source.load.put(key, value))?;
-            self.source = Some(source);
-        } else {
-            source.load.finish()?;
-        }
-        Ok(bytes)
+    pub(crate) fn has_all_rows(&self) -> bool {
+        self.rest.is_none()
     }
 
-    /// Applies the next entries of the log, which the replica has applied already. Nobody is answered or woken.
-    pub(crate) fn replay(&mut self, entries: Vec<Entry>) -> Result<(), Fault> {
-        let (replica, db): (_, &dyn Db) = (&self.copying.0, &*self.fresh.db);
-        let mut entries = entries.into_iter().peekable();
-        while let Some(mut last) = entries.peek().map(|entry| entry.log_id) {
-            let mut chunk = self.machine.begin(db)?;
-            for entry in entries.by_ref() {
-                assert_eq!(entry.log_id.index, self.index + 1, "a copy takes every entry once");
-                (last, self.index) = (entry.log_id, entry.log_id.index);
-                if !seeded!(ScrubSkipsReplay)
-                    && replica.apply_entry(&mut chunk, entry)?.is_some_and(|outcome| outcome.ends_chunk())
-                {
-                    break;
-                }
-            }
-            db.commit(chunk.finish(encode_log_id(&last))?.batch, Durability::Buffered)?;
-        }
-        *replica.copied_index.lock() = Some(self.index);
-        Ok(())
-    }
-
-    pub(crate) fn flush(&mut self) -> Result<(), Fault> {
-        Ok(self.fresh.db.flush()?)
-    }
-
-    /// Takes the place of the database, unless that has applied more; whether it did. The copy must be flushed.
-    pub(crate) fn switch(self) -> Result<bool, StartError> {
+    /// Takes the backlog over, and copies the next rows, local ones included: about `bytes` more than were written among the rest.
+    pub(crate) fn step(&mut self, mut bytes: usize) -> Result<Step, ScrubError> {
         let replica = &self.copying.0;
-        let mut machine = replica.machine.lock();
-        if replica.progress.borrow().index() != self.index || replica.fault().is_some() {
-            return Ok(false);
+        let backlog =
+            replica.copy_backlog.lock().as_mut().map(std::mem::take).ok_or(ScrubError::Overtaken)?;
+        let mut latest = BTreeMap::new();
+        for write in backlog.batches.iter().flat_map(Batch::writes) {
+            let (key, value) = match write {
+                Write::Put { key, value } => (key, Some(value)),
+                Write::Delete { key } => (key, None),
+            };
+            if self.rest.as_ref().is_some_and(|rest| rest.contains(key)) {
+                bytes += value.map_or(0, |value| key.len() + value.len());
+            } else if !(seeded!(ScrubSkipsReplay) && key.first() == Some(&tables::IDEMPOTENCY)) {
+                latest.insert(key, value);
+            }
         }
-        replica.switch(self.fresh)?;
-        // Consensus takes the state at a start for a snapshot, flushed or not, and never repeats a purge that the log has shortened.
-        replica.log.set_purge_limit(self.index);
-        *machine = self.machine;
-        Ok(true)
+        let (mut batch, mut copied_bytes) = (Batch::new(), 0);
+        for (key, value) in latest {
+            match value {
+                Some(value) => batch.put(key.clone(), value.clone()),
+                None => batch.delete(key.clone()),
+            }
+        }
+        if let Some(rest) = self.rest.take() {
+            // A view for each step: a long one would keep SQLite from emptying its WAL.
+            let view = replica.databases.current().snapshot().map_err(Fault::from)?;
+            let copied = view.copy(&rest, &mut |key, value| {
+                batch.put(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+                copied_bytes += key.len() + value.len();
+                if copied_bytes < bytes {
+                    return ControlFlow::Continue(());
+                }
+                self.rest = Some(KeyRange { lower: Some(tables::just_after(key)), upper: None });
+                ControlFlow::Break(())
+            });
+            copied.map_err(Fault::from)?;
+        }
+        self.fresh.db.commit(batch, Durability::Buffered).map_err(Fault::from)?;
+        Ok(Step { copied_bytes, backlog_bytes: backlog.bytes })
+    }
+
+    /// Takes the backlog over, and puts the copy on stable storage.
+    pub(crate) fn flush(&mut self) -> Result<Step, ScrubError> {
+        let step = self.step(0)?;
+        self.fresh.db.flush().map_err(Fault::from)?;
+        Ok(step)
+    }
+
+    /// Takes the place of the database. Apply waits meanwhile.
+    pub(crate) fn switch(mut self) -> Result<(), ScrubError> {
+        assert!(self.has_all_rows(), "only a whole copy replaces the database");
+        let replica = Arc::clone(&self.copying.0);
+        replica.between_chunks(|_| {
+            self.flush()?;
+            if replica.fault().is_some() {
+                return Err(ScrubError::Interrupted);
+            }
+            let index = replica.progress.borrow().index();
+            Ok(replica.switch(self.fresh, index)?)
+        })
     }
 }
