@@ -273,6 +273,16 @@ fn an_after_that_ignores_the_cut_books_a_seat_twice() {
 }
 
 #[test]
+fn an_erasure_with_one_plan_misses_events() {
+    caught(1, &["one-plan-only"], &["erased_is_gone"]);
+}
+
+#[test]
+fn a_check_from_before_an_erasure_lets_a_save_through() {
+    caught(1, &["erasure-unseen"], &["conditions_see_erasure"]);
+}
+
+#[test]
 fn a_scrub_that_keeps_a_segment_leaves_old_entries() {
     caught(1, &["scrub-keeps-segment"], &["scrub_leaves_no_log"]);
 }

@@ -11,7 +11,7 @@ use tidemark_proto::{
 use crate::{
     arguments::query::{expectation_text, query_text},
     exit::CliError,
-    output::{Form, Output},
+    output::{Form, Output, note},
 };
 
 /// Shows the facts that a save depended on, in the format of append --expect
@@ -33,6 +33,12 @@ pub async fn run(client: &Client, args: ContextArgs, output: Output) -> Result<(
         ..Default::default()
     };
     let context = client.get_write_context(request).await?;
+    if !context.erased_fields.is_empty() {
+        note(format!(
+            "an erasure has replaced the comparisons of {} by exists",
+            context.erased_fields.join(", ")
+        ));
+    }
     if output.form() == Form::Json {
         let observation = |observation: &Observation| {
             json!({

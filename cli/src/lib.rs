@@ -21,6 +21,7 @@ mod context;
 mod count;
 mod demo;
 mod doctor;
+mod erasure;
 mod exit;
 mod explain;
 mod group;
@@ -162,6 +163,18 @@ enum Command {
         #[command(flatten)]
         args: tracking::TrackingArgs,
     },
+    Erase {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: erasure::EraseArgs,
+    },
+    Erasure {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(subcommand)]
+        command: erasure::ErasureCommand,
+    },
     Cluster {
         #[command(flatten)]
         connection: Connection,
@@ -295,6 +308,10 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
         }
         Command::Tracking { connection, args } => {
             tracking::run(&connection.client().await?, args, output).await
+        }
+        Command::Erase { connection, args } => erasure::erase(&connection, args, output).await,
+        Command::Erasure { connection, command } => {
+            erasure::list(&connection.client().await?, command, output).await
         }
         // Works on a stopped node, so it does not connect.
         Command::Cluster { command: cluster::ClusterCommand::ForceNew(args), .. } => {

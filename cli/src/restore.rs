@@ -10,7 +10,7 @@ use crate::{
     Connection, backup,
     cluster::hex,
     exit::CliError,
-    output::{Form, Output, counted, progress},
+    output::{Form, Output, counted, note, progress},
     server::KeyFlags,
     transfer,
 };
@@ -41,6 +41,8 @@ pub struct RestoreArgs {
     keys: KeyFlags,
 }
 
+const ERASURES_UNDONE: &str = "a restore undoes the erasures since its backup; if there were any, run: tidemark erase --replay FILE --yes";
+
 impl RestoreArgs {
     /// The only boundary that is wanted.
     pub fn boundary(&self) -> Option<&str> {
@@ -52,7 +54,9 @@ impl RestoreArgs {
 pub async fn one_boundary(args: RestoreArgs, output: Output) -> Result<(), CliError> {
     let boundary = args.boundary.expect("the caller checked that --boundary is given");
     let client = args.connection.client().await?;
-    transfer::import::restore(&client, &args.file, &boundary, args.name, output).await
+    transfer::import::restore(&client, &args.file, &boundary, args.name, output).await?;
+    note(ERASURES_UNDONE);
+    Ok(())
 }
 
 /// Runs the command.
@@ -65,6 +69,7 @@ pub fn run(args: RestoreArgs, output: Output) -> Result<(), CliError> {
     let restored = node::restore(file, &config, |bytes| bar.set_position(bytes));
     bar.finish_and_clear();
     let restored = restored.map_err(|error| CliError::Restore(Box::new(error)))?;
+    note(ERASURES_UNDONE);
     let (dir, identity) = (config.data_dir.display(), restored.identity);
     match output.form() {
         Form::Json => output.json(&json!({

@@ -63,11 +63,12 @@ macro_rules! paged {
 }
 
 paged!(ListBoundariesRequest.from_name, ListBoundariesResponse.next_name, boundaries);
+paged!(ListErasuresRequest.from_id, ListErasuresResponse.next_id, erasures);
 paged!(ListIndexesRequest.from_name, ListIndexesResponse.next_name, indexes);
 paged!(ListLeasesRequest.from_token, ListLeasesResponse.next_token, leases);
 paged!(ListSubscriptionsRequest.from_token, ListSubscriptionsResponse.next_token, subscriptions, unanswered);
 paged!(GetLatestByCriteriaRequest.from_index, GetLatestByCriteriaResponse.next_index, results);
-paged!(GetWriteContextRequest.from_index, GetWriteContextResponse.next_index, observations);
+paged!(GetWriteContextRequest.from_index, GetWriteContextResponse.next_index, observations, erased_fields);
 paged!(ExplainQueryRequest.from_index, ExplainQueryResponse.next_index, plans);
 paged!(ListUsersRequest.from_name, ListUsersResponse.next_name, users);
 paged!(ListRolesRequest.from_name, ListRolesResponse.next_name, roles);

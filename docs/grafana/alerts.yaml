@@ -110,6 +110,11 @@ groups:
         expr: tidemark_retention_held_seconds > 3600
         annotations:
           summary: A hold keeps a boundary above its limit. `tidemark boundary show` lists all holds.
+      - alert: TidemarkErasureInterrupted
+        expr: tidemark_erasures{state="interrupted"} > 0
+        for: 5m
+        annotations:
+          summary: An erasure is incomplete. Find it with `tidemark erasure list`, and repeat its command with `--id`.
       - alert: TidemarkScrubStalled
         expr: tidemark_scrub_pending_seconds > 86400
         annotations:

@@ -86,6 +86,7 @@ impl Run {
             removed_to: Position::NONE,
             original_hash: None,
             trim: Default::default(),
+            erased_id: EventId::ZERO,
         };
         // The index on the event type is complete at once.
         let prefix = [&[1][..], &boundary.incarnation.get().to_be_bytes()].concat();

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod certificate_files;
+mod clean_backup;
 mod descriptors;
 mod disk;
 mod examine;
@@ -70,6 +71,7 @@ use crate::{
 };
 
 pub use certificate_files::TlsError;
+pub use clean_backup::{CleanError, UnpackedBackup};
 pub use descriptors::raise_descriptor_limit;
 pub use examine::examine;
 pub use force_new::force_new;
@@ -266,6 +268,7 @@ impl Node {
             parts,
             security::access_options(&config, (certificate.clone(), grpc.certificates.clone()), admin_token),
         ));
+        api.scrubber().scrub_after(config.storage.scrub_after);
         raft.set_peer_handler(Arc::new(NodePeerHandler { api: Arc::downgrade(&api) }));
         client_tasks.spawn(Box::pin({
             let api = Arc::clone(&api);

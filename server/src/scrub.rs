@@ -1,6 +1,12 @@
 //! Runs the requested scrub on this node, one member at a time. The leader records when all members have finished.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::future::{join, join_all};
@@ -13,8 +19,6 @@ use tidemark_raft::{
 };
 use tidemark_state_machine::{
     LeaseName,
-    catalog::ADMIN_BOUNDARY,
-    command::AppendRequest,
     scrub::{ScrubEvent, Scrubs},
 };
 use tidemark_storage::Position;
@@ -24,7 +28,7 @@ use tokio::{
 };
 
 use crate::{
-    catalog::{Catalog, catalog_request, change},
+    catalog::{Catalog, change},
     lease_holder::LeaseHolder,
     write_path::Router,
 };
@@ -44,6 +48,8 @@ pub(crate) struct Scrubber {
     catalog: Arc<Catalog>,
     scrubs: watch::Sender<Scrubs>,
     activity: Mutex<String>,
+    /// `storage.scrub_after`.
+    delay_ms: AtomicU64,
 }
 
 impl Scrubber {
@@ -62,12 +68,18 @@ impl Scrubber {
             catalog,
             scrubs: watch::Sender::default(),
             activity: Mutex::default(),
+            delay_ms: AtomicU64::new(u64::MAX),
         });
         let running = Arc::clone(&scrubber);
         executor.spawn(Box::pin(async move {
             join(running.follow(), running.work(leases)).await;
         }));
         scrubber
+    }
+
+    /// From now on, this node requests a scrub this long after an erasure if it leads.
+    pub(crate) fn scrub_after(&self, delay: Duration) {
+        self.delay_ms.store(u64::try_from(delay.as_millis()).unwrap_or(u64::MAX), Relaxed);
     }
 
     /// As this node has last read them.
@@ -87,12 +99,8 @@ impl Scrubber {
         author: Bytes,
         deadline: Instant,
     ) -> Result<Position, ApiError> {
-        let admin = self.catalog.get(ADMIN_BOUNDARY).ok_or(ApiError::Recovering)?;
         let label = uuid::Builder::from_random_bytes(self.environment.random_id()).into_uuid().to_string();
-        let request =
-            catalog_request(admin.incarnation, event.to_event(label, author), ADMIN_BOUNDARY, Position::NONE);
-        change::write(&self.router, AppendRequest { context: None, ..request }, ADMIN_BOUNDARY, deadline)
-            .await
+        change::record(&self.router, &self.catalog, event.to_event(label, author), None, deadline).await
     }
 
     /// Reads the state; nothing if that fails.
@@ -110,9 +118,24 @@ impl Scrubber {
             if scrubs.is_none_or(|scrubs| scrubs.finished < scrubs.wanted) {
                 self.finish().await;
                 sleep(POLL_INTERVAL).await;
+            } else if let Some(since_ms) = self.scrubs().needed_since_ms {
+                self.request_when_due(since_ms).await;
+                sleep(POLL_INTERVAL).await;
             } else if changes.changed().await.is_err() {
                 return;
             }
+        }
+    }
+
+    async fn request_when_due(&self, needed_since_ms: u64) {
+        let is_due =
+            self.environment.clock.wall_ms().saturating_sub(needed_since_ms) >= self.delay_ms.load(Relaxed);
+        if is_due
+            && self.leads()
+            && let Err(error) =
+                self.save(ScrubEvent::Requested, Bytes::new(), Instant::now() + STEP_TIMEOUT).await
+        {
+            tracing::debug!(%error, "could not request the scrub after an erasure");
         }
     }
 

@@ -86,6 +86,8 @@ pub struct Boundary {
     pub trim: TrimState,
     /// Identifies the definition at its creation, once that was changed.
     pub original_hash: Option<u64>,
+    /// The event id of the latest step of an erasure that changed events; 0: none did.
+    pub erased_id: EventId,
 }
 
 /// How far the data of a boundary is removed.
@@ -149,6 +151,7 @@ impl Boundary {
             removed_to: Position::NONE,
             trim: TrimState::default(),
             original_hash: None,
+            erased_id: EventId::ZERO,
         }
     }
 
@@ -171,6 +174,11 @@ impl Boundary {
     /// for a boundary when it has removed settled events.
     pub(crate) fn allows_shortcuts(&self) -> bool {
         self.removed_to == Position::NONE || self.definition.retention == Retention::Everything
+    }
+
+    /// Whether events have lost fields since a check at `frontier`.
+    pub(crate) fn was_erased_after(&self, frontier: Position) -> bool {
+        frontier.prepare_position < self.erased_id.position_part()
     }
 
     /// Why the boundary does not take `request`, which names it.
@@ -216,6 +224,7 @@ impl Boundary {
             policy: self.definition.policy.to_record(),
             trim: self.trim.to_record(),
             original_hash: self.original_hash,
+            erased_id: self.erased_id.get(),
         }
         .encode_to_vec()
     }
@@ -249,6 +258,7 @@ impl Boundary {
             removed_to: row.removed_to.map_or(Position::NONE, position_from_record),
             trim: TrimState::from_record(row.trim),
             original_hash: row.original_hash,
+            erased_id: EventId::new(row.erased_id).map_err(|_| corrupt(None))?,
             definition: BoundaryDefinition {
                 name: row.name,
                 description: row.description,
@@ -320,6 +330,7 @@ mod tests {
             removed_to: Position { commit_position: 5, prepare_position: 16 },
             trim: TrimState { trimmed_at_ms: 100, held_since_ms: Some(99), ..TrimState::default() },
             original_hash: Some(1),
+            erased_id: EventId::ZERO,
         }
     }
 

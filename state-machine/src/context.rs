@@ -4,7 +4,7 @@
 //! all of its observations hold when it is applied. The leader checks them against the history, outside of apply, on
 //! a snapshot; the snapshot's frontier goes into the log with the save, and apply checks what became visible after it.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use prost::Message;
@@ -94,6 +94,19 @@ impl WriteContext {
         self.observations.iter().enumerate().map(move |(index, observation)| (observation, kind(index)))
     }
 
+    /// The names of the tags that an erasure has replaced by `exists`, in these observations.
+    pub fn erased_names(&self, indexes: Range<usize>) -> BTreeSet<String> {
+        let observations =
+            record::WriteContext::decode(self.encoded.clone()).unwrap_or_default().observations;
+        let queries = observations
+            .into_iter()
+            .take(indexes.end)
+            .skip(indexes.start)
+            .filter_map(|observation| observation.query);
+        let tags = queries.flat_map(|query| query.criteria).flat_map(|criterion| criterion.tags);
+        tags.filter(|tag| tag.erased).map(|tag| tag.key).collect()
+    }
+
     /// The query of each observation, without a copy.
     pub(crate) fn prepared_queries(&self) -> impl Iterator<Item = PreparedQuery> {
         (0..self.observations.len())
@@ -181,7 +194,14 @@ pub fn query_to_record(query: &Query) -> record::Query {
     let tag = |tag: &Tag| {
         let Predicate { comparison, by_name, negated } = tag.operator.predicate();
         let operator = comparison_to_record(comparison).into();
-        record::Tag { key: tag.key.clone(), operator, value: tag.value.clone(), by_name, negated }
+        record::Tag {
+            key: tag.key.clone(),
+            operator,
+            value: tag.value.clone(),
+            by_name,
+            negated,
+            erased: false,
+        }
     };
     let criterion =
         |criterion: &Criterion| record::Criterion { tags: criterion.tags.iter().map(tag).collect() };
@@ -191,7 +211,7 @@ pub fn query_to_record(query: &Query) -> record::Query {
 /// Reads a stored query. One that could not have been accepted is malformed: in the log it would have no meaning.
 pub fn query_from_record(query: record::Query) -> Result<Query, Malformed> {
     let tag = |tag: record::Tag| {
-        let record::Tag { key, operator, value, by_name, negated } = tag;
+        let record::Tag { key, operator, value, by_name, negated, .. } = tag;
         let is_it = |comparison: &Comparison| i32::from(comparison_to_record(*comparison)) == operator;
         let comparison = Comparison::ALL.into_iter().find(is_it).ok_or(Malformed::Context)?;
         Ok(Tag { key, operator: Predicate { comparison, by_name, negated }.into(), value })

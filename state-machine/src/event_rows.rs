@@ -1,9 +1,12 @@
 //! Writes and removes all rows of one event together: the event, its index entries, the boundary's counters, and
 //! its schedule and expiry rows.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
+use prost::Message;
 use tidemark_storage::{
-    EventKey,
+    Direction, EventId, EventKey, KeyRange, Position,
     metadata::encode_u64,
     tables::{self, Expiring},
 };
@@ -13,6 +16,8 @@ use crate::{
     fault::Fault,
     index::entry::{self, Named, NewEntries},
     query::LazyFields,
+    scan::first_rows,
+    seeded,
     state::State,
     stored_event::{Event, EventHeader},
 };
@@ -111,6 +116,66 @@ impl State<'_> {
             self.cache.windows.add(&self.overlay, boundary, event, known_values, now_ms)?;
         } else {
             self.spare_event = event.stored;
+        }
+        Ok(())
+    }
+
+    /// Stores `after`, which has other fields than `before` and the same place and times.
+    pub(crate) fn replace_event(
+        &mut self,
+        boundary: &Boundary,
+        (before, value_bytes): (&Event, usize),
+        after: &Event,
+    ) -> Result<(), Fault> {
+        let (key, value) = (after.key, after.stored.encode_to_vec());
+        let schedule_row = tables::schedule_key(boundary.due_ms(key.bucket), &key);
+        let has_size =
+            after.is_scheduled() && self.overlay.get(&schedule_row)?.is_some_and(|size| !size.is_empty());
+        if has_size {
+            self.overlay.put(schedule_row, encode_u64(value.len() as u64));
+        }
+        self.recount(key.boundary, (value_bytes, value.len()), has_size)?;
+        self.overlay.put(tables::event_key(&key), value);
+
+        let indexes = self.indexes(key.boundary, boundary.incarnation)?;
+        let [old, mut new] =
+            [before, after].map(|event| indexes.entries(&mut LazyFields::of(event), |_| true));
+        for (prefix, multiplicity) in new.multiple.drain(..) {
+            self.note_multiplicity(key.boundary, prefix, multiplicity)?;
+        }
+        let [old, new] = [old, new].map(|entries| BTreeSet::from_iter(entries.beginnings()));
+        for beginning in old.symmetric_difference(&new) {
+            if !seeded!(EntryHandedToErased) {
+                self.split_rows_over(key, beginning)?;
+            }
+            if new.contains(beginning) {
+                self.overlay.put(entry::key(beginning, key.position()), Bytes::new());
+            } else {
+                self.remove_entry(key, beginning)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives each event of a shared index row that spans `key` a row of its own. A backfill may have put others in between.
+    fn split_rows_over(&mut self, key: EventKey, beginning: &[u8]) -> Result<(), Fault> {
+        let own = entry::key(beginning, key.position());
+        let range =
+            KeyRange::new(own.clone(), entry::key(beginning, Position::new(key.bucket, EventId::MAX)));
+        let rows =
+            first_rows(&self.overlay, &range, Direction::Ascending, (entry::ROW_EVENTS_MAX, usize::MAX))?;
+        for (row, others) in
+            rows.into_iter().filter(|(row, others)| row.len() == own.len() && !others.is_empty())
+        {
+            let named: Vec<_> = Named::of(&row, others).collect::<Result<_, _>>()?;
+            if named.last().is_some_and(|first| *first > key.position()) {
+                break;
+            }
+            for position in named {
+                if self.overlay.get(&tables::event_key(&EventKey::at(key.boundary, position)))?.is_some() {
+                    self.overlay.put(entry::key(beginning, position), Bytes::new());
+                }
+            }
         }
         Ok(())
     }

@@ -116,6 +116,9 @@ pub enum Malformed {
     /// A save in the log has a context that no leader checked.
     #[error("the context of a save was not checked against the history")]
     ContextUnchecked,
+    /// A step of an erasure is not as a node writes it.
+    #[error("a step of an erasure is not well formed")]
+    Erasure,
 }
 
 struct Hex<'a>(&'a [u8]);

@@ -23,6 +23,7 @@ pub mod counters;
 #[doc(hidden)]
 pub mod cross_check;
 pub mod digest;
+pub mod erasure;
 mod event_rows;
 pub mod fault;
 pub mod first_format;

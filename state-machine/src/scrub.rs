@@ -58,11 +58,20 @@ impl ScrubEvent {
     pub(crate) fn take_effect(self, state: &mut State<'_>, position: Position) {
         match self {
             Self::Requested => {
-                state.overlay.put(tables::scrub_wanted_key(), tables::encode_position(position).to_vec())
+                state.overlay.put(tables::scrub_wanted_key(), tables::encode_position(position).to_vec());
+                state.overlay.delete(tables::scrub_needed_key());
             }
             Self::Finished(id) => state.overlay.put(tables::scrub_finished_key(), metadata::encode_u64(id)),
         }
     }
+}
+
+/// An erasure has finished, so the files need a scrub.
+pub(crate) fn note_need(state: &mut State<'_>) -> Result<(), Fault> {
+    if state.overlay.get(&tables::scrub_needed_key())?.is_none() {
+        state.overlay.put(tables::scrub_needed_key(), metadata::encode_u64(state.cache.clock.0));
+    }
+    Ok(())
 }
 
 /// Whether an encoded event needs feature level 15.
@@ -81,6 +90,8 @@ pub struct Scrubs {
     pub finished: u64,
     /// Finished by this replica. A snapshot resets it.
     pub scrubbed: u64,
+    /// When the first erasure since the latest request finished, milliseconds since 1970.
+    pub needed_since_ms: Option<u64>,
 }
 
 impl Scrubs {
@@ -97,6 +108,7 @@ impl Scrubs {
             wanted_at_ms: bucket.get(),
             finished: id(tables::scrub_finished_key())?,
             scrubbed: id(tables::scrubbed_key())?,
+            needed_since_ms: Some(id(tables::scrub_needed_key())?).filter(|ms| *ms > 0),
         })
     }
 

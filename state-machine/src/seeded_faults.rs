@@ -176,11 +176,23 @@ mod planted {
         ScrubKeepsSegment,
         /// A scrub does not apply to its copy what was committed meanwhile.
         ScrubSkipsReplay,
+        /// Apply accepts a check from before a step of an erasure.
+        ErasureUnseen,
+        /// A second history check relies on the first although an erasure came between them.
+        RecheckKeepsOld,
+        /// A window keeps the values that an erasure has removed.
+        WindowKept,
+        /// A shared index row goes on naming an event that has lost its value.
+        EntryHandedToErased,
+        /// An erasure changes events first, so that its repeat misses contexts.
+        EventsBeforeContexts,
+        /// An erasure does not look for events that have moved or fired since its plan.
+        OnePlanOnly,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 70] = [
+        pub const ALL: [(&'static str, Self); 76] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -251,6 +263,12 @@ mod planted {
             ("after-ignores-cut", Self::AfterIgnoresCut),
             ("scrub-keeps-segment", Self::ScrubKeepsSegment),
             ("scrub-skips-replay", Self::ScrubSkipsReplay),
+            ("erasure-unseen", Self::ErasureUnseen),
+            ("recheck-keeps-old", Self::RecheckKeepsOld),
+            ("window-kept", Self::WindowKept),
+            ("entry-handed-to-erased", Self::EntryHandedToErased),
+            ("events-before-contexts", Self::EventsBeforeContexts),
+            ("one-plan-only", Self::OnePlanOnly),
         ];
 
         /// The fault of this name.

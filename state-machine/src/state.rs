@@ -324,6 +324,21 @@ impl<'a> State<'a> {
         Ok(())
     }
 
+    /// An event's row has another size now. `is_scheduled`: its bytes are counted as scheduled, too.
+    pub(crate) fn recount(
+        &mut self,
+        boundary: BoundaryHash,
+        (before, after): (usize, usize),
+        is_scheduled: bool,
+    ) -> Result<(), Fault> {
+        let counters = self.counters_of(boundary)?;
+        counters.bytes = counters.bytes + after as u64 - before as u64;
+        if is_scheduled {
+            counters.scheduled_bytes = counters.scheduled_bytes + after as u64 - before as u64;
+        }
+        Ok(())
+    }
+
     /// An event of `boundary` has left the schedule, where its row had the value `size`.
     pub(crate) fn uncount_scheduled(&mut self, boundary: BoundaryHash, size: &[u8]) -> Result<(), Fault> {
         let counters = self.counters_of(boundary)?;
@@ -403,7 +418,7 @@ impl<'a> State<'a> {
     }
 
     /// Tells searches that an event has several values in the index with `prefix`.
-    fn note_multiplicity(
+    pub(crate) fn note_multiplicity(
         &mut self,
         boundary: BoundaryHash,
         prefix: Vec<u8>,

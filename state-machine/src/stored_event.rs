@@ -16,7 +16,7 @@ use prost::{
     encoding::{self, DecodeContext, WireType},
 };
 use tidemark_proto::record::{self, StoredEvent};
-use tidemark_storage::{Bucket, EventId, EventKey, Overlay, Position, tables};
+use tidemark_storage::{Bucket, EventId, EventKey, Overlay, Position, Read, tables};
 
 use crate::{fault::Fault, write_id::WriteId};
 
@@ -118,6 +118,9 @@ impl<'a> EventHeader<'a> {
 /// The number of `StoredEvent.attributes`.
 const ATTRIBUTES_TAG: u32 = 7;
 
+/// The number of `StoredEvent.erasure`.
+const ERASURE_TAG: u32 = 12;
+
 /// Takes the next field of a message: its number, its wire type, and the bytes after those.
 fn next_field<'a>(rest: &mut &'a [u8]) -> Result<(u32, WireType, &'a [u8]), DecodeError> {
     let (tag, wire_type) = encoding::decode_key(rest)?;
@@ -141,6 +144,11 @@ pub(crate) fn repeats_an_attribute(mut stored: &[u8]) -> bool {
     first.is_some_and(|key| others.contains(&key)) || others.windows(2).any(|pair| pair[0] == pair[1])
 }
 
+/// Whether an erasure has changed the encoded event.
+pub(crate) fn is_erased(mut stored: &[u8]) -> bool {
+    std::iter::from_fn(|| next_field(&mut stored).ok()).any(|(tag, ..)| tag == ERASURE_TAG)
+}
+
 /// One event as it is stored, with its place.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Event {
@@ -151,6 +159,14 @@ pub struct Event {
 }
 
 impl Event {
+    /// The event under `key`, visible or not, and the size of its value.
+    pub(crate) fn read(source: &(impl Read + ?Sized), key: EventKey) -> Result<Option<(Self, usize)>, Fault> {
+        source
+            .get(&tables::event_key(&key))?
+            .map(|value| Ok((Self::decode(key, value.clone())?, value.len())))
+            .transpose()
+    }
+
     /// Decodes the value under `key`.
     pub fn decode(key: EventKey, value: Bytes) -> Result<Self, Fault> {
         Self::decode_into(StoredEvent::default(), key, value)
@@ -235,6 +251,9 @@ pub struct EncodedEvent {
     pub attributes: Vec<record::Attribute>,
     #[prost(uint32, tag = "8")]
     write_index: u32,
+    /// The id of the latest erasure that changed it.
+    #[prost(string, tag = "12")]
+    pub erasure: String,
     /// Replicated time of its entry, milliseconds since 1970.
     #[prost(fixed64, tag = "16")]
     pub appended_at_ms: u64,

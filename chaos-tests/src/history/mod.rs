@@ -21,7 +21,7 @@ pub use self::{
     leases::{Contended, EPOCH_KEY, Held, LeaseAnswer, LeaseChange, LeaseStep},
     replicas::{AppliedEntry, ClockSeen, Election, FinalState, LogView, LoggedEntry},
     requests::{Append, Level, Lookup, Outcome, Read},
-    retention::{KEPT_EVENTS_MIN, Retained, Scrubbed},
+    retention::{ADDRESS_PREFIX, Forgotten, KEPT_EVENTS_MIN, Retained, Scrubbed},
     schedules::{Planned, Shown},
     subscriptions::{Subscribed, Told},
 };
@@ -73,6 +73,10 @@ pub struct History {
     pub retained: Vec<Vec<Retained>>,
     /// One for each node, in a run with a scrub.
     pub scrubbed: Vec<Scrubbed>,
+    /// The people whose erasure was acknowledged.
+    pub forgotten: Vec<Forgotten>,
+    /// The addresses in the rows of all nodes at the end, in a simulated run with erasures.
+    pub stored_addresses: std::collections::BTreeSet<String>,
 }
 
 impl History {

@@ -1,4 +1,4 @@
-//! What the only client of a boundary with limits did and saw, and what a scrub has left.
+//! What the only client of a boundary with limits did and saw, and what erasures and scrubs have left.
 
 use tidemark_storage::Position;
 
@@ -39,4 +39,24 @@ pub struct Scrubbed {
     pub before_request: u64,
     /// The node's log was purged up to here.
     pub purged: Option<u64>,
+}
+
+/// An address is this, a number and a dot.
+pub const ADDRESS_PREFIX: &str = "address-";
+
+/// A person whose address was erased, and what a linearizable read of their events returned afterwards.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Forgotten {
+    /// It stood in their events and conditions.
+    pub address: String,
+    /// The positions of their events before the erasure.
+    pub before: Vec<Position>,
+    /// The positions afterwards, each with whether the event has the address.
+    pub after: Vec<(Position, bool)>,
+    /// Whether the address of a neighbour in the same save is still found.
+    pub has_neighbour: bool,
+    /// An event id by which one of their events had lost it.
+    pub erased_by_id: i64,
+    /// Acknowledged saves whose condition was that all their events have an address.
+    pub saves: Vec<Position>,
 }

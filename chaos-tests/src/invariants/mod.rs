@@ -29,7 +29,10 @@ pub use self::{
     },
     leases::{fenced_effects, lease_linearizable, leases_run_their_time, one_holder},
     reads::{at_least_reads, latest_linearizable, linearizable_reads, reads_are_prefixes},
-    retention::{after_covers_removed, cut_within_bounds, no_silent_gap, scrub_leaves_no_log},
+    retention::{
+        after_covers_removed, conditions_see_erasure, cut_within_bounds, erased_is_gone,
+        erasure_keeps_the_rest, no_silent_gap, scrub_leaves_no_log,
+    },
     saves::{
         acknowledged_once, idempotent_repeats, nothing_unasked, one_attempt_per_entry, positions_increase,
         real_time_order, rejected_absent, unknown_at_most_once,
@@ -108,6 +111,9 @@ pub const ALL: &[(&str, Check)] = &[
     ("cut_within_bounds", cut_within_bounds::check),
     ("after_covers_removed", after_covers_removed::check),
     ("scrub_leaves_no_log", scrub_leaves_no_log::check),
+    ("conditions_see_erasure", conditions_see_erasure::check),
+    ("erasure_keeps_the_rest", erasure_keeps_the_rest::check),
+    ("erased_is_gone", erased_is_gone::check),
 ];
 
 /// Every violation, one per invariant.

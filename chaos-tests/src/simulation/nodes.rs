@@ -51,6 +51,13 @@ impl Nodes for Cluster {
         consumer::open(self, node, open)
     }
 
+    fn erased_id(&self, boundary: &str) -> Option<i64> {
+        let known = self.running().into_iter().filter_map(|(_, node)| {
+            tidemark_state_machine::read::boundary_by_name(&*node.raft.database(), boundary).ok()?
+        });
+        known.map(|boundary| boundary.erased_id.position_part()).max()
+    }
+
     fn sent(&self, stream: &str, event_id: &str, attempt: u32) -> Option<Duration> {
         let sent = self.trace.last(&consumer::sent(stream, event_id.to_owned(), attempt));
         Some(sent.expect("what arrives was sent"))

@@ -31,6 +31,7 @@ use crate::{
         self,
         churn::Churn,
         decisions::Client,
+        erasure::ErasureClient,
         groups::Groups,
         ledger::{Entry, Kind, LedgerClient},
         registration::{Claim, RegistrationClient},
@@ -66,7 +67,7 @@ const GROUPS_EVERY: u64 = 4;
 /// Seeds divisible by this have no indexes.
 const UNINDEXED_EVERY: u64 = 3;
 
-/// One of this many runs has scrubs.
+/// One of this many runs has erasures and scrubs.
 const SCRUBS_EVERY: u64 = 3;
 
 /// How long things break, in simulated time.
@@ -358,6 +359,10 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
         let client = RetentionClient::new(random.random(), cluster.clone(), "limited".to_owned());
         books.push(tokio::spawn(client.run(Arc::clone(&history), until)));
     }
+    if scrubs.is_some() {
+        let client = ErasureClient::new(random.random(), cluster.clone(), "people".to_owned(), until);
+        books.push(tokio::spawn(client.run(Arc::clone(&history))));
+    }
     while Instant::now() < until {
         tokio::time::sleep(LOG_CHECK_INTERVAL).await;
         compare_logs(&cluster, &history).await?;
@@ -375,6 +380,7 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
         let scrubbed = scrub::finished(&cluster, before_request).await?;
         history.lock().scrubbed = scrubbed;
         converge(&cluster).await?;
+        history.lock().stored_addresses = scrub::stored_addresses(&cluster);
     }
     compare_logs(&cluster, &history).await?;
     let finals = final_states(&cluster).await?;

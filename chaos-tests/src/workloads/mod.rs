@@ -7,6 +7,7 @@ mod attempts;
 pub mod churn;
 mod consumer;
 pub mod decisions;
+pub mod erasure;
 pub mod groups;
 pub mod ledger;
 mod newest_seen;
@@ -87,6 +88,11 @@ pub trait Nodes: Clone + Send + Sync + 'static {
 
     /// Opens the stream of a consumer, which ends with the node. Nothing if the node is down.
     fn consume(&self, node: u64, open: v1::ConsumeOpen) -> Option<Connection>;
+
+    /// The event id of the latest step of an erasure that a running node has applied. Nothing: only the nodes know.
+    fn erased_id(&self, _boundary: &str) -> Option<i64> {
+        None
+    }
 
     /// When a leader sent what a consumer of this name has got. Nothing: only the leader knows.
     fn sent(&self, consumer: &str, event_id: &str, attempt: u32) -> Option<Duration>;

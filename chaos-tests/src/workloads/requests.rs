@@ -7,8 +7,9 @@ use tidemark_proto::{
     ApiError,
     v1::{
         self, access_client::AccessClient, access_server::Access, boundaries_client::BoundariesClient,
-        event_store_client::EventStoreClient, event_store_server::EventStore, groups_client::GroupsClient,
-        schedules_client::SchedulesClient, subscriptions_client::SubscriptionsClient,
+        erasures_client::ErasuresClient, event_store_client::EventStoreClient,
+        event_store_server::EventStore, groups_client::GroupsClient, schedules_client::SchedulesClient,
+        subscriptions_client::SubscriptionsClient,
     },
 };
 use tokio::time::Instant;
@@ -61,6 +62,7 @@ requests! {
     CommitPositionRequest -> CommitPositionResponse: SubscriptionsClient.commit_position(&);
     DeletePositionRequest -> DeletePositionResponse: SubscriptionsClient.delete_position(&);
     ChangeBoundaryRequest -> ChangeBoundaryResponse: BoundariesClient.change_boundary(&);
+    EraseRequest -> EraseResponse: ErasuresClient.erase(&);
     CancelScheduledRequest -> CancelScheduledResponse: SchedulesClient.cancel_scheduled(&);
     RescheduleScheduledRequest -> RescheduleScheduledResponse: SchedulesClient.reschedule_scheduled(&);
     GetGroupRequest -> GetGroupResponse: GroupsClient.get_group(&);

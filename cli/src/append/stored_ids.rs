@@ -1,6 +1,6 @@
 //! Finds the events of a file that the boundary had before the import began, by their own ids.
 //!
-//! An id is a label that need not be unique, so type and data must agree, too.
+//! An id is a label that need not be unique, so type and data must agree, too. Of an erased event only the type can.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -114,6 +114,7 @@ impl StoredIds {
             {
                 Stored::Same
             }
+            id if self.events.contains(&of_erased(id, &event.event_type)) => Stored::Same,
             _ => Stored::Other,
         };
         Ok(events.iter().map(stored).collect())
@@ -122,6 +123,8 @@ impl StoredIds {
     fn add(&mut self, events: &[Event]) {
         for event in events.iter().filter(|event| !event.event_id.is_empty()) {
             self.ids.insert(blake3::hash(event.event_id.as_bytes()));
+            self.events
+                .extend((!event.erasure.is_empty()).then(|| of_erased(&event.event_id, &event.event_type)));
             self.events.insert(fingerprint(
                 &event.event_id,
                 &event.event_type,
@@ -161,6 +164,10 @@ async fn next_page(
         request.count = 0;
     }
     Ok(Some(page.events))
+}
+
+fn of_erased(id: &str, event_type: &str) -> Hash {
+    digest_of([id.as_bytes(), event_type.as_bytes()])
 }
 
 /// The same whatever the spacing of the data and the order of its root fields.

@@ -15,18 +15,7 @@ pub struct DurationError;
 /// # Errors
 /// The text is not a duration.
 pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
-    let split = text.find(|c: char| !c.is_ascii_digit()).ok_or(DurationError)?;
-    let (number, unit) = text.split_at(split);
-    let unit_ms = match unit {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return Err(DurationError),
-    };
-    let ms = number.parse::<u64>().ok().and_then(|number| number.checked_mul(unit_ms));
-    ms.filter(|ms| *ms > 0).map(Duration::from_millis).ok_or(DurationError)
+    tidemark_proto::text::times::parse_duration(text).ok_or(DurationError)
 }
 
 /// The text is not a date and time.

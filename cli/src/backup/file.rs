@@ -87,10 +87,7 @@ impl PartFile {
     pub fn finish(mut self) -> Result<(), CliError> {
         fs::rename(&self.part, &self.target).map_err(file_error("write", &self.target))?;
         self.finished = true;
-        let directory = match self.target.parent() {
-            Some(parent) if !parent.as_os_str().is_empty() => parent,
-            _ => Path::new("."),
-        };
+        let directory = directory_of(&self.target);
         File::open(directory).and_then(|dir| dir.sync_all()).map_err(file_error("sync", directory))
     }
 }
@@ -102,6 +99,11 @@ impl Drop for PartFile {
             let _ = fs::remove_file(&self.part);
         }
     }
+}
+
+/// The directory that holds `file`.
+pub fn directory_of(file: &Path) -> &Path {
+    file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 /// Whether the file is still the one at `path`.

@@ -20,7 +20,7 @@ use crate::{
 };
 
 pub use self::contents::{Contents, open};
-pub use self::file::PartFile;
+pub use self::file::{PartFile, directory_of};
 
 /// Writes everything that a cluster stores into one file
 ///

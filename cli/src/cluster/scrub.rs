@@ -40,8 +40,7 @@ async fn wait(client: &Client, id: u64) -> Result<(), CliError> {
         if info.scrub_finished >= id {
             return Ok(());
         }
-        // Without the right OBSERVE no member seems to respond.
-        let text = progress(&info).filter(|_| info.members.iter().any(|member| member.reachable));
+        let text = progress(&info);
         if text != told {
             told = text.inspect(|text| note(text));
         }

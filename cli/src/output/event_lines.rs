@@ -24,6 +24,9 @@ pub fn ndjson(event: &Event) -> Result<String, CliError> {
         let ttl_ms = ms(expires) - ms(created);
         line.push_str(&format!(",\"ttl_ms\":{ttl_ms},\"expires_at\":{}", json!(timestamp(expires))));
     }
+    if !event.erasure.is_empty() {
+        line.push_str(&format!(",\"erasure\":{}", json!(event.erasure)));
+    }
     if let Some(condition) = &event.condition {
         let fire_if: Vec<_> = condition.fire_if.iter().map(expectation_text).collect();
         line.push_str(&format!(",\"handle\":{},\"fire_if\":{}", condition.handle, json!(fire_if)));

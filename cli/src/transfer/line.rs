@@ -132,6 +132,8 @@ struct Event<'a> {
     happened_at_ms: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     expires_at_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    erasure: String,
 }
 
 /// What only the store can read.
@@ -252,6 +254,7 @@ fn put_event(lines: &mut Vec<u8>, key: &EventKey, stored: &StoredEvent) {
         appended_at_ms: stored.appended_at_ms,
         happened_at_ms: stored.happened_at_ms,
         expires_at_ms: stored.expires_at_ms,
+        erasure: stored.erasure.clone(),
     };
     put(lines, &Line::Event(Box::new(event)));
 }
@@ -397,6 +400,7 @@ fn event_row(boundary: &str, event: Event<'_>) -> Result<(Bytes, Bytes), LineErr
         appended_at_ms: event.appended_at_ms,
         happened_at_ms: event.happened_at_ms,
         expires_at_ms: event.expires_at_ms,
+        erasure: event.erasure,
         write_commit_position: event.write_commit_position,
     };
     let key = EventKey::at(BoundaryHash::of(boundary), at);

@@ -3,6 +3,7 @@
 mod access;
 mod backups;
 mod boundaries;
+mod erasures;
 mod generated;
 mod groups;
 mod indexes;

@@ -32,6 +32,19 @@ def test_an_event_comes_back_as_it_was_saved(client, boundary):
     assert event.expires_at - event.appended_at == timedelta(seconds=60)
 
 
+def test_an_erasure_needs_the_id_of_its_dry_run(client, boundary):
+    client.save(boundary, NewEvent("Joined", {"customer": "c-7", "email": "ann@example.org"}))
+    plan = client.erase(boundary, "customer=c-7", fields="email")
+    assert [event.erasure for event in client.read(boundary)] == [""]
+    for wrong in {"confirm": True}, {"feilds": ["name"]}:
+        with pytest.raises(TypeError, match=next(iter(wrong))):
+            client.erase(boundary, "customer=c-7", fields="email", **wrong)
+    done = client.erase(boundary, "customer=c-7", fields=["email"], confirm=plan.erasure.id)
+    [event] = client.read(boundary)
+    assert (event.json(), event.erasure) == ({"customer": "c-7"}, plan.erasure.id)
+    assert client.call("Erasures.ListErasures", v1.ListErasuresRequest(boundary=boundary)).erasures == [done.erasure]
+
+
 def test_scheduled_events_wait(client, boundary):
     tomorrow = datetime.now(UTC).replace(microsecond=0) + timedelta(days=1)
     overdue = NewEvent("Overdue", {}, delay=timedelta(days=2), fire_if=[Observation("@type=Paid", NOTHING)])

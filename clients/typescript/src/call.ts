@@ -32,6 +32,7 @@ export async function call<I extends DescMessage, O extends DescMessage>(
     throw new TypeError("call() takes a unary method, like v1.Groups.method.listGroups");
   if (method.name === "SaveEvents") throw new TypeError("a retry of SaveEvents could write twice: use save()");
   const attempts = new Attempts(cluster, options);
+  attempts.isLong = method.name === "Erase";
   try {
     return await attempts.unary(method, request);
   } catch (error) {

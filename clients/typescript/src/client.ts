@@ -6,6 +6,7 @@ import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } fro
 import { call } from "./call.js";
 import { Cluster } from "./cluster.js";
 import { type Decided, type DecideOptions, Decider, type Decision, type DecisionContext } from "./decide.js";
+import { type Erased, type EraseOptions, erase } from "./erase.js";
 import { listOf, type NewEvent, type Written } from "./events.js";
 import { type Facts, type Found, readLatest } from "./facts.js";
 import { Bond } from "./identity.js";
@@ -94,6 +95,14 @@ export class Client implements AsyncDisposable {
   save(boundary: string, events: NewEvent | readonly NewEvent[], options: SaveOptions = {}): Promise<Written> {
     checkSurplus("save", arguments, 3);
     return this.#saver.save(boundary, events, options);
+  }
+
+  /**
+   * Reports which fields the matching events would lose. With `confirm`, the `erasure.id` of that, erases them.
+   * After an error the erasure may be incomplete: repeat the call with the same id.
+   */
+  erase(boundary: string, query: QueryLike, options: EraseOptions): Promise<Erased> {
+    return erase(this.#cluster, boundary, query, options);
   }
 
   /** Reads the events that match, or all, in order. */

@@ -77,6 +77,8 @@ export function hasWorked(startedAt: number | undefined): boolean {
 export class Attempts {
   readonly deadline: number;
   mayBeWritten = false;
+  /** One attempt may take all the time of the call. */
+  isLong = false;
   private readonly signal: AbortSignal | undefined;
   private failures = 0;
   private hasRenewed = false;
@@ -124,7 +126,7 @@ export class Attempts {
     this.cluster.enter();
     const marginMs = this.failures > 0 ? TIMER_EARLY_MS : 0;
     if (now() + marginMs >= this.deadline) throw new UnavailableError(this.last);
-    return Math.min(this.deadline, now() + this.cluster.settings.attemptTimeoutMs);
+    return this.isLong ? this.deadline : Math.min(this.deadline, now() + this.cluster.settings.attemptTimeoutMs);
   }
 
   /** Waits before the next attempt, or throws a final answer. */

@@ -92,6 +92,8 @@ export class Event {
   /** When it was saved: earlier than `createdAt` if it was scheduled. */
   readonly appendedAt: Date;
   readonly expiresAt: Date | undefined;
+  /** The id of the latest erasure that has removed fields from it. */
+  readonly erasure?: string | undefined;
 
   /** Makes an event for a test of a deciding function or a handler. */
   constructor(type: string, data: Payload, fields: Partial<Omit<Event, "type" | "data" | "json" | "text">> = {}) {
@@ -106,6 +108,7 @@ export class Event {
     this.createdAt = fields.createdAt ?? new Date(0);
     this.appendedAt = fields.appendedAt ?? this.createdAt;
     this.expiresAt = fields.expiresAt;
+    this.erasure = fields.erasure;
   }
 
   /** The data as a text in UTF-8. */
@@ -191,6 +194,7 @@ export function eventOf(message: v1.Event): Event {
     createdAt: message.dateCreated && timestampDate(message.dateCreated),
     appendedAt: message.dateAppended && timestampDate(message.dateAppended),
     expiresAt: message.expiresAt && timestampDate(message.expiresAt),
+    erasure: message.erasure || undefined,
   });
 }
 

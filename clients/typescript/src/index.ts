@@ -10,6 +10,7 @@
 export { Client } from "./client.js";
 export { Credentials } from "./credentials.js";
 export type { Decided, DecideOptions, Decision, DecisionContext } from "./decide.js";
+export type { Erased, EraseOptions } from "./erase.js";
 export {
   ApiError,
   ClosedError,

@@ -21,6 +21,20 @@ test("an event comes back as it was saved", async (t) => {
   assert.equal(event.expiresAt - event.appendedAt, 60_000);
 });
 
+test("an erasure needs the id of its dry run", async (t) => {
+  const { client, boundary } = await newBoundary(t);
+  await client.save(boundary, { type: "Joined", data: { customer: "c-7", email: "ann@example.org" } });
+  const erase = (options) => client.erase(boundary, "customer=c-7", { fields: "email", ...options });
+  const { id } = (await erase()).erasure;
+  assert.equal((await client.read(boundary).toArray())[0].erasure, undefined);
+  await assert.rejects(erase({ confirm: true }), /erasure.id/);
+  await assert.rejects(erase({ all_except: ["name"] }), /all_except/);
+  const { erasure } = await erase({ confirm: id });
+  const [event] = await client.read(boundary).toArray();
+  assert.deepEqual([event.json(), event.erasure], [{ customer: "c-7" }, id]);
+  assert.deepEqual((await client.call(v1.Erasures.method.listErasures, { boundary })).erasures, [erasure]);
+});
+
 test("scheduled events wait", async (t) => {
   const { client, boundary } = await newBoundary(t);
   const tomorrow = new Date(Date.now() + 86_400_000);

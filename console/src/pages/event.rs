@@ -154,6 +154,9 @@ fn facts(boundary: &str, event: &v1::Event) -> Markup {
             dt { "Expires" } dd { @if event.expires_at.is_some() { (time::of(event.expires_at)) } @else { "never" } }
             dt { "Position" } dd { code { (observed_text(event.position.as_ref())) } }
             dt { "Id" } dd { code { (event.event_id) } }
+            @if !event.erasure.is_empty() {
+                dt { "Fields erased" } dd { a href={ (links::tab(boundary, "settings")) "#erasures" } { code { (event.erasure) } } }
+            }
             @if !event.attributes.is_empty() {
                 dt { "Attributes" }
                 dd {
@@ -194,6 +197,9 @@ async fn because_of(visit: &Visit, write_id: &str) -> Markup {
     html! {
         @if causes.is_empty() { p.empty { "Its save had no condition." } }
         ul.related { @for cause in causes { (cause) } }
+        @if !context.erased_fields.is_empty() {
+            p.muted { "An erasure has replaced the comparisons of " code { (context.erased_fields.join(", ")) } " by " code { "exists" } "." }
+        }
         @if context.next_index > 0 { p { a href=(format!("?causes={}", context.next_index)) { "Further conditions" } } }
     }
 }

@@ -1,4 +1,4 @@
-//! A boundary's figures, indexes and history, and its deletion.
+//! A boundary's figures, indexes, erasures and history, and its deletion.
 
 use maud::{Markup, html};
 use serde_json::json;
@@ -6,12 +6,14 @@ use tidemark_proto::{
     ApiError,
     query_text::observed_text,
     text::{
+        erasure,
         figures::{bytes, counted, grouped},
         index::{FieldText, condition_text, fields_text},
         retention,
     },
     v1::{
-        self, BoundaryState, IndexState, boundaries_client::BoundariesClient, indexes_client::IndexesClient,
+        self, BoundaryState, IndexState, boundaries_client::BoundariesClient,
+        erasures_client::ErasuresClient, indexes_client::IndexesClient,
     },
 };
 
@@ -32,12 +34,23 @@ use crate::{
 const INDEXES: Table<5> =
     Table([("Name", "type"), ("Fields", "text"), ("Where", "text"), ("State", ""), ("Action", "act")]);
 
+const ERASURES: Table<6> = Table([
+    ("Finished", "when"),
+    ("State", "type"),
+    ("Fields", "text"),
+    ("Events", ""),
+    ("Reference", "text"),
+    ("Id", "position"),
+]);
+const ERASURES_MAX: u32 = 20;
+
 pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
     let name = visit.boundary();
     let request = v1::GetBoundaryRequest { name: name.to_owned(), consistency: visit.consistency() };
-    let (found, indexes, history) = tokio::join!(
+    let (found, indexes, erasures, history) = tokio::join!(
         call!(visit, BoundariesClient.get_boundary, request),
         indexes(visit),
+        erasures(visit),
         history::of(visit, Some(name))
     );
     let is_active = found
@@ -54,6 +67,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
     let body = html! {
         section #facts data-refresh { (failure::part(visit, found, |found| facts(visit, found, &holds))) }
         @if is_active { section { h2 { "Indexes" } div #indexes data-refresh { (indexes) } (new_index(visit)) } }
+        (erasures)
         section { h2 { "Who changed this boundary" } (history) }
         @if exists {
             section {
@@ -112,6 +126,36 @@ pub(crate) async fn drop_index(visit: &Visit) -> Result<Answer, ApiError> {
     };
     call!(visit, IndexesClient.drop_index, request).await?;
     Ok(Change::Dropped.shown_at(&links::tab(visit.boundary(), "settings")))
+}
+
+/// Nothing if there are none, or if the caller does not manage the boundary.
+async fn erasures(visit: &Visit) -> Markup {
+    let request = v1::ListErasuresRequest {
+        boundary: visit.boundary().to_owned(),
+        count: ERASURES_MAX,
+        consistency: visit.consistency(),
+        ..Default::default()
+    };
+    let listed = call!(visit, ErasuresClient.list_erasures, request).await.unwrap_or_default();
+    let rows = listed.erasures.iter().map(|one| {
+        ERASURES.row(cells![
+            { @if one.finished_at.is_some() { (time::of(one.finished_at)) } },
+            { (erasure::state(one)) },
+            { (erasure::fields(one)) },
+            { (grouped(one.events)) },
+            { (one.reference) },
+            { (one.id) },
+        ])
+    });
+    html! {
+        @if !listed.erasures.is_empty() {
+            section #erasures data-refresh {
+                h2 { "Erasures" }
+                (ERASURES.around("erased", rows))
+                @if !listed.next_id.is_empty() { p.muted { code { "tidemark erasure list" } " shows the older ones, too." } }
+            }
+        }
+    }
 }
 
 fn facts(visit: &Visit, found: v1::GetBoundaryResponse, holds: &[v1::Hold]) -> Markup {

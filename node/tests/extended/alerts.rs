@@ -36,6 +36,7 @@ SubscriberStalled   tidemark_subscriber_backlog_age_seconds{}               60  
 RelayBehind         tidemark_relay_backlog_age_seconds{}                    5          0+60
 RetentionPaused     tidemark_retention_paused{}                             0          1
 RetentionHeld       tidemark_retention_held_seconds{}                       0+60       3000+60
+ErasureInterrupted  tidemark_erasures{state="interrupted",}                 0          1
 ScrubStalled        tidemark_scrub_pending_seconds{}                        0+60       86000+60
 NatsUnreachable     tidemark_nats_unreachable{}                             0          1
 LogDropped          tidemark_dropped_log_lines_total{}                      7          0+1

@@ -1,5 +1,7 @@
 //! Limits, holds and rewinds as an operator uses them.
 
+mod erasure;
+
 use futures::{StreamExt, TryStreamExt};
 use serde_json::Value;
 use tidemark_client::{Client, Error, EventToSave, SaveRequest};
@@ -16,7 +18,8 @@ struct Operator {
 
 impl Operator {
     async fn new() -> Self {
-        let cluster = Cluster::start(3, |_| {}).await;
+        let cluster =
+            Cluster::start(3, |config| config.storage.scrub_after = std::time::Duration::from_secs(5)).await;
         let follower = (cluster.leader().await + 1) % 3;
         Self {
             client: cluster.client(follower).await,

@@ -13,6 +13,16 @@ async fn boundaries_groups_subscriptions_leases_and_members_are_shown_by_rights(
     let mut open = Vec::new();
     for name in ["a_secret", "orders", "p_secret", "shared"] {
         create(admin, boundary(name)).await;
+        let query = Some(v1::Query { text: "customer=c-7".into(), ..Default::default() });
+        let request = v1::EraseRequest {
+            boundary: name.into(),
+            query,
+            fields: vec!["email".into()],
+            ..Default::default()
+        };
+        let patience = std::time::Duration::from_secs(60);
+        let id = admin.erase(&request, patience).await.unwrap().erasure.unwrap().id;
+        admin.erase(&v1::EraseRequest { id, confirm: true, ..request }, patience).await.unwrap();
         for reader in ["billing", "mailer"] {
             let definition = Some(v1::GroupDefinition { name: reader.into(), ..Default::default() });
             admin
@@ -49,6 +59,11 @@ async fn boundaries_groups_subscriptions_leases_and_members_are_shown_by_rights(
     assert_eq!(
         (&*page.boundaries[0].definition.as_ref().unwrap().name, &*page.next_name),
         ("orders", "shared")
+    );
+    let manager = secured.client(0, &secured.user("manager", &["MANAGE:orders", "READ:shared"]).await.secret);
+    assert_eq!(
+        Vec::from_iter(manager.list_erasures("").await.unwrap().into_iter().map(|one| one.boundary)),
+        ["orders"]
     );
     let groups = shop.list_groups("orders").await.unwrap();
     assert_eq!(Vec::from_iter(groups.into_iter().map(|group| group.definition.unwrap().name)), ["mailer"]);

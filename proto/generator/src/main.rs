@@ -12,7 +12,7 @@ use protox::prost_reflect::prost_types::FileDescriptorSet;
 
 const RECORD: &str = "tidemark/record/record.proto";
 const PEER: &str = "tidemark/peer/v1/peer.proto";
-const API: [&str; 12] = [
+const API: [&str; 13] = [
     "tidemark/v1/types.proto",
     "tidemark/v1/event_store.proto",
     "tidemark/v1/backups.proto",
@@ -25,6 +25,7 @@ const API: [&str; 12] = [
     "tidemark/v1/subscriptions.proto",
     "tidemark/v1/access.proto",
     "tidemark/v1/reads.proto",
+    "tidemark/v1/erasures.proto",
 ];
 
 /// Messages with a password or a token: their `Debug` shows nothing.
@@ -88,11 +89,11 @@ fn messages(out: &Path) -> prost_build::Config {
     config
 }
 
-/// The rows of access are also the data of events in the catalog, without what apply derives.
+/// The rows of access and of erasures are also the data of events in the catalog, without what apply derives.
 fn with_json(mut config: prost_build::Config) -> prost_build::Config {
     let derive =
         r#"#[cfg_attr(feature = "json", derive(serde::Serialize, serde::Deserialize), serde(default))]"#;
-    for message in ["Grant", "UserRow", "RoleRow", "TokenRow", "AccessRow", "QuotaRow"] {
+    for message in ["Grant", "UserRow", "RoleRow", "TokenRow", "AccessRow", "QuotaRow", "ErasureRow"] {
         config.message_attribute(format!(".tidemark.record.{message}"), derive);
     }
     let derived = [
@@ -102,6 +103,8 @@ fn with_json(mut config: prost_build::Config) -> prost_build::Config {
         "RoleRow.users",
         "TokenRow.id",
         "TokenRow.issued_at_ms",
+        "ErasureRow.begun_at",
+        "ErasureRow.finished_at",
     ];
     for field in derived {
         config.field_attribute(

@@ -12,6 +12,8 @@ pub fn progress(cluster: &GetClusterInfoResponse) -> Option<String> {
         };
         format!("; node {} {activity}", member.node_id)
     });
+    // Without the permission OBSERVE no member seems to respond.
+    let left = left.filter(|_| cluster.members.iter().any(|member| member.reachable));
     (cluster.scrub_finished < cluster.scrub_wanted)
         .then(|| format!("scrub {} is in progress{}", cluster.scrub_wanted, String::from_iter(left)))
 }

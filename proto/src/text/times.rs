@@ -1,10 +1,28 @@
 //! The hint for queries that compare times in data.
 
+use std::time::Duration;
+
 use crate::{query_text::NOT, v1::Query};
 
 /// Stored conditions must keep their meaning, so the comparison itself cannot change.
 pub const HINT: &str = "times in data are compared as text, which is right only if all have the same zone and the same number of \
     decimals; `tidemark append --utc FIELD` stores them so";
+
+/// A duration such as `12h`: a whole number above 0 with ms, s, m, h or d.
+pub fn parse_duration(text: &str) -> Option<Duration> {
+    let split = text.find(|c: char| !c.is_ascii_digit())?;
+    let (number, unit) = text.split_at(split);
+    let unit_ms = match unit {
+        "ms" => 1,
+        "s" => 1_000,
+        "m" => 60_000,
+        "h" => 3_600_000,
+        "d" => 86_400_000,
+        _ => return None,
+    };
+    let ms = number.parse::<u64>().ok().and_then(|number| number.checked_mul(unit_ms));
+    ms.filter(|ms| *ms > 0).map(Duration::from_millis)
+}
 
 /// Whether `query` orders a field of the event by a date with a time of day.
 pub fn orders_by_time(query: &Query) -> bool {

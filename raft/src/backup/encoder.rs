@@ -66,6 +66,17 @@ impl Encoder {
         Ok(Self { rows, block_bytes, events_total, next: Next::Header(Box::new(header)) })
     }
 
+    /// Writes a backup anew whose rows were loaded into `view` and changed there. Blocks on disk.
+    ///
+    /// # Errors
+    ///
+    /// When the database cannot be read.
+    pub fn again(view: Arc<dyn Snapshot>, header: Header, block_bytes: usize) -> Result<Self, Fault> {
+        let events_total = counters::total(&*view)?.events;
+        let next = Next::Header(Box::new(Header { events: events_total, ..header }));
+        Ok(Self { rows: Rows::new(view), block_bytes, events_total, next })
+    }
+
     /// Makes a backup of everything include the hashes of passwords and tokens. Call it before any bytes are taken.
     #[must_use]
     pub fn with_credentials(mut self) -> Self {

@@ -86,6 +86,9 @@ needs! {
     "Backups.ImportRows", v1::ImportRowsRequest, |r| all(&[Append, Manage], &r.boundary);
     "Backups.FinishImport", v1::FinishImportRequest, |r| all(&[Append, Manage], &r.boundary);
 
+    "Erasures.Erase", v1::EraseRequest, |r| all(&[Read, Manage], &r.boundary);
+    "Erasures.ListErasures", v1::ListErasuresRequest, |r| if r.boundary.is_empty() { any() } else { all(&[Manage], &r.boundary) };
+
     "Leases.ListLeases", v1::ListLeasesRequest, |_| any();
 
     "Cluster.GetClusterInfo", v1::GetClusterInfoRequest, |_| any();

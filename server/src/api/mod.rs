@@ -4,6 +4,7 @@ mod access;
 mod backup;
 mod boundaries;
 mod cluster;
+mod erasures;
 mod groups;
 pub mod grpc;
 mod imports;
@@ -64,6 +65,9 @@ pub struct Api {
     relays: Arc<RelayStates>,
     backups: Backups,
     scrubber: Arc<Scrubber>,
+    leases: LeaseHolder,
+    /// One erasure runs at a time, which bounds their memory and their load.
+    erasing: tokio::sync::Mutex<()>,
     reads: Arc<StateReader>,
     request_timeout: Duration,
     started: Duration,
@@ -136,8 +140,12 @@ impl Api {
             Arc::clone(&catalog),
             leases.clone(),
         );
-        let subscriptions =
-            Subscriptions::new(Arc::clone(&reads), Arc::clone(&router), Arc::clone(&background), leases);
+        let subscriptions = Subscriptions::new(
+            Arc::clone(&reads),
+            Arc::clone(&router),
+            Arc::clone(&background),
+            leases.clone(),
+        );
         let write_path = router.write_path().clone();
         trimmer::start(
             raft.clone(),
@@ -166,6 +174,8 @@ impl Api {
             relays,
             backups: Backups::default(),
             scrubber,
+            leases,
+            erasing: tokio::sync::Mutex::default(),
             reads,
             request_timeout,
             started,

@@ -64,7 +64,7 @@ impl Api {
     }
 
     /// The catalog and the audit log keep everything.
-    async fn check_changeable(&self, name: &str, deadline: Instant) -> Result<(), ApiError> {
+    pub(super) async fn check_changeable(&self, name: &str, deadline: Instant) -> Result<(), ApiError> {
         validate::boundary_of(name, &self.limits)?;
         if name == ADMIN_BOUNDARY || name == AUDIT_BOUNDARY && self.access.is_audit(deadline).await? {
             return Err(ApiError::PermissionDenied { what: format!("changing {name}") });

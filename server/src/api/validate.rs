@@ -5,6 +5,7 @@
 
 mod boundary;
 mod digest;
+mod erasure;
 mod event;
 mod field;
 mod group;
@@ -22,6 +23,7 @@ mod tests;
 pub use boundary::boundary_definition;
 pub(crate) use boundary::changed_definition;
 pub use digest::{FirstIdempotency, idempotency_key_hash, request_digest};
+pub(crate) use erasure::erasure;
 pub(crate) use group::changed_settings;
 pub use group::{
     ValidConsumer, ValidGroup, ValidParkedRange, consumer, create_group, group_of, list_parked, parked_range,

@@ -44,6 +44,18 @@ impl Api {
         self.groups_page(&request, is_visible, deadline).await
     }
 
+    pub(super) async fn visible_erasures(
+        &self,
+        request: v1::ListErasuresRequest,
+        pass: &Pass,
+        deadline: Instant,
+    ) -> Result<v1::ListErasuresResponse, ApiError> {
+        let caller = pass.restricted();
+        let is_visible =
+            move |boundary: &str| caller.as_ref().is_none_or(|caller| caller.may(Manage, boundary, None));
+        self.erasures_page(request, is_visible, deadline).await
+    }
+
     pub(super) async fn visible_leases(
         &self,
         request: v1::ListLeasesRequest,

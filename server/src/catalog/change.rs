@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use tidemark_proto::ApiError;
 use tidemark_state_machine::{
-    AppendOutcome, Observation, WriteContext,
-    catalog::{NAME_ATTRIBUTE, admin_hash},
+    AppendOutcome, Fence, Observation, WriteContext,
+    catalog::{ADMIN_BOUNDARY, NAME_ATTRIBUTE, admin_hash},
     command::{AppendRequest, EventToAppend},
     query::{Criterion, Operator, Query, Tag},
 };
 use tidemark_storage::{EventId, Position};
 use tokio::time::Instant;
 
+use super::Catalog;
 use crate::{
     convert::errors,
     write_path::{Router, WriteAnswer, WriteRequest},
@@ -56,4 +57,17 @@ pub(crate) async fn write(
         WriteAnswer::Refused(error) => Err(errors::with_boundary(error, name)),
         _ => Err(ApiError::Internal { what: "match an answer to a change of the catalog".to_owned() }),
     }
+}
+
+/// Saves an event that changes no boundary's definition, and so needs no condition. Returns its position.
+pub(crate) async fn record(
+    router: &Router,
+    catalog: &Catalog,
+    event: EventToAppend,
+    fence: Option<Fence>,
+    deadline: Instant,
+) -> Result<Position, ApiError> {
+    let admin = catalog.get(ADMIN_BOUNDARY).ok_or(ApiError::Recovering)?;
+    let request = catalog_request(admin.incarnation, event, ADMIN_BOUNDARY, Position::NONE);
+    write(router, AppendRequest { context: None, fence, ..request }, ADMIN_BOUNDARY, deadline).await
 }

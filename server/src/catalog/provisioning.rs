@@ -197,6 +197,7 @@ impl Duty {
                 boundary: boundary.hash(),
                 incarnation: boundary.incarnation,
                 fence: self.held.fence(),
+                rows: None,
             }));
             let step = self.parts.router.submit(work, Instant::now() + STEP_TIMEOUT);
             match self.parts.environment.in_turn(step).await {

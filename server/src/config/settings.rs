@@ -2,7 +2,7 @@
 //! its default. The typed structures, the flags, the environment variables, `--print-config` and
 //! `docs/configuration.md` all come from it.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use toml::Value;
 
@@ -11,7 +11,7 @@ use super::{
     sites::{HostNames, Origins},
     value::{
         Address, Codec, Count, CountOrZero, Engine, Flag, HostPort, LogFormat, Members, Millis, Name,
-        Optional, Path, Size, SizeOrZero, Text,
+        Optional, Path, Size, SizeOrZero, Span, Text,
     },
 };
 
@@ -275,6 +275,8 @@ settings! {
         memtable_bytes: u64 as Size = 64 << 20;
         /// How often the applied state is made durable; bounds what is replayed after a crash.
         flush_interval_ms: u64 as Millis = 10_000;
+        /// How long after an erasure the leader requests a scrub. All erasures until then share it.
+        scrub_after: Duration as Span = Duration::from_secs(24 * 3_600);
     }
 
     /// Limits of requests, answers and queues. The node refuses a request above a limit, and the error names the key.

@@ -9,8 +9,10 @@ use std::{
     net::{IpAddr, SocketAddr, ToSocketAddrs},
     path::PathBuf,
     str::FromStr,
+    time::Duration,
 };
 
+use tidemark_proto::text::times::parse_duration;
 use toml::Value;
 
 use super::{MissingStream, RelayMode};
@@ -290,6 +292,25 @@ impl Codec<usize> for CountOrZero {
 
     fn show(value: &usize) -> Option<Value> {
         shown_integer(*value as u64)
+    }
+}
+
+/// A duration with its unit.
+pub struct Span;
+
+impl Codec<Duration> for Span {
+    const EXPECTED: &'static str = "a whole number above 0 with ms, s, m, h or d, like \"24h\"";
+
+    fn read(raw: &Value) -> Option<Duration> {
+        parse_duration(&raw.as_str()?.replace(' ', ""))
+    }
+
+    fn show(value: &Duration) -> Option<Value> {
+        let ms = value.as_millis();
+        Some(
+            if ms.is_multiple_of(3_600_000) { format!("{}h", ms / 3_600_000) } else { format!("{ms}ms") }
+                .into(),
+        )
     }
 }
 

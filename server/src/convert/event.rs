@@ -35,6 +35,7 @@ pub(crate) fn to_message(event: Event) -> Result<v1::Event, Fault> {
         date_appended: Some(timestamp(stored.appended_at_ms)),
         expires_at: stored.expires_at_ms.map(timestamp),
         condition: None,
+        erasure: stored.erasure,
     })
 }
 

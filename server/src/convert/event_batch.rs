@@ -42,6 +42,8 @@ struct Sent {
     date_appended: Option<prost_types::Timestamp>,
     #[prost(message, optional, tag = "11")]
     expires_at: Option<prost_types::Timestamp>,
+    #[prost(string, tag = "13")]
+    erasure: String,
 }
 
 /// The events of these rows as a batch.
@@ -69,6 +71,7 @@ fn sent(key: EventKey, value: Bytes) -> Result<Sent, Fault> {
         date_created: Some(timestamp(stored.happened_at_ms)),
         date_appended: Some(timestamp(stored.appended_at_ms)),
         expires_at: stored.expires_at_ms.map(timestamp),
+        erasure: stored.erasure,
     })
 }
 

@@ -2,6 +2,7 @@
 
 mod attributes;
 mod boundary;
+pub(crate) mod erasure;
 pub mod errors;
 pub(crate) mod event;
 pub(crate) mod event_batch;

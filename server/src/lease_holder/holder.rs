@@ -183,6 +183,12 @@ impl LeaseHolder {
         self.end_grant(inner.holder, held.fence()).await;
     }
 
+    /// As [`release`](Self::release), for a caller that cannot wait.
+    pub(crate) fn release_later(&self, held: HeldLease) {
+        let holder = self.clone();
+        self.inner.environment.executor.spawn(Box::pin(async move { holder.release(&held).await }));
+    }
+
     async fn end_grant(&self, holder: Holder, lease: lease::Fence) {
         let release =
             UnstampedCommand::ReleaseLease(ReleaseLease { time_ms: 0, holder, lease: lease.clone() });

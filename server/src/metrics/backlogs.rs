@@ -8,7 +8,7 @@ use tidemark_raft::{Leadership, environment::Clock};
 use tidemark_state_machine::{BoundaryState, Fault, LeaseName, consumer_group, lease, read};
 use tidemark_storage::Snapshot;
 
-use super::{Sources, page::Page, retention::Retentions};
+use super::{Sources, erasures::Erasures, page::Page, retention::Retentions};
 use crate::{api::Deliveries, consumer_groups, scan_budget::ScanBudget};
 
 /// Of each kind. The oldest backlogs are kept, so an alert on their age still fires.
@@ -34,6 +34,7 @@ pub(super) struct Backlogs {
     relays: Vec<Backlog>,
     unmeasured_groups: u64,
     retentions: Retentions,
+    erasures: Erasures,
     scrub_ms: u64,
 }
 
@@ -54,6 +55,7 @@ impl Backlogs {
         subscribers.retain(|one| !one.subscriber_name.is_empty());
         if matches!(*sources.raft.leadership().borrow(), Leadership::Ready { .. }) {
             all.add_groups(snapshot, clock)?;
+            all.erasures = Erasures::read(snapshot)?;
             all.retentions = Retentions::read(snapshot, sources.relays.publishes_events(), clock.wall_ms())?;
             for stored in sources.api.stored_subscribers()? {
                 let Some(boundary) = read::boundary_by_name(snapshot, &stored.boundary)? else { continue };
@@ -141,6 +143,7 @@ impl Backlogs {
             family("age_seconds", "Age of the oldest event that waits", |one| one.age_ms as f64 / 1e3)?;
         }
         self.retentions.write(page)?;
+        self.erasures.write(page)?;
         page.gauge(
             "tidemark_scrub_pending_seconds",
             "Time since a scrub was requested, while it is unfinished",

@@ -6,6 +6,7 @@
 //! and their number is capped, so the page does not grow with what is stored.
 
 mod backlogs;
+mod erasures;
 mod page;
 mod readings;
 mod retention;

@@ -13,9 +13,10 @@ use tidemark_proto::{
     peer::admission_server::AdmissionServer,
     v1::{
         access_server::AccessServer, backups_server::BackupsServer, boundaries_server::BoundariesServer,
-        cluster_server::ClusterServer, event_store_server::EventStoreServer, groups_server::GroupsServer,
-        indexes_server::IndexesServer, leases_server::LeasesServer, reads_server::ReadsServer,
-        schedules_server::SchedulesServer, subscriptions_server::SubscriptionsServer,
+        cluster_server::ClusterServer, erasures_server::ErasuresServer, event_store_server::EventStoreServer,
+        groups_server::GroupsServer, indexes_server::IndexesServer, leases_server::LeasesServer,
+        reads_server::ReadsServer, schedules_server::SchedulesServer,
+        subscriptions_server::SubscriptionsServer,
     },
 };
 use tidemark_raft::{
@@ -132,6 +133,7 @@ pub(super) async fn serve_clients(
             .add_service(BoundariesServer::new(services.clone()))
             .add_service(IndexesServer::new(services.clone()))
             .add_service(GroupsServer::new(services.clone()))
+            .add_service(ErasuresServer::new(services.clone()))
             .add_service(LeasesServer::new(services.clone()))
             .add_service(SchedulesServer::new(services.clone()))
             .add_service(SubscriptionsServer::new(services.clone()))

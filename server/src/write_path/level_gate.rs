@@ -27,6 +27,7 @@ pub(super) fn ahead(raft: &Handle, request: &WriteRequest) -> Option<u32> {
             change.feature_level()
         }
         WriteRequest::Single(UnstampedCommand::CommitPositions(commit)) => commit.feature_level(),
+        WriteRequest::Single(UnstampedCommand::EraseBoundary(erase)) => erase.feature_level(),
         WriteRequest::Single(_) => FEATURE_LEVEL_COMMON,
     };
     let agreed = raft.progress().borrow().feature_level;

@@ -57,7 +57,11 @@ pub(super) fn apply(state: &mut State<'_>, erase: &EraseBoundary) -> Result<Outc
 }
 
 /// Removes rows starting at `from`; returns the key to continue at, or `None` at the end.
-fn erase_from(state: &mut State<'_>, boundary: &Boundary, from: &Bytes) -> Result<Option<Bytes>, Fault> {
+pub(crate) fn erase_from(
+    state: &mut State<'_>,
+    boundary: &Boundary,
+    from: &Bytes,
+) -> Result<Option<Bytes>, Fault> {
     if seeded!(ErasesNothing) {
         return Ok(None);
     }

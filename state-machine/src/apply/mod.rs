@@ -12,7 +12,8 @@ mod consumer_groups;
 mod create_index;
 mod digest;
 mod drop_index;
-mod erase_boundary;
+pub(crate) mod erase_boundary;
+mod erase_rows;
 mod give_node_ids;
 mod import_rows;
 mod raise_feature_level;
@@ -54,7 +55,10 @@ pub(crate) fn apply(state: &mut State<'_>, command: &Command) -> Result<Outcome,
         Command::CreateBoundary(create) => first_format::log::create_boundary(state, create),
         Command::Tick(tick) => tick::apply(state, tick),
         Command::Bootstrap(bootstrap) => bootstrap::apply(state, bootstrap),
-        Command::EraseBoundary(erase) => erase_boundary::apply(state, erase),
+        Command::EraseBoundary(erase) => match &erase.rows {
+            Some(step) => erase_rows::apply(state, erase, step),
+            None => erase_boundary::apply(state, erase),
+        },
         Command::Digest(digest) => Ok(digest::apply(digest)),
         Command::CreateIndex(create) => create_index::apply(state, create),
         Command::DropIndex(drop) => drop_index::apply(state, drop),

@@ -31,8 +31,8 @@ pub(super) enum TailResult {
         /// The position of the latest match now.
         actual: Position,
     },
-    /// An observed event has expired or was removed, and nothing newer matches: only a check of the history can tell what
-    /// is the latest match now.
+    /// An observed event is gone or events have lost fields, and nothing newer matches: only a check of the history can tell
+    /// what is the latest match now.
     Outdated,
 }
 
@@ -90,5 +90,7 @@ pub(super) fn check(
             return Ok(TailResult::Outdated);
         }
     }
-    Ok(TailResult::Holds)
+    // An erasure can also make an old event match, for example `not email exists`.
+    let is_outdated = boundary.was_erased_after(checked.frontier) && !seeded!(ErasureUnseen);
+    Ok(if is_outdated { TailResult::Outdated } else { TailResult::Holds })
 }

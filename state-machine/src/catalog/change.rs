@@ -12,6 +12,7 @@ use crate::{
         IDEMPOTENCY_RETENTION_MS_MAX, TIME_BUCKET_MS_MAX,
     },
     command::{AppendRequest, Due},
+    erasure::ErasureEvent,
     fault::Fault,
     index::{entry::type_prefix, progress::Progress},
     outcome::CatalogRejection,
@@ -28,6 +29,7 @@ pub(crate) enum Change {
     Boundary(CatalogEvent, Option<Box<Boundary>>),
     Access(AccessEvent, Verifier),
     Scrub(ScrubEvent),
+    Erasure(ErasureEvent),
 }
 
 /// Checks a request that writes to the catalog: one event that happens at once, and fits to the row of its boundary.
@@ -45,6 +47,9 @@ pub(crate) fn admit(
             .fits(&state.overlay)?
             .then_some(Change::Scrub(event))
             .ok_or(CatalogRejection::Outdated));
+    }
+    if let Some(event) = stored.as_ref().and_then(ErasureEvent::parse) {
+        return Ok(Ok(Change::Erasure(event)));
     }
     if let Some(event) = stored.as_ref().and_then(AccessEvent::parse) {
         let verifier = request.context.as_ref().map(|context| context.verifier().clone()).unwrap_or_default();
@@ -175,6 +180,7 @@ pub(crate) fn take_effect(
     state.cache.catalog_changed = true;
     let (event, before) = match change {
         Change::Boundary(event, before) => (event, before.map(|before| *before)),
+        Change::Erasure(event) => return event.take_effect(state, position),
         Change::Scrub(event) => {
             event.take_effect(state, position);
             return Ok(());

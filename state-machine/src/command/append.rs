@@ -147,7 +147,9 @@ pub(super) fn check_batch<R: Borrow<AppendRequest>>(
 impl AppendRequest {
     /// The feature level that a replica must support to apply this request.
     pub fn feature_level(&self) -> u32 {
-        if self.writes_to_catalog(crate::scrub::is_about_scrub) {
+        if self.writes_to_catalog(crate::erasure::is_about_erasure) {
+            super::FEATURE_LEVEL_ERASURE
+        } else if self.writes_to_catalog(crate::scrub::is_about_scrub) {
             super::FEATURE_LEVEL_SCRUB
         } else if self.writes_to_catalog(catalog::is_about_retention) {
             super::FEATURE_LEVEL_RETENTION

@@ -4,7 +4,10 @@ use bytes::Bytes;
 use tidemark_proto::record;
 use tidemark_storage::{BoundaryHash, EventId, tables};
 
-use super::{FEATURE_LEVEL_AGREED, FEATURE_LEVEL_NAMES, FEATURE_LEVEL_RETENTION, checked_id, checked_time};
+use super::{
+    FEATURE_LEVEL_AGREED, FEATURE_LEVEL_ERASURE, FEATURE_LEVEL_NAMES, FEATURE_LEVEL_RETENTION, checked_id,
+    checked_time,
+};
 use crate::{consumer_group, fault::Malformed, stored_event, write_contexts};
 
 /// Largest event id that can be imported: half of all, so that a file that lies leaves the cluster enough.
@@ -40,7 +43,13 @@ impl ImportRows {
             Some(tables::CONSUMER_GROUPS) => consumer_group::is_revised(key, value),
             _ => false,
         };
-        if self.rows.iter().any(is_of_retention) {
+        if self
+            .rows
+            .iter()
+            .any(|(key, value)| key.first() == Some(&tables::EVENTS) && stored_event::is_erased(value))
+        {
+            FEATURE_LEVEL_ERASURE
+        } else if self.rows.iter().any(is_of_retention) {
             FEATURE_LEVEL_RETENTION
         } else if self.rows.iter().any(is_extended) {
             FEATURE_LEVEL_NAMES

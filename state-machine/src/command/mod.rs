@@ -8,6 +8,7 @@ mod append;
 mod change_groups;
 mod conditional;
 mod create_boundary;
+mod erase_rows;
 mod groups;
 mod import;
 mod indexes;
@@ -33,6 +34,7 @@ pub use append::{AppendBatch, AppendRequest, Due, EventToAppend, Idempotency, Tr
 pub use change_groups::{ChangeGroups, GroupChange, UpdateGroup};
 pub use conditional::{FireOrDrop, Resolution, ResolveConditional};
 pub use create_boundary::CreateBoundary;
+pub use erase_rows::{EraseRows, Target};
 pub use groups::{
     AdvanceFloors, CreateGroup, DeleteGroup, FloorAdvance, GroupSettlements, ParkedRange, Settle, Settlement,
     Verdict,
@@ -91,8 +93,11 @@ pub const FEATURE_LEVEL_RETENTION: u32 = 14;
 /// The feature level of scrubs.
 pub const FEATURE_LEVEL_SCRUB: u32 = 15;
 
+/// The feature level of erasures.
+pub const FEATURE_LEVEL_ERASURE: u32 = 16;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_SCRUB;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_ERASURE;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.
@@ -113,7 +118,7 @@ pub enum Command {
     CreateBoundary(CreateBoundary),
     /// Creates the boundary of the catalog.
     Bootstrap(Bootstrap),
-    /// Removes the next rows of a deleted boundary.
+    /// Removes the next rows of a deleted boundary, or fields from rows of an active one.
     EraseBoundary(EraseBoundary),
     /// Makes every replica digest its state at this entry.
     Digest(Digest),
@@ -208,17 +213,19 @@ pub struct Bootstrap {
     pub event_id: EventId,
 }
 
-/// Removes the next rows of a deleted boundary.
+/// Removes the next rows of a deleted boundary, or fields from rows of an active one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EraseBoundary {
     /// The leader's stamp, milliseconds since 1970; at most [`TIME_MS_MAX`].
     pub time_ms: u64,
     /// The boundary.
     pub boundary: BoundaryHash,
-    /// Its life that is over.
+    /// Its incarnation.
     pub incarnation: EventId,
     /// What the duty that asks for it holds.
     pub fence: Fence,
+    /// Present if fields are erased.
+    pub rows: Option<Box<EraseRows>>,
 }
 
 /// Makes every replica digest its state at this entry.
@@ -306,11 +313,10 @@ impl Command {
             | Self::RemoveSettled(_) => FEATURE_LEVEL_GROUPS,
             Self::ChangeScheduled(_) | Self::Sweep(_) => FEATURE_LEVEL_SCHEDULES,
             Self::CommitPositions(commit) => commit.feature_level(),
-            Self::AcquireLease(_)
-            | Self::RenewLeases(_)
-            | Self::ReleaseLease(_)
-            | Self::Bootstrap(_)
-            | Self::EraseBoundary(_) => FEATURE_LEVEL_LEASES,
+            Self::AcquireLease(_) | Self::RenewLeases(_) | Self::ReleaseLease(_) | Self::Bootstrap(_) => {
+                FEATURE_LEVEL_LEASES
+            }
+            Self::EraseBoundary(erase) => erase.feature_level(),
             Self::DropIndex(_) => FEATURE_LEVEL_CONTEXTS,
             Self::Tick(_) | Self::Digest(_) | Self::CreateBoundary(_) => FEATURE_LEVEL_FIRST,
         }
@@ -451,6 +457,11 @@ impl Command {
 }
 
 impl EraseBoundary {
+    /// The feature level that a replica must support to apply it.
+    pub fn feature_level(&self) -> u32 {
+        if self.rows.is_some() { FEATURE_LEVEL_ERASURE } else { FEATURE_LEVEL_LEASES }
+    }
+
     /// The command as it is forwarded and logged.
     pub fn to_record(&self) -> record::EraseBoundary {
         record::EraseBoundary {
@@ -458,6 +469,7 @@ impl EraseBoundary {
             boundary_hash: self.boundary.0,
             incarnation: self.incarnation.get(),
             fence: Some(self.fence.to_record()),
+            rows: self.rows.as_deref().map(EraseRows::to_record),
         }
     }
 
@@ -468,6 +480,7 @@ impl EraseBoundary {
             boundary: BoundaryHash(erase.boundary_hash),
             incarnation: checked_id(erase.incarnation)?,
             fence: Fence::from_record(erase.fence.ok_or(Malformed::Lease)?)?,
+            rows: erase.rows.map(EraseRows::from_record).transpose()?.map(Box::new),
         })
     }
 }

@@ -96,7 +96,7 @@ impl PendingEvent {
         Ok(EventId::new(self.key.handle.get().saturating_sub(self.decode_stored()?.write_index.into()))?)
     }
 
-    fn decode_stored(&self) -> Result<StoredEvent, Fault> {
+    pub(crate) fn decode_stored(&self) -> Result<StoredEvent, Fault> {
         StoredEvent::decode(self.stored.clone())
             .map_err(|source| corrupt(&tables::conditional_key(&self.key), Some(source)))
     }
@@ -131,8 +131,16 @@ impl PendingEvent {
 
 /// Whether the row is of an event that is still to be decided.
 pub fn is_pending(physical: &[u8], value: &Bytes) -> Result<bool, Fault> {
-    let Some(key) = tables::parse_conditional_key(physical)? else { return Ok(false) };
-    Ok(matches!(Row::decode(physical, &key, value.clone())?.event, ConditionalEvent::Pending(_)))
+    Ok(decode_pending(physical, value)?.is_some())
+}
+
+/// The event in a row of the table, if it is still to be decided.
+pub(crate) fn decode_pending(physical: &[u8], value: &Bytes) -> Result<Option<PendingEvent>, Fault> {
+    let Some(key) = tables::parse_conditional_key(physical)? else { return Ok(None) };
+    let ConditionalEvent::Pending(event) = Row::decode(physical, &key, value.clone())?.event else {
+        return Ok(None);
+    };
+    Ok(Some(event))
 }
 
 /// What is known under the handle in `key`; nothing if there was no such event, or if it is forgotten.

@@ -17,11 +17,7 @@ pub(crate) fn pending(
 ) -> Result<Option<(PendingEvent, usize)>, Fault> {
     let physical = tables::conditional_key(key);
     let Some(value) = source.get(&physical)? else { return Ok(None) };
-    let row_bytes = value.len();
-    Ok(match Row::decode(&physical, key, value)?.event {
-        ConditionalEvent::Pending(event) => Some((event, row_bytes)),
-        ConditionalEvent::Happened(_) | ConditionalEvent::Dropped(_) | ConditionalEvent::Cancelled => None,
-    })
+    Ok(super::decode_pending(&physical, &value)?.map(|event| (event, value.len())))
 }
 
 /// The expiry row of the event with this key, for what time will do to it next; nothing if there is no such event.
@@ -55,6 +51,19 @@ impl State<'_> {
         self.overlay.put(tables::expiry_key(event.due_ms, &Expiring::Wait(event.key)), Bytes::new());
         self.overlay.put(tables::conditional_key(&event.key), row);
         self.cache.upcoming.note_wait(event.due_ms);
+        Ok(())
+    }
+
+    /// Stores a pending event that has other fields now. The caller gives the size of its old row.
+    pub(crate) fn replace_pending(
+        &mut self,
+        boundary: &Boundary,
+        event: &PendingEvent,
+        row_bytes: usize,
+    ) -> Result<(), Fault> {
+        let (row, has_hold) = (event.encode(), self.overlay.get(&event.hold_key(boundary))?.is_some());
+        self.recount(event.key.boundary, (row_bytes, row.len()), has_hold)?;
+        self.overlay.put(tables::conditional_key(&event.key), row);
         Ok(())
     }
 

@@ -101,9 +101,9 @@ impl<'o, 'b> GroupPlaces<'o, 'b> {
         Ok(())
     }
 
-    /// Whether there is an event. It is read whole: that costs less than another iterator, and nothing beside its delivery.
-    pub(crate) fn has_event(&self, position: Position) -> Result<bool, Fault> {
-        Ok(self.overlay.get(&tables::event_key(&EventKey::at(self.boundary, position)))?.is_some())
+    /// The value of an event. It is read whole: that costs less than another iterator, and nothing beside its delivery.
+    pub(crate) fn event(&self, position: Position) -> Result<Option<Bytes>, Fault> {
+        Ok(self.overlay.get(&tables::event_key(&EventKey::at(self.boundary, position)))?)
     }
 
     /// The retry of the event at `position`.

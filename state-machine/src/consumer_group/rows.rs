@@ -182,6 +182,21 @@ impl Parked {
     }
 }
 
+/// Empties the reason of a parked event; whether it had one.
+pub(crate) fn erase_reason(
+    overlay: &mut Overlay<'_>,
+    boundary: BoundaryHash,
+    epoch: EventId,
+    position: Position,
+) -> Result<bool, Fault> {
+    let key = tables::group_place_key(boundary, GroupPlace::Parked, epoch, position);
+    let Some(row) = overlay.get(&key)? else { return Ok(false) };
+    let mut parked = Parked::decode(&key, &row)?;
+    let reason = std::mem::take(&mut parked.reason);
+    overlay.put(key, parked.encode());
+    Ok(!reason.is_empty())
+}
+
 /// Whether a row of the table holds a query that needs [feature level 11](crate::command::FEATURE_LEVEL_NAMES).
 pub(crate) fn is_extended(physical: &[u8], value: &[u8]) -> bool {
     matches!(tables::parse_group_row(physical), Ok(GroupRow::Group))

@@ -32,7 +32,7 @@ pub(super) const OTHER: u8 = 0x09;
 const POSITION_LENGTH: usize = 16;
 
 /// A row names at most this many events: a search for one of them reads the others, too.
-const ROW_EVENTS_MAX: usize = 128;
+pub(crate) const ROW_EVENTS_MAX: usize = 128;
 
 /// Room for an index, a short value and a position.
 pub(super) const TYPICAL_LENGTH: usize = 64;

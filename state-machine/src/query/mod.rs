@@ -25,7 +25,7 @@ pub mod fields;
 pub mod matcher;
 pub(crate) mod names;
 mod needle;
-mod nested;
+pub(crate) mod nested;
 mod operator;
 pub(crate) mod times;
 pub mod value;

@@ -10,7 +10,7 @@ use memchr::memchr2;
 use crate::query::{Value, fields::from_json};
 
 /// Decides where a walk goes, and what it keeps.
-pub(super) trait Visitor<'a> {
+pub(crate) trait Visitor<'a> {
     /// Whether anything at this name or below it is wanted.
     fn enters(&self, name: &str) -> bool;
 
@@ -35,7 +35,7 @@ struct Object<'a> {
 }
 
 /// Walks `json`, the valid value of the root key `key`.
-pub(super) fn walk<'a>(key: &str, json: &'a str, visitor: &mut impl Visitor<'a>) {
+pub(crate) fn walk<'a>(key: &str, json: &'a str, visitor: &mut impl Visitor<'a>) {
     let (mut tokens, mut name) = (Tokens(json), key.to_owned());
     // Arrays change no name, so they need no place here.
     let mut objects: Vec<Object<'a>> = Vec::new();
@@ -69,10 +69,10 @@ pub(super) fn walk<'a>(key: &str, json: &'a str, visitor: &mut impl Visitor<'a>)
 }
 
 /// The rest of a valid JSON text.
-struct Tokens<'a>(&'a str);
+pub(crate) struct Tokens<'a>(pub(crate) &'a str);
 
 impl<'a> Tokens<'a> {
-    fn next(&mut self) -> Option<&'a str> {
+    pub(crate) fn next(&mut self) -> Option<&'a str> {
         let rest = self.0.trim_ascii_start();
         let bytes = rest.as_bytes();
         let length = match bytes.first()? {
@@ -94,11 +94,13 @@ impl<'a> Tokens<'a> {
         Some(token)
     }
 
-    fn take_colon(&mut self) -> bool {
+    pub(crate) fn take_colon(&mut self) -> bool {
         self.0.trim_ascii_start().strip_prefix(':').map(|rest| self.0 = rest).is_some()
     }
 
-    fn skip_value(&mut self) {
+    /// Returns its text.
+    pub(crate) fn skip_value(&mut self) -> &'a str {
+        let from = self.0.trim_ascii_start();
         let mut open = 0_usize;
         while let Some(token) = self.next() {
             match token {
@@ -107,8 +109,9 @@ impl<'a> Tokens<'a> {
                 _ => {}
             }
             if open == 0 {
-                return;
+                break;
             }
         }
+        &from[..from.len().saturating_sub(self.0.len())]
     }
 }

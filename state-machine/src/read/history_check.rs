@@ -162,7 +162,10 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
                     actual: retention::REMOVED,
                 });
             }
-            let checked = request.checked.as_ref();
+            let checked = request
+                .checked
+                .as_ref()
+                .filter(|checked| !boundary.was_erased_after(checked.frontier) || seeded!(RecheckKeepsOld));
             let known = checked.map(|checked| (checked.frontier, checked.observed_expires_at_ms[index]));
             // What was observed is the latest match up to the frontier of the earlier check, unless it has expired.
             let known = known.filter(|(_, expires_at_ms)| expires_at_ms.is_none_or(|at| at > clock_ms));

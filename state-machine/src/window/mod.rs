@@ -70,6 +70,14 @@ impl Windows {
         Ok(latest)
     }
 
+    /// Drops the window of a boundary whose events have changed.
+    pub(crate) fn forget(&mut self, boundary: &Boundary) {
+        self.bytes -= self
+            .windows
+            .remove(&(boundary.hash(), boundary.incarnation))
+            .map_or(0, |entry| entry.window.bytes());
+    }
+
     /// Whether the boundary has a window.
     pub(crate) fn has(&self, boundary: &Boundary) -> bool {
         self.windows.contains_key(&(boundary.hash(), boundary.incarnation))
@@ -99,8 +107,7 @@ impl Windows {
         let before = entry.window.bytes();
         if entry.window.is_idle() {
             // No tail check has used the window for a long time, and maintaining it slows every save.
-            self.windows.remove(&id);
-            self.bytes -= before;
+            self.forget(boundary);
             return Ok(());
         }
         entry.window.advance(overlay, boundary, now_ms)?;
@@ -170,6 +177,7 @@ mod tests {
             removed_to: Position::NONE,
             original_hash: None,
             trim: Default::default(),
+            erased_id: EventId::ZERO,
         }
     }
 

@@ -5,6 +5,7 @@
 //! begins no later than the save.
 
 mod entry;
+mod erasure;
 mod removal;
 
 use std::{collections::BTreeMap, ops::ControlFlow};
@@ -13,6 +14,7 @@ use bytes::{Bytes, BytesMut};
 use tidemark_storage::{BoundaryHash, Direction, EventId, KeyRange, Position, Read, tables};
 
 pub(crate) use entry::Usage;
+pub(crate) use erasure::{StoredContext, erase_tags, scheduled_by, stored};
 pub(crate) use removal::{GoneEvents, count_gone, remove_uncounted};
 
 use self::entry::Entry;

@@ -71,7 +71,7 @@ pub(crate) fn remove_uncounted(state: &mut State<'_>, boundary: &mut Boundary) -
     Ok(more)
 }
 
-fn rewrite(
+pub(super) fn rewrite(
     state: &mut State<'_>,
     key: Bytes,
     value: Bytes,

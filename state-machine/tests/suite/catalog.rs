@@ -195,6 +195,7 @@ impl Run {
             boundary: BoundaryHash::of(&life.name),
             incarnation: life.incarnation,
             fence: fence.clone(),
+            rows: None,
         };
         match self.apply(&Command::EraseBoundary(erase)) {
             Outcome::EraseBoundary(outcome) => outcome,

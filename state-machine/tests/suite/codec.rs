@@ -123,6 +123,7 @@ fn commands() -> Vec<Command> {
             boundary: BoundaryHash(u64::MAX),
             incarnation: id(2),
             fence: Fence { lease: LeaseName::duty("provisioning"), epoch: id(3) },
+            rows: None,
         }),
         Command::Digest(Digest { digest_id: u64::MAX }),
         Command::AcquireLease(AcquireLease {

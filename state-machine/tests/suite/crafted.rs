@@ -37,6 +37,7 @@ fn boundary(name: &str, state: BoundaryState) -> Boundary {
         removed_to: Position::NONE,
         original_hash: None,
         trim: Default::default(),
+        erased_id: EventId::ZERO,
     }
 }
 

@@ -175,6 +175,7 @@ impl Replica {
             removed_to: Position::NONE,
             original_hash: None,
             trim: Default::default(),
+            erased_id: EventId::ZERO,
         };
         let hash = boundary.hash();
         // The index on the event type is complete at once.

@@ -63,6 +63,7 @@ impl Reference {
             removed_to: Position::NONE,
             original_hash: None,
             trim: Default::default(),
+            erased_id: EventId::ZERO,
         });
     }
 

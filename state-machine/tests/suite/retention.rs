@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "the fixtures of tests fail as their tests do")]
 
+mod erasures;
 mod histories;
 
 use std::num::NonZeroU64;

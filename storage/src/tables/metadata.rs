@@ -4,7 +4,7 @@ use std::path::Path;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{INDEX_ENTRIES, METADATA, prefix_range, prefixed};
+use super::{ERASURES, INDEX_ENTRIES, METADATA, prefix_range, prefixed};
 use crate::{
     contract::KeyRange,
     error::{Damage, Error, Result},
@@ -83,6 +83,16 @@ pub fn cluster_nonce_key() -> Bytes {
 /// The row of the latest request for a scrub.
 pub fn scrub_wanted_key() -> Bytes {
     metadata_key("scrub/wanted")
+}
+
+/// The row of when the first erasure finished that no requested scrub covers.
+pub fn scrub_needed_key() -> Bytes {
+    metadata_key("scrub/needed")
+}
+
+/// The row of an erasure.
+pub fn erasure_key(id: &str) -> Bytes {
+    prefixed(ERASURES, id.as_bytes())
 }
 
 /// The row of the latest scrub that all members have finished.

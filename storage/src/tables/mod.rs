@@ -19,6 +19,7 @@
 //! 'l'  leases          | 'l'   | kind | boundary hash | incarnation | name         -> LeaseRow
 //! 'm'  metadata        | 'm'   | text                                             -> by key
 //! 'p'  positions       | 'p'   | boundary hash | kind | name                     -> CommittedPositionRow
+//! 'r'  erasures        | 'r'   | id                                               -> ErasureRow
 //! 's'  schedule        | 's'   | due time, ms  | event key, 24 bytes           |  -> empty
 //! 't'  tracking        | 't'   | boundary hash | name of the source               -> u64, position in the source
 //! 'w'  write contexts  | 'w'   | boundary hash | commit pos.   | prepare pos.  |  -> observations that the save checked
@@ -142,6 +143,8 @@ pub const LEASES: u8 = b'l';
 pub const METADATA: u8 = b'm';
 /// Tag of the positions that readers have committed.
 pub const POSITIONS: u8 = b'p';
+/// Erasures.
+pub const ERASURES: u8 = b'r';
 /// Tag of the schedule.
 pub const SCHEDULE: u8 = b's';
 /// Tag of the tracked sources.
@@ -152,7 +155,7 @@ pub const WRITE_CONTEXTS: u8 = b'w';
 pub const EXPIRY: u8 = b'x';
 
 /// Every tag with its table's name, in key order.
-pub const TABLES: [(u8, &str); 17] = [
+pub const TABLES: [(u8, &str); 18] = [
     (ACCESS, "access"),
     (BOUNDARIES, "boundaries"),
     (COUNTERS, "counters"),
@@ -166,6 +169,7 @@ pub const TABLES: [(u8, &str); 17] = [
     (LEASES, "leases"),
     (METADATA, "metadata"),
     (POSITIONS, "positions"),
+    (ERASURES, "erasures"),
     (SCHEDULE, "schedule"),
     (TRACKING, "tracking"),
     (WRITE_CONTEXTS, "write contexts"),

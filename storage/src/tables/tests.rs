@@ -115,7 +115,7 @@ fn the_layout_is_the_documented_one() {
         (
             Bytes::from(TABLES.map(|(tag, _)| tag).to_vec()),
             // Tags are never reused and never change.
-            b"abcdefgijklmpstwx",
+            b"abcdefgijklmprstwx",
         ),
     ];
     for (found, expected) in golden {

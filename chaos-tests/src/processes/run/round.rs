@@ -27,9 +27,9 @@ use crate::{
         writers::load::{self, Load},
     },
     workloads::{
-        Nodes, catalog, churn::Churn, decisions, groups::Groups, ledger::LedgerClient,
-        registration::RegistrationClient, retention::RetentionClient, revocations::Revocations,
-        schedules::Scheduler, subscriber::Subscriber,
+        Nodes, catalog, churn::Churn, decisions, erasure::ErasureClient, groups::Groups,
+        ledger::LedgerClient, registration::RegistrationClient, retention::RetentionClient,
+        revocations::Revocations, schedules::Scheduler, subscriber::Subscriber,
     },
 };
 
@@ -229,6 +229,11 @@ fn start(
                     let churn = Churn::new(name.clone(), random.random(), processes, history);
                     clients.add(name, churn.run(until));
                 }
+                let ((processes, history), name) = (shared(), format!("people_{round}"));
+                clients.add(
+                    name.clone(),
+                    ErasureClient::new(random.random(), processes, name, until).run(history),
+                );
                 let ((processes, history), name) = (shared(), format!("limited_{round}"));
                 clients.add(
                     name.clone(),

@@ -130,6 +130,8 @@ struct Line<'a> {
     fire_if: Vec<String>,
     #[serde(rename = "expires_at", alias = "expiresAt")]
     _expires_at: Option<IgnoredAny>,
+    #[serde(rename = "erasure")]
+    _erasure: Option<IgnoredAny>,
     #[serde(rename = "handle")]
     _handle: Option<IgnoredAny>,
     #[serde(rename = "position")]

@@ -2,7 +2,7 @@
 
 import inspect
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Self
+from typing import Self, Unpack
 
 from google.protobuf.message import Message
 
@@ -10,6 +10,7 @@ from tidemark_client import v1
 from tidemark_client._call import call
 from tidemark_client._cluster import Cluster
 from tidemark_client._decide import EVENTS_MAX, Decided, Decider, Decision, DecisionContext
+from tidemark_client._erase import ERASE_TIMEOUT, EraseOptions, erase_message
 from tidemark_client._errors import ApiError
 from tidemark_client._events import Duration, NewEvent, Observation, Tracking, Written
 from tidemark_client._facts import Facts, Found, read_latest
@@ -199,6 +200,15 @@ class AsyncClient(AsyncCalls):
         `concurrency` handlers run at a time, and they have `grace` to finish at the end. `name` is only shown.
         """
         return AsyncWorker(self._cluster, open_message(boundary, group, name, create), concurrency, grace)
+
+    async def erase(
+        self, boundary: str, query: QueryLike, *, timeout: float = ERASE_TIMEOUT, **options: Unpack[EraseOptions]
+    ) -> v1.EraseResponse:
+        """Reports which fields the matching events would lose. With `confirm`, the `erasure.id` of that, erases them.
+
+        After an error the erasure may be incomplete: repeat the call with the same id.
+        """
+        return await self.call("Erasures.Erase", erase_message(boundary, query, options), timeout=timeout)
 
     async def _call(self, method: str, request: Message, timeout: float | None) -> Message:
         return await call(self._cluster, method, request, timeout)

@@ -32,6 +32,7 @@ async def call(cluster: Cluster, name: str, request: Message, timeout: float | N
         raise TypeError(f"{name} takes v1.{method.input_type.name}, not {type(request).__name__}")
     response: type[Message] = message_factory.GetMessageClass(method.output_type)
     attempts = Attempts(cluster, cluster.deadline_after(timeout))
+    attempts.is_long = name == "Erasures.Erase"
     try:
         return await attempts.unary(f"/{method.containing_service.full_name}/{method.name}", response, request)
     except ApiError as error:

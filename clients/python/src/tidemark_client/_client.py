@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable, Iterable, Sequence
 from time import monotonic
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Generic, Self, TypeVar, Unpack
 
 from google.protobuf.message import Message
 
@@ -12,6 +12,7 @@ from tidemark_client import v1
 from tidemark_client._async_client import AsyncClient
 from tidemark_client._blocking_save import BlockingSaver
 from tidemark_client._decide import EVENTS_MAX, Decided, Decider, Decision, DecisionContext
+from tidemark_client._erase import ERASE_TIMEOUT, EraseOptions, erase_message
 from tidemark_client._errors import ApiError, ClosedError
 from tidemark_client._events import Duration, Event, NewEvent, Observation, Tracking, Written
 from tidemark_client._facts import Facts, Found
@@ -278,6 +279,15 @@ class Client(BlockingCalls):
         """Makes a worker for a consumer group, which must exist unless `create` defines it."""
         worker = self._client.worker(boundary, group, create=create, concurrency=concurrency, grace=grace, name=name)
         return Worker(self._loop, worker)
+
+    def erase(
+        self, boundary: str, query: QueryLike, *, timeout: float = ERASE_TIMEOUT, **options: Unpack[EraseOptions]
+    ) -> v1.EraseResponse:
+        """Reports which fields the matching events would lose. With `confirm`, the `erasure.id` of that, erases them.
+
+        After an error the erasure may be incomplete: repeat the call with the same id.
+        """
+        return self.call("Erasures.Erase", erase_message(boundary, query, options), timeout=timeout)
 
     def _call(self, method: str, request: Message, timeout: float | None) -> Message:
         return self._loop.run(self._client._call(method, request, timeout))

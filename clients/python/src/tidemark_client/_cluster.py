@@ -98,6 +98,8 @@ class Attempts:
 
     # Defaults of the class, because most calls end before they need any of them.
     may_be_written = False
+    is_long = False
+    """One attempt may take all the time of the call."""
     _failures = 0
     _has_renewed = False
     _last: ApiError | None = None
@@ -128,7 +130,7 @@ class Attempts:
         now = monotonic()
         if now >= self.deadline:
             raise UnavailableError(self._last) from None
-        return min(self.deadline, now + self._cluster.options.attempt_timeout)
+        return self.deadline if self.is_long else min(self.deadline, now + self._cluster.options.attempt_timeout)
 
     async def failed(self, node: Node, failure: Failure) -> None:
         """Waits before the next attempt, or raises a final answer."""

@@ -115,6 +115,8 @@ class Event:
     appended_at: datetime = _EPOCH
     """When it was saved: earlier than `created_at` if it was scheduled."""
     expires_at: datetime | None = None
+    erasure: str = ""
+    """The id of the latest erasure that has removed fields from it."""
 
     def json(self) -> Any:
         """The data, decoded."""
@@ -189,6 +191,7 @@ def event_of(message: v1.Event) -> Event:
         created_at=_time(message.date_created),
         appended_at=_time(message.date_appended),
         expires_at=_time(message.expires_at) if message.HasField("expires_at") else None,
+        erasure=message.erasure,
     )
 
 

@@ -3,6 +3,7 @@ export * from "./access_pb.js";
 export * from "./backups_pb.js";
 export * from "./boundaries_pb.js";
 export * from "./cluster_pb.js";
+export * from "./erasures_pb.js";
 export * from "./event_store_pb.js";
 export * from "./groups_pb.js";
 export * from "./indexes_pb.js";

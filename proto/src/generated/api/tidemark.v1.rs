@@ -674,6 +674,9 @@ pub struct Event {
     /// Set for a conditional event that has not happened yet. Such an event has no position and no write id.
     #[prost(message, optional, tag = "12")]
     pub condition: ::core::option::Option<Condition>,
+    /// The id of the latest erasure that removed fields from the event; empty if none did.
+    #[prost(string, tag = "13")]
+    pub erasure: ::prost::alloc::string::String,
 }
 /// The condition of an event that has not happened yet.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -856,6 +859,9 @@ pub struct GetWriteContextResponse {
     /// Where the next page begins; 0 on the last page.
     #[prost(uint32, tag = "3")]
     pub next_index: u32,
+    /// Names whose comparisons an erasure has replaced by `exists`, in the observations of this page.
+    #[prost(string, repeated, tag = "4")]
+    pub erased_fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetWriteResultRequest {
@@ -11396,6 +11402,538 @@ pub mod reads_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "tidemark.v1.Reads";
     impl<T> tonic::server::NamedService for ReadsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EraseRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    /// Which events. The cluster neither stores nor logs it.
+    #[prost(message, optional, tag = "2")]
+    pub query: ::core::option::Option<Query>,
+    /// What to remove: a name as in query texts with everything below it, `NAME^=PREFIX`, `@id`, `@metadata` or `@data`.
+    #[prost(string, repeated, tag = "3")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// If set, all other data, attributes and metadata are removed, too.
+    #[prost(string, repeated, tag = "4")]
+    pub all_except: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Names that may be removed although conditions or consumer groups use them.
+    #[prost(string, repeated, tag = "5")]
+    pub release: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Free text for the audit, such as a ticket number.
+    #[prost(string, tag = "6")]
+    pub reference: ::prost::alloc::string::String,
+    /// From the dry run, and required with `confirm`. It includes the time of the dry run: later saves are spared.
+    #[prost(string, tag = "7")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(bool, tag = "8")]
+    pub confirm: bool,
+    /// Releases all names, for the replay of an erasure that was accepted before.
+    #[prost(bool, tag = "9")]
+    pub release_all: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EraseResponse {
+    #[prost(message, optional, tag = "1")]
+    pub erasure: ::core::option::Option<Erasure>,
+    /// What this call found before it changed anything.
+    #[prost(message, optional, tag = "2")]
+    pub report: ::core::option::Option<ErasureReport>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Erasure {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub boundary: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub reference: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "4")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "5")]
+    pub all_except: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "6")]
+    pub release: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(enumeration = "ErasureState", tag = "7")]
+    pub state: i32,
+    /// It covers what was saved up to this time.
+    #[prost(message, optional, tag = "8")]
+    pub until: ::core::option::Option<::prost_types::Timestamp>,
+    #[prost(message, optional, tag = "9")]
+    pub finished_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// What was changed so far; in a dry run, what would be.
+    #[prost(uint64, tag = "10")]
+    pub events: u64,
+    #[prost(uint64, tag = "11")]
+    pub contexts: u64,
+    /// Pending events whose `fire_if` uses an erased name.
+    #[prost(uint64, tag = "12")]
+    pub dropped_events: u64,
+    #[prost(uint64, tag = "13")]
+    pub parked_reasons: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ErasureReport {
+    /// Including scheduled, pending and expired events.
+    #[prost(uint64, tag = "1")]
+    pub matches: u64,
+    /// At most 1,000.
+    #[prost(message, repeated, tag = "2")]
+    pub removed: ::prost::alloc::vec::Vec<RemovedField>,
+    /// Places that are kept although they contain a removed value, such as `field note` or `group mailer`. At most 1,000.
+    #[prost(string, repeated, tag = "3")]
+    pub kept: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemovedField {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub events: u64,
+    /// Events with several values under one name here, which may be other people's.
+    #[prost(uint64, tag = "3")]
+    pub events_with_several: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListErasuresRequest {
+    /// Empty: all boundaries.
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    /// The `next_id` of the previous page.
+    #[prost(string, tag = "2")]
+    pub from_id: ::prost::alloc::string::String,
+    /// The most erasures in the response; 0: all.
+    #[prost(uint32, tag = "3")]
+    pub count: u32,
+    #[prost(message, optional, tag = "4")]
+    pub consistency: ::core::option::Option<ReadConsistency>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListErasuresResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub erasures: ::prost::alloc::vec::Vec<Erasure>,
+    /// Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ErasureState {
+    Unspecified = 0,
+    /// The result of a dry run.
+    Planned = 1,
+    Running = 2,
+    /// The request has to be repeated.
+    Interrupted = 3,
+    /// No read returns the values. Files have them until a scrub.
+    Finished = 4,
+    Scrubbing = 5,
+    /// No file of a member has the values.
+    Scrubbed = 6,
+}
+impl ErasureState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ERASURE_STATE_UNSPECIFIED",
+            Self::Planned => "ERASURE_STATE_PLANNED",
+            Self::Running => "ERASURE_STATE_RUNNING",
+            Self::Interrupted => "ERASURE_STATE_INTERRUPTED",
+            Self::Finished => "ERASURE_STATE_FINISHED",
+            Self::Scrubbing => "ERASURE_STATE_SCRUBBING",
+            Self::Scrubbed => "ERASURE_STATE_SCRUBBED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ERASURE_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "ERASURE_STATE_PLANNED" => Some(Self::Planned),
+            "ERASURE_STATE_RUNNING" => Some(Self::Running),
+            "ERASURE_STATE_INTERRUPTED" => Some(Self::Interrupted),
+            "ERASURE_STATE_FINISHED" => Some(Self::Finished),
+            "ERASURE_STATE_SCRUBBING" => Some(Self::Scrubbing),
+            "ERASURE_STATE_SCRUBBED" => Some(Self::Scrubbed),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod erasures_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Removes fields from stored events; see docs/erasure.md.
+    #[derive(Debug, Clone)]
+    pub struct ErasuresClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ErasuresClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ErasuresClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ErasuresClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ErasuresClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Without `confirm`, reports what would be erased. With it, erases and returns when nothing is left. It reads the whole
+        /// boundary, so allow enough time. Repeat a call that fails or is cancelled with the same `id`.
+        pub async fn erase(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EraseRequest>,
+        ) -> std::result::Result<tonic::Response<super::EraseResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Erasures/Erase",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Erasures", "Erase"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the erasures in the boundaries that the caller manages, the newest first.
+        pub async fn list_erasures(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListErasuresRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListErasuresResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Erasures/ListErasures",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Erasures", "ListErasures"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod erasures_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ErasuresServer.
+    #[async_trait]
+    pub trait Erasures: std::marker::Send + std::marker::Sync + 'static {
+        /// Without `confirm`, reports what would be erased. With it, erases and returns when nothing is left. It reads the whole
+        /// boundary, so allow enough time. Repeat a call that fails or is cancelled with the same `id`.
+        async fn erase(
+            &self,
+            request: tonic::Request<super::EraseRequest>,
+        ) -> std::result::Result<tonic::Response<super::EraseResponse>, tonic::Status>;
+        /// Lists the erasures in the boundaries that the caller manages, the newest first.
+        async fn list_erasures(
+            &self,
+            request: tonic::Request<super::ListErasuresRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListErasuresResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Removes fields from stored events; see docs/erasure.md.
+    #[derive(Debug)]
+    pub struct ErasuresServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ErasuresServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ErasuresServer<T>
+    where
+        T: Erasures,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/tidemark.v1.Erasures/Erase" => {
+                    #[allow(non_camel_case_types)]
+                    struct EraseSvc<T: Erasures>(pub Arc<T>);
+                    impl<T: Erasures> tonic::server::UnaryService<super::EraseRequest>
+                    for EraseSvc<T> {
+                        type Response = super::EraseResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EraseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Erasures>::erase(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EraseSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Erasures/ListErasures" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListErasuresSvc<T: Erasures>(pub Arc<T>);
+                    impl<
+                        T: Erasures,
+                    > tonic::server::UnaryService<super::ListErasuresRequest>
+                    for ListErasuresSvc<T> {
+                        type Response = super::ListErasuresResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListErasuresRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Erasures>::list_erasures(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListErasuresSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ErasuresServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "tidemark.v1.Erasures";
+    impl<T> tonic::server::NamedService for ErasuresServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -28,6 +28,9 @@ pub struct StoredEvent {
     pub deliver_at_ms: ::core::option::Option<u64>,
     #[prost(uint64, optional, tag = "11")]
     pub ttl_ms: ::core::option::Option<u64>,
+    /// The id of the latest erasure that changed the event.
+    #[prost(string, tag = "12")]
+    pub erasure: ::prost::alloc::string::String,
     /// Replicated time of the entry that appended the event.
     #[prost(fixed64, tag = "16")]
     pub appended_at_ms: u64,
@@ -238,6 +241,9 @@ pub struct Tag {
     pub by_name: bool,
     #[prost(bool, tag = "5")]
     pub negated: bool,
+    /// Only in a stored context: an erasure has replaced the comparison by `exists`.
+    #[prost(bool, tag = "6")]
+    pub erased: bool,
 }
 /// The leader's snapshot on which the observations held. Every event that becomes visible later sorts after its
 /// frontier.
@@ -301,7 +307,7 @@ pub struct Bootstrap {
     pub event_id: u64,
 }
 /// Removes the next rows of a deleted boundary.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EraseBoundary {
     #[prost(fixed64, tag = "1")]
     pub time_ms: u64,
@@ -311,6 +317,9 @@ pub struct EraseBoundary {
     pub incarnation: u64,
     #[prost(message, optional, tag = "4")]
     pub fence: ::core::option::Option<Fence>,
+    /// From feature level 16 on: fields of an active boundary are erased instead.
+    #[prost(message, optional, tag = "5")]
+    pub rows: ::core::option::Option<EraseRows>,
 }
 /// Stores the positions of readers. A stored position never goes back.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1167,6 +1176,9 @@ pub struct BoundaryRow {
     /// xxHash64 of the data of its `BoundaryCreated`; absent until the first change.
     #[prost(fixed64, optional, tag = "17")]
     pub original_hash: ::core::option::Option<u64>,
+    /// The event id of the latest step of an erasure that changed events.
+    #[prost(fixed64, tag = "18")]
+    pub erased_id: u64,
     /// The progress of removing an inactive boundary's data.
     #[prost(oneof = "boundary_row::Erasure", tags = "11, 12")]
     pub erasure: ::core::option::Option<boundary_row::Erasure>,
@@ -1574,6 +1586,137 @@ pub struct QuotaRow {
     pub boundary: ::prost::alloc::string::String,
     #[prost(uint64, tag = "15")]
     pub incarnation: u64,
+}
+/// One step of an erasure. It has neither the query nor any value.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EraseRows {
+    /// Consumed in any case.
+    #[prost(fixed64, tag = "1")]
+    pub event_id: u64,
+    #[prost(string, tag = "2")]
+    pub erasure: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "3")]
+    pub fields: ::prost::alloc::vec::Vec<SelectedField>,
+    #[prost(message, repeated, tag = "4")]
+    pub all_except: ::prost::alloc::vec::Vec<SelectedField>,
+    #[prost(message, repeated, tag = "5")]
+    pub rows: ::prost::alloc::vec::Vec<ErasedRow>,
+}
+/// A name with everything below it, or `__eventId`, `__metadata` or `__data`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SelectedField {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Only the strings that begin with it.
+    #[prost(string, optional, tag = "2")]
+    pub prefix: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ErasedRow {
+    #[prost(enumeration = "erased_row::Kind", tag = "1")]
+    pub kind: i32,
+    #[prost(message, optional, tag = "2")]
+    pub position: ::core::option::Option<Position>,
+    #[prost(fixed64, tag = "3")]
+    pub id: u64,
+    #[prost(uint32, repeated, tag = "4")]
+    pub indexes: ::prost::alloc::vec::Vec<u32>,
+}
+/// Nested message and enum types in `ErasedRow`.
+pub mod erased_row {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Kind {
+        Unspecified = 0,
+        /// The context of the save at `position`. `indexes` counts through the tags of all its observations.
+        Context = 1,
+        /// The reason of the event at `position`, in the group with the epoch `id`.
+        Parked = 2,
+        /// The pending event with the handle `id` is dropped. `indexes` has the observation that can no longer be checked.
+        Dropped = 3,
+        /// The pending event with the handle `id`.
+        Pending = 4,
+        /// The event at `position`.
+        Event = 5,
+    }
+    impl Kind {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unspecified => "KIND_UNSPECIFIED",
+                Self::Context => "KIND_CONTEXT",
+                Self::Parked => "KIND_PARKED",
+                Self::Dropped => "KIND_DROPPED",
+                Self::Pending => "KIND_PENDING",
+                Self::Event => "KIND_EVENT",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "KIND_UNSPECIFIED" => Some(Self::Unspecified),
+                "KIND_CONTEXT" => Some(Self::Context),
+                "KIND_PARKED" => Some(Self::Parked),
+                "KIND_DROPPED" => Some(Self::Dropped),
+                "KIND_PENDING" => Some(Self::Pending),
+                "KIND_EVENT" => Some(Self::Event),
+                _ => None,
+            }
+        }
+    }
+}
+/// An erasure. Fields 1 to 11 are also the data of `ErasureBegun` and `ErasureFinished`.
+#[cfg_attr(
+    feature = "json",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(default)
+)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ErasureRow {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// Of the boundary.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub incarnation: u64,
+    #[prost(string, tag = "4")]
+    pub reference: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "5")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "6")]
+    pub all_except: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "7")]
+    pub release: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// What its steps have changed so far.
+    #[prost(uint64, tag = "8")]
+    pub events: u64,
+    #[prost(uint64, tag = "9")]
+    pub contexts: u64,
+    #[prost(uint64, tag = "10")]
+    pub dropped_events: u64,
+    #[prost(uint64, tag = "11")]
+    pub parked_reasons: u64,
+    /// Of its latest events in the catalog.
+    #[prost(message, optional, tag = "12")]
+    #[cfg_attr(feature = "json", serde(skip))]
+    pub begun_at: ::core::option::Option<Position>,
+    #[prost(message, optional, tag = "13")]
+    #[cfg_attr(feature = "json", serde(skip))]
+    pub finished_at: ::core::option::Option<Position>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -5,9 +5,9 @@ use tidemark_proto::{
     ApiError, INCARNATION_KEY, PREVIOUS_EPOCH_KEY,
     v1::{
         self, access_server::Access, backups_server::Backups, boundaries_server::Boundaries,
-        cluster_server::Cluster, event_store_server::EventStore, groups_server::Groups,
-        indexes_server::Indexes, leases_server::Leases, reads_server::Reads, schedules_server::Schedules,
-        subscriptions_server::Subscriptions,
+        cluster_server::Cluster, erasures_server::Erasures, event_store_server::EventStore,
+        groups_server::Groups, indexes_server::Indexes, leases_server::Leases, reads_server::Reads,
+        schedules_server::Schedules, subscriptions_server::Subscriptions,
     },
 };
 use tonic::{Request, Response, Status, Streaming};
@@ -133,6 +133,13 @@ service! {
         drop_index(DropIndexRequest) -> DropIndexResponse = api.drop_index(request, deadline);
         get_index(GetIndexRequest) -> GetIndexResponse = api.get_index(request, deadline);
         list_indexes(ListIndexesRequest) -> ListIndexesResponse = api.list_indexes(request, deadline);
+    }
+}
+
+service! {
+    Erasures [api, request, pass, deadline] {
+        erase(EraseRequest) -> EraseResponse = api.erase(&request, deadline);
+        list_erasures(ListErasuresRequest) -> ListErasuresResponse = api.visible_erasures(request, &pass, deadline);
     }
 }
 

@@ -28,7 +28,10 @@ impl Api {
         let messages = context.iter().flat_map(WriteContext::iter).map(observation_to_message);
         let (observations, next_index) =
             self.page_size(request.count).take_from(request.from_index, messages);
-        Ok(v1::GetWriteContextResponse { observations, next_index, read_state: Some(state) })
+        let page = request.from_index as usize..request.from_index as usize + observations.len();
+        let erased_fields =
+            context.map(|context| Vec::from_iter(context.erased_names(page))).unwrap_or_default();
+        Ok(v1::GetWriteContextResponse { observations, erased_fields, next_index, read_state: Some(state) })
     }
 
     async fn context_of_pending(

@@ -55,6 +55,7 @@ impl Replica {
             removed_to: Position::NONE,
             original_hash: None,
             trim: Default::default(),
+            erased_id: EventId::ZERO,
         };
         let mut batch = Batch::new();
         batch.put(tables::boundary_key(boundary.hash()), boundary.encode());

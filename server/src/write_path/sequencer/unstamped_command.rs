@@ -30,7 +30,7 @@ pub enum UnstampedCommand {
     Resolve(Vec<Resolution>),
     /// The cancelling or moving of an event that has not happened.
     ChangeScheduled(ChangeScheduled),
-    /// The removal of the next rows of a deleted boundary.
+    /// The removal of the next rows of a deleted boundary, or a step of an erasure.
     EraseBoundary(EraseBoundary),
     /// A digest of every replica, under this id.
     Digest(u64),
@@ -75,7 +75,11 @@ impl UnstampedCommand {
                 Command::ChangeScheduled(ChangeScheduled { time_ms: stamp.time_ms(), ..*change })
             }
             Self::EraseBoundary(erase) => {
-                Command::EraseBoundary(EraseBoundary { time_ms: stamp.time_ms(), ..erase.clone() })
+                let mut erase = EraseBoundary { time_ms: stamp.time_ms(), ..erase.clone() };
+                if let Some(step) = &mut erase.rows {
+                    step.event_id = stamp.take_ids(1);
+                }
+                Command::EraseBoundary(erase)
             }
             Self::CreateIndex(create) => Command::CreateIndex(CreateIndex {
                 time_ms: stamp.time_ms(),
@@ -127,7 +131,7 @@ impl UnstampedCommand {
                 import.rows.iter().map(|(key, value)| key.len() + value.len() + 16).sum::<usize>() + 64
             }
             Self::ChangeScheduled(_) => 64,
-            Self::EraseBoundary(_) => 128,
+            Self::EraseBoundary(erase) => erase.to_record().encoded_len(),
             Self::CreateIndex(create) => create.to_record().encoded_len(),
             Self::DropIndex(drop) => drop.name.len() + 64,
             Self::AcquireLease(acquire) => acquire.lease.name().len() + 128,

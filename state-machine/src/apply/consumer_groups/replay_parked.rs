@@ -29,7 +29,7 @@ pub(crate) fn apply(
     for position in &events {
         places.purge(*position);
         // An expired event is not delivered.
-        if places.has_event(*position)? {
+        if places.event(*position)?.is_some() {
             places.unsettle(*position)?;
             places.put_retry(&Retry { position: *position, attempts: 0, not_before_ms: now_ms })?;
         }

@@ -10,6 +10,7 @@ use crate::{
     outcome::{GroupSettled, Outcome, SettleOutcome, SettleRejection},
     seeded,
     state::State,
+    stored_event::is_erased,
 };
 
 pub(crate) fn apply(
@@ -62,10 +63,10 @@ fn settle_one(
     if retry.is_none() && places.is_settled(position)? {
         return Ok(SettleOutcome::AlreadySettled);
     }
-    if !places.has_event(position)? {
+    let Some(event) = places.event(position)? else {
         places.remove_retry(position)?;
         return Ok(SettleOutcome::EventGone);
-    }
+    };
     let attempts = retry.map_or(0, |retry| retry.attempts);
     let (attempt, retry_at_ms, reason) = match &settlement.verdict {
         Verdict::Ack if !places.can_settle(position) => {
@@ -95,7 +96,9 @@ fn settle_one(
     if !places.can_park(position) {
         return Ok(SettleOutcome::Rejected(SettleRejection::Full));
     }
-    places.park(&Parked { position, attempts: attempt, reason: cut(reason), parked_at_ms: now_ms })?;
+    // The consumer may have got the event before its erasure, and quote it.
+    let reason = if is_erased(&event) { String::new() } else { cut(reason) };
+    places.park(&Parked { position, attempts: attempt, reason, parked_at_ms: now_ms })?;
     Ok(if retry_at_ms.is_some() { SettleOutcome::ParkedAfterLast } else { SettleOutcome::Done })
 }
 

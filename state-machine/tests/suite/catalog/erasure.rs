@@ -536,6 +536,7 @@ fn an_entry_may_fill_deactivate_and_erase() {
         boundary: hash_of(&orders),
         incarnation: orders.incarnation,
         fence: duty,
+        rows: None,
     };
     run.log.push(Entry::command(&Command::AppendBatch(batch)));
     run.log.push(Entry::command(&Command::EraseBoundary(erase)));

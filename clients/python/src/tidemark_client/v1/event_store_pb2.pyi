@@ -89,7 +89,7 @@ class SaveEventsStreamResponse(_message.Message):
     def __init__(self, request_id: _Optional[int] = ..., written: _Optional[_Union[WriteResult, _Mapping]] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ...) -> None: ...
 
 class Event(_message.Message):
-    __slots__ = ("position", "event_id", "event_type", "data", "metadata", "content_type", "attributes", "write_id", "date_created", "date_appended", "expires_at", "condition")
+    __slots__ = ("position", "event_id", "event_type", "data", "metadata", "content_type", "attributes", "write_id", "date_created", "date_appended", "expires_at", "condition", "erasure")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     EVENT_ID_FIELD_NUMBER: _ClassVar[int]
     EVENT_TYPE_FIELD_NUMBER: _ClassVar[int]
@@ -102,6 +102,7 @@ class Event(_message.Message):
     DATE_APPENDED_FIELD_NUMBER: _ClassVar[int]
     EXPIRES_AT_FIELD_NUMBER: _ClassVar[int]
     CONDITION_FIELD_NUMBER: _ClassVar[int]
+    ERASURE_FIELD_NUMBER: _ClassVar[int]
     position: _types_pb2.Position
     event_id: str
     event_type: str
@@ -114,7 +115,8 @@ class Event(_message.Message):
     date_appended: _timestamp_pb2.Timestamp
     expires_at: _timestamp_pb2.Timestamp
     condition: Condition
-    def __init__(self, position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., event_id: _Optional[str] = ..., event_type: _Optional[str] = ..., data: _Optional[bytes] = ..., metadata: _Optional[bytes] = ..., content_type: _Optional[str] = ..., attributes: _Optional[_Iterable[_Union[_types_pb2.Attribute, _Mapping]]] = ..., write_id: _Optional[str] = ..., date_created: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., date_appended: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., expires_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., condition: _Optional[_Union[Condition, _Mapping]] = ...) -> None: ...
+    erasure: str
+    def __init__(self, position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., event_id: _Optional[str] = ..., event_type: _Optional[str] = ..., data: _Optional[bytes] = ..., metadata: _Optional[bytes] = ..., content_type: _Optional[str] = ..., attributes: _Optional[_Iterable[_Union[_types_pb2.Attribute, _Mapping]]] = ..., write_id: _Optional[str] = ..., date_created: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., date_appended: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., expires_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., condition: _Optional[_Union[Condition, _Mapping]] = ..., erasure: _Optional[str] = ...) -> None: ...
 
 class Condition(_message.Message):
     __slots__ = ("handle", "fire_if", "next_index")
@@ -263,14 +265,16 @@ class GetWriteContextRequest(_message.Message):
     def __init__(self, boundary: _Optional[str] = ..., write_id: _Optional[str] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., from_index: _Optional[int] = ..., count: _Optional[int] = ..., handle: _Optional[int] = ...) -> None: ...
 
 class GetWriteContextResponse(_message.Message):
-    __slots__ = ("observations", "read_state", "next_index")
+    __slots__ = ("observations", "read_state", "next_index", "erased_fields")
     OBSERVATIONS_FIELD_NUMBER: _ClassVar[int]
     READ_STATE_FIELD_NUMBER: _ClassVar[int]
     NEXT_INDEX_FIELD_NUMBER: _ClassVar[int]
+    ERASED_FIELDS_FIELD_NUMBER: _ClassVar[int]
     observations: _containers.RepeatedCompositeFieldContainer[_types_pb2.Observation]
     read_state: ReadState
     next_index: int
-    def __init__(self, observations: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., next_index: _Optional[int] = ...) -> None: ...
+    erased_fields: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, observations: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., next_index: _Optional[int] = ..., erased_fields: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class GetWriteResultRequest(_message.Message):
     __slots__ = ("boundary", "idempotency_key", "consistency")

@@ -73,6 +73,7 @@ fn every_request_that_a_follower_sends_round_trips() {
             boundary,
             incarnation,
             fence: fence.clone(),
+            rows: None,
         }),
         UnstampedCommand::AcquireLease(AcquireLease {
             time_ms,

@@ -1,0 +1,126 @@
+//! `tidemark erase`: removes fields from stored events.
+
+mod list;
+mod record;
+mod replay;
+mod report;
+
+use std::{path::PathBuf, time::Duration};
+
+use clap::{ArgGroup, Args};
+use tidemark_client::Client;
+use tidemark_proto::v1::{EraseRequest, EraseResponse};
+
+pub use self::list::{ErasureCommand, list};
+use crate::{
+    Connection,
+    arguments::query::QueryText,
+    exit::CliError,
+    output::{Output, waiting},
+    signals,
+};
+
+/// Removes fields from the events that match, for example a person's name and address
+///
+/// The events stay in their places with their other fields. Without --yes, it only reports what it would remove. Needs the
+/// permissions READ and MANAGE. The cluster stores neither the query nor the removed values; docs/erasure.md has the procedure.
+#[derive(Args, Debug)]
+#[command(group(ArgGroup::new("what").args(["fields", "all_except", "replay"]).required(true).multiple(true)))]
+#[command(group(ArgGroup::new("which").args(["query", "flagged_query", "replay"]).required(true)))]
+pub struct EraseArgs {
+    /// The boundary.
+    #[arg(long, short, required_unless_present = "replay")]
+    boundary: Option<String>,
+    /// Which events, for example customer=c-7. Scheduled events count, too.
+    #[arg(value_name = "QUERY")]
+    query: Option<QueryText>,
+    /// The query, as the other commands take it.
+    #[arg(long = "query", short = 'q', value_name = "QUERY")]
+    flagged_query: Option<QueryText>,
+    /// What to remove: names as in queries with everything below them, NAME^=PREFIX, @id, @metadata or @data.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    fields: Vec<String>,
+    /// Removes all data, attributes and metadata except these.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    all_except: Vec<String>,
+    /// Removes these names although conditions or groups use them. Their erased values become free again.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    release: Vec<String>,
+    /// Free text for the audit, such as a ticket number.
+    #[arg(long, value_name = "TEXT")]
+    reference: Option<String>,
+    /// Continues this interrupted erasure, or confirms this dry run. Events that were saved after it began are spared.
+    #[arg(long)]
+    id: Option<String>,
+    /// Adds the request to this file first, for --replay. The file has the query, so treat it as personal data.
+    #[arg(long, value_name = "FILE")]
+    record: Option<PathBuf>,
+    /// Applies the erasures in a --record file again, in order: to the cluster, or with --backup to a backup.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["boundary", "fields", "all_except", "release", "reference", "id", "record"])]
+    replay: Option<PathBuf>,
+    /// The backup to clean. This needs no cluster, but room for a database beside --to.
+    #[arg(long, value_name = "FILE", requires = "to", conflicts_with = "boundary")]
+    backup: Option<PathBuf>,
+    /// Where to write the cleaned backup. It may be the same file.
+    #[arg(long, value_name = "FILE", requires = "backup", conflicts_with = "boundary")]
+    to: Option<PathBuf>,
+    /// How long one erasure may take.
+    #[arg(long, default_value_t = 3_600, value_name = "SECONDS")]
+    patience: u32,
+    /// Erases. This cannot be undone.
+    #[arg(long)]
+    yes: bool,
+}
+
+/// Runs the command.
+pub async fn erase(connection: &Connection, args: EraseArgs, output: Output) -> Result<(), CliError> {
+    let recorded = args.replay.as_deref().map(record::read).transpose()?;
+    if let (Some(requests), Some(backup), Some(to)) = (&recorded, args.backup, args.to) {
+        return replay::to_backup(requests.clone(), backup, to, output).await;
+    }
+    let caller =
+        Caller { client: connection.client().await?, patience: Duration::from_secs(args.patience.into()) };
+    if let Some(requests) = recorded {
+        return replay::to_cluster(&caller, requests, args.yes, output).await;
+    }
+    let mut request = EraseRequest {
+        boundary: args.boundary.unwrap_or_default(),
+        query: args.query.or(args.flagged_query).map(|query| query.0),
+        fields: args.fields,
+        all_except: args.all_except,
+        release: args.release,
+        reference: args.reference.unwrap_or_default(),
+        id: args.id.unwrap_or_default(),
+        ..Default::default()
+    };
+    let mut response = caller.erase(&request).await?;
+    if args.yes {
+        (request.id, request.confirm) = (response.erasure.unwrap_or_default().id, true);
+        args.record.iter().try_for_each(|path| record::append(path, &request))?;
+        let advice = format!("the erasure may be incomplete: repeat this command with --id {}", request.id);
+        response.erasure = caller.erase(&request).await.map_err(|error| error.advise(advice))?.erasure;
+    }
+    report::print(response, output)
+}
+
+struct Caller {
+    client: Client,
+    patience: Duration,
+}
+
+impl Caller {
+    async fn erase(&self, request: &EraseRequest) -> Result<EraseResponse, CliError> {
+        let bar = waiting(if request.confirm { "erasing" } else { "searching" });
+        let call = async {
+            // A cluster that is down must fail after --timeout, not after --patience.
+            self.client.get_boundary(&request.boundary).await?;
+            self.client.erase(request, self.patience).await
+        };
+        let response = tokio::select! {
+            response = call => response.map_err(CliError::from),
+            () = signals::interrupted() => Err(CliError::Interrupted),
+        };
+        bar.finish_and_clear();
+        response
+    }
+}

@@ -1,0 +1,139 @@
+//! Erasure as an operator uses it.
+
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::*;
+
+impl Operator {
+    async fn events(&self, arguments: &str) -> Vec<Value> {
+        self.ok(arguments).await.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+    }
+
+    async fn erasure_state(&self) -> Option<v1::ErasureState> {
+        self.client.list_erasures("").await.expect("listed").first().map(v1::Erasure::state)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_manual_works_as_printed_and_a_scrub_follows_by_itself() {
+    let operator = Operator::new().await;
+    let blocks = include_str!("../../../../docs/erasure.md")
+        .split("```sh\n")
+        .skip(1)
+        .map(|block| block.split("```").next().unwrap());
+    for block in blocks.filter(|block| !block.contains("cluster scrub")) {
+        operator.shell.ok(&format!("set -e; export TIDEMARK_URL={}\n{block}", operator.address)).await;
+    }
+    let [erasure] = &operator.client.list_erasures("shop").await.unwrap()[..] else { panic!("one erasure") };
+    assert_eq!((erasure.events, erasure.contexts, &*erasure.reference), (2, 1, "T-4711"));
+    let events = operator.events("read shop").await;
+    assert_eq!(
+        (&events[0]["data"], &events[0]["erasure"]),
+        (&json!({"customer": "c-7"}), &json!(erasure.id))
+    );
+    assert_eq!(events[1]["data"], json!({"customer": "c-7", "order": "o-1", "total": 30}));
+    let context = operator.ok(&format!("context shop {}", events[0]["write_id"])).await;
+    assert!(
+        context.contains("none: email exists") && context.contains("an erasure has replaced"),
+        "{context}"
+    );
+    let audit = operator.ok("audit").await;
+    assert!(audit.contains("ErasureFinished") && !audit.contains("c-7"), "{audit}");
+
+    // The address is free again, and a replay spares the customer who returns.
+    operator.ok("put shop CustomerRegistered customer=c-7 email=ann@example.org --expect 'none: email=ann@example.org'").await;
+    operator.ok("erase --replay erasures.ndjson --yes").await;
+    assert_eq!(operator.json("count shop email=ann@example.org").await["count"], 1);
+    wait_until("it is scrubbed", async || operator.erasure_state().await == Some(v1::ErasureState::Scrubbed))
+        .await;
+
+    operator.ok("restore clean.tidemark --boundary shop --as cleaned && tidemark export cleaned --to lines && tidemark import lines --as imported").await;
+    let imported = operator.events("read imported").await;
+    assert_eq!((&imported[0]["data"], &imported[0]["erasure"]), (&events[0]["data"], &events[0]["erasure"]));
+    operator.client.delete_boundary("shop").await.unwrap();
+    wait_until("it is gone", async || operator.client.get_boundary("shop").await.is_err()).await;
+    assert!(operator.ok("restore old.tidemark --boundary shop").await.contains("undoes the erasures"));
+    operator.ok("erase --replay erasures.ndjson").await;
+    assert_eq!(operator.json("count shop 'email exists'").await["count"], 1);
+    operator.ok("erase --replay erasures.ndjson --yes").await;
+    assert_eq!(operator.events("read shop").await, events[..2]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn names_in_use_are_guarded_and_the_report_says_what_stays() {
+    let operator = Operator::new().await;
+    let line = json!({"event_id": "e1", "event_type": "Joined", "data": {"customer": "c-7", "home": {"town": "Kiel"}, "note": "ask ANN LEE", "name": "Ann Lee", "tag": ["email:a", "email:b", "seat:1"]}});
+    std::fs::write(operator.shell.dir.path().join("one.ndjson"), line.to_string()).unwrap();
+    operator.ok("boundary create orders && tidemark append orders one.ndjson").await;
+    operator.ok("put orders Booked --expect 'none: tag=seat:2 or home.town=Ulm'").await;
+    operator.ok("group create orders mailer --query 'note exists' --all").await;
+    for (arguments, why) in [
+        ("orders customer=c-7 --fields home", "--release home.town"),
+        ("orders customer=c-7 --fields tag", "the condition of a save uses tag"),
+        ("orders customer=c-7 --all-except customer,home,tag", "the group mailer uses note"),
+        ("orders customer=c-7 --fields @data --release home,tag", "--release note"),
+        ("orders customer=c-7 --fields @type", "always stay"),
+        ("orders customer=c-7 --fields name=Ann", "NAME^=PREFIX"),
+        ("orders customer=c-7 --fields name --reference C-7", "would be stored"),
+        ("orders customer=c-7 --fields 'tag^=of:c-7'", "would be stored"),
+        ("orders customer=c-7 --fields name --id 7", "dry run"),
+        ("orders customer=c-7 --fields name --record one.ndjson", "not a record of erasures"),
+        ("tidemark_admin name=orders --fields name", "changing tidemark_admin"),
+    ] {
+        operator.fails(&format!("erase {arguments} --yes"), why).await;
+    }
+    assert_eq!(operator.erasure_state().await, None);
+
+    let report = operator.json("erase orders customer=c-7 --fields 'name, tag^=email:' --yes").await;
+    assert_eq!(
+        report["removed"],
+        json!([{"name": "name", "events": 1, "events_with_several": 0}, {"name": "tag", "events": 1, "events_with_several": 1}])
+    );
+    assert_eq!(report["kept"], json!(["field note"]));
+    operator
+        .fails(&format!("erase orders customer=c-7 --fields note --id {}", report["id"]), "other fields")
+        .await;
+    // Another file with the same event does not bring the fields back.
+    let other = json!({"event_type": "Other", "data": {}});
+    std::fs::write(operator.shell.dir.path().join("two.ndjson"), format!("{other}\n{line}")).unwrap();
+    operator.ok("append orders two.ndjson").await;
+    let events = operator.events("read orders --query customer=c-7").await;
+    assert_eq!(Vec::from_iter(events.iter().map(|event| &event["data"]["tag"])), [&json!(["seat:1"])]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_interrupted_erasure_says_so_and_another_node_finishes_it_without_the_leader() {
+    let mut operator = Operator::new().await;
+    create(&operator.client, boundary("orders")).await;
+    for _ in 0..4 {
+        let events = (0..1_000).map(|_| EventToSave::new("Joined", r#"{"email":"ann@example.org"}"#));
+        operator.client.save(events.fold(SaveRequest::new("orders"), SaveRequest::event)).await.unwrap();
+    }
+    let command = "erase orders email=ann@example.org --fields email";
+    let id = operator.json(command).await["id"].as_str().unwrap().to_owned();
+    let query = Some(v1::Query { text: "email=ann@example.org".into(), ..Default::default() });
+    let request = v1::EraseRequest {
+        boundary: "orders".into(),
+        query,
+        fields: vec!["email".into()],
+        id: id.clone(),
+        confirm: true,
+        ..Default::default()
+    };
+    tokio::select! {
+        done = operator.client.erase(&request, Duration::from_secs(60)) => panic!("{done:?}"),
+        () = async { while operator.erasure_state().await != Some(v1::ErasureState::Running) {} } => {}
+    }
+    wait_until("it is interrupted", async || {
+        operator.erasure_state().await == Some(v1::ErasureState::Interrupted)
+    })
+    .await;
+
+    let leader = operator.cluster.leader().await;
+    operator.cluster.stop_node(leader).await;
+    operator.address = operator.cluster.address((leader + 2) % 3);
+    assert_eq!(operator.json(&format!("{command} --id {id} --yes")).await["events"], 4_000);
+    assert_eq!(operator.json("count orders 'not email exists'").await["count"], 4_000);
+}

@@ -1,0 +1,121 @@
+//! Applies erasures to a backup, without a cluster.
+
+use std::{io::Read, path::Path, sync::Arc};
+
+use tempfile::TempDir;
+use tidemark_proto::{ApiError, v1};
+use tidemark_raft::backup::{Encoder, Header, ReadError, Reader};
+use tidemark_state_machine::{
+    Fault,
+    access::AUDIT_BOUNDARY,
+    catalog::ADMIN_BOUNDARY,
+    erasure::{self, ErasureState, PlanError},
+};
+use tidemark_storage::Db;
+
+use super::{
+    StartError,
+    options::{SNAPSHOT_BLOCK_BYTES, engine},
+};
+use crate::{
+    api::validate,
+    config::{Config, limits::Limits},
+    convert::erasure as convert,
+};
+
+/// Why a backup was not cleaned.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum CleanError {
+    /// The backup cannot be used.
+    #[error("cannot use the backup: {0}")]
+    Backup(#[from] ReadError),
+    /// The temporary directory cannot be made.
+    #[error("cannot create a temporary directory: {0}")]
+    Directory(#[from] std::io::Error),
+    /// The engine cannot be set up.
+    #[error(transparent)]
+    Engine(#[from] Box<StartError>),
+    /// The temporary database has failed, or the backup needs a newer release.
+    #[error(transparent)]
+    Database(#[from] Fault),
+    /// An erasure is invalid.
+    #[error(transparent)]
+    Request(#[from] ApiError),
+    /// An erasure cannot be planned.
+    #[error(transparent)]
+    Plan(#[from] PlanError),
+}
+
+/// A backup in a temporary database, which is removed when this is dropped. All functions block on disk.
+pub struct UnpackedBackup {
+    header: Header,
+    db: Arc<dyn Db>,
+    _directory: TempDir,
+}
+
+impl UnpackedBackup {
+    /// Unpacks `backup` into a new directory below `parent`. `goes_on` is asked between blocks; if not, the result is nothing.
+    ///
+    /// # Errors
+    ///
+    /// [`CleanError`].
+    pub fn unpack<R: Read>(
+        mut backup: Reader<R>,
+        parent: &Path,
+        goes_on: impl Fn() -> bool,
+    ) -> Result<Option<Self>, CleanError> {
+        let owner_only = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+        let directory = tempfile::Builder::new()
+            .prefix("tidemark-unpacked-")
+            .permissions(owner_only)
+            .tempdir_in(parent)?;
+        let db = engine(&Config::default())
+            .map_err(Box::new)?
+            .create(&directory.path().join("kv"))
+            .map_err(Fault::from)?;
+        let mut load = Arc::clone(&db).bulk_load().map_err(Fault::from)?;
+        while let Some(rows) = backup.next_rows()? {
+            if !goes_on() {
+                return Ok(None);
+            }
+            rows.into_iter().try_for_each(|(key, value)| load.put(key, value)).map_err(Fault::from)?;
+        }
+        load.finish().map_err(Fault::from)?;
+        Ok(Some(Self { header: backup.header().clone(), db, _directory: directory }))
+    }
+
+    /// Erases as a confirmed request that releases all names does. Returns nothing if the backup has no such boundary.
+    ///
+    /// # Errors
+    ///
+    /// [`CleanError`].
+    pub fn erase(&self, request: &v1::EraseRequest) -> Result<Option<v1::EraseResponse>, CleanError> {
+        if [ADMIN_BOUNDARY, AUDIT_BOUNDARY].contains(&request.boundary.as_str()) {
+            return Err(ApiError::PermissionDenied { what: format!("changing {}", request.boundary) }.into());
+        }
+        let valid = validate::erasure(
+            &v1::EraseRequest { confirm: true, ..request.clone() },
+            &Limits::from(&Config::default()),
+        )?;
+        Ok(erasure::erase_offline(&*self.db, &request.boundary, valid)?.map(|report| {
+            convert::to_response(
+                convert::to_message(convert::to_row(request, report.counts), Some(ErasureState::Finished)),
+                &report,
+            )
+        }))
+    }
+
+    /// A backup of the same moment, without what was erased.
+    ///
+    /// # Errors
+    ///
+    /// [`CleanError`].
+    pub fn pack(&self) -> Result<Encoder, CleanError> {
+        Ok(Encoder::again(
+            self.db.snapshot().map_err(Fault::from)?,
+            self.header.clone(),
+            SNAPSHOT_BLOCK_BYTES,
+        )?)
+    }
+}

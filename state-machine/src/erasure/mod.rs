@@ -1,0 +1,23 @@
+//! Erasure takes fields out of events, which stay in their places (ADR 037).
+//!
+//! A [`Planner`] has the query and the removed values in memory, and finds the rows on a snapshot. Its steps name only rows and
+//! fields, and apply edits the bytes that those rows have then. So repeated and overlapping erasures restore nothing.
+
+mod catalog;
+mod json;
+mod kept;
+mod offline;
+mod plan;
+mod report;
+pub(crate) mod rows;
+mod selection;
+#[cfg(test)]
+mod tests;
+mod values;
+
+pub(crate) use catalog::is_about_erasure;
+pub use catalog::{ErasureEvent, ErasureRow, ErasureState, find, lease_name, state_of, visit_newest};
+pub use offline::erase_offline;
+pub use plan::{MATCHES_MAX, Plan, PlanError, Planner, Request};
+pub use report::{Counts, RemovedName, Report};
+pub use selection::{DATA, Field, ID, METADATA, Selection};

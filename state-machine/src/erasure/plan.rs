@@ -1,0 +1,393 @@
+//! Finds the rows that an erasure has to change, on one snapshot.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::ControlFlow,
+};
+
+use bytes::Bytes;
+use tidemark_storage::{EventId, EventKey, KeyRange, Position, Snapshot, tables};
+use xxhash_rust::xxh64::xxh64;
+
+use super::{Report, Selection, kept, report::LISTED_MAX, selection::overlap, values::RemovedValues};
+use crate::{
+    boundary::Boundary,
+    command::{EraseRows, Target},
+    conditional::{self, PendingEvent},
+    consumer_group::{self, GROUPS_MAX, definition::Ordering},
+    context::WriteContext,
+    fault::Fault,
+    query::{Comparison, Matcher, Operator, Query, Tag, Value},
+    read::{self, Budget},
+    seeded,
+    stored_event::Event,
+    write_contexts::{self, StoredContext},
+};
+
+/// An erasure with more matches needs a narrower query.
+pub const MATCHES_MAX: u64 = 100_000;
+
+/// These bound the memory of a plan.
+const VALUES_MAX: usize = 4_000_000;
+const NAME_BYTES_MAX: usize = 8 << 20;
+
+/// Rows of one step and their bytes, unless one row has more.
+const STEP: (usize, usize) = (128, 1 << 20);
+
+/// What to erase in a boundary. It has no `Debug`, because the query is personal data.
+#[derive(Clone)]
+pub struct Request {
+    /// The id of the erasure.
+    pub id: String,
+    /// Which events.
+    pub query: Query,
+    /// Which of their parts.
+    pub selection: Selection,
+    /// Names that may be removed although they are in use.
+    pub release: Vec<String>,
+    /// Only what was saved up to this time counts, in milliseconds since 1970.
+    pub until_ms: u64,
+}
+
+/// Why there is no plan.
+#[derive(Debug, thiserror::Error)]
+pub enum PlanError {
+    /// The query is too wide.
+    #[error(
+        "an erasure takes at most {0} {1}: narrow the query, for example by @time, and erase in several parts"
+    )]
+    TooMany(u64, &'static str),
+    /// The budget has ended it.
+    #[error("the search was cancelled")]
+    Cancelled,
+    /// The state cannot be read.
+    #[error(transparent)]
+    Fault(#[from] Fault),
+}
+
+/// The next steps of an erasure.
+#[derive(Debug, Default)]
+pub struct Plan {
+    /// To be applied in this order. None: the erasure is complete.
+    pub steps: Vec<EraseRows>,
+    /// What the snapshot has.
+    pub report: Report,
+}
+
+/// Plans one erasure until nothing is left, since events move and fire meanwhile.
+pub struct Planner {
+    request: Request,
+    matcher: Matcher,
+    values: RemovedValues,
+    query_values: RemovedValues,
+    /// The first event ids of the saves of all matches so far.
+    saves: BTreeSet<EventId>,
+    is_first: bool,
+}
+
+impl Planner {
+    /// A planner that has seen no event.
+    pub fn new(request: Request) -> Self {
+        let mut query_values = RemovedValues::default();
+        request
+            .query
+            .tags()
+            .flat_map(|tag| Value::equal_to(&tag.value))
+            .for_each(|value| query_values.add(&value));
+        Self {
+            matcher: Matcher::new(&request.query),
+            request,
+            query_values,
+            values: RemovedValues::default(),
+            saves: BTreeSet::new(),
+            is_first: true,
+        }
+    }
+
+    /// Reads all events and contexts of `boundary`. The view must have all steps of the previous plan.
+    pub fn plan(
+        &mut self,
+        view: &dyn Snapshot,
+        boundary: &Boundary,
+        budget: &mut dyn Budget,
+    ) -> Result<Plan, PlanError> {
+        if !self.is_first && seeded!(OnePlanOnly) {
+            return Ok(Plan::default());
+        }
+        // With a time in the future, new saves could keep it from ending.
+        self.request.until_ms = self.request.until_ms.min(read::clock_ms(view)?);
+        let mut search = Search { planner: self, view, boundary, found: Found::default() };
+        let rows = |table| (view, tables::boundary_range(table, boundary.hash()));
+        visit(rows(tables::EVENTS), budget, |key, value| search.event(key, value))?;
+        visit(rows(tables::CONDITIONAL_EVENTS), budget, |key, value| search.pending(key, value))?;
+        visit(rows(tables::CONDITIONAL_EVENTS), budget, |key, value| Ok(search.fire_if(key, value)?))?;
+        visit(rows(tables::WRITE_CONTEXTS), budget, |key, value| {
+            Ok(write_contexts::stored(key, value)?.iter().try_for_each(|stored| search.context(stored))?)
+        })?;
+        search.groups()?;
+
+        let Found { mut report, matches, targets, .. } = search.found;
+        if std::mem::take(&mut self.is_first) {
+            report.kept =
+                kept::places(view, boundary, &self.request.selection, &matches, &self.values.searcher())?;
+        }
+        targets.keys().for_each(|target| report.counts.add(target));
+        report.removed = report.removed.into_iter().take(LISTED_MAX).collect();
+        Ok(Plan { steps: self.steps(targets, report.counts.dropped_events > 0), report })
+    }
+
+    /// Events come last, because a repeat needs their values. After drops they wait for the next plan: an event may fire before
+    /// its drop, and its `fire_if` is then a new context.
+    fn steps(&self, targets: BTreeMap<Target, usize>, drops: bool) -> Vec<EraseRows> {
+        let is_event = |target: &Target| matches!(target, Target::Pending(_) | Target::Event(_));
+        let mut targets =
+            Vec::from_iter(targets.into_iter().filter(|(target, _)| !(drops && is_event(target))));
+        if seeded!(EventsBeforeContexts) {
+            targets.reverse();
+        }
+        let (mut steps, mut step_bytes) = (Vec::<EraseRows>::new(), 0);
+        for (target, bytes) in targets {
+            step_bytes += bytes;
+            // Steps with events make running checks start again, so other rows are kept apart from them.
+            let fits = |step: &&mut EraseRows| {
+                step.targets.len() < STEP.0
+                    && step_bytes <= STEP.1
+                    && is_event(&step.targets[0]) == is_event(&target)
+            };
+            if let Some(step) = steps.last_mut().filter(fits) {
+                step.targets.push(target);
+            } else {
+                let (erasure, selection) = (self.request.id.clone(), self.request.selection.clone());
+                steps.push(EraseRows { event_id: EventId::ZERO, erasure, selection, targets: vec![target] });
+                step_bytes = bytes;
+            }
+        }
+        steps
+    }
+}
+
+struct Search<'a> {
+    planner: &'a mut Planner,
+    view: &'a dyn Snapshot,
+    boundary: &'a Boundary,
+    found: Found,
+}
+
+#[derive(Default)]
+struct Found {
+    report: Report,
+    name_bytes: usize,
+    matches: BTreeSet<Target>,
+    /// With the bytes of their rows.
+    targets: BTreeMap<Target, usize>,
+    /// Saves from this event id on came after the erasure's time.
+    spared_from: Option<EventId>,
+}
+
+impl Search<'_> {
+    fn event(&mut self, key: &[u8], value: Bytes) -> Result<(), PlanError> {
+        let event = Event::decode(tables::parse_event_key(key).map_err(Fault::from)?, value.clone())?;
+        let (save, position, may_have_fired) =
+            (event.write_id()?.first_event().event_id, event.position(), event.is_scheduled());
+        if self.take(event, save, Target::Event(position), value.len())? && may_have_fired {
+            self.planner.saves.extend(write_contexts::scheduled_by(
+                self.view,
+                self.boundary.hash(),
+                position,
+            )?);
+        }
+        Ok(())
+    }
+
+    fn pending(&mut self, key: &[u8], value: Bytes) -> Result<(), PlanError> {
+        let Some(pending) = conditional::decode_pending(key, &value)? else { return Ok(()) };
+        self.take(
+            pending.to_event(self.boundary)?,
+            pending.save_id()?,
+            Target::Pending(pending.key.handle),
+            value.len(),
+        )
+        .map(drop)
+    }
+
+    /// Returns whether the event is a match.
+    fn take(
+        &mut self,
+        mut event: Event,
+        save: EventId,
+        target: Target,
+        bytes: usize,
+    ) -> Result<bool, PlanError> {
+        let (Planner { request, matcher, values, saves, .. }, found) = (&mut *self.planner, &mut self.found);
+        if event.stored.appended_at_ms > request.until_ms {
+            found.spared_from = Some(found.spared_from.map_or(save, |from| from.min(save)));
+            return Ok(false);
+        } else if !matcher.matches(&event) {
+            return Ok(false);
+        }
+        let (mut has_several, mut leaves) = (BTreeMap::<String, bool>::new(), BTreeSet::new());
+        let is_changed = request.selection.erase(&mut event.stored, &mut |name, removed| {
+            if found.name_bytes > NAME_BYTES_MAX {
+                return;
+            }
+            let several = has_several.entry(name.to_owned()).or_insert_with(|| {
+                found.name_bytes += if found.report.removed.contains_key(name) { 0 } else { name.len() };
+                false
+            });
+            removed.visit_values(name, &mut |leaf, value| {
+                *several = *several || !leaves.insert(xxh64(leaf.as_bytes(), 0));
+                values.add(&value);
+            });
+        });
+        for (name, several) in has_several {
+            let counted = found.report.removed.entry(name).or_default();
+            counted.events += 1;
+            counted.events_with_several += u64::from(several);
+        }
+        saves.insert(save);
+        found.targets.extend(is_changed.then(|| (target.clone(), bytes)));
+        found.matches.insert(target);
+        found.report.matches += 1;
+        let limits = [
+            (found.report.matches, MATCHES_MAX, "matching events"),
+            (values.count() as u64, VALUES_MAX as u64, "different values"),
+            (found.name_bytes as u64, NAME_BYTES_MAX as u64, "bytes of different names"),
+        ];
+        limits
+            .into_iter()
+            .find(|(count, most, _)| count > most)
+            .map_or(Ok(true), |(_, most, what)| Err(PlanError::TooMany(most, what)))
+    }
+
+    fn fire_if(&mut self, key: &[u8], value: Bytes) -> Result<(), Fault> {
+        let Some(pending) = conditional::decode_pending(key, &value)? else { return Ok(()) };
+        let PendingEvent { key: tables::ConditionalKey { handle, .. }, appended_at_ms, .. } = pending;
+        let mut dropped_by = None;
+        for (index, observation) in (0..).zip(pending.fire_if.observations()) {
+            for tag in observation.query.tags() {
+                let drops = self.is_erased(tag)
+                    && appended_at_ms <= self.planner.request.until_ms
+                    && (self.found.matches.contains(&Target::Pending(handle)) || self.has_removed_value(tag));
+                self.guard(tag, drops, "the fire_if of a pending event");
+                dropped_by = dropped_by.or(drops.then_some(index));
+            }
+        }
+        if let Some(observation_index) = dropped_by {
+            self.planner.saves.insert(pending.save_id()?);
+            self.found.targets.remove(&Target::Pending(handle));
+            self.found.targets.insert(Target::Dropped { handle, observation_index }, value.len());
+        }
+        Ok(())
+    }
+
+    fn context(&mut self, stored: &StoredContext) -> Result<(), Fault> {
+        let (mut erased, id) = (Vec::new(), stored.save.parts().1);
+        for (index, tag) in (0..).zip(tags_of(&stored.context)) {
+            self.guard(tag, false, "the condition of a save");
+            if tag.operator.predicate().comparison != Comparison::Exists && self.is_erased(tag) {
+                erased.push((index, tag));
+            }
+        }
+        if !erased.is_empty() && !self.planner.saves.contains(&id) {
+            if self.found.spared_from.is_some_and(|from| from <= stored.scheduled_by.unwrap_or(id)) {
+                return Ok(());
+            }
+            // The lost event may have been a match. The first plan has seen all events that are lost after it.
+            if !(self.planner.is_first && stored.has_lost_event(self.view, self.boundary.hash())?) {
+                erased.retain(|(_, tag)| self.has_removed_value(tag));
+            }
+        }
+        if !erased.is_empty() {
+            let tags = erased.into_iter().map(|(index, _)| index).collect();
+            self.found
+                .targets
+                .insert(Target::Context { save: stored.save, tags }, stored.context.encoded().len());
+        }
+        Ok(())
+    }
+
+    fn groups(&mut self) -> Result<(), Fault> {
+        let hash = self.boundary.hash();
+        for group in consumer_group::groups(self.view, hash, "", GROUPS_MAX)?.groups {
+            let order = match &group.definition.ordering {
+                // Like `ne`, the order depends on every value.
+                Ordering::ByKey(key) => {
+                    Some(Tag { key: key.clone(), operator: Operator::Ne, value: String::new() })
+                }
+                Ordering::Unordered => None,
+            };
+            for tag in group
+                .definition
+                .query
+                .iter()
+                .flat_map(Query::tags)
+                .chain(&order)
+                .filter(|_| !group.is_deleted)
+            {
+                self.guard(tag, false, &format!("the group {}", group.life.name));
+            }
+            let parked = consumer_group::parked(self.view, &group.life, Position::START, usize::MAX)?.parked;
+            for parked in parked.iter().filter(|parked| !parked.reason.is_empty()) {
+                let is_meant = self.found.matches.contains(&Target::Event(parked.position))
+                    || match Event::read(self.view, EventKey::at(hash, parked.position))? {
+                        Some((event, _)) => !event.stored.erasure.is_empty(),
+                        None => self.planner.is_first,
+                    };
+                let target = Target::Parked { epoch: group.life.epoch, position: parked.position };
+                self.found.targets.extend(is_meant.then_some((target, parked.reason.len())));
+            }
+        }
+        Ok(())
+    }
+
+    fn is_erased(&self, tag: &Tag) -> bool {
+        match self.planner.request.selection.affects(tag) {
+            [true, true] => true,
+            [false, false] => false,
+            // `@data` is named, so the matches tell where the name is.
+            _ => {
+                self.found.report.touches(&tag.key)
+                    || self.planner.values.has(&tag.value) && !self.planner.query_values.has(&tag.value)
+            }
+        }
+    }
+
+    fn has_removed_value(&self, tag: &Tag) -> bool {
+        !tag.value.is_empty()
+            && (self.planner.values.has(&tag.value) || self.planner.query_values.has(&tag.value))
+    }
+
+    /// Reports the name of `tag` if the erasure changes what `user` sees, or `drops` it.
+    fn guard(&mut self, tag: &Tag, drops: bool, user: &str) {
+        let report = &self.found.report;
+        if report.in_use.len() < LISTED_MAX
+            && !report.in_use.contains_key(&tag.key)
+            && !self.planner.request.release.iter().any(|name| overlap(name, &tag.key))
+            && (drops || self.is_erased(tag) && report.touches(&tag.key))
+        {
+            self.found.report.in_use.insert(tag.key.clone(), user.to_owned());
+        }
+    }
+}
+
+fn tags_of(context: &WriteContext) -> impl Iterator<Item = &Tag> {
+    context.observations().iter().flat_map(|observation| observation.query.tags())
+}
+
+fn visit(
+    (view, range): (&dyn Snapshot, KeyRange),
+    budget: &mut dyn Budget,
+    mut visit: impl FnMut(&[u8], Bytes) -> Result<(), PlanError>,
+) -> Result<(), PlanError> {
+    let mut result = Ok(());
+    let scanned = view.copy(&range, &mut |key, value| {
+        result = if budget.spend() {
+            visit(key, Bytes::copy_from_slice(value))
+        } else {
+            Err(PlanError::Cancelled)
+        };
+        if result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    });
+    scanned.map_err(Fault::from)?;
+    result
+}

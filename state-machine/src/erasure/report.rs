@@ -1,0 +1,66 @@
+//! What an erasure would remove, and what speaks against it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::command::Target;
+
+/// Entries in each list of a report.
+pub(super) const LISTED_MAX: usize = 1_000;
+
+/// What a plan has found.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Report {
+    /// Events that match, whether or not they have anything to remove.
+    pub matches: u64,
+    /// The rows to change.
+    pub counts: Counts,
+    /// The names at which something is removed.
+    pub removed: BTreeMap<String, RemovedName>,
+    /// Removed names that are in use and not released, each with one of its users.
+    pub in_use: BTreeMap<String, String>,
+    /// Kind and name of the places that stay, and contain a removed value.
+    pub kept: BTreeSet<(&'static str, String)>,
+}
+
+impl Report {
+    /// Whether something is removed at this name, above it or below it.
+    pub(super) fn touches(&self, name: &str) -> bool {
+        let below = format!("{name}.");
+        let mut above = name.match_indices('.').map(|(dot, _)| &name[..dot]).chain([name]);
+        above.any(|name| self.removed.contains_key(name))
+            || self.removed.range(below.clone()..).next().is_some_and(|(first, _)| first.starts_with(&below))
+    }
+}
+
+/// How often something is removed at one name.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RemovedName {
+    /// Events that lose something there.
+    pub events: u64,
+    /// Those that lose several values of one name, which may be other people's.
+    pub events_with_several: u64,
+}
+
+/// Changed rows by their kind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// Events, including scheduled and pending ones.
+    pub events: u64,
+    /// Write contexts.
+    pub contexts: u64,
+    /// Pending events whose `fire_if` uses an erased name.
+    pub dropped_events: u64,
+    /// Reasons of parked events.
+    pub parked_reasons: u64,
+}
+
+impl Counts {
+    pub(super) fn add(&mut self, target: &Target) {
+        *match target {
+            Target::Context { .. } => &mut self.contexts,
+            Target::Parked { .. } => &mut self.parked_reasons,
+            Target::Dropped { .. } => &mut self.dropped_events,
+            Target::Pending(_) | Target::Event(_) => &mut self.events,
+        } += 1;
+    }
+}
