@@ -69,10 +69,10 @@ pub(super) fn summary(erasure: &Erasure) -> String {
         ("changed", "dropped")
     };
     let mut text = format!(
-        "erasure {} {changes} {} in {}",
+        "erasure {} in {} {changes} {}",
         erasure.id,
-        counted(erasure.events, "event"),
-        erasure.boundary
+        erasure.boundary,
+        counted(erasure.events, "event")
     );
     for (count, what) in [(erasure.contexts, "write context"), (erasure.parked_reasons, "parking reason")] {
         if count > 0 {

@@ -34,7 +34,7 @@ pub(crate) fn gap(link: &str, text: &str) -> Markup {
 /// The beginning of the data, on one line.
 pub(crate) fn preview(event: &v1::Event) -> Markup {
     html! {
-        @if !event.erasure.is_empty() { span.muted title="An erasure has removed fields of this event" { "(erased) " } }
+        @if !event.erasure.is_empty() { span.muted { "some fields are erased " } }
         @if is_json(&event.content_type) {
             code.preview { (json::preview(&event.data)) }
         } @else {

@@ -164,3 +164,24 @@ async fn the_tail_resumes_after_the_last_id_and_ends_with_its_boundary() {
     let rest = tokio::time::timeout(PATIENCE, tail.collect()).await.unwrap().unwrap().to_bytes();
     assert!(String::from_utf8_lossy(&rest).contains("event: ended\ndata: boundary \"shop\""), "{rest:?}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn erased_events_and_conditions_are_marked_and_the_erasure_is_listed() {
+    let shop = Shop::start(1, |_| {}).await;
+    let query = json!({"text": "email=ann"});
+    let position = shop
+        .save(
+            json!([{"eventType": "Joined", "data": {"email": "ann"}}]),
+            json!([{"query": query, "after": "0/0"}]),
+        )
+        .await;
+    let mut request = json!({"boundary": "shop", "query": query, "fields": ["email"], "release": ["email"], "reference": "<b>T-1</b>"});
+    request["id"] = shop.api.tell("Erasures/Erase", request.clone()).await["erasure"]["id"].clone();
+    request["confirm"] = true.into();
+    shop.api.tell("Erasures/Erase", request.clone()).await;
+
+    shop.visitor.get(EVENTS).await.says(200, "some fields are erased");
+    let page = shop.visitor.get(&event(&position)).await;
+    let settings = page.says(200, "An erasure has replaced").link(request["id"].as_str().unwrap()).unwrap();
+    shop.visitor.get(settings).await.says(200, "waits for a scrub").says(200, "<b>T-1</b>");
+}

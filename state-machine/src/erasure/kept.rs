@@ -8,7 +8,10 @@ use tidemark_storage::{
     tables::{self, ConditionalKey},
 };
 
-use super::{Field, ID, Selection, report::LISTED_MAX};
+use super::{
+    Field, ID, Selection,
+    report::{LISTED_MAX, shortened},
+};
 use crate::{
     boundary::Boundary,
     command::Target,
@@ -43,7 +46,7 @@ pub(super) fn places(
         selection.erase(&mut stored, &mut |_, _| {});
         everything.erase(&mut stored, &mut |name, part| {
             part.visit_values(name, &mut |leaf, value| {
-                search("field", name, leaf);
+                search("field", name, shortened(leaf));
                 if let Value::Text(text) | Value::Number(text) = value {
                     search("field", name, &text);
                 }

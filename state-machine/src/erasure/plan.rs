@@ -9,7 +9,12 @@ use bytes::Bytes;
 use tidemark_storage::{EventId, EventKey, KeyRange, Position, Snapshot, tables};
 use xxhash_rust::xxh64::xxh64;
 
-use super::{Report, Selection, kept, report::LISTED_MAX, selection::overlap, values::RemovedValues};
+use super::{
+    Report, Selection, kept,
+    report::{LISTED_MAX, shortened},
+    selection::overlap,
+    values::RemovedValues,
+};
 use crate::{
     boundary::Boundary,
     command::{EraseRows, Target},
@@ -230,12 +235,13 @@ impl Search<'_> {
             if found.name_bytes > NAME_BYTES_MAX {
                 return;
             }
+            let name = shortened(name);
             let several = has_several.entry(name.to_owned()).or_insert_with(|| {
                 found.name_bytes += if found.report.removed.contains_key(name) { 0 } else { name.len() };
                 false
             });
             removed.visit_values(name, &mut |leaf, value| {
-                *several = *several || !leaves.insert(xxh64(leaf.as_bytes(), 0));
+                *several = *several || !leaves.insert(xxh64(shortened(leaf).as_bytes(), 0));
                 values.add(&value);
             });
         });

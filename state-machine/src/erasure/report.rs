@@ -7,6 +7,13 @@ use crate::command::Target;
 /// Entries in each list of a report.
 pub(super) const LISTED_MAX: usize = 1_000;
 
+/// A longer name is cut: each of its many values would cost its whole length.
+const NAME_LENGTH_MAX: usize = 4_096;
+
+pub(super) fn shortened(name: &str) -> &str {
+    &name[..name.floor_char_boundary(NAME_LENGTH_MAX)]
+}
+
 /// What a plan has found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
@@ -25,6 +32,7 @@ pub struct Report {
 impl Report {
     /// Whether something is removed at this name, above it or below it.
     pub(super) fn touches(&self, name: &str) -> bool {
+        let name = shortened(name);
         let below = format!("{name}.");
         let mut above = name.match_indices('.').map(|(dot, _)| &name[..dot]).chain([name]);
         above.any(|name| self.removed.contains_key(name))
