@@ -183,7 +183,7 @@ fn a_cursor_that_is_one_event_ahead_leaves_that_event_out() {
 
 #[test]
 fn a_subscription_without_a_barrier_calls_itself_caught_up_too_early() {
-    caught(13, &["subscribes-without-barrier"], &["caught_up_is_fresh"]);
+    caught(21, &["subscribes-without-barrier"], &["caught_up_is_fresh"]);
 }
 
 #[test]

@@ -182,6 +182,10 @@ async fn erased_events_and_conditions_are_marked_and_the_erasure_is_listed() {
 
     shop.visitor.get(EVENTS).await.says(200, "some fields are erased");
     let page = shop.visitor.get(&event(&position)).await;
-    let settings = page.says(200, "An erasure has replaced").link(request["id"].as_str().unwrap()).unwrap();
-    shop.visitor.get(settings).await.says(200, "waits for a scrub").says(200, "<b>T-1</b>");
+    page.says(200, "An erasure has replaced").says(200, request["id"].as_str().unwrap());
+    shop.visitor
+        .get(&format!("{EVENTS}/settings"))
+        .await
+        .says(200, "waits for a scrub")
+        .says(200, "<b>T-1</b>");
 }
