@@ -13,6 +13,10 @@ mod retention;
 mod schedules;
 mod subscriptions;
 
+use std::collections::BTreeSet;
+
+use tidemark_storage::Position;
+
 pub use self::{
     access::{Standing, TokenUse},
     catalog::{CatalogEntry, ChurnStep, Churned, catalog_entry},
@@ -73,10 +77,12 @@ pub struct History {
     pub retained: Vec<Vec<Retained>>,
     /// One for each node, in a run with a scrub.
     pub scrubbed: Vec<Scrubbed>,
+    /// Removed saves of which a node has a row at the end of a simulated run.
+    pub left_before_cut: BTreeSet<Position>,
     /// The people whose erasure was acknowledged.
     pub forgotten: Vec<Forgotten>,
     /// The addresses in the rows of all nodes at the end, in a simulated run with erasures.
-    pub stored_addresses: std::collections::BTreeSet<String>,
+    pub stored_addresses: BTreeSet<String>,
 }
 
 impl History {

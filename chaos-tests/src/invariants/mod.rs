@@ -31,7 +31,7 @@ pub use self::{
     reads::{at_least_reads, latest_linearizable, linearizable_reads, reads_are_prefixes},
     retention::{
         after_covers_removed, conditions_see_erasure, cut_within_bounds, erased_is_gone,
-        erasure_keeps_the_rest, no_silent_gap, scrub_leaves_no_log,
+        erasure_keeps_the_rest, no_silent_gap, removed_leaves_no_rows, scrub_leaves_no_log,
     },
     saves::{
         acknowledged_once, idempotent_repeats, nothing_unasked, one_attempt_per_entry, positions_increase,
@@ -110,6 +110,7 @@ pub const ALL: &[(&str, Check)] = &[
     ("no_silent_gap", no_silent_gap::check),
     ("cut_within_bounds", cut_within_bounds::check),
     ("after_covers_removed", after_covers_removed::check),
+    ("removed_leaves_no_rows", removed_leaves_no_rows::check),
     ("scrub_leaves_no_log", scrub_leaves_no_log::check),
     ("conditions_see_erasure", conditions_see_erasure::check),
     ("erasure_keeps_the_rest", erasure_keeps_the_rest::check),

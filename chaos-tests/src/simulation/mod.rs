@@ -13,6 +13,7 @@ mod duty;
 mod environment;
 mod executor;
 pub mod leases;
+mod leftovers;
 pub mod lost_leader;
 mod nemesis;
 mod network;

@@ -16,6 +16,7 @@ use super::{
     cluster::{Cluster, NODES},
     contender::Contender,
     duty::DUTIES,
+    leftovers,
     nemesis::Nemesis,
     network::Quality,
     node::{ADMIN_TOKEN, Profile},
@@ -53,6 +54,9 @@ const SCHEDULES: &str = "schedules";
 
 /// The boundary whose groups are consumed.
 const JOBS: &str = "jobs";
+
+/// The boundary that keeps few events.
+const LIMITED: &str = "limited";
 
 /// The boundary in which users save while they have a token.
 const GUARDED: &str = "guarded";
@@ -356,7 +360,7 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
         tokio::spawn(scrub::request(cluster.clone(), Duration::from_millis(random.random_range(1..6_000))))
     });
     if !consumes {
-        let client = RetentionClient::new(random.random(), cluster.clone(), "limited".to_owned());
+        let client = RetentionClient::new(random.random(), cluster.clone(), LIMITED.to_owned());
         books.push(tokio::spawn(client.run(Arc::clone(&history), until)));
     }
     if scrubs.is_some() {
@@ -380,13 +384,14 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
         let scrubbed = scrub::finished(&cluster, before_request).await?;
         history.lock().scrubbed = scrubbed;
         converge(&cluster).await?;
-        history.lock().stored_addresses = scrub::stored_addresses(&cluster);
+        history.lock().stored_addresses = leftovers::stored_addresses(&cluster);
     }
     compare_logs(&cluster, &history).await?;
     let finals = final_states(&cluster).await?;
     let steps = trace.steps();
     let mut history = std::mem::take(&mut *history.lock());
     history.finals = finals;
+    history.left_before_cut = leftovers::before_cut(&cluster, LIMITED, &history.retained.concat());
     history.duties = local_events(&cluster, 1, DUTIES).await?;
     history.catalog = workloads::catalog(&cluster, 1).await.map_err(Failure::NotConverged)?;
     take_from_trace(&mut history, &steps);

@@ -1,14 +1,13 @@
-//! Requests scrubs while faults happen, waits for the last one after the repair, and finds what is left.
+//! Requests scrubs while faults happen, and waits for the last one after the repair.
 
-use std::{collections::BTreeSet, ops::ControlFlow, time::Duration};
+use std::time::Duration;
 
 use tidemark_proto::{text::scrub::progress, v1};
 use tidemark_state_machine::scrub::Scrubs;
-use tidemark_storage::KeyRange;
 use tokio::time::{Instant, sleep};
 
 use super::{Failure, cluster::Cluster};
-use crate::history::{ADDRESS_PREFIX, Scrubbed};
+use crate::history::Scrubbed;
 
 const FINISHES_WITHIN: Duration = Duration::from_secs(90);
 
@@ -59,23 +58,4 @@ pub(super) async fn finished(
         }
         sleep(Duration::from_millis(100)).await;
     }
-}
-
-/// The addresses in the keys and values of all nodes.
-pub(super) fn stored_addresses(cluster: &Cluster) -> BTreeSet<String> {
-    let mut addresses = BTreeSet::new();
-    for (_, running) in cluster.running() {
-        let view = running.raft.database().snapshot().expect("the disks are repaired");
-        let scanned = view.copy(&KeyRange::ALL, &mut |key, value| {
-            for text in [key, value].map(String::from_utf8_lossy) {
-                addresses.extend(
-                    text.match_indices(ADDRESS_PREFIX)
-                        .filter_map(|(at, _)| text[at..].split_inclusive('.').next().map(str::to_owned)),
-                );
-            }
-            ControlFlow::Continue(())
-        });
-        scanned.expect("the disks are repaired");
-    }
-    addresses
 }
