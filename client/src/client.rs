@@ -16,6 +16,7 @@ use crate::builder::ClientBuilder;
 use crate::channel::Channel;
 use crate::credentials::Credentials;
 use crate::error::Error;
+use crate::index_advice::Explained;
 use crate::node::{Node, attempt, within};
 use crate::options::{Discovery, Options};
 use crate::retry::{Attempts, Failure};
@@ -38,6 +39,7 @@ struct Inner {
     topology: Arc<Topology>,
     in_flight: Semaphore,
     turns: Turns,
+    explained: Explained,
     _refresher: AbortOnDropHandle<()>,
 }
 
@@ -73,7 +75,14 @@ impl Client {
             AbortOnDropHandle::new(tokio::spawn(Topology::keep_fresh(Arc::downgrade(&topology))));
         let in_flight = Semaphore::new(options.max_in_flight.clamp(1, Semaphore::MAX_PERMITS));
         Ok(Self {
-            inner: Arc::new(Inner { options, topology, in_flight, turns: Turns::default(), _refresher }),
+            inner: Arc::new(Inner {
+                options,
+                topology,
+                in_flight,
+                turns: Turns::default(),
+                explained: Explained::default(),
+                _refresher,
+            }),
         })
     }
 
@@ -205,6 +214,10 @@ impl Client {
         let has_certificate = tls.as_ref().is_some_and(|tls| tls.identity.is_some());
         Attempts::until(deadline)
             .renewing(has_certificate || credentials.as_ref().is_some_and(Credentials::can_change))
+    }
+
+    pub(crate) fn explained(&self) -> &Explained {
+        &self.inner.explained
     }
 
     pub(crate) fn turns(&self) -> &Turns {

@@ -100,6 +100,7 @@ mod error;
 mod facts;
 mod finite;
 mod inbox;
+mod index_advice;
 mod limits;
 mod multiplexed;
 mod node;
@@ -129,7 +130,9 @@ pub use delivery::{Delivery, SettleError, Settled};
 pub use error::Error;
 pub use facts::Facts;
 pub use options::{Discovery, Options, Tls};
-pub use query::{Criterion, Key, Ordered, Query, Value, any_of, criterion, event_type, field, tag, write_id};
+pub use query::{
+    Criterion, Key, Ordered, Query, Value, any_of, criterion, event_type, every_event, field, tag, write_id,
+};
 pub use reader::Reader;
 pub use save::{SaveError, UnknownOutcome};
 pub use subscription::{Received, Subscription};

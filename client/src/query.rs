@@ -1,7 +1,6 @@
-//! Builds queries. The types rule out ambiguous combinations.
-//!
-//! A [`Criterion`] matches an event if all its tags do. A [`Query`] matches if any of its criteria does. Only criteria
-//! offer `and`, so the ambiguous `a.or(b).and(c)` does not compile.
+//! Builds queries. A [`Criterion`] matches an event if all its tags do. A [`Query`] matches if any of its criteria does.
+
+mod algebra;
 
 use std::{ops::Not, str::FromStr};
 
@@ -35,6 +34,11 @@ pub fn field(name: impl Into<String>) -> Key {
 /// Events of this type.
 pub fn event_type(event_type: impl Into<String>) -> Criterion {
     tag("__eventType").eq(event_type.into())
+}
+
+/// Every event, as `*` in a query text.
+pub fn every_event() -> Criterion {
+    tag("__commitPosition").gte(0)
 }
 
 /// Events that one save wrote.
@@ -209,7 +213,7 @@ impl Criterion {
     }
 }
 
-/// Matches the events that match any of its criteria.
+/// Matches the events that match any of its criteria. `&`, `|` and `!` combine queries and criteria.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Query {
     criteria: Vec<Criterion>,

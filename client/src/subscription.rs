@@ -229,6 +229,20 @@ impl Subscription {
         self.received
     }
 
+    /// Takes the events that have arrived, without waiting. They count as returned by [`next`](Self::next).
+    pub fn take_arrived(&mut self) -> Vec<v1::Event> {
+        let events = Vec::from_iter(std::mem::take(&mut self.arrived));
+        self.received = events.last().and_then(|event| event.position).or(self.received);
+        events
+    }
+
+    /// Identifies the log that it reads, once it has started. Two values name the same log if one is a prefix of the other.
+    /// A restore, or a boundary that was created again, is another log.
+    pub fn origin(&self) -> Option<String> {
+        let incarnation = self.incarnation.as_ref().and_then(|value| value.to_str().ok()).unwrap_or_default();
+        Some(format!("{incarnation}@{}", self.started.as_ref()?.0.identity()?))
+    }
+
     /// The node that serves it at the moment.
     pub fn node_id(&self) -> Option<u64> {
         self.stream.as_ref().map(|open| open.node_id).filter(|node_id| *node_id != 0)

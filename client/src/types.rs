@@ -116,6 +116,12 @@ impl From<v1::EventToSave> for EventToSave {
     }
 }
 
+impl From<EventToSave> for v1::EventToSave {
+    fn from(event: EventToSave) -> Self {
+        event.message
+    }
+}
+
 /// Events to append to one boundary, all or none, if the observed facts still hold.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SaveRequest {

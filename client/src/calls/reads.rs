@@ -62,6 +62,33 @@ impl Client {
         Reader::new(self.clone(), request)
     }
 
+    /// Streams the matching events after a position, such as an earlier [`head`](Self::head).
+    pub fn read_after(
+        &self,
+        boundary: impl Into<String>,
+        query: impl Into<v1::Query>,
+        after: v1::Position,
+    ) -> Reader {
+        let next = v1::Position { prepare_position: after.prepare_position.saturating_add(1), ..after };
+        self.read_events(v1::ReadEventsRequest {
+            boundary: boundary.into(),
+            query: Some(query.into()),
+            from_position: (order(&after) > (0, 0)).then_some(next),
+            ..Default::default()
+        })
+    }
+
+    /// The position after which all events sort that become visible later.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events).
+    pub async fn head(&self, boundary: impl Into<String>) -> Result<v1::Position, Error> {
+        let until_position = Some(v1::Position::default());
+        let request =
+            v1::CountEventsRequest { boundary: boundary.into(), until_position, ..Default::default() };
+        Ok(self.count_events(request).await?.head_position.unwrap_or_default())
+    }
+
     /// Counts matching events, in as many calls as that takes, up to the head that the first answer gives. The result has
     /// the sum, and otherwise what the first answer has.
     ///

@@ -148,6 +148,14 @@ const LAYERS: &[Layer] = &[
         out_of_reach: &["openraft", "rocksdb", "librocksdb-sys", "rusqlite", "libsqlite3-sys", "async-nats"],
         not_named: &[],
     },
+    // It names the server only for its feature `testing`.
+    Layer {
+        member: "tidemark-eventsourcing",
+        feature_sets: &["", "sqlite"],
+        members: &[CLIENT, PROTO, SERVER],
+        out_of_reach: &["openraft", "rocksdb", "librocksdb-sys", "async-nats"],
+        not_named: &[],
+    },
     Layer {
         member: CHAOS_TESTS,
         feature_sets: &["sqlite", "rocksdb", ENGINES],

@@ -1,0 +1,30 @@
+//! Typed events, decision models and projections on top of [`tidemark_client`].
+//!
+//! A [`DomainEvent`] is a serde enum. A [`Selection`] of its variants is folded into a [`Model`], and a [`Command`] decides on the
+//! states of models. A [`Projection`] keeps a [`ReadModel`] up to date. The feature `sqlite` adds a read model, and `testing` a
+//! node for tests.
+//!
+//! ```no_run
+#![doc = include_str!("../examples/courses/domain.rs")]
+//! # fn main() {}
+//! ```
+
+mod event;
+mod model;
+mod projection;
+mod selection;
+#[cfg(feature = "sqlite")]
+pub mod sqlite;
+#[cfg(feature = "testing")]
+pub mod testing;
+mod values;
+mod variants;
+
+pub use event::{DecodeError, DomainEvent};
+pub use model::{Command, CommandError, Model, Models};
+pub use projection::{Batch, Projection, ProjectionError, ReadModel};
+pub use selection::Selection;
+pub use values::{Exact, Timestamp};
+
+/// An error of the application.
+pub type BoxError = Box<dyn std::error::Error + Send + Sync>;

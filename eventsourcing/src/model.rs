@@ -1,0 +1,162 @@
+//! Decision models and commands. Each model is one of the facts of [`Client::decide`], so only nodes match events.
+
+use std::{convert::Infallible, slice::Iter};
+
+use tidemark_client::{Client, Decide, DecideError, Decided, Decision, EventToSave, Facts, Found, v1};
+
+use crate::DecodeError;
+
+/// Takes what was found for its own facts from the iterator.
+type Fold<'a, S> = Box<dyn Fn(&mut Iter<'_, Found>) -> Result<S, DecodeError> + Send + Sync + 'a>;
+
+/// A state that is folded from the events of a query. A [`Selection`](crate::Selection) makes one, and [`Models`] combines several.
+#[must_use]
+pub struct Model<'a, S> {
+    facts: Vec<Facts>,
+    criteria: Vec<v1::Criterion>,
+    fold: Fold<'a, S>,
+}
+
+impl<'a, S: 'a> Model<'a, S> {
+    pub(crate) fn new(
+        query: v1::Query,
+        facts: fn(v1::Query) -> Facts,
+        fold: impl Fn(&[v1::Event]) -> Result<S, DecodeError> + Send + Sync + 'a,
+    ) -> Self {
+        Self {
+            criteria: query.criteria.clone(),
+            facts: vec![facts(query)],
+            fold: Box::new(move |found| fold(found.next().expect("each of the facts was read").events())),
+        }
+    }
+
+    /// The events that it depends on, for [`Client::ensure_indexes`].
+    pub fn query(&self) -> v1::Query {
+        self.criteria.iter().cloned().collect()
+    }
+
+    /// Reads the current state.
+    ///
+    /// # Errors
+    /// The events cannot be read or decoded.
+    pub async fn state(&self, client: &Client, boundary: &str) -> Result<S, CommandError<Infallible>> {
+        let mut state = None;
+        let keep = |read| {
+            state = Some(read);
+            Ok(Decision::nothing())
+        };
+        self.run(client, boundary, |options| options, keep).await?;
+        Ok(state.expect("a decision without a key calls its function"))
+    }
+
+    pub(crate) async fn run<R>(
+        &self,
+        client: &Client,
+        boundary: &str,
+        options: impl FnOnce(Decide) -> Decide,
+        mut decide: impl FnMut(S) -> Result<Decision, R>,
+    ) -> Result<Decided, CommandError<R>> {
+        client.warn_of_scans(boundary, &self.criteria).await.map_err(DecideError::Client)?;
+        let first = client.decide(boundary, self.facts[0].clone());
+        let decision = options(self.facts[1..].iter().cloned().fold(first, Decide::and));
+        let decided = decision
+            .run(|context| decide((self.fold)(&mut context.found().iter())?).map_err(CommandError::Refused));
+        decided.await.map_err(|error| match error {
+            DecideError::Refused(error) => error,
+            DecideError::Contended { attempts, last } => DecideError::Contended { attempts, last }.into(),
+            DecideError::TooManyEvents { events_max } => DecideError::TooManyEvents { events_max }.into(),
+            DecideError::Client(error) => DecideError::Client(error).into(),
+        })
+    }
+}
+
+/// A [`Model`], or a tuple of up to six, whose state is the tuple of theirs. All are read as of one position.
+pub trait Models<'a>: Sized {
+    /// What the events are folded into.
+    type State: 'a;
+
+    /// One model for all of them.
+    fn combine(self) -> Model<'a, Self::State>;
+
+    /// A model whose state is derived from this one's.
+    fn map<T>(self, derive: impl Fn(Self::State) -> T + Send + Sync + 'a) -> Model<'a, T> {
+        let Model { facts, criteria, fold } = self.combine();
+        Model { facts, criteria, fold: Box::new(move |found| fold(found).map(&derive)) }
+    }
+
+    /// A command that saves the events that `rules` returns. `rules` runs again after a conflict, so it must have no side effects.
+    fn decide<R>(
+        self,
+        rules: impl Fn(Self::State) -> Result<Vec<EventToSave>, R> + Send + Sync + 'a,
+    ) -> Command<'a, R> {
+        Command(self.map(rules))
+    }
+}
+
+impl<'a, S: 'a> Models<'a> for Model<'a, S> {
+    type State = S;
+
+    fn combine(self) -> Self {
+        self
+    }
+}
+
+macro_rules! tuples {
+    ($($($model:ident $index:tt)+;)+) => {$(
+        impl<'a, $($model: Models<'a>),+> Models<'a> for ($($model,)+) {
+            type State = ($($model::State,)+);
+
+            fn combine(self) -> Model<'a, Self::State> {
+                let models = ($(self.$index.combine(),)+);
+                Model {
+                    facts: [$(models.$index.facts),+].into_iter().flatten().collect(),
+                    criteria: [$(models.$index.criteria),+].into_iter().flatten().collect(),
+                    fold: Box::new(move |found| Ok(($((models.$index.fold)(found)?,)+))),
+                }
+            }
+        }
+    )+};
+}
+
+tuples! { A 0 B 1; A 0 B 1 C 2; A 0 B 1 C 2 D 3; A 0 B 1 C 2 D 3 E 4; A 0 B 1 C 2 D 3 E 4 F 5; }
+
+/// A decision on models, which may refuse with `R`. [`Models::decide`] makes one.
+#[must_use = "nothing is read or saved before it is executed"]
+pub struct Command<'a, R>(pub(crate) Model<'a, Result<Vec<EventToSave>, R>>);
+
+impl<'a, R: 'a> Command<'a, R> {
+    /// Reads the models, decides, and saves the events unless one of the models has changed. Then it decides again.
+    ///
+    /// # Errors
+    /// [`CommandError`]. To resolve an unknown outcome, execute the command again with the idempotency key of that error.
+    pub async fn execute(&self, client: &Client, boundary: &str) -> Result<Decided, CommandError<R>> {
+        self.execute_with(client, boundary, |options| options).await
+    }
+
+    /// As [`execute`](Self::execute), with the options of a [`Decide`]: `|options| options.idempotency_key(request_id)`.
+    ///
+    /// # Errors
+    /// As [`execute`](Self::execute).
+    pub async fn execute_with(
+        &self,
+        client: &Client,
+        boundary: &str,
+        options: impl FnOnce(Decide) -> Decide,
+    ) -> Result<Decided, CommandError<R>> {
+        self.0.run(client, boundary, options, |decided| decided.map(Decision::events)).await
+    }
+}
+
+/// Why a command has saved nothing, or may not have.
+#[derive(Debug, thiserror::Error)]
+pub enum CommandError<R> {
+    /// The rules refused.
+    #[error("{0}")]
+    Refused(R),
+    /// An event of a model cannot be decoded.
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+    /// The read or the save failed, as described at [`Decide::run`].
+    #[error(transparent)]
+    Failed(#[from] DecideError<Infallible>),
+}

@@ -1,0 +1,103 @@
+//! Deserializes one variant of an enum, by its name. The JSON is not buffered, which would round its numbers.
+
+use serde::{
+    Deserializer,
+    de::{self, DeserializeOwned, DeserializeSeed, Error as _, IgnoredAny, IntoDeserializer, Visitor},
+    forward_to_deserialize_any,
+};
+use serde_json::Error;
+
+pub(crate) const REPRESENTATION: &str = "events must be an enum without serde's `tag` or `untagged`, whose variants have named fields, a struct or no fields";
+
+type Names = &'static [&'static str];
+
+pub(crate) fn from_json<E: DeserializeOwned>(name: &str, data: &[u8]) -> Result<E, Error> {
+    let mut json = serde_json::Deserializer::from_slice(data);
+    let event = E::deserialize(Variant { name, data: &mut json })?;
+    json.end().map(|()| event)
+}
+
+/// The stored names of a variant's fields; `None` if serde does not tell them, as with `flatten`.
+pub(crate) fn fields_of<E: DeserializeOwned>(name: &str) -> Result<Option<Names>, Error> {
+    let mut asked = None;
+    let outcome = E::deserialize(Variant { name, data: Probe(&mut asked) });
+    asked.map_or(outcome.map(|_| None), Ok)
+}
+
+struct Variant<'n, D> {
+    name: &'n str,
+    data: D,
+}
+
+impl<'de, D: Deserializer<'de, Error = Error>> Deserializer<'de> for Variant<'_, D> {
+    type Error = Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
+        Err(Error::custom(REPRESENTATION))
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(self, _: &str, _: Names, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_enum(self)
+    }
+
+    forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct
+        newtype_struct seq tuple tuple_struct map struct identifier ignored_any
+    }
+}
+
+impl<'de, D: Deserializer<'de, Error = Error>> de::EnumAccess<'de> for Variant<'_, D> {
+    type Error = Error;
+    type Variant = Self;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self), Error> {
+        seed.deserialize(self.name.into_deserializer()).map(|variant| (variant, self))
+    }
+}
+
+impl<'de, D: Deserializer<'de, Error = Error>> de::VariantAccess<'de> for Variant<'_, D> {
+    type Error = Error;
+
+    fn unit_variant(self) -> Result<(), Error> {
+        self.struct_variant(&[], IgnoredAny).map(drop)
+    }
+
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, Error> {
+        seed.deserialize(self.data)
+    }
+
+    fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_any(visitor)
+    }
+
+    fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value, Error> {
+        self.data.deserialize_struct("", fields, visitor)
+    }
+}
+
+/// Notes that it was asked for data, and for which fields.
+struct Probe<'a>(&'a mut Option<Option<Names>>);
+
+impl<'de> Deserializer<'de> for Probe<'_> {
+    type Error = Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
+        self.0.get_or_insert(None);
+        Err(Error::custom("a probe has no data"))
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &str,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        *self.0 = Some(Some(fields));
+        self.deserialize_any(visitor)
+    }
+
+    forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct
+        newtype_struct seq tuple tuple_struct map enum identifier ignored_any
+    }
+}

@@ -1,0 +1,73 @@
+//! The commands of the example, and the test kit.
+
+use futures::future::join_all;
+use tidemark_client::v1;
+use tidemark_eventsourcing::{CommandError, DomainEvent, Exact, testing::Fixture};
+use tidemark_proto::query_text::query_text;
+
+use crate::domain::{Course, Event, courses_of, define, free_seats, subscribe};
+
+fn pottery(course: &str, capacity: u32) -> Course {
+    let starts = "2099-03-02T09:00:00Z".parse().unwrap();
+    Course { course: course.into(), name: "Pottery".into(), capacity, price: Exact(5.into()), starts }
+}
+
+fn subscribed(course: &str, student: &str) -> Event {
+    Event::StudentSubscribed { course: course.into(), student: student.into() }
+}
+
+#[tokio::test]
+async fn the_last_seat_is_given_once() {
+    let test = Fixture::start().await;
+    test.given([Event::CourseDefined(pottery("c1", 1)), subscribed("c2", "s1")]).await;
+    test.when(subscribe("c1", "s1")).await.then_saves([subscribed("c1", "s1").encode().unwrap()]);
+    test.when(subscribe("c1", "s1")).await.then_saves([]);
+    test.when(subscribe("c1", "s2")).await.then_refuses("no free seat");
+}
+
+#[tokio::test]
+#[should_panic(expected = "expected events differ")]
+async fn a_scenario_notices_a_schedule_that_it_did_not_expect() {
+    let expected = [Event::CourseDefined(pottery("c1", 1)), Event::ReminderDue { course: "c1".into() }];
+    Fixture::start()
+        .await
+        .when(define(&pottery("c1", 1)))
+        .await
+        .then_saves(expected.map(|event| event.encode().unwrap()));
+}
+
+#[tokio::test]
+async fn of_rivals_for_a_name_one_wins_and_one_reminder_is_scheduled() {
+    let test = Fixture::start().await;
+    let rivals = (0..8).map(|n| {
+        let client = test.client.clone();
+        tokio::spawn(
+            async move { define(&pottery(&format!("c{n}"), 1)).execute(&client, test.boundary).await },
+        )
+    });
+    let outcomes = join_all(rivals).await;
+    assert_eq!(
+        outcomes.iter().filter(|outcome| matches!(outcome, Ok(Err(CommandError::Refused(_))))).count(),
+        7
+    );
+    let request =
+        v1::ListScheduledRequest { boundary: test.boundary.into(), count: 10, ..Default::default() };
+    assert_eq!(test.client.list_scheduled(request).await.unwrap().events.len(), 1);
+}
+
+#[tokio::test]
+async fn a_command_guards_exactly_its_models_and_takes_effect_once_for_a_key() {
+    let test = Fixture::start().await;
+    test.given([Event::CourseDefined(pottery("c1", 1))]).await;
+    let command = subscribe("c1", "s1");
+    let execute =
+        || command.execute_with(&test.client, test.boundary, |options| options.idempotency_key("k"));
+    let write_id = execute().await.unwrap().written.unwrap().write_id;
+    assert!(execute().await.unwrap().written.unwrap().already_applied);
+    let request =
+        v1::GetWriteContextRequest { boundary: test.boundary.into(), write_id, ..Default::default() };
+    let observed = test.client.get_write_context(request).await.unwrap().observations;
+    let guarded =
+        Vec::from_iter(observed.into_iter().map(|observation| query_text(&observation.query.unwrap())));
+    assert_eq!(guarded, [query_text(&free_seats("c1").query()), query_text(&courses_of("s1").query())]);
+}
