@@ -16,7 +16,7 @@ import threading
 from pathlib import Path
 
 from client_folders import FOLDERS, ROOT, parser_of_languages
-from local_nodes import PATIENCE_SECONDS, Nodes, wait_until
+from local_nodes import PATIENCE_SECONDS, Nodes, user_environment, wait_until
 
 SEATS = list(range(1, 31))
 BOOKED, SHOWN, SENT = "booked", "board shows", "ticket for passenger"
@@ -63,8 +63,7 @@ def check(tidemark: Path, language: str, install: list[str], directory: Path) ->
         subprocess.run([tasks, "install", *install], cwd=user, check=True)
     with Nodes(tidemark, directory, 3) as nodes:
         nodes.start_missing()
-        inherited = {name: value for name, value in os.environ.items() if not name.startswith("TIDEMARK_")}
-        variables = inherited | {"TIDEMARK_URL": nodes.url}
+        variables = user_environment(tidemark, directory) | {"TIDEMARK_URL": nodes.url}
         with subprocess.Popen(
             [tasks, "run", source], cwd=user, env=variables, stdout=subprocess.PIPE, text=True
         ) as program:

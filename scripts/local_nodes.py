@@ -1,6 +1,7 @@
 """Runs `tidemark` in a directory of its own, for the scripts beside this file."""
 
 import json
+import os
 import socket
 import subprocess
 import sys
@@ -60,6 +61,14 @@ class Program:
         if ended.returncode != 0:
             sys.exit(f"tidemark {' '.join(words)} ended with {ended.returncode}: {ended.stderr}")
         return ended.stdout
+
+
+def user_environment(path: Path, directory: Path) -> dict[str, str]:
+    """For a program that uses a client: it finds this build as `tidemark`, and no address of the user's nodes."""
+    (programs := directory / "bin").mkdir()
+    (programs / "tidemark").symlink_to(path.resolve())
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith("TIDEMARK_")}
+    return inherited | {"PATH": f"{programs}:{os.environ['PATH']}"}
 
 
 def free_addresses(count: int) -> list[str]:

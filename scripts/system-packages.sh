@@ -9,6 +9,7 @@
 #   disks     tools that give each node its own disk without root
 #   http      curl, jq, OpenSSL and Python, which the examples for HTTP and the tests of TLS use
 #   clients   Python with venv, and git, for the clients in other languages
+#   postgres  PostgreSQL, for the tests of the Python client's projections
 #   lint      Python with venv, and ShellCheck, for the checks of scripts
 #   browser   Chromium, its driver and nginx, for the tests of the console
 #   alerts    promtool, which tests the alerting rules
@@ -85,6 +86,9 @@ fi
 if [ "${1:-base}" = clients ]; then
     python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
     command -v git >/dev/null || missing+=(git)
+fi
+if [ "${1:-base}" = postgres ]; then
+    command -v pg_ctl >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/pg_ctl' >/dev/null || missing+=(postgresql)
 fi
 if [ "${1:-base}" = lint ]; then
     python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)

@@ -3,20 +3,20 @@
 
 The command gets these variables:
 
+  PATH                 begins with a directory that has PROGRAM as `tidemark`
   TEST_ADDRESS         a node that asks for nothing
   TEST_SECURE_ADDRESS  a node with TLS that enforces access, and has the boundary `shop`
   TEST_SECRETS         a directory with `ca.pem`, the node's `admin.token`, and for the user `anna`, who may read and
                        append there: `anna.token`, `anna.password`, and `client-anna.pem` with its `.key`
 """
 
-import os
 import subprocess
 import sys
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
-from local_nodes import Program, free_addresses, stop, wait_until
+from local_nodes import Program, free_addresses, stop, user_environment, wait_until
 
 PASSWORD = "a password of anna"
 TLS = ["--tls-certificate=localhost.pem", "--tls-key=localhost.key", "--tls-client-ca=clients-ca.pem"]
@@ -48,9 +48,8 @@ def main(path: Path, command: list[str]) -> int:
         wait_until("the secure node answers", lambda: admin.run("boundary", "list").returncode == 0)
         wait_until("the plain node answers", lambda: tidemark.run("boundary", "list", "--url", plain).returncode == 0)
         secure(admin)
-        inherited = {name: value for name, value in os.environ.items() if not name.startswith("TIDEMARK_")}
         given = {"TEST_ADDRESS": plain, "TEST_SECURE_ADDRESS": secured, "TEST_SECRETS": str(directory)}
-        return subprocess.run(command, env=inherited | given, check=False).returncode
+        return subprocess.run(command, env=user_environment(path, directory) | given, check=False).returncode
 
 
 if __name__ == "__main__":

@@ -1,3 +1,4 @@
+import json
 import os
 import uuid
 from pathlib import Path
@@ -44,3 +45,8 @@ async def async_client(address):
 async def mock():
     async with MockNode() as node:
         yield node
+
+
+@pytest.fixture(scope="session")
+def typed_vectors(repository):
+    return json.loads((repository / "clients/conformance/typed.json").read_text())

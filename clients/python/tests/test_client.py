@@ -284,9 +284,6 @@ def test_a_child_is_told_that_it_cannot_use_an_open_client_and_does_it_no_harm(a
     assert run(address, "-W", "ignore::DeprecationWarning", "-c", program, boundary).split() == ["True"] * 5
 
 
-def test_the_examples_run(address, repository, client, boundary, tmp_path):
+def test_the_examples_run(address, repository):
     examples = repository / "clients/python/examples"
     assert run(address, examples / "bank.py") == "3 of 8 withdrawals were granted, and 10 is left\n"
-    for total in [2, 4]:
-        client.save(boundary, numbered(2))
-        assert run(address, examples / "projection.py", boundary, tmp_path / "counts") == f"Counted {total}\n"

@@ -65,7 +65,8 @@ def test_values_are_the_texts_of_json():
     [
         lambda: tag("a").eq(None),
         lambda: tag("a").gt(float("nan")),
-        lambda: tag("a").eq(1) & (tag("b").eq(2) | tag("c").eq(3)),
+        lambda: tag("a").eq(1) & "b=2",
+        lambda: tag("a").is_in("bc"),
         lambda: tag("a").eq(1) | "b=2",
         lambda: query_message(tag("a") == 1),
     ],
@@ -131,7 +132,7 @@ def test_the_keyword_and_is_refused_because_it_would_drop_a_criterion():
 @pytest.mark.parametrize(
     ("event", "said"),
     [
-        ({"type": "A"}, "takes NewEvent"),
+        ({"type": "A"}, "or a NewEvent, not dict"),
         ([NewEvent("A", [1])], "must be a mapping"),
         (NewEvent("A", {"n": float("inf")}), "not JSON compliant"),
         (NewEvent("A", {"n": [{1: "a", "1": "b"}]}), "both written as '1'"),
@@ -170,6 +171,7 @@ def test_errors_say_what_to_do_and_cross_processes():
         (tm.ContendedError(3, conflict), "each of 3 attempts"),
         (tm.TooManyEventsError(5), "more than 5 events"),
         (tm.ClosedError(), "the client is closed"),
+        (tm.ProjectionError("reset it"), "reset it"),
         (tm.RetryAfter(1, "later"), "later"),
     ]:
         copy = pickle.loads(pickle.dumps(error))

@@ -14,18 +14,25 @@ from tidemark_client._errors import (
     ClosedError,
     ConflictError,
     ContendedError,
+    DecodeError,
     OutcomeUnknownError,
+    ProjectionError,
     TidemarkError,
     TooManyEventsError,
     UnavailableError,
 )
 from tidemark_client._events import Event, NewEvent, Observation, Tracking, Written
 from tidemark_client._facts import Found, Latest, latest
+from tidemark_client._model import Command, Model
 from tidemark_client._options import Options, Tls
+from tidemark_client._pending import Parked, Replayed, Scheduled, ScheduledOutcome
 from tidemark_client._position import NOTHING, START, Position
-from tidemark_client._query import Criterion, Key, Query, any_of, event_type, field, tag, write_id
+from tidemark_client._projection import AsyncProjection, AsyncStore, Batch, Projection, Store
+from tidemark_client._query import Criterion, Key, Query, any_of, event_type, every_event, field, tag, write_id
 from tidemark_client._reader import AsyncReader
+from tidemark_client._selection import Selection, select
 from tidemark_client._subscription import AsyncSubscription, CaughtUp
+from tidemark_client._typed import Events, new_event, stored_as
 from tidemark_client._version import __version__
 from tidemark_client._work import Group, Park, RetryAfter, Summary, Work
 from tidemark_client._worker import AsyncWorker
@@ -35,32 +42,47 @@ __all__ = [
     "START",
     "ApiError",
     "AsyncClient",
+    "AsyncProjection",
     "AsyncReader",
+    "AsyncStore",
     "AsyncSubscription",
     "AsyncWorker",
+    "Batch",
     "CaughtUp",
     "Client",
     "ClosedError",
+    "Command",
     "ConflictError",
     "ContendedError",
     "Credentials",
     "Criterion",
     "Decided",
     "DecisionContext",
+    "DecodeError",
     "Event",
+    "Events",
     "Found",
     "Group",
     "Key",
     "Latest",
+    "Model",
     "NewEvent",
     "Observation",
     "Options",
     "OutcomeUnknownError",
     "Park",
+    "Parked",
     "Position",
+    "Projection",
+    "ProjectionError",
     "Query",
     "Reader",
+    "Replayed",
     "RetryAfter",
+    "Scheduled",
+    "ScheduledOutcome",
+    "Selection",
+    "Store",
     "Subscription",
     "Summary",
     "TidemarkError",
@@ -74,8 +96,12 @@ __all__ = [
     "__version__",
     "any_of",
     "event_type",
+    "every_event",
     "field",
     "latest",
+    "new_event",
+    "select",
+    "stored_as",
     "tag",
     "v1",
     "write_id",

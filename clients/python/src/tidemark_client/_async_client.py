@@ -2,7 +2,8 @@
 
 import inspect
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Self, Unpack
+from datetime import datetime
+from typing import Any, Self, Unpack
 
 from google.protobuf.message import Message
 
@@ -12,15 +13,29 @@ from tidemark_client._cluster import Cluster
 from tidemark_client._decide import EVENTS_MAX, Decided, Decider, Decision, DecisionContext
 from tidemark_client._erase import ERASE_TIMEOUT, EraseOptions, erase_message
 from tidemark_client._errors import ApiError
-from tidemark_client._events import Duration, NewEvent, Observation, Tracking, Written
-from tidemark_client._facts import Facts, Found, read_latest
+from tidemark_client._events import Duration, Observation, Tracking, Written, clock_ms_of
+from tidemark_client._facts import Facts, Found, read_facts, read_latest
 from tidemark_client._feed import Consistency, consistency_message
+from tidemark_client._index_advice import ScanWarnings, create_index, ensure_indexes
+from tidemark_client._model import Command, ExecuteOptions, Model, S, state_of
 from tidemark_client._options import DEFAULT_ADDRESS, Options, Target
-from tidemark_client._position import Position, position_message
-from tidemark_client._query import QueryLike, optional_query_message
+from tidemark_client._pending import (
+    Parked,
+    Replayed,
+    Scheduled,
+    ScheduledOutcome,
+    listed,
+    outcome_of,
+    parked_of,
+    reference_fields,
+    scheduled_of,
+)
+from tidemark_client._position import START, Position, position_message, position_of
+from tidemark_client._query import QueryLike, optional_query_message, tag
 from tidemark_client._reader import AsyncReader
 from tidemark_client._save import Saver, save_message
 from tidemark_client._subscription import AsyncSubscription, commit_position
+from tidemark_client._typed import Events
 from tidemark_client._work import CONCURRENCY, GRACE, Group, open_message
 from tidemark_client._worker import AsyncWorker
 from tidemark_client.v1._calls import AsyncCalls
@@ -36,6 +51,7 @@ class AsyncClient(AsyncCalls):
     def __init__(self, target: Target = DEFAULT_ADDRESS) -> None:
         self._cluster = Cluster(target if isinstance(target, Options) else Options(target))
         self._saver = Saver(self._cluster)
+        self._scans = ScanWarnings()
 
     @classmethod
     async def connect(cls, target: Target = DEFAULT_ADDRESS) -> Self:
@@ -75,7 +91,7 @@ class AsyncClient(AsyncCalls):
     async def save(
         self,
         boundary: str,
-        events: NewEvent | Iterable[NewEvent],
+        events: Events,
         *,
         observe: Observation | Iterable[Observation] | None = None,
         tracking: Tracking | None = None,
@@ -99,13 +115,19 @@ class AsyncClient(AsyncCalls):
         query: QueryLike | None = None,
         *,
         from_position: Position | None = None,
+        after: Position | None = None,
         count: int | None = None,
         descending: bool = False,
         consistency: Consistency = "linearizable",
     ) -> AsyncReader:
-        """Reads the events that match, or all, in order: at most `count`, beginning with that at `from_position`."""
+        """Reads the events that match, or all, in order: at most `count`, from `from_position` or after `after`."""
         if count is not None and count < 1:
             raise ValueError(f"count is {count}, but must be at least 1, or None for all events")
+        if (last := position_message(after)) is not None:
+            if descending or from_position is not None:
+                raise ValueError("after cannot be given together with from_position or descending")
+            if position_of(last) > START:
+                from_position = Position(last.commit_position, min(last.prepare_position + 1, 2**63 - 1))
         request = v1.ReadEventsRequest(
             boundary=boundary,
             query=optional_query_message(query),
@@ -120,6 +142,28 @@ class AsyncClient(AsyncCalls):
         """Reads the latest match of each criterion, all from one view."""
         found, _ = await read_latest(self._cluster, boundary, query)
         return found
+
+    async def head(self, boundary: str) -> Position:
+        """The position after which all events sort that become visible later."""
+        request = v1.CountEventsRequest(boundary=boundary, until_position=position_message(START))
+        return position_of((await self.call("EventStore.CountEvents", request)).head_position)
+
+    async def count(self, boundary: str, query: QueryLike | None = None) -> int:
+        """Counts the events that match, or all, up to the current head."""
+        request = v1.CountEventsRequest(boundary=boundary, query=optional_query_message(query))
+        page = await self.call("EventStore.CountEvents", request)
+        request.until_position.CopyFrom(page.head_position)
+        total = page.count
+        while page.HasField("next_position"):
+            request.from_position.CopyFrom(page.next_position)
+            page = await self.call("EventStore.CountEvents", request)
+            total += page.count
+        return total
+
+    async def tracking(self, boundary: str, source: str) -> int | None:
+        """The position that the latest save with a `Tracking` of this source has stored."""
+        response = await self.call("EventStore.GetTracking", v1.GetTrackingRequest(boundary=boundary, source=source))
+        return response.tracking.position if response.HasField("tracking") else None
 
     async def decide(
         self,
@@ -155,6 +199,59 @@ class AsyncClient(AsyncCalls):
             return step
         finally:
             decider.end()
+
+    async def execute(self, boundary: str, command: Command, **options: Unpack[ExecuteOptions]) -> Decided:
+        """Runs a command as `decide` does, with the queries of its models as the facts. Also raises `DecodeError`."""
+        await self._scans.warn(self, boundary, command._model.query)
+        return await self.decide(boundary, command._model._facts, command._decide, **options)
+
+    async def state(self, boundary: str, model: Model[S], *, events_max: int = EVENTS_MAX) -> S:
+        """Reads the current state of a model."""
+        return state_of(model, await read_facts(self._cluster, boundary, model._facts, events_max))
+
+    async def ensure_indexes(self, boundary: str, *models: Model[*tuple[Any, ...]] | QueryLike) -> list[str]:
+        """Creates the indexes that these models or queries lack, waits until they are ready, and returns their names.
+
+        The values in the queries do not matter. Call it at every start: it needs `MANAGE` only if an index is missing.
+        """
+        return await ensure_indexes(self, boundary, [one.query if isinstance(one, Model) else one for one in models])
+
+    async def create_index(self, boundary: str, name: str, *fields: str, where: QueryLike | None = None) -> v1.Index:
+        """Creates an index of the events that match `where`, or of all. Nodes build it in the background."""
+        keys = [tag(field)._name for field in fields]
+        return await create_index(self, boundary, name, keys, optional_query_message(where))
+
+    async def indexes(self, boundary: str) -> list[v1.Index]:
+        """Lists the indexes by name, without the built-in ones."""
+        return list((await self.call("Indexes.ListIndexes", v1.ListIndexesRequest(boundary=boundary))).indexes)
+
+    async def drop_index(self, boundary: str, name: str) -> None:
+        """Removes an index. Queries keep their results, but may have to scan."""
+        await self.call("Indexes.DropIndex", v1.DropIndexRequest(boundary=boundary, name=name))
+
+    async def scheduled(self, boundary: str, *, count: int | None = None) -> list[Scheduled]:
+        """Lists the events that have not happened yet, or the next `count`."""
+        request = v1.ListScheduledRequest(boundary=boundary)
+        events = await listed(lambda: self.call("Schedules.ListScheduled", request), request, count)
+        return [scheduled_of(event) for event in events]
+
+    async def cancel_scheduled(self, boundary: str, reference: Position | int) -> None:
+        """Cancels the event with this position or handle. Raises `ApiError` if it is too late."""
+        request = v1.CancelScheduledRequest(boundary=boundary, **reference_fields(reference))
+        await self.call("Schedules.CancelScheduled", request)
+
+    async def reschedule(self, boundary: str, reference: Position | int, deliver_at: datetime) -> Position | int:
+        """Moves the event with this position or handle. Returns its new position, or the same handle."""
+        request = v1.RescheduleScheduledRequest(
+            boundary=boundary, deliver_at_ms=clock_ms_of(deliver_at), **reference_fields(reference)
+        )
+        moved = await self.call("Schedules.RescheduleScheduled", request)
+        return position_of(moved.position) if moved.HasField("position") else reference
+
+    async def scheduled_outcome(self, boundary: str, handle: int) -> ScheduledOutcome:
+        """What has become of an event with `fire_if`."""
+        request = v1.GetScheduledOutcomeRequest(boundary=boundary, handle=handle)
+        return outcome_of(await self.call("Schedules.GetScheduledOutcome", request))
 
     def subscribe(
         self,
@@ -200,6 +297,31 @@ class AsyncClient(AsyncCalls):
         `concurrency` handlers run at a time, and they have `grace` to finish at the end. `name` is only shown.
         """
         return AsyncWorker(self._cluster, open_message(boundary, group, name, create), concurrency, grace)
+
+    async def parked(self, boundary: str, group: str, *, count: int | None = None) -> list[Parked]:
+        """Lists the events that a group has parked, or the first `count`."""
+        request = v1.ListParkedRequest(boundary=boundary, group=group)
+        events = await listed(lambda: self.call("Groups.ListParked", request), request, count)
+        return [parked_of(event) for event in events]
+
+    async def replay_parked(
+        self, boundary: str, group: str, *, first: Position | None = None, last: Position | None = None
+    ) -> Replayed:
+        """Delivers the parked events from `first` to `last` again, by default all."""
+        request = v1.ReplayParkedRequest(
+            boundary=boundary, group=group, first=position_message(first), last=position_message(last)
+        )
+        done = await self.call("Groups.ReplayParked", request)
+        return Replayed(done.replayed, position_of(done.next_position) if done.HasField("next_position") else None)
+
+    async def purge_parked(
+        self, boundary: str, group: str, *, first: Position | None = None, last: Position | None = None
+    ) -> int:
+        """Removes the events from `first` to `last` from the parked list, by default all. Returns their number."""
+        request = v1.PurgeParkedRequest(
+            boundary=boundary, group=group, first=position_message(first), last=position_message(last)
+        )
+        return (await self.call("Groups.PurgeParked", request)).purged
 
     async def erase(
         self, boundary: str, query: QueryLike, *, timeout: float = ERASE_TIMEOUT, **options: Unpack[EraseOptions]

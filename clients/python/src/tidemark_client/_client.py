@@ -2,9 +2,10 @@
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterable, Sequence
+import inspect
+from collections.abc import Callable, Coroutine, Iterable, Sequence
 from time import monotonic
-from typing import Any, Generic, Self, TypeVar, Unpack
+from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack
 
 from google.protobuf.message import Message
 
@@ -14,21 +15,36 @@ from tidemark_client._blocking_save import BlockingSaver
 from tidemark_client._decide import EVENTS_MAX, Decided, Decider, Decision, DecisionContext
 from tidemark_client._erase import ERASE_TIMEOUT, EraseOptions, erase_message
 from tidemark_client._errors import ApiError, ClosedError
-from tidemark_client._events import Duration, Event, NewEvent, Observation, Tracking, Written
-from tidemark_client._facts import Facts, Found
+from tidemark_client._events import Duration, Event, Observation, Tracking, Written
+from tidemark_client._facts import Facts, Found, read_facts
 from tidemark_client._feed import Consistency, Feed
 from tidemark_client._loop import LoopThread
+from tidemark_client._model import Command, ExecuteOptions, Model, S, state_of
 from tidemark_client._options import DEFAULT_ADDRESS, Target
 from tidemark_client._position import Position
 from tidemark_client._query import QueryLike
 from tidemark_client._reader import AsyncReader
 from tidemark_client._save import save_message
 from tidemark_client._subscription import AsyncSubscription, CaughtUp
+from tidemark_client._typed import Events
 from tidemark_client._work import CONCURRENCY, GRACE, Group, Summary, Work
 from tidemark_client._worker import AsyncWorker
 from tidemark_client.v1._calls import BlockingCalls
 
 F = TypeVar("F", bound=Feed[Any, Any])
+P = ParamSpec("P")
+
+
+def _blocking(
+    method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, S]],
+) -> Callable[Concatenate["Client", P], S]:
+    def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> S:
+        return self._loop.run(method(self._client, *args, **kwargs))
+
+    # With functools.wraps, the API reference would show a coroutine.
+    call.__name__, call.__doc__ = method.__name__, method.__doc__
+    vars(call)["__signature__"] = inspect.signature(method)
+    return call
 
 
 class _BlockingFeed(Generic[F]):
@@ -183,7 +199,7 @@ class Client(BlockingCalls):
     def save(
         self,
         boundary: str,
-        events: NewEvent | Iterable[NewEvent],
+        events: Events,
         *,
         observe: Observation | Iterable[Observation] | None = None,
         tracking: Tracking | None = None,
@@ -202,13 +218,20 @@ class Client(BlockingCalls):
         query: QueryLike | None = None,
         *,
         from_position: Position | None = None,
+        after: Position | None = None,
         count: int | None = None,
         descending: bool = False,
         consistency: Consistency = "linearizable",
     ) -> Reader:
-        """Reads the events that match, or all, in order: at most `count`, beginning with that at `from_position`."""
+        """Reads the events that match, or all, in order: at most `count`, from `from_position` or after `after`."""
         reader = self._client.read(
-            boundary, query, from_position=from_position, count=count, descending=descending, consistency=consistency
+            boundary,
+            query,
+            from_position=from_position,
+            after=after,
+            count=count,
+            descending=descending,
+            consistency=consistency,
         )
         return Reader(self._loop, reader)
 
@@ -244,6 +267,16 @@ class Client(BlockingCalls):
             return step
         finally:
             self._loop.call_soon(decider.end)
+
+    def execute(self, boundary: str, command: Command, **options: Unpack[ExecuteOptions]) -> Decided:
+        """Runs a command as `decide` does, with the queries of its models as the facts. Also raises `DecodeError`."""
+        if self._client._scans.unknown(boundary, command._model.query):
+            self._loop.run(self._client._scans.warn(self._client, boundary, command._model.query))
+        return self.decide(boundary, command._model._facts, command._decide, **options)
+
+    def state(self, boundary: str, model: Model[S], *, events_max: int = EVENTS_MAX) -> S:
+        """Reads the current state of a model, and folds it in this thread."""
+        return state_of(model, self._loop.run(read_facts(self._client._cluster, boundary, model._facts, events_max)))
 
     def subscribe(
         self,
@@ -288,6 +321,21 @@ class Client(BlockingCalls):
         After an error the erasure may be incomplete: repeat the call with the same id.
         """
         return self.call("Erasures.Erase", erase_message(boundary, query, options), timeout=timeout)
+
+    head = _blocking(AsyncClient.head)
+    count = _blocking(AsyncClient.count)
+    tracking = _blocking(AsyncClient.tracking)
+    ensure_indexes = _blocking(AsyncClient.ensure_indexes)
+    create_index = _blocking(AsyncClient.create_index)
+    indexes = _blocking(AsyncClient.indexes)
+    drop_index = _blocking(AsyncClient.drop_index)
+    scheduled = _blocking(AsyncClient.scheduled)
+    cancel_scheduled = _blocking(AsyncClient.cancel_scheduled)
+    reschedule = _blocking(AsyncClient.reschedule)
+    scheduled_outcome = _blocking(AsyncClient.scheduled_outcome)
+    parked = _blocking(AsyncClient.parked)
+    replay_parked = _blocking(AsyncClient.replay_parked)
+    purge_parked = _blocking(AsyncClient.purge_parked)
 
     def _call(self, method: str, request: Message, timeout: float | None) -> Message:
         return self._loop.run(self._client._call(method, request, timeout))

@@ -3,7 +3,7 @@
 import asyncio
 import inspect
 import random
-from collections.abc import Hashable, Iterable, Mapping, Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, replace
 from time import monotonic
 from typing import TypeAlias
@@ -13,18 +13,19 @@ import grpc
 from tidemark_client import v1
 from tidemark_client._cluster import Attempts, Cluster
 from tidemark_client._errors import ApiError, ConflictError, ContendedError
-from tidemark_client._events import Event, NewEvent, Observation, Tracking, Written, written_of
+from tidemark_client._events import Event, Observation, Tracking, Written, written_of
 from tidemark_client._facts import Facts, Found, query_of, read_facts
 from tidemark_client._position import NOTHING, START
 from tidemark_client._query import query_message
 from tidemark_client._save import save_message
 from tidemark_client._turns import Queue
+from tidemark_client._typed import Events, new_events
 
 EVENTS_MAX = 100_000
 _PAUSE_DOUBLINGS_MAX = 5
 _PAUSE_MAX = 0.5
 
-Decision: TypeAlias = NewEvent | Iterable[NewEvent] | None
+Decision: TypeAlias = Events | None
 
 
 @dataclass(slots=True)
@@ -121,9 +122,7 @@ class Decider:
         if inspect.iscoroutine(decision):
             decision.close()
             raise TypeError("the deciding function has returned a coroutine: await it, with AsyncClient")
-        if isinstance(decision, str | bytes | Mapping):
-            raise TypeError(f"a deciding function returns NewEvent, several or None, not {type(decision).__name__}")
-        events = [decision] if isinstance(decision, NewEvent) else [] if decision is None else list(decision)
+        events = new_events(decision)
         return save_message(self._boundary, events, self._observations, self._tracking, self._key) if events else None
 
     def decided(self, written: Written | None) -> Decided:

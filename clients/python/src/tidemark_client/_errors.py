@@ -146,6 +146,27 @@ class TooManyEventsError(TidemarkError):
         return f"more than {self.events_max} events match: narrow the query, use latest(), or raise events_max"
 
 
+class DecodeError(TidemarkError):
+    """A stored event does not fit its class."""
+
+    position: Position
+    """The position of the event."""
+    type: str
+    """Its stored type."""
+
+    def __init__(self, position: Position, type: str, cause: str) -> None:
+        super().__init__(position, type, cause)
+        self.position, self.type = position, type
+
+    def __str__(self) -> str:
+        advice = "change the class, or upcast the event"
+        return f"cannot decode the {self.type} at {self.position}: {self.args[2]}; {advice}"
+
+
+class ProjectionError(TidemarkError):
+    """A read model no longer fits the log. Reset its projection."""
+
+
 class ClosedError(TidemarkError):
     """The client, the reader or the subscription was closed."""
 

@@ -1,30 +1,38 @@
 """What a save takes and gives, and the events that come back."""
 
 import json
-import re
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import UTC, datetime, timedelta
-from typing import Any, TypeAlias
+from typing import Any, ClassVar, Protocol, TypeAlias
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from tidemark_client import v1
+from tidemark_client._json import is_record, to_json
 from tidemark_client._position import START, Position, position_message, position_of
 from tidemark_client._query import QueryLike, query_message
 
 Duration: TypeAlias = timedelta | float
 """A number stands for seconds."""
 
+
+class _Dataclass(Protocol):
+    __dataclass_fields__: ClassVar[dict[str, Any]]
+
+
+class _Pydantic(Protocol):
+    def model_dump(self) -> dict[str, Any]: ...
+
+
+Record: TypeAlias = _Dataclass | _Pydantic
+"""An instance of a dataclass or of a pydantic model."""
+
 Payload: TypeAlias = Mapping[str, Any] | str | bytes
 """A mapping is written as JSON. A text or bytes are stored as they are."""
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
-_to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
-# JSON writes the keys 1 and "1" alike. Only a key that looks like this can have been no text.
-_CONVERTED_KEY = re.compile(r'"(?:-?[0-9][-+.e0-9]*|true|false|null)":')
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,12 +60,12 @@ class NewEvent:
     """An event to save."""
 
     type: str
-    data: Payload
+    data: Payload | Record
     """A JSON object, unless `content_type` names something else."""
     _: KW_ONLY
     id: str = ""
     """A label of at most 128 bytes. By default the node makes one."""
-    metadata: Payload | None = None
+    metadata: Payload | Record | None = None
     """A JSON object that queries do not search."""
     content_type: str = ""
     """The kind of data if it is not JSON. Queries find such an event by its type and attributes only."""
@@ -142,8 +150,6 @@ def observation_message(observation: Observation) -> v1.Observation:
 
 
 def add_event(save: v1.SaveEventsRequest, event: NewEvent) -> None:
-    if not isinstance(event, NewEvent):
-        raise TypeError(f"a save takes NewEvent, not {type(event).__name__}")
     message = save.events.add(event_type=event.type, data=_payload(event.data))
     if event.id not in ("", None):
         message.event_id = event.id
@@ -160,7 +166,7 @@ def add_event(save: v1.SaveEventsRequest, event: NewEvent) -> None:
     if event.deliver_at is not None:
         if event.delay is not None or event.deliver_at.utcoffset() is None:
             raise ValueError("deliver_at needs a time zone, and cannot be given together with delay")
-        message.deliver_at_ms = (event.deliver_at - _EPOCH) // _MILLISECOND
+        message.deliver_at_ms = clock_ms_of(event.deliver_at)
     if event.ttl is not None:
         message.ttl_ms = milliseconds("ttl", event.ttl)
     if event.fire_if:
@@ -195,25 +201,18 @@ def event_of(message: v1.Event) -> Event:
     )
 
 
-def _payload(payload: Payload) -> bytes:
+def _payload(payload: Payload | Record) -> bytes:
     if isinstance(payload, dict):
-        text = _to_json(payload)
-        if _CONVERTED_KEY.search(text):
-            json.loads(text, object_pairs_hook=_check_keys)
-        return text.encode()
+        return to_json(payload)
     if isinstance(payload, str):
         return payload.encode()
     if isinstance(payload, bytes | bytearray | memoryview):
         return bytes(payload)
     if isinstance(payload, Mapping):
         return _payload(dict(payload))
-    raise TypeError(f"data and metadata must be a mapping, a text or bytes, not {type(payload).__name__}")
-
-
-def _check_keys(pairs: list[tuple[str, object]]) -> None:
-    if len(dict(pairs)) < len(pairs):
-        [(key, _)] = Counter(key for key, _ in pairs).most_common(1)
-        raise ValueError(f"two keys of one mapping are both written as {key!r} in JSON: use texts as keys")
+    if is_record(type(payload)):
+        return to_json(payload)
+    raise TypeError(f"data and metadata must be a mapping, a dataclass, a text or bytes, not {type(payload).__name__}")
 
 
 def _attribute(key: str, value: object) -> v1.Attribute:
@@ -222,6 +221,12 @@ def _attribute(key: str, value: object) -> v1.Attribute:
     if isinstance(value, int) and not isinstance(value, bool):
         return v1.Attribute(key=key, integer=value)
     raise TypeError(f"the attribute {key!r} must have texts or integers, not {type(value).__name__}")
+
+
+def clock_ms_of(time: datetime) -> int:
+    if time.utcoffset() is None:
+        raise ValueError(f"{time!r} has no time zone: give it one, such as tzinfo=UTC")
+    return (time - _EPOCH) // _MILLISECOND
 
 
 def time_at(clock_ms: int) -> datetime:

@@ -5,17 +5,22 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import date
 from decimal import Decimal
-from typing import NoReturn, TypeAlias
+from enum import Enum
+from functools import reduce
+from typing import NoReturn, TypeAlias, overload
+from uuid import UUID
 
 from tidemark_client import v1
+from tidemark_client._json import stored_scalar
 from tidemark_client._names import STORE_FIELDS, TIME, mistake_in, stored_time
 
-Ordered: TypeAlias = str | int | float | Decimal
+Ordered: TypeAlias = str | int | float | Decimal | date | UUID | Enum
 """A value that has an order."""
 
 _STORE_PREFIX = "__"
+_ALTERNATIVES_MAX = 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,23 +36,29 @@ class Key:
         # The Rust client spells it so, and a save that is repeated with its key must have the same bytes.
         return self._compared("eq" if self._is_negated else "", value)
 
+    def is_in(self, values: Iterable[Ordered | bool]) -> Query:
+        """One of the field's values equals one of these. A node refuses a query that has no alternative at all."""
+        if isinstance(values, str | bytes):
+            raise TypeError(f"is_in takes several values: write is_in([{values!r}])")
+        return ~(~self).is_in(values) if self._is_negated else any_of(map(self.eq, values))
+
     def ne(self, value: Ordered | bool) -> Criterion:
         """The field has a value, and none is equal."""
         return self._compared("ne", value)
 
-    def gt(self, value: Ordered | datetime) -> Criterion:
+    def gt(self, value: Ordered) -> Criterion:
         """One of the values is greater. Texts are compared by their bytes, so `"10"` is less than `"2"`."""
         return self._compared("gt", value)
 
-    def gte(self, value: Ordered | datetime) -> Criterion:
+    def gte(self, value: Ordered) -> Criterion:
         """One of the values is greater or equal."""
         return self._compared("gte", value)
 
-    def lt(self, value: Ordered | datetime) -> Criterion:
+    def lt(self, value: Ordered) -> Criterion:
         """One of the values is less."""
         return self._compared("lt", value)
 
-    def lte(self, value: Ordered | datetime) -> Criterion:
+    def lte(self, value: Ordered) -> Criterion:
         """One of the values is less or equal."""
         return self._compared("lte", value)
 
@@ -62,7 +73,7 @@ class Key:
     def __invert__(self) -> Key:
         return Key(self._name, not self._is_negated, self._is_time)
 
-    def _compared(self, operator: str, value: Ordered | bool | datetime) -> Criterion:
+    def _compared(self, operator: str, value: Ordered | bool) -> Criterion:
         if self._is_time and operator not in ("gt", "gte", "lt", "lte"):
             raise ValueError("@time has gt, gte, lt and lte only")
         # An event is at or after 0.5 ms if it is at or after 1 ms, and after it if it is after 0 ms.
@@ -76,9 +87,13 @@ class _Alternatives:
     def __or__(self: Criterion | Query, other: Criterion | Query) -> Query:  # type: ignore[misc]
         return any_of([self, other])
 
+    def __invert__(self: Criterion | Query) -> Query:  # type: ignore[misc]
+        parts = [Query(tuple(_negated(*one) for one in each._tags)) for each in _criteria(self)]
+        return reduce(Query.__and__, parts) if parts else any_of([every_event()])
+
     def __bool__(self) -> NoReturn:
         # `a and b` would silently be `b`, and a condition would guard less than its author meant.
-        raise TypeError("join criteria with & and |, not with `and` and `or`")
+        raise TypeError("join criteria with & and |, not with `and` and `or`; write ~ for `not`, and is_in for `in`")
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,17 +102,27 @@ class Criterion(_Alternatives):
 
     _tags: tuple[tuple[str, str, str], ...]
 
-    def __and__(self, other: Criterion) -> Criterion:
-        if not isinstance(other, Criterion):
-            raise TypeError("& joins only criteria: write a & (b | c) as (a & b) | (a & c), or as a query text")
-        return Criterion(self._tags + other._tags)
+    @overload
+    def __and__(self, other: Criterion) -> Criterion: ...
+    @overload
+    def __and__(self, other: Query) -> Query: ...
+    def __and__(self, other: Criterion | Query) -> Criterion | Query:
+        return Criterion(self._tags + other._tags) if isinstance(other, Criterion) else Query((self,)) & other
 
 
 @dataclass(frozen=True, slots=True)
 class Query(_Alternatives):
-    """Matches the events that match any of its criteria. `|` adds more."""
+    """Matches the events that match any of its criteria. `&`, `|` and `~` combine queries and criteria."""
 
     _criteria: tuple[Criterion, ...]
+
+    def __and__(self, other: Criterion | Query) -> Query:
+        others = _criteria(other)
+        if len(self._criteria) * len(others) > _ALTERNATIVES_MAX:
+            raise ValueError(f"written out, this query has more than {_ALTERNATIVES_MAX} alternatives: ask for less")
+        product = tuple(own & each for own in self._criteria for each in others)
+        # A node refuses an impossible alternative, which is right only if there is no other.
+        return Query(tuple(filter(_is_possible, product)) or product)
 
 
 QueryLike: TypeAlias = Query | Criterion | str
@@ -125,6 +150,11 @@ def field(name: str) -> Key:
 def event_type(name: str) -> Criterion:
     """The events of this type."""
     return tag("@type").eq(name)
+
+
+def every_event() -> Criterion:
+    """Every event, as `*` in a query text."""
+    return Key("__commitPosition").gte(0)
 
 
 def write_id(of_save: str) -> Criterion:
@@ -155,6 +185,19 @@ def _criteria(query: Criterion | Query) -> tuple[Criterion, ...]:
     raise TypeError(f'{query!r} is no built query: write it like tag("seat").eq("4A")')
 
 
+def _is_possible(criterion: Criterion) -> bool:
+    """Not if it wants two values of one field of the store, such as two types."""
+    wanted = {
+        (name, value) for name, how, value in criterion._tags if name.startswith(_STORE_PREFIX) and how in ("", "eq")
+    }
+    return len(wanted) == len(dict(wanted))
+
+
+def _negated(name: str, operator: str, value: str) -> Criterion:
+    opposite = operator.removeprefix("not ") if operator.startswith("not ") else f"not {operator or 'eq'}"
+    return Criterion(((name, opposite, value),))
+
+
 def _tag(name: str, operator: str, value: str) -> v1.Tag:
     if name.startswith(_STORE_PREFIX):
         return v1.Tag(key=name, operator=operator, value=value)
@@ -175,4 +218,6 @@ def _text(value: object) -> str:
             return float.__repr__(value)
         case Decimal() if value.is_finite():
             return str(value)
+    if (scalar := stored_scalar(value)) is not value:
+        return _text(scalar)
     raise TypeError(f"cannot compare with {value!r}: give a text, a finite number or a boolean")

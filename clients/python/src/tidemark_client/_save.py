@@ -9,12 +9,13 @@ import grpc
 from tidemark_client import v1
 from tidemark_client._cluster import Attempts, Cluster
 from tidemark_client._errors import ApiError, ClosedError, OutcomeUnknownError, UnavailableError
-from tidemark_client._events import NewEvent, Observation, Tracking, Written, add_event, observation_message, written_of
+from tidemark_client._events import Observation, Tracking, Written, add_event, observation_message, written_of
 from tidemark_client._failure import Failure, Outcome
 from tidemark_client._identity import SERVER_INFO, Pin, other_cluster
 from tidemark_client._node import Node
 from tidemark_client._room import Room
 from tidemark_client._topology import is_about_caller
+from tidemark_client._typed import Events, new_events
 
 SAVE = "/tidemark.v1.EventStore/SaveEvents"
 # Up to this size a node's refusal costs no more than asking for its limits.
@@ -94,13 +95,13 @@ async def _check_cluster(node: Node, wanted: Pin, deadline: float) -> None:
 
 def save_message(
     boundary: str,
-    events: NewEvent | Iterable[NewEvent],
+    events: Events,
     observe: Observation | Iterable[Observation] | None,
     tracking: Tracking | None,
     key: str | None,
 ) -> v1.SaveEventsRequest:
     save = v1.SaveEventsRequest(boundary=boundary, idempotency_key=new_key() if key in (None, "") else key)
-    for event in (events,) if isinstance(events, NewEvent) else events:
+    for event in new_events(events):
         add_event(save, event)
     if observe is not None:
         is_one = isinstance(observe, Observation | str)

@@ -1,5 +1,7 @@
 """A subscription that goes on at another node when its node fails."""
 
+import asyncio
+import contextlib
 from dataclasses import dataclass
 from time import monotonic
 
@@ -66,6 +68,17 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
         while not isinstance(item := await self.receive(), Event):
             pass
         return item
+
+    async def _batch(self, timeout: float) -> tuple[list[Event], Position, str] | None:
+        """Takes what has arrived, with the position after it and the origin of the log. `None` before the start."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(timeout):
+                await self._wait()
+        items = [self._pop() for _ in range(len(self._arrived))]
+        if self._started_in is None or self._position is None:
+            return None
+        origin = f"{dict(self._incarnation).get(_INCARNATION, '')}@{self._started_in.identity}"
+        return [item for item in items if isinstance(item, Event)], self._position, origin
 
     def _pop(self) -> Event | CaughtUp:
         item = self._arrived.popleft()

@@ -1,0 +1,83 @@
+"""Derives the indexes that queries need from the plans of a node. All clients derive the same names (ADR 038)."""
+
+import asyncio
+import re
+from collections.abc import Hashable, Iterable, Sequence
+from functools import reduce
+
+from tidemark_client import v1
+from tidemark_client._query import Criterion, Query, QueryLike, query_message
+from tidemark_client._tasks import logger
+from tidemark_client.v1._calls import AsyncCalls
+
+_TYPE = "__eventType"
+# The built-in index and the order of the log serve these.
+_SERVED = (_TYPE, "__dateCreated", "__commitPosition", "__preparePosition")
+_SHAPES_MAX = 1024
+_POLL = 0.02
+
+
+class ScanWarnings:
+    """Looks at the plan of each criterion once, whatever its values."""
+
+    def __init__(self) -> None:
+        self._known: set[Hashable] = set()
+
+    def unknown(self, boundary: str, query: Query) -> dict[Hashable, Criterion]:
+        shapes = (((boundary, frozenset(tag[:2] for tag in each._tags)), each) for each in query._criteria)
+        return {shape: each for shape, each in shapes if shape not in self._known and len(self._known) < _SHAPES_MAX}
+
+    async def warn(self, client: AsyncCalls, boundary: str, query: Query) -> None:
+        for shape, criterion in self.unknown(boundary, query).items():
+            plans = await _plans(client, boundary, criterion)
+            fields = ", ".join(fields[-1] for plan in plans if _scans(plan) for fields in _lacking(plan))
+            if fields and shape not in self._known:
+                call = f"client.ensure_indexes({boundary!r}, model, …)"
+                logger.warning(
+                    "a decision scans %s because no index covers %s: call %s at startup", boundary, fields, call
+                )
+            self._known.add(shape)
+
+
+async def ensure_indexes(client: AsyncCalls, boundary: str, queries: Iterable[QueryLike]) -> list[str]:
+    plans = [plan for query in queries for plan in await _plans(client, boundary, query)]
+    missing = {_name_of(fields): fields for fields in sorted(fields for plan in plans for fields in _lacking(plan))}
+    for name, fields in missing.items():
+        await create_index(client, boundary, name, fields)
+    for name in missing:
+        request = v1.GetIndexRequest(boundary=boundary, name=name)
+        while (await client.call("Indexes.GetIndex", request)).index.state != v1.INDEX_STATE_READY:  # noqa: ASYNC110
+            await asyncio.sleep(_POLL)
+    return list(missing)
+
+
+async def create_index(
+    client: AsyncCalls, boundary: str, name: str, fields: Iterable[str], where: v1.Query | None = None
+) -> v1.Index:
+    definition = v1.IndexDefinition(name=name, fields=[v1.IndexField(json_key=key) for key in fields], where=where)
+    request = v1.CreateIndexRequest(boundary=boundary, definition=definition)
+    return (await client.call("Indexes.CreateIndex", request)).index
+
+
+async def _plans(client: AsyncCalls, boundary: str, query: QueryLike) -> Sequence[v1.CriterionPlan]:
+    request = v1.ExplainQueryRequest(boundary=boundary, query=query_message(query))
+    return (await client.call("EventStore.ExplainQuery", request)).plans
+
+
+def _scans(plan: v1.CriterionPlan) -> bool:
+    return all(index == _TYPE for index in plan.indexes)
+
+
+def _lacking(plan: v1.CriterionPlan) -> list[list[str]]:
+    """The fields of each index that would help."""
+    filters = [(tag.field or tag.key, tag.operator) for tag in plan.filters if (tag.field or tag.key) not in _SERVED]
+    equal = [[name] for name, operator in filters if operator in ("", "eq")]
+    ranges = [name for name, operator in filters if operator in ("gt", "gte", "lt", "lte", "prefix")]
+    # A node prefers the index of the type to a range, unless one index has both.
+    return [[*plan.indexes, ranges[0]]] if ranges and not equal and _scans(plan) else equal
+
+
+def _name_of(fields: list[str]) -> str:
+    joined = "\n".join(fields)
+    fnv = reduce(lambda hashed, byte: (hashed ^ byte) * 0x01000193 % 2**32, joined.encode(), 0x811C9DC5)
+    return f"by_{'_'.join(re.findall('[A-Za-z0-9]+', joined)):.48}_{fnv:08x}"

@@ -1,0 +1,107 @@
+"""A query that knows the classes of its events."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from copy import deepcopy
+from dataclasses import dataclass, field
+from functools import reduce
+from typing import Any, Generic, TypeVar, cast, overload
+
+from tidemark_client._errors import DecodeError
+from tidemark_client._events import Event
+from tidemark_client._facts import Found, Latest
+from tidemark_client._field_path import FieldPath
+from tidemark_client._model import Model, S
+from tidemark_client._query import Criterion, Query, any_of, tag
+from tidemark_client._typed import Codec, codec_of
+
+E = TypeVar("E", covariant=True)
+A = TypeVar("A")
+B = TypeVar("B")
+C = TypeVar("C")
+D = TypeVar("D")
+F = TypeVar("F")
+
+
+@dataclass(frozen=True)
+class Selection(Query, Generic[E]):
+    """Typed events; `select` makes one, and `|` joins two. Every call that takes a query takes it."""
+
+    _codecs: Mapping[str, Codec] = field(compare=False, repr=False)
+
+    def where(self, condition: Callable[[E], bool] | Criterion | Query) -> Selection[E]:
+        """Only the events that also match: `where(lambda e: (e.course == "c1") & (e.price > 20))`.
+
+        The function is called once, with a placeholder that turns comparisons and `startswith` into a query. All
+        selected classes must have the field. For arrays, attributes and negation, give a built query instead.
+        """
+        root = FieldPath((), tuple(codec.cls for codec in self._codecs.values()))
+        query: object = condition(cast(E, root)) if callable(condition) else condition
+        if not isinstance(query, Criterion | Query):
+            raise TypeError('where needs a comparison of a field with a value, like lambda e: e.course == "c1"')
+        return Selection((self & query)._criteria, self._codecs)
+
+    def fold(self, initial: S, evolve: Callable[[S, E], S]) -> Model[S]:
+        """A model whose state begins as a copy of `initial`, and evolves with each event in the order of the log."""
+
+        def fold(found: Iterator[Found]) -> tuple[S]:
+            return (reduce(evolve, map(self.decode, next(found).events), deepcopy(initial)),)
+
+        return Model(self, (self,), fold)
+
+    def latest(self) -> Model[E | None]:
+        """A model whose state is the latest event. It reads no history."""
+
+        def fold(found: Iterator[Found]) -> tuple[E | None]:
+            events = next(found).events
+            return (self.decode(max(events, key=lambda event: event.position)) if events else None,)
+
+        return Model(self, (Latest(self),), fold)
+
+    def decode(self, event: Event) -> E:
+        """The value of a stored event. Raises `DecodeError`."""
+        if (codec := self._codecs.get(event.type)) is None:
+            raise DecodeError(event.position, event.type, "no selected class has this type")
+        try:
+            value: E = codec.decode(event)
+        except Exception as error:
+            raise DecodeError(event.position, event.type, f"{type(error).__name__}: {error}") from error
+        return value
+
+    @overload
+    def __or__(self, other: Selection[A]) -> Selection[E | A]: ...
+    @overload
+    def __or__(self, other: Criterion | Query) -> Query: ...
+    def __or__(self, other: Criterion | Query) -> Query:
+        query = any_of([self, other])
+        if isinstance(other, Selection):
+            return Selection(query._criteria, _by_name([*self._codecs.values(), *other._codecs.values()]))
+        return query
+
+
+@overload
+def select(a: type[A], /) -> Selection[A]: ...
+@overload
+def select(a: type[A], b: type[B], /) -> Selection[A | B]: ...
+@overload
+def select(a: type[A], b: type[B], c: type[C], /) -> Selection[A | B | C]: ...
+@overload
+def select(a: type[A], b: type[B], c: type[C], d: type[D], /) -> Selection[A | B | C | D]: ...
+@overload
+def select(a: type[A], b: type[B], c: type[C], d: type[D], f: type[F], /) -> Selection[A | B | C | D | F]: ...
+@overload
+def select(*classes: type[A]) -> Selection[A]: ...
+def select(*classes: type) -> Selection[Any]:
+    """The events of these dataclasses or pydantic models. Type checkers follow five; join further ones with `|`."""
+    codecs = _by_name(map(codec_of, classes))
+    return Selection(tag("@type").is_in(codecs)._criteria, codecs)
+
+
+def _by_name(codecs: Iterable[Codec]) -> dict[str, Codec]:
+    named: dict[str, Codec] = {}
+    for codec in codecs:
+        for name in codec.names:
+            if named.setdefault(name, codec) is not codec:
+                raise ValueError(f"{named[name].cls} and {codec.cls} are both stored as {name}: use @stored_as")
+    return named

@@ -1,0 +1,116 @@
+"""Dataclasses and pydantic models as events."""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from decimal import Decimal
+from functools import cached_property
+from typing import Any, TypeAlias, TypedDict, TypeVar, Unpack
+
+import msgspec
+
+from tidemark_client._events import Duration, Event, NewEvent, Observation, Payload, Record
+from tidemark_client._json import from_json, is_pydantic, is_record, to_json
+
+T = TypeVar("T")
+
+Events: TypeAlias = NewEvent | Record | Iterable[object]
+"""One event or several. Each is a `NewEvent`, or an instance of a dataclass or of a pydantic model."""
+
+Upcast: TypeAlias = Callable[[dict[str, Any], Event], Mapping[str, Any]]
+
+
+class EventOptions(TypedDict, total=False):
+    """As in `NewEvent`."""
+
+    id: str
+    metadata: Payload | Record
+    attributes: Mapping[str, str | int | Sequence[str | int]]
+    delay: Duration
+    deliver_at: datetime
+    ttl: Duration
+    fire_if: Sequence[Observation]
+
+
+@dataclass
+class Codec:
+    cls: type
+    names: tuple[str, ...]
+    """The current event type, and then the former ones."""
+    upcast: Upcast | None = None
+
+    # Not before it is used: annotations may name classes that are defined later.
+    @cached_property
+    def parse(self) -> Callable[[bytes], Any]:
+        return msgspec.json.Decoder(self.cls, dec_hook=_validate, float_hook=Decimal).decode
+
+    def decode(self, event: Event) -> Any:
+        return self.parse(to_json(self.upcast(from_json(event.data), event)) if self.upcast else event.data)
+
+    def encode(self, value: object) -> bytes:
+        """An event that cannot be read would stop every decision that depends on it, so it is not written."""
+        data = to_json(value)
+        try:
+            again = to_json(self.parse(data))
+            if again != data and from_json(again) != from_json(data):
+                raise ValueError("its values would change")
+        except (msgspec.DecodeError, TypeError, ValueError) as error:
+            raise ValueError(f"this {self.cls.__name__} could not be read back: {error}") from error
+        return data
+
+
+_codecs: dict[type, Codec] = {}
+
+
+def stored_as(
+    name: str | None = None, *, formerly: str | Iterable[str] = (), upcast: Upcast | None = None
+) -> Callable[[type[T]], type[T]]:
+    """Decorates the class of an event. `name` is its event type, by default the name of the class.
+
+    `select` also finds the types in `formerly`. `upcast` gets the data of each stored event and the event itself, and
+    returns the data in its current form. Queries match the stored data, so never rename a field that they compare.
+    """
+    if not isinstance(name, str | None):
+        raise TypeError('stored_as needs arguments: write @stored_as("Name")')
+    former = [formerly] if isinstance(formerly, str) else list(formerly)
+
+    def register(cls: type[T]) -> type[T]:
+        # @dataclass(slots=True) replaces the class, and would lose this.
+        if not is_pydantic(cls) and "__dataclass_fields__" not in vars(cls):
+            raise TypeError(f"{cls.__name__} is not a dataclass yet: write @stored_as above @dataclass")
+        _codecs[cls] = Codec(cls, (name or cls.__name__, *former), upcast)
+        return cls
+
+    return register
+
+
+def new_event(event: Record, **options: Unpack[EventOptions]) -> NewEvent:
+    """Gives a typed event the options of a `NewEvent`: `new_event(ReminderDue("c1"), delay=60)`."""
+    codec = codec_of(type(event))
+    return NewEvent(codec.names[0], codec.encode(event), **options)
+
+
+def new_events(events: Events | None) -> list[NewEvent]:
+    if isinstance(events, NewEvent):
+        return [events]
+    if events is None:
+        return []
+    # A pydantic model iterates over its fields.
+    is_one = not isinstance(events, Iterable) or isinstance(events, str | bytes | Mapping) or is_pydantic(type(events))
+    items: Any = [events] if is_one else events
+    return [event if isinstance(event, NewEvent) else new_event(event) for event in items]
+
+
+def codec_of(cls: type) -> Codec:
+    if cls not in _codecs:
+        if not (isinstance(cls, type) and is_record(cls)):
+            shown = getattr(cls, "__name__", repr(cls))
+            raise TypeError(f"an event must be a dataclass, a pydantic model or a NewEvent, not {shown}")
+        _codecs[cls] = Codec(cls, (cls.__name__,))
+    return _codecs[cls]
+
+
+def _validate(cls: Any, data: object) -> object:
+    if not is_pydantic(cls):
+        raise TypeError(f"JSON cannot hold {cls.__name__}")
+    return cls.model_validate(data, strict=False)

@@ -1,0 +1,183 @@
+"""Projections into real SQLite and PostgreSQL. `scripts/check-projections.py` kills them."""
+
+import asyncio
+import os
+import shutil
+import sqlite3
+import subprocess
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from tidemark_client import AsyncProjection, DecodeError, NewEvent, Projection, ProjectionError, select
+from tidemark_client.sqlite import SqliteStore
+
+PG_CTL = shutil.which("pg_ctl") or max(Path("/usr/lib/postgresql").glob("*/bin/pg_ctl"), default=None)
+# psycopg needs PostgreSQL's library.
+if PG_CTL:
+    import psycopg
+
+    from tidemark_client.postgres import AsyncPostgresStore, PostgresStore
+
+CREATE = "CREATE TABLE seen (instance TEXT, n INTEGER CHECK (n > 0))"
+
+
+@dataclass
+class Counted:
+    n: int
+
+
+@pytest.fixture(scope="session")
+def postgres_server():
+    if not PG_CTL:
+        pytest.skip("run scripts/system-packages.sh postgres")
+    # PostgreSQL refuses to run as root, and the path of a socket must be short.
+    user = "nobody" if os.getuid() == 0 else None
+    with tempfile.TemporaryDirectory(dir="/tmp") as directory:
+        shutil.chown(directory, user or os.getuid())
+
+        def control(*words):
+            subprocess.run([PG_CTL, "-s", "-D", "data", *words], cwd=directory, user=user, env={}, check=True)
+
+        control("init", "-o", "--no-sync --username=test --auth=trust --encoding=UTF8")
+        control("start", "-l", "log", "-o", f"-k {directory} -c listen_addresses=''")
+        yield f"host={directory} port=5432 user=test dbname=postgres"
+        control("stop", "-m", "immediate")
+
+
+@pytest.fixture
+def postgres(postgres_server):
+    with psycopg.connect(postgres_server) as db:
+        db.execute("DROP TABLE IF EXISTS seen, tidemark_checkpoints").execute(CREATE)
+    return postgres_server
+
+
+@pytest.fixture(params=["sqlite", "postgres"])
+def connect(request, tmp_path):
+    def connect():
+        if request.param == "postgres":
+            target = request.getfixturevalue("postgres")
+            return opened.enter_context(closing(psycopg.connect(target)))
+        return opened.enter_context(closing(sqlite3.connect(tmp_path / "db", 60, check_same_thread=False)))
+
+    with ExitStack() as opened:
+        if request.param == "sqlite":
+            connect().execute(CREATE)
+        yield connect
+
+
+def store(db):
+    return SqliteStore(db) if isinstance(db, sqlite3.Connection) else PostgresStore(db)
+
+
+def insert(instance):
+    def apply(db, batch):
+        return db.execute("INSERT INTO seen VALUES " + ", ".join(f"('{instance}', {e.n})" for e, _ in batch))
+
+    return apply
+
+
+def rows(db):
+    return " ".join(f"{instance}{n}" for instance, n in db.execute("SELECT * FROM seen ORDER BY n").fetchall())
+
+
+@pytest.fixture
+def project(client, boundary, connect):
+    return lambda apply: Projection(client, boundary, "seen", select(Counted), store(connect()), apply)
+
+
+def test_a_standby_takes_over_and_rebuilds_after_a_reset(client, boundary, connect, project):
+    a, b, request = (project(insert(instance)) for instance in "abc")
+
+    def count(n):
+        client.save(boundary, [Counted(n), NewEvent("Other", {})])
+        request.wait()
+
+    with ThreadPoolExecutor() as threads, ExitStack() as at_end:
+        at_end.callback(lambda: (a.stop(), b.stop()))
+        active = threads.submit(a.run)
+        count(1)
+        standby = threads.submit(b.run)
+        count(2)
+        request.catch_up()
+        a.stop()
+        active.result()
+        count(3)
+        assert rows(connect()) == "a1 a2 b3"
+        request.reset(lambda db: db.execute("DELETE FROM seen"))
+        b.wait()
+        assert rows(connect()) == "b1 b2 b3"
+    standby.result()
+
+
+def test_a_batch_that_fails_changes_nothing(client, boundary, connect, project):
+    def fail(db, batch):
+        insert("a")(db, batch)
+        raise KeyError
+
+    async def never_runs(db, batch):
+        pass
+
+    client.save(boundary, Counted(1))
+    for apply, error in [
+        (fail, KeyError),
+        (never_runs, TypeError),
+        (lambda db, _: db.commit(), ProjectionError if isinstance(connect(), sqlite3.Connection) else psycopg.ProgrammingError),
+    ]:
+        with pytest.raises(error):
+            project(apply).catch_up()
+    projection = project(insert("b"))
+    projection.catch_up()
+    client.save(boundary, [Counted(2), NewEvent("Counted", {})])
+    with pytest.raises(DecodeError):
+        projection.catch_up()
+    with pytest.raises(TimeoutError):
+        projection.wait(0.1)
+    assert rows(connect()) == "b1"
+
+
+def test_of_instances_with_one_checkpoint_one_advances(connect):
+    def advance(db):
+        return store(db).advance("seen", "", "1/1", lambda db: insert("a")(db, [(Counted(1), None)]))
+
+    with ThreadPoolExecutor(8) as threads:
+        assert sum(threads.map(advance, [connect() for _ in range(8)])) == 1
+    assert rows(connect()) == "a1"
+
+
+def test_a_transaction_of_the_application_is_not_joined(connect):
+    own = store(db := connect())
+    db.execute("DELETE FROM seen")
+    with pytest.raises(ValueError, match="is in a transaction"):
+        own.advance("seen", "", "1/1", print)
+
+
+def test_a_checkpoint_of_another_log_is_refused(client, boundary, connect, project, tidemark):
+    client.save(boundary, Counted(1))
+    project(insert("a")).catch_up()
+    tidemark.given(Counted(2))
+    with pytest.raises(ProjectionError, match="another log"):
+        Projection(tidemark.client, tidemark.boundary, "seen", select(Counted), store(connect()), insert("b")).run()
+    assert rows(connect()) == "a1"
+
+
+async def test_asyncio(async_client, boundary, postgres):
+    async with await psycopg.AsyncConnection.connect(postgres) as db:
+        store = AsyncPostgresStore(db)
+        projection = AsyncProjection(async_client, boundary, "seen", select(Counted), store, insert("a"))
+        await projection.catch_up()
+        running = asyncio.create_task(projection.run())
+        for n in [1, 2]:
+            await projection.reset(lambda db: db.execute("UPDATE seen SET instance = 'old', n = 9"))
+            await async_client.save(boundary, Counted(n))
+            await projection.wait()
+        assert not await store.advance("seen", "", "1/1", lambda db: db.execute("DELETE FROM seen"))
+        await async_client.save(boundary, Counted(-1))
+        with pytest.raises(psycopg.errors.CheckViolation):
+            await running
+        with psycopg.connect(postgres) as other:
+            assert rows(other) == "a1 a2 old9"
