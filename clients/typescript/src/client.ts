@@ -5,14 +5,38 @@
 import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { call } from "./call.js";
 import { Cluster } from "./cluster.js";
-import { type Decided, type DecideOptions, Decider, type Decision, type DecisionContext } from "./decide.js";
+import {
+  type Decided,
+  type DecideOptions,
+  Decider,
+  type Decision,
+  type DecisionContext,
+  EVENTS_MAX,
+} from "./decide.js";
 import { type Erased, type EraseOptions, erase } from "./erase.js";
 import { listOf, type NewEvent, type Written } from "./events.js";
-import { type Facts, type Found, readLatest } from "./facts.js";
+import { type Facts, type Found, readFacts, readLatest } from "./facts.js";
 import { Bond } from "./identity.js";
+import { IndexAdvice } from "./index-advice.js";
+import { type Command, Model } from "./model.js";
+import { storeNameOf } from "./names.js";
 import { type CallOptions, type Cancellable, DEFAULT_ADDRESS, settingsOf, type Target } from "./options.js";
-import type { Position } from "./position.js";
-import type { QueryLike } from "./query.js";
+import {
+  type ListOptions,
+  listed,
+  outcomeOf,
+  type Parked,
+  type ParkedRange,
+  parkedOf,
+  type Replayed,
+  rangeFields,
+  referenceFields,
+  type Scheduled,
+  type ScheduledOutcome,
+  scheduledOf,
+} from "./pending.js";
+import { type Position, positionMessage, positionOf, START } from "./position.js";
+import { optionalQueryMessage, type QueryLike } from "./query.js";
 import { Reader, type ReadOptions } from "./reader.js";
 import { type SaveOptions, Saver } from "./save.js";
 import { checkNames, checkSurplus } from "./slips.js";
@@ -26,6 +50,7 @@ export class Client implements AsyncDisposable {
   readonly #cluster: Cluster;
   readonly #saver: Saver;
   readonly #decider: Decider;
+  readonly #advice = new IndexAdvice(this);
 
   /** Makes a client that connects with its first call. */
   constructor(target: Target = DEFAULT_ADDRESS) {
@@ -117,6 +142,30 @@ export class Client implements AsyncDisposable {
     return (await readLatest({ cluster: this.#cluster, boundary, options, bond: new Bond() }, query)).found;
   }
 
+  /** The position after which all events sort that become visible later. */
+  async head(boundary: string, options: CallOptions = {}): Promise<Position> {
+    const request = { boundary, untilPosition: positionMessage(START) };
+    return positionOf((await this.call(v1.EventStore.method.countEvents, request, options)).headPosition);
+  }
+
+  /** Counts the events that match, or all, up to the current head. */
+  async count(boundary: string, query?: QueryLike, options: CallOptions = {}): Promise<number> {
+    checkNames("count", options);
+    const [method, request] = [v1.EventStore.method.countEvents, { boundary, query: optionalQueryMessage(query) }];
+    let page = await this.call(method, request, options);
+    let { count, headPosition: untilPosition } = page;
+    while (page.nextPosition) {
+      page = await this.call(method, { ...request, fromPosition: page.nextPosition, untilPosition }, options);
+      count += page.count;
+    }
+    return Number(count);
+  }
+
+  /** The position that the latest save with a `tracking` of this source has stored. */
+  async tracking(boundary: string, source: string, options: CallOptions = {}): Promise<bigint | undefined> {
+    return (await this.call(v1.EventStore.method.getTracking, { boundary, source }, options)).tracking?.position;
+  }
+
   /**
    * Reads the facts as of one position, calls `decideOn`, and saves the events that it returns if the facts still hold.
    *
@@ -136,6 +185,86 @@ export class Client implements AsyncDisposable {
     return this.#decider.decide({ boundary, facts: listOf(facts), decideOn, options });
   }
 
+  /** Runs a command as `decide` does, with the queries of its models as the facts. Also throws `DecodeError`. */
+  async execute(boundary: string, { model }: Command, options: DecideOptions = {}): Promise<Decided> {
+    checkSurplus("execute", arguments, 3);
+    await this.#advice.warnOfScans(boundary, model.query, { signal: options.signal });
+    return this.decide(boundary, model.facts, ({ found }) => model.stateOf(found), options);
+  }
+
+  /** Reads the current state of a model. */
+  async state<S>(
+    boundary: string,
+    model: Model<S>,
+    options: Pick<DecideOptions, "eventsMax" | "signal"> = {},
+  ): Promise<S> {
+    const reading = { cluster: this.#cluster, boundary, options: { signal: options.signal }, bond: new Bond() };
+    return model.stateOf(await readFacts(reading, model.facts, options.eventsMax ?? EVENTS_MAX));
+  }
+
+  /**
+   * Creates the indexes that these models or queries lack, waits until they are ready, and returns their names. The values
+   * in the queries do not matter. Call it at every start: it needs the permission `MANAGE` only if an index is missing.
+   */
+  async ensureIndexes(
+    boundary: string,
+    models: readonly (Model<unknown> | QueryLike)[],
+    options: CallOptions = {},
+  ): Promise<string[]> {
+    const queries = models.map((one) => (one instanceof Model ? one.query : one));
+    return this.#advice.ensure(boundary, queries, options);
+  }
+
+  /** Creates an index of the events that match `where`, or of all. Nodes build it in the background. */
+  async createIndex(
+    boundary: string,
+    name: string,
+    fields: readonly string[],
+    options: CallOptions & { where?: QueryLike } = {},
+  ): Promise<v1.Index> {
+    const keys = fields.map((field) => ({ jsonKey: storeNameOf(field) }));
+    const definition = { name, fields: keys, where: optionalQueryMessage(options.where) };
+    return (await this.call(v1.Indexes.method.createIndex, { boundary, definition }, options)).index as v1.Index;
+  }
+
+  /** Lists the indexes by name, without the built-in ones. */
+  async indexes(boundary: string, options: CallOptions = {}): Promise<v1.Index[]> {
+    return (await this.call(v1.Indexes.method.listIndexes, { boundary }, options)).indexes;
+  }
+
+  /** Removes an index. Queries keep their results, but may have to scan. */
+  async dropIndex(boundary: string, name: string, options: CallOptions = {}): Promise<void> {
+    await this.call(v1.Indexes.method.dropIndex, { boundary, name }, options);
+  }
+
+  /** Lists the events that have not happened yet, the next one first. */
+  async scheduled(boundary: string, options: ListOptions = {}): Promise<Scheduled[]> {
+    const method = v1.Schedules.method.listScheduled;
+    return (await listed(options, (page) => this.call(method, { boundary, ...page }, options))).map(scheduledOf);
+  }
+
+  /** Cancels the event with this position or handle. Throws `ApiError` if it is too late. */
+  async cancelScheduled(boundary: string, reference: Position | bigint, options: CallOptions = {}): Promise<void> {
+    await this.call(v1.Schedules.method.cancelScheduled, { boundary, ...referenceFields(reference) }, options);
+  }
+
+  /** Moves the event with this position or handle. Returns its new position, or the same handle. */
+  async reschedule(
+    boundary: string,
+    reference: Position | bigint,
+    deliverAt: Date,
+    options: CallOptions = {},
+  ): Promise<Position | bigint> {
+    const request = { boundary, ...referenceFields(reference), deliverAtMs: BigInt(deliverAt.getTime()) };
+    const { position } = await this.call(v1.Schedules.method.rescheduleScheduled, request, options);
+    return position ? positionOf(position) : reference;
+  }
+
+  /** What has become of an event with `fireIf`. */
+  async scheduledOutcome(boundary: string, handle: bigint, options: CallOptions = {}): Promise<ScheduledOutcome> {
+    return outcomeOf(await this.call(v1.Schedules.method.getScheduledOutcome, { boundary, handle }, options));
+  }
+
   /** Follows the events of a boundary: stored ones, and then new ones as they happen. */
   subscribe(boundary: string, options: SubscribeOptions = {}): Subscription {
     return new Subscription(this.#cluster, boundary, options);
@@ -149,6 +278,24 @@ export class Client implements AsyncDisposable {
   /** Makes a worker for a consumer group, which must exist unless `create` defines it. */
   worker(boundary: string, group: string, options: WorkerOptions = {}): Worker {
     return new Worker(this.#cluster, boundary, group, options);
+  }
+
+  /** Lists the events that a group has parked, the oldest first. */
+  async parked(boundary: string, group: string, options: ListOptions = {}): Promise<Parked[]> {
+    const method = v1.Groups.method.listParked;
+    return (await listed(options, (page) => this.call(method, { boundary, group, ...page }, options))).map(parkedOf);
+  }
+
+  /** Delivers parked events again. */
+  async replayParked(boundary: string, group: string, range: ParkedRange = {}): Promise<Replayed> {
+    const done = await this.call(v1.Groups.method.replayParked, { boundary, group, ...rangeFields(range) }, range);
+    return { count: Number(done.replayed), nextPosition: done.nextPosition && positionOf(done.nextPosition) };
+  }
+
+  /** Removes events from the parked list, and returns their number. */
+  async purgeParked(boundary: string, group: string, range: ParkedRange = {}): Promise<number> {
+    const done = await this.call(v1.Groups.method.purgeParked, { boundary, group, ...rangeFields(range) }, range);
+    return Number(done.purged);
   }
 
   /**

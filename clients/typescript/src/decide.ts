@@ -19,6 +19,7 @@ import { now, sleep } from "./waiting.js";
 /** A pause lasts up to this many times as long as the attempt before it. */
 const PAUSE_FACTOR_MAX = 32;
 const PAUSE_MAX_MS = 500;
+export const EVENTS_MAX = 100_000;
 
 /** The events to save, if any. */
 export type Decision = NewEvent | readonly NewEvent[] | undefined;
@@ -111,7 +112,7 @@ export class Decider {
   /** It returns its conflict, so that one that the function throws is not taken for it. */
   private async attempt(question: Question, attempt: number): Promise<Written | ConflictError | undefined> {
     const { boundary, facts, decideOn, options } = question;
-    const { key, tracking, eventsMax = 100_000, signal } = options;
+    const { key, tracking, eventsMax = EVENTS_MAX, signal } = options;
     const bond = new Bond();
     const found = await readFacts({ cluster: this.cluster, boundary, options: { signal }, bond }, facts, eventsMax);
     // After the facts, so that the function never sees the events of its own earlier run.

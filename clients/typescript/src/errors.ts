@@ -12,6 +12,12 @@ import * as v1 from "./v1/index.js";
 /** The base of all errors of a call. Trying again at once does not help: the client has already done that. */
 export class TidemarkError extends Error {
   override readonly name: string = "TidemarkError";
+
+  /** Its name, message and fields, for `JSON.stringify`. A `bigint` becomes a string. */
+  toJSON(): object {
+    const fields = { ...this, message: this.message };
+    return JSON.parse(JSON.stringify(fields, (_, value) => (typeof value === "bigint" ? String(value) : value)));
+  }
 }
 
 /** A node has refused the request. For a save: nothing was written. */
@@ -133,6 +139,27 @@ export class TooManyEventsError extends TidemarkError {
   ) {
     super(`more than ${eventsMax} events match: narrow the query, use latest(), or raise eventsMax`);
   }
+}
+
+/** A stored event does not fit its schema. */
+export class DecodeError extends TidemarkError {
+  override readonly name: string = "DecodeError";
+
+  constructor(
+    /** The position of the event. */
+    readonly position: Position,
+    /** Its stored type. */
+    readonly type: string,
+    cause: unknown,
+  ) {
+    const why = cause instanceof Error ? cause.message : String(cause);
+    super(`cannot decode the ${type} at ${position}: ${why}; change the schema, or upcast the event`, { cause });
+  }
+}
+
+/** A read model no longer fits the log. Reset its projection. */
+export class ProjectionError extends TidemarkError {
+  override readonly name: string = "ProjectionError";
 }
 
 /** The client, the reader or the subscription was closed. */

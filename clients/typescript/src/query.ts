@@ -3,60 +3,70 @@
 // biome-ignore-all lint/complexity/noArguments: a rest parameter would let the compiler accept the slip
 
 import { create } from "@bufbuild/protobuf";
+import { Decimal, storedTime } from "./exact.js";
 import { storedMoment } from "./moment.js";
 import { storeNameOf } from "./names.js";
 import * as v1 from "./v1/index.js";
 
-/** A value that has an order. Give a decimal of any precision as a text. */
+/** A value that has an order. Give a decimal of any precision as a text or a `Decimal`. */
 export type Ordered = string | number | bigint;
 
 /** A built query, or a text such as `@type=OrderPlaced and total>=10`. Never put values from outside into a text. */
 export type QueryLike = Query | Criterion | string;
 
 const STORE_PREFIX = "__";
+const ALTERNATIVES_MAX = 1024;
 
 /** A field to compare; {@link tag} makes one. */
 export class Key<Bound extends Ordered | Date = Ordered> {
   /** @internal */
   constructor(
     private readonly name: string,
-    private readonly isTime = false,
+    /** Only typed events store a `Date` in one known form. */
+    private readonly kind: "untyped" | "typed" | "time" = "untyped",
     private readonly isNegated = false,
   ) {}
 
   /** Negates the comparison: `tag("a").not.eq(1)` also matches events without `a`. */
   get not(): Key<Bound> {
-    return new Key(this.name, this.isTime, !this.isNegated);
+    return new Key(this.name, this.kind, !this.isNegated);
   }
 
   /** One of the field's values is equal. Numbers are compared as exact decimals. */
-  eq(value: Ordered | boolean): Criterion {
+  eq(value: Ordered | Bound | Decimal | boolean): Criterion {
     // The Rust client spells it so, and a save that is repeated with its key must have the same bytes.
     return this.compared(this.isNegated ? "eq" : "", value, arguments);
   }
 
+  /** One of the field's values equals one of these. A node refuses a query that has no alternative at all. */
+  in(values: Iterable<Bound | Decimal | boolean> & object): Query {
+    if (typeof values !== "object" || arguments.length > 1)
+      throw new TypeError("in() takes one list: write in([a, b])");
+    return this.isNegated ? not(this.not.in(values)) : anyOf([...values].map((value) => this.eq(value)));
+  }
+
   /** The field has a value, and none is equal. */
-  ne(value: Ordered | boolean): Criterion {
+  ne(value: Ordered | Bound | Decimal | boolean): Criterion {
     return this.compared("ne", value, arguments);
   }
 
   /** One of the values is greater. Texts are compared by their bytes, so `"10"` is less than `"2"`. */
-  gt(value: Bound): Criterion {
+  gt(value: Bound | Decimal): Criterion {
     return this.compared("gt", value, arguments);
   }
 
   /** One of the values is greater or equal. */
-  gte(value: Bound): Criterion {
+  gte(value: Bound | Decimal): Criterion {
     return this.compared("gte", value, arguments);
   }
 
   /** One of the values is less. */
-  lt(value: Bound): Criterion {
+  lt(value: Bound | Decimal): Criterion {
     return this.compared("lt", value, arguments);
   }
 
   /** One of the values is less or equal. */
-  lte(value: Bound): Criterion {
+  lte(value: Bound | Decimal): Criterion {
     return this.compared("lte", value, arguments);
   }
 
@@ -71,10 +81,13 @@ export class Key<Bound extends Ordered | Date = Ordered> {
     return this.compared("exists", "", arguments);
   }
 
-  private compared(operator: string, given: Ordered | boolean | Date, all: IArguments): Criterion {
-    checkOneArgument(all, "a comparison takes one value: write anyOf(values.map((value) => tag(name).eq(value)))");
-    if (this.isTime && !/^[gl]te?$/.test(operator)) throw new TypeError("@time has only gt(), gte(), lt() and lte()");
-    const value = this.isTime ? storedMoment(given) : given;
+  private compared(operator: string, given: Ordered | boolean | Date | Decimal, all: IArguments): Criterion {
+    checkOneArgument(all, "a comparison takes one value: write tag(name).in(values)");
+    if (this.kind === "time" && !/^[gl]te?$/.test(operator))
+      throw new TypeError("@time has only gt(), gte(), lt() and lte()");
+    let value = this.kind === "time" ? storedMoment(given) : given;
+    if (this.kind === "typed" && value instanceof Date) value = storedTime(value);
+    if (Decimal.isDecimal(value) && value.isFinite()) value = value.toString();
     // A condition on a value that no event can have, such as `undefined`, would guard nothing.
     if (!(["string", "bigint", "boolean"].includes(typeof value) || Number.isFinite(value))) {
       throw new TypeError(
@@ -93,10 +106,10 @@ export class Criterion {
   constructor(private readonly tags: v1.Tag[]) {}
 
   /** The other criteria must hold of the same event, too. */
-  and(...others: Criterion[]): Criterion {
-    if (!others.every((other) => other instanceof Criterion)) {
-      throw new TypeError("and() joins only criteria: write a.and(b.or(c)) as a.and(b).or(a.and(c)), or as a text");
-    }
+  and(...others: Criterion[]): Criterion;
+  and(...others: (Criterion | Query)[]): Criterion | Query;
+  and(...others: (Criterion | Query)[]): Criterion | Query {
+    if (!others.every((other) => other instanceof Criterion)) return anyOf([this]).and(...others);
     return new Criterion([this, ...others].flatMap((criterion) => criterion.tags));
   }
 
@@ -115,6 +128,11 @@ export class Criterion {
 export class Query {
   /** @internal */
   constructor(private readonly criteria: v1.Criterion[]) {}
+
+  /** The others must hold of the same event, too. Throws `RangeError` if that gives more than 1,024 alternatives. */
+  and(...others: (Criterion | Query)[]): Query {
+    return new Query(others.map(criteriaOf).reduce(product, this.criteria));
+  }
 
   /** Whatever this query or one of the others matches. */
   or(...others: (Criterion | Query)[]): Query {
@@ -138,7 +156,7 @@ export function tag(name: "@time"): Key<Ordered | Date>;
 export function tag(name: string): Key;
 export function tag(name: string): Key<Ordered | Date> {
   checkOneArgument(arguments, 'tag() takes one name: write tag("seat").eq("4A")');
-  return new Key(storeNameOf(name), name === "@time");
+  return new Key(storeNameOf(name), name === "@time" ? "time" : "untyped");
 }
 
 /** As {@link tag}, but it takes the name literally: for data that has a field such as `@type` or `data.name`. */
@@ -151,6 +169,18 @@ export function field(name: string): Key {
 export function eventType(name: string): Criterion {
   checkOneArgument(arguments, 'eventType() takes one type: write anyOf(["A", "B"].map(eventType))');
   return tag("@type").eq(name);
+}
+
+/** Every event, as `*` in a query text. */
+export function everyEvent(): Criterion {
+  return field("__commitPosition").gte(0);
+}
+
+/** The events that the query does not match. */
+export function not(query: Criterion | Query): Query {
+  checkOneArgument(arguments, "not() takes one query: join several with or()");
+  const parts = criteriaOf(query).map(({ tags }) => tags.map(negated));
+  return parts.length > 0 ? new Query(parts.reduce(product)) : anyOf([everyEvent()]);
 }
 
 /** The events that one save has written. */
@@ -186,4 +216,25 @@ export function optionalQueryMessage(query: QueryLike | undefined): v1.Query | u
 function criteriaOf(query: Criterion | Query): v1.Criterion[] {
   if (query instanceof Criterion || query instanceof Query) return query.messages();
   throw new TypeError(`${String(query)} is no built query: write it like tag("seat").eq("4A")`);
+}
+
+function product(left: v1.Criterion[], right: v1.Criterion[]): v1.Criterion[] {
+  if (left.length * right.length > ALTERNATIVES_MAX) {
+    throw new RangeError(`written out, this query has more than ${ALTERNATIVES_MAX} alternatives: ask for less`);
+  }
+  const all = left.flatMap((one) => right.map((other) => ({ ...one, tags: [...one.tags, ...other.tags] })));
+  // A node refuses an impossible alternative, which is right only if there is no other.
+  return all.some(isPossible) ? all.filter(isPossible) : all;
+}
+
+/** Not if it wants two values of one field of the store, such as two types. */
+function isPossible({ tags }: v1.Criterion): boolean {
+  const equalities = tags.filter(({ key, operator }) => key && ["", "eq"].includes(operator));
+  const wanted = new Map(equalities.map(({ key, value }) => [key, value]));
+  return equalities.every(({ key, value }) => wanted.get(key) === value);
+}
+
+function negated(one: v1.Tag): v1.Criterion {
+  const operator = one.operator.startsWith("not ") ? one.operator.replace("not ", "") : `not ${one.operator || "eq"}`;
+  return create(v1.CriterionSchema, { tags: [{ ...one, operator }] });
 }

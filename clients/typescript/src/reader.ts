@@ -9,7 +9,7 @@ import { Failure, failureOf } from "./failure.js";
 import { type Consistency, consistencyMessage, Feed } from "./feed.js";
 import { Bond } from "./identity.js";
 import { type Cancellable, positive } from "./options.js";
-import { NOTHING, Position, positionMessage, positionOf } from "./position.js";
+import { NOTHING, Position, positionMessage, positionOf, START } from "./position.js";
 import { optionalQueryMessage, type QueryLike } from "./query.js";
 import * as v1 from "./v1/index.js";
 import { now } from "./waiting.js";
@@ -18,6 +18,8 @@ import { now } from "./waiting.js";
 export interface ReadOptions extends Cancellable {
   /** The first position, included. By default the oldest event, or with `descending` the newest. */
   from?: Position;
+  /** Instead of `from`: it begins after this position, such as an earlier `head`. */
+  after?: Position;
   /** At most this number of events. By default all. */
   count?: number;
   descending?: boolean;
@@ -45,13 +47,14 @@ export class Reader implements AsyncIterable<Event> {
     private readonly cluster: Cluster,
     boundary: string,
     query: QueryLike | undefined,
-    { from, count, descending, consistency, signal }: ReadOptions,
+    { from, after, count, descending, consistency, signal }: ReadOptions,
     private readonly bond = new Bond(),
   ) {
+    if (after && (from || descending)) throw new TypeError("after cannot be given together with from or descending");
     this.request = create(v1.ReadEventsRequestSchema, {
       boundary,
       query: optionalQueryMessage(query),
-      fromPosition: positionMessage(from),
+      fromPosition: positionMessage(after ? following(after) : from),
       count: count === undefined ? 0n : BigInt(positive("count", count, Number.MAX_SAFE_INTEGER)),
       direction: descending ? v1.Direction.DESCENDING : v1.Direction.ASCENDING,
       consistency: consistencyMessage(consistency),
@@ -160,4 +163,10 @@ export class Reader implements AsyncIterable<Event> {
       throw new Failure("refused", localError(status.UNAVAILABLE, why, v1.Reason.NOT_CAUGHT_UP));
     }
   }
+}
+
+function following(after: Position): Position | undefined {
+  const last = positionOf(positionMessage(after));
+  if (last.compare(START) <= 0) return undefined;
+  return last.prepare < 2n ** 63n - 1n ? new Position(last.commit, last.prepare + 1n) : last;
 }

@@ -37,6 +37,7 @@ const ON_THE_EVENT: Advice[] = [DELAY, TTL, MOMENT, TAGS, /^(fireif|attributes|m
 const OBSERVE = "a condition goes into the options of save(), as { observe: { query, position } }";
 const FACTS = "a decision depends on its facts, the second argument of decide()";
 const SECOND = "the query is the second argument; join several with or()";
+const RANGE = "write { first, last }";
 const CREATE = "it belongs to the group: write { create: { query, after } }";
 
 function place(what: string, vital: string[], others: string[], condition: string, ...advice: Advice[]): Place {
@@ -85,14 +86,23 @@ const PLACES = {
   read: place(
     "the options of read()",
     ["count", "descending", "consistency"],
-    ["from", "signal"],
+    ["from", "after", "signal"],
     SECOND,
     [QUERY, SECOND],
-    [START, "write from, which includes its position"],
+    [START, "write from, which includes its position, or after"],
     [/^(limit|maxcount)$/, "write count"],
     [/^(reversed?|backwards?|desc|direction)$/, "write descending"],
     [/^(until|to|before)(position)?$/, "leave the loop at that position"],
   ),
+  count: place(
+    "the options of count()",
+    [],
+    ["timeoutMs", "signal"],
+    SECOND,
+    [QUERY, SECOND],
+    [START, "it counts all matches"],
+  ),
+  parked: place("a range of parked events", ["first", "last"], ["timeoutMs", "signal"], RANGE, [/./, RANGE]),
   latest: place("the options of latest()", [], ["timeoutMs", "signal"], SECOND, [QUERY, SECOND]),
   subscribe: place(
     "the options of subscribe()",

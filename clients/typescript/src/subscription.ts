@@ -122,6 +122,26 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
     }
   }
 
+  /** @internal Takes what has arrived, with the position after it and the origin of the log. Nothing before the start. */
+  async batch(timeoutMs: number): Promise<{ events: Event[]; position: Position; origin: string } | undefined> {
+    const patience = new AbortController();
+    const timer = setTimeout(() => patience.abort(), timeoutMs);
+    try {
+      await this.feed.wait(patience.signal);
+    } catch (error) {
+      if (error !== patience.signal.reason) throw error;
+    } finally {
+      clearTimeout(timer);
+    }
+    const events: Event[] = [];
+    for (let item = this.feed.take(); item; item = this.feed.take()) {
+      this.taken = item.position;
+      if (item instanceof Event) events.push(item);
+    }
+    if (!this.started || !this.taken) return undefined;
+    return { events, position: this.taken, origin: `${this.incarnation[INCARNATION] ?? ""}@${this.started.pin.text}` };
+  }
+
   private async fill(): Promise<void> {
     // A healthy subscription has no time limit: the attempts count from the first failure.
     let attempts: Attempts | undefined;

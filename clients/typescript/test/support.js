@@ -18,6 +18,10 @@ export function projectFile(path) {
   return readFileSync(join(variable("REPOSITORY"), path), "utf8");
 }
 
+export function typedVectors() {
+  return JSON.parse(projectFile("clients/conformance/typed.json"));
+}
+
 /** A client that is closed after the test. */
 export function clientFor(t, options) {
   const client = new Client(options);

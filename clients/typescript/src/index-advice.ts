@@ -1,0 +1,89 @@
+// Derives the indexes that queries need from the plans of a node. All clients derive the same names (ADR 038).
+
+import type { Client } from "./client.js";
+import type { CallOptions } from "./options.js";
+import { Query, type QueryLike, queryMessage } from "./query.js";
+import * as v1 from "./v1/index.js";
+import { sleep } from "./waiting.js";
+
+const TYPE = "__eventType";
+/** The built-in index and the order of the log serve these. */
+const SERVED = [TYPE, "__dateCreated", "__commitPosition", "__preparePosition"];
+const SHAPES_MAX = 1024;
+const POLL_MS = 20;
+
+export class IndexAdvice {
+  private readonly explained = new Set<string>();
+
+  constructor(private readonly client: Pick<Client, "call">) {}
+
+  async ensure(boundary: string, queries: QueryLike[], options: CallOptions): Promise<string[]> {
+    const plans = await Promise.all(queries.map((query) => this.plans(boundary, query, options)));
+    const missing = new Map(
+      plans
+        .flat()
+        .flatMap(lacking)
+        .sort()
+        .map((keys) => [nameOf(keys), keys]),
+    );
+    const { createIndex, getIndex } = v1.Indexes.method;
+    for (const [name, keys] of missing) {
+      const definition = { name, fields: keys.map((jsonKey) => ({ jsonKey })) };
+      await this.client.call(createIndex, { boundary, definition }, options);
+    }
+    for (const name of missing.keys()) {
+      while ((await this.client.call(getIndex, { boundary, name }, options)).index?.state !== v1.IndexState.READY) {
+        await sleep(POLL_MS);
+      }
+    }
+    return [...missing.keys()];
+  }
+
+  /** Looks at the plan of each criterion once, whatever its values. */
+  async warnOfScans(boundary: string, query: Query, options: CallOptions): Promise<void> {
+    for (const criterion of query.messages()) {
+      const shape = [boundary, ...new Set(criterion.tags.map((tag) => `${nameIn(tag)} ${tag.operator}`).sort())].join();
+      if (this.explained.has(shape) || this.explained.size >= SHAPES_MAX) continue;
+      const plans = await this.plans(boundary, new Query([criterion]), options);
+      const fields = plans
+        .filter(scans)
+        .flatMap(lacking)
+        .map((keys) => keys.at(-1))
+        .join(", ");
+      if (fields && !this.explained.has(shape)) {
+        const advice = `call client.ensureIndexes("${boundary}", [model, …]) at startup`;
+        console.warn(`tidemark: a decision scans ${boundary} because no index covers ${fields}: ${advice}`);
+      }
+      this.explained.add(shape);
+    }
+  }
+
+  private async plans(boundary: string, query: QueryLike, options: CallOptions): Promise<v1.CriterionPlan[]> {
+    const request = { boundary, query: queryMessage(query) };
+    return (await this.client.call(v1.EventStore.method.explainQuery, request, options)).plans;
+  }
+}
+
+function nameIn(tag: v1.Tag): string {
+  return tag.field || tag.key;
+}
+
+function scans(plan: v1.CriterionPlan): boolean {
+  return plan.indexes.every((index) => index === TYPE);
+}
+
+/** The fields of each index that would help. */
+function lacking(plan: v1.CriterionPlan): string[][] {
+  const comparedBy = (...operators: string[]) =>
+    plan.filters.filter((tag) => operators.includes(tag.operator) && !SERVED.includes(nameIn(tag))).map(nameIn);
+  const equal = comparedBy("", "eq").map((name) => [name]);
+  const [range] = comparedBy("gt", "gte", "lt", "lte", "prefix");
+  // A node prefers the index of the type to a range, unless one index has both.
+  return range && equal.length === 0 && scans(plan) ? [[...plan.indexes, range]] : equal;
+}
+
+function nameOf(keys: string[]): string {
+  const joined = keys.join("\n");
+  const fnv = Buffer.from(joined).reduce((hash, byte) => Math.imul(hash ^ byte, 0x01000193) >>> 0, 0x811c9dc5);
+  return `by_${(joined.match(/[A-Za-z0-9]+/g) ?? []).join("_").slice(0, 48)}_${fnv.toString(16).padStart(8, "0")}`;
+}

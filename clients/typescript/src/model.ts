@@ -1,0 +1,66 @@
+// Decision models and commands. Each model is one of the facts of `decide`, so only nodes match events.
+
+import type { Event } from "./events.js";
+import type { Facts, Found } from "./facts.js";
+import { anyOf, type Query } from "./query.js";
+import type { EncodedEvent } from "./typed.js";
+
+/** The events that the rules of a command want to save, if any. */
+export type Ruling = EncodedEvent | readonly EncodedEvent[] | undefined;
+
+/** A decision on models, for `Client.execute`. {@link Model.decide} makes one. */
+export interface Command {
+  readonly model: Model<Ruling>;
+}
+
+/** Each call of `take` gives the events of the next facts. */
+type Fold<S> = (take: () => Event[]) => Promise<S>;
+
+/** A state that is folded from the events of a query. A `Selection` makes one, and {@link combine} joins several. */
+export class Model<S> {
+  /** The events that it depends on. */
+  readonly query: Query;
+  /** @internal */
+  readonly facts: Facts[];
+  /** @internal */
+  readonly fold: Fold<S>;
+
+  /** @internal */
+  constructor(query: Query, facts: Facts[], fold: Fold<S>) {
+    this.query = query;
+    this.facts = facts;
+    this.fold = fold;
+  }
+
+  /** A model whose state is derived from this one's. */
+  map<T>(derive: (state: S) => T | Promise<T>): Model<T> {
+    return new Model(this.query, this.facts, async (take) => derive(await this.fold(take)));
+  }
+
+  /**
+   * A command that saves the events that `rules` returns. To refuse, `rules` throws. It runs again after a conflict, so
+   * it must have no side effects.
+   */
+  decide(rules: (state: S) => Ruling | Promise<Ruling>): Command {
+    return { model: this.map(rules) };
+  }
+
+  /** @internal */
+  stateOf(found: Found[]): Promise<S> {
+    let next = 0;
+    return this.fold(() => (found[next++] as Found).events);
+  }
+}
+
+/** One model for an object or an array of models. Its state has the same shape, and is read as of one position. */
+export function combine<S extends object>(models: { [K in keyof S]: Model<S[K]> }): Model<S> {
+  const parts = Object.entries<Model<unknown>>(models);
+  if (!parts.every(([, model]) => model instanceof Model)) throw new TypeError("write combine({ name: model, … })");
+  const query = anyOf(parts.map(([, model]) => model.query));
+  const facts = parts.flatMap(([, model]) => model.facts);
+  return new Model(query, facts, async (take) => {
+    const states = new Map<string, unknown>();
+    for (const [name, model] of parts) states.set(name, await model.fold(take));
+    return (Array.isArray(models) ? [...states.values()] : Object.fromEntries(states)) as S;
+  });
+}

@@ -1,0 +1,62 @@
+// A read model in SQLite, with its checkpoint in the table `tidemark_checkpoints`.
+
+import { ProjectionError } from "./errors.js";
+import type { Store } from "./projection.js";
+
+/** What `node:sqlite` and better-sqlite3 have in common. */
+export interface SqliteDatabase {
+  exec(sql: string): unknown;
+  prepare(sql: string): { get(...values: string[]): unknown; run(...values: string[]): unknown };
+}
+
+/** A {@link Store} on a connection that nothing else uses while the projection runs. It sets a busy timeout if there is none. */
+export function sqliteStore<Db extends SqliteDatabase>(db: Db): Store<Db> {
+  if (!firstColumn(db.prepare("PRAGMA busy_timeout").get())) db.exec("PRAGMA busy_timeout = 5000");
+  db.exec("CREATE TABLE IF NOT EXISTS tidemark_checkpoints (name TEXT PRIMARY KEY, checkpoint TEXT NOT NULL)");
+  const select = db.prepare("SELECT checkpoint FROM tidemark_checkpoints WHERE name = ?");
+  const replace = db.prepare("REPLACE INTO tidemark_checkpoints VALUES (?, ?)");
+  const load = (name: string) => String(firstColumn(select.get(name)) ?? "");
+
+  const advance: Store<Db>["advance"] = async (name, expected, next, change) => {
+    db.exec("BEGIN IMMEDIATE; SAVEPOINT tidemark");
+    try {
+      const isOurs = expected === undefined || load(name) === expected;
+      // Without a pause if possible: another connection of this thread would block it while it waits for the lock.
+      const changing = isOurs && change(db);
+      if (Object(changing).then) await changing;
+      if (!succeeds(db, "RELEASE tidemark")) {
+        throw new ProjectionError("the projection has ended its transaction: do not commit, and reset the projection");
+      }
+      if (isOurs) replace.run(name, next);
+      db.exec("COMMIT");
+      return isOurs;
+    } catch (error) {
+      // After some errors SQLite has already rolled back.
+      succeeds(db, "ROLLBACK");
+      throw error;
+    }
+  };
+
+  let previous: Promise<unknown> = Promise.resolve();
+  return {
+    checkpoint: async (name) => load(name),
+    advance: (...given) => {
+      const result = previous.then(() => advance(...given));
+      previous = result.catch(() => {});
+      return result;
+    },
+  };
+}
+
+function firstColumn(row: unknown): unknown {
+  return Object.values(row ?? {})[0];
+}
+
+function succeeds(db: SqliteDatabase, sql: string): boolean {
+  try {
+    db.exec(sql);
+    return true;
+  } catch {
+    return false;
+  }
+}

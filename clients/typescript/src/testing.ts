@@ -1,0 +1,84 @@
+/**
+ * A real server for `node:test` and vitest, and given/when/then for commands. Import it as `tidemark-client/testing`.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { Client } from "./client.js";
+import { eventMessage, listOf, type NewEvent } from "./events.js";
+import { parseExact } from "./exact.js";
+import type { Command } from "./model.js";
+import { startServer } from "./test-server.js";
+
+const SAVE_EVENTS = 100;
+
+let server: Promise<string> | undefined;
+
+/** The argument of a test function in `node:test` or vitest. */
+export type TestContext =
+  { after(hook: () => Promise<void>): void } | { onTestFinished(hook: () => Promise<void>): void };
+
+/** A boundary for one test. */
+export interface Fixture {
+  /** It is closed after the test. */
+  client: Client;
+  boundary: string;
+  /** For further clients. */
+  address: string;
+  /** Saves the history of a scenario. Await it, or go on with `when`. */
+  given(...events: NewEvent[]): Promise<void> & Pick<Fixture, "when">;
+  /** Executes a command. */
+  when(command: Command): Outcome;
+}
+
+/** The result of a command. Await one of its assertions. */
+export interface Outcome {
+  /** Asserts that exactly these events were saved. Their ids and metadata are ignored. */
+  thenSaves(...events: NewEvent[]): Promise<void>;
+  /** Asserts that the command threw an error of this class, or with a message that matches. */
+  thenThrows(expected: RegExp | (new (...given: never[]) => Error)): Promise<void>;
+}
+
+/**
+ * Creates an empty boundary. The first call in a process starts a node in memory, on a free port of the loopback
+ * interface: that of the package `tidemark-server`, or else `tidemark` on the `PATH`.
+ */
+export async function fixture(test: TestContext): Promise<Fixture> {
+  server ??= startServer();
+  const [address, boundary] = [await server, `test_${randomUUID().replaceAll("-", "")}`];
+  const client = new Client(address);
+  if ("after" in test) test.after(() => client.close());
+  else test.onTestFinished(() => client.close());
+  await client.createBoundary(boundary);
+
+  let history = Promise.resolve();
+  const given = (...events: NewEvent[]) => {
+    history = history.then(async () => {
+      while (events.length > 0) await client.save(boundary, events.splice(0, SAVE_EVENTS));
+    });
+    return Object.assign(history, { when });
+  };
+  const when = ({ model }: Command): Outcome => {
+    let saved: readonly NewEvent[] = [];
+    const executed = history.then(() =>
+      client.decide(boundary, model.facts, async ({ found }) => {
+        saved = listOf((await model.stateOf(found)) ?? []);
+        return saved;
+      }),
+    );
+    return {
+      thenSaves: (...events) => executed.then(() => assert.deepEqual(saved.map(compared), events.map(compared))),
+      // An error in the history is not the command's.
+      thenThrows: async (expected) => void (await Promise.all([history, assert.rejects(executed, expected)])),
+    };
+  };
+  return { client, boundary, address, given, when };
+}
+
+function compared(event: NewEvent): object {
+  const message = eventMessage({ ...event, id: undefined, metadata: undefined });
+  const data = Buffer.from(message.data);
+  return { ...message, data: event.contentType ? data : parseExact(data.toString()) };
+}

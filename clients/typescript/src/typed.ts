@@ -1,0 +1,135 @@
+// Events as a discriminated union, checked by any validator that implements Standard Schema.
+
+import { isDeepStrictEqual } from "node:util";
+import type { StandardSchemaV1 } from "@standard-schema/spec";
+import type { Event, NewEvent } from "./events.js";
+import { parseExact } from "./exact.js";
+import { jsonOf } from "./json.js";
+import { tag } from "./query.js";
+import { type Decoder, Selection } from "./selection.js";
+
+/** The schema of the data of each event type. It gets parsed JSON, so it converts dates, `bigint` and decimals. */
+export type Schemas = Record<string, StandardSchemaV1<unknown, object>>;
+
+/** The union of the events with these types. */
+export type TypedEvent<S extends Schemas, Types extends keyof S & string = keyof S & string> = {
+  [T in Types]: { type: T; data: StandardSchemaV1.InferOutput<S[T]> };
+}[Types];
+
+/** The data of one event type: `DataOf<typeof events, "CourseDefined">`. */
+export type DataOf<E extends { schemas: Schemas }, T extends keyof E["schemas"]> = StandardSchemaV1.InferOutput<
+  E["schemas"][T]
+>;
+
+/** An event whose data is already written, as `create` returns it. */
+export interface EncodedEvent extends NewEvent {
+  data: string | Uint8Array;
+}
+
+/** As in {@link NewEvent}. */
+export type EventOptions = Omit<NewEvent, "type" | "data" | "contentType">;
+
+/** How the old versions of one event type are read. */
+export interface Versions {
+  /** Its former names, which `select` also finds. */
+  formerly?: readonly string[];
+  /** Returns the data in its current form. Queries match the stored data, so never rename a field that they compare. */
+  upcast?: (data: Record<string, unknown>, stored: Event) => object;
+}
+
+/** The event types of an application; {@link defineEvents} makes them. */
+export class Events<S extends Schemas> {
+  readonly #decoders = new Map<string, Decoder>();
+
+  /** @internal */
+  constructor(
+    readonly schemas: S,
+    versions: Partial<Record<string, Versions>>,
+  ) {
+    for (const type of Object.keys({ ...schemas, ...versions })) {
+      const [schema, { formerly = [], upcast }] = [this.#schemaOf(type), versions[type] ?? {}];
+      const read = (event: Event) => {
+        const data = parseExact(event.text()) as Record<string, unknown>;
+        return validate(schema, upcast ? upcast(data, event) : data);
+      };
+      for (const name of [type, formerly].flat()) {
+        if (this.#decoders.has(name)) throw new TypeError(`two event types are stored as ${name}: rename one`);
+        this.#decoders.set(name, { type, read });
+      }
+    }
+  }
+
+  /**
+   * Makes an event to save.
+   *
+   * @throws `TypeError` if the schema would not read the same data back. Such an event would stop every decision on it.
+   */
+  create<T extends keyof S & string>(
+    type: T,
+    data: StandardSchemaV1.InferOutput<S[T]>,
+    options?: EventOptions,
+  ): EncodedEvent {
+    const json = this.#encode(type, data);
+    if (typeof json === "string") return { ...options, type, data: json };
+    json.catch(() => {});
+    throw new TypeError(`the schema of ${type} is asynchronous or has thrown: use createAsync()`);
+  }
+
+  /** As `create`, for a schema that validates asynchronously. */
+  async createAsync<T extends keyof S & string>(
+    type: T,
+    data: StandardSchemaV1.InferOutput<S[T]>,
+    options?: EventOptions,
+  ): Promise<EncodedEvent> {
+    return { ...options, type, data: await this.#encode(type, data) };
+  }
+
+  /** The events of these types, or of all. */
+  select<T extends keyof S & string = keyof S & string>(...types: T[]): Selection<TypedEvent<S, T>> {
+    for (const type of types) this.#schemaOf(type);
+    const decoders = new Map(
+      [...this.#decoders].filter(([, { type }]) => types.length === 0 || types.includes(type as T)),
+    );
+    return new Selection(tag("@type").in(decoders.keys()), decoders);
+  }
+
+  #schemaOf(type: string): Schemas[string] {
+    const schema = this.schemas[type];
+    if (schema?.["~standard"]) return schema;
+    throw new TypeError(`the event type ${type} has no Standard Schema: add one to defineEvents()`);
+  }
+
+  #encode(type: string, data: object): string | Promise<string> {
+    const json = jsonOf(data, true);
+    const refusal = `this ${type} could not be read back: `;
+    return andThen(validate(this.#schemaOf(type), parseExact(json), refusal), (read) => {
+      const [before, after] = [Object(parseExact(json)), Object(parseExact(jsonOf(read, true)))];
+      const changed = Object.keys(before).filter((key) => !isDeepStrictEqual(before[key], after[key]));
+      if (changed.length > 0) throw new TypeError(`${refusal}its schema changes or drops ${changed.join(", ")}`);
+      return json;
+    });
+  }
+}
+
+/** Declares the event types of an application, and how their old versions are read. */
+export function defineEvents<S extends Schemas>(
+  schemas: S,
+  versions: { [T in keyof S & string]?: Versions } = {},
+): Events<S> {
+  return new Events(schemas, versions);
+}
+
+function validate(schema: Schemas[string], data: unknown, refusal = ""): object | Promise<object> {
+  return andThen(schema["~standard"].validate(data), (result) => {
+    if (result.issues) throw new TypeError(refusal + result.issues.map(describe).join(", "));
+    return result.value;
+  });
+}
+
+function describe({ path = [], message }: StandardSchemaV1.Issue): string {
+  return `${path.map((step) => String(typeof step === "object" ? step.key : step)).join(".") || "data"}: ${message}`;
+}
+
+function andThen<T, U>(value: T | Promise<T>, next: (value: T) => U): U | Promise<U> {
+  return value instanceof Promise ? value.then(next) : next(value);
+}
