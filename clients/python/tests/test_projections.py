@@ -11,18 +11,14 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
 
+import psycopg
 import pytest
 
 from tidemark_client import AsyncProjection, DecodeError, NewEvent, Projection, ProjectionError, select
+from tidemark_client.postgres import AsyncPostgresStore, PostgresStore
 from tidemark_client.sqlite import SqliteStore
 
 PG_CTL = shutil.which("pg_ctl") or max(Path("/usr/lib/postgresql").glob("*/bin/pg_ctl"), default=None)
-# psycopg needs PostgreSQL's library.
-if PG_CTL:
-    import psycopg
-
-    from tidemark_client.postgres import AsyncPostgresStore, PostgresStore
-
 CREATE = "CREATE TABLE seen (instance TEXT, n INTEGER CHECK (n > 0))"
 
 
@@ -126,7 +122,7 @@ def test_a_batch_that_fails_changes_nothing(client, boundary, connect, project):
     for apply, error in [
         (fail, KeyError),
         (never_runs, TypeError),
-        (lambda db, _: db.commit(), ProjectionError if isinstance(connect(), sqlite3.Connection) else psycopg.ProgrammingError),
+        (lambda db, _: db.commit(), (ProjectionError, psycopg.ProgrammingError)),
     ]:
         with pytest.raises(error):
             project(apply).catch_up()

@@ -32,6 +32,7 @@ class Address(pydantic.BaseModel, strict=True):
     zip_code: str = pydantic.Field(alias="zipCode")
     site: pydantic.HttpUrl
     since: date
+    floor: pydantic.RootModel[int]
 
 
 @dataclass
@@ -59,7 +60,9 @@ def test_values_are_written_and_read_as_in_the_other_languages(typed_vectors, cl
 
 
 def test_a_node_selects_what_the_function_would(client, boundary):
-    address = Address(zipCode="0042", site="https://example.org/", since=date(2020, 2, 29))
+    address = Address(
+        zipCode="0042", site="https://example.org/", since=date(2020, 2, 29), floor=pydantic.RootModel[int](2)
+    )
     east = NOON.replace(hour=13, tzinfo=timezone(timedelta(hours=5)))
     rows = [("3", east), ("20", NOON), ("20.00000000000000000001", NOON.replace(microsecond=1)), ("100", NOON)]
     orders = [
@@ -70,6 +73,7 @@ def test_a_node_selects_what_the_function_would(client, boundary):
     for condition in [
         lambda e: e.price > 20,
         lambda e: e.at > NOON,
+        lambda e: e.address.floor.root == 2,
         lambda e: (e.at < NOON) | (e.id == UUID(int=3)),
         lambda e: (e.size == Size.LARGE) & (e.price != 20),
         lambda e: e.address.zip_code.startswith("00") & (e.address.since <= date(2020, 3, 1)),
@@ -92,6 +96,7 @@ def test_a_node_selects_what_the_function_would(client, boundary):
         lambda e: not e.address,
         lambda e: "a" in e.labels,
         lambda e: e.at > datetime(2026, 1, 1),
+        lambda e: e.at > timedelta(1),
         "price=1",
     ],
 )

@@ -2,6 +2,9 @@
 
 `AsyncClient` is for asyncio, and `Client` has the same calls, blocking. Give either the address of any member: it finds
 the others and the leader, and retries whenever that is safe.
+
+`select` begins a model of typed events. A `Projection` writes to `tidemark_client.sqlite` or
+`tidemark_client.postgres`, and `tidemark_client.testing` is the test kit.
 """
 
 from tidemark_client import v1

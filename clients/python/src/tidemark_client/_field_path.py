@@ -13,7 +13,7 @@ from tidemark_client._query import Criterion, Key
 
 
 def _comparison(compare: Callable[[Key, Any], Criterion]) -> Any:
-    return lambda self, value: compare(Key(".".join(self._path)), value)
+    return lambda self, value: compare(Key(".".join(filter(None, self._path))), value)
 
 
 class FieldPath:
@@ -46,6 +46,8 @@ class FieldPath:
 @cache
 def _fields_of(cls: Any) -> dict[str, tuple[str, Any]]:
     """The stored name and the annotation of each field."""
+    if getattr(cls, "__pydantic_root_model__", False):
+        return {"root": ("", cls.model_fields["root"].annotation)}
     if is_pydantic(cls):
         fields = cls.model_fields.items()
         return {name: (one.serialization_alias or name, one.annotation) for name, one in fields if not one.exclude}

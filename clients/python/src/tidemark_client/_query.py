@@ -218,6 +218,7 @@ def _text(value: object) -> str:
             return float.__repr__(value)
         case Decimal() if value.is_finite():
             return str(value)
-    if (scalar := stored_scalar(value)) is not value:
-        return _text(scalar)
+        # Not a duration, whose stored form does not sort.
+        case Enum() | UUID() | date():
+            return _text(stored_scalar(value))
     raise TypeError(f"cannot compare with {value!r}: give a text, a finite number or a boolean")

@@ -93,7 +93,10 @@ def select(a: type[A], b: type[B], c: type[C], d: type[D], f: type[F], /) -> Sel
 @overload
 def select(*classes: type[A]) -> Selection[A]: ...
 def select(*classes: type) -> Selection[Any]:
-    """The events of these dataclasses or pydantic models. Type checkers follow five; join further ones with `|`."""
+    """The events of these dataclasses or pydantic models, but not of their subclasses.
+
+    Type checkers follow five classes; join further ones with `|`.
+    """
     codecs = _by_name(map(codec_of, classes))
     return Selection(tag("@type").is_in(codecs)._criteria, codecs)
 
