@@ -31,6 +31,13 @@ demo: ## Imports real flights into three nodes, kills the leader, checks the dat
 	$(call build,program,$(engine))
 	$(target_dir)/debug/tidemark demo --engine $(engine)
 
+docs: ## Writes the API references of the clients into target/doc
+	@scripts/system-packages.sh clients
+	cargo doc --locked --no-deps -p tidemark-client -p tidemark-proto -p tidemark-eventsourcing --features tidemark-eventsourcing/sqlite,tidemark-eventsourcing/testing
+	scripts/clients.sh build
+	scripts/clients.sh docs $(target_dir)/doc
+	@ls $(target_dir)/doc/*/index.html
+
 rocksdb-lib: ## Compiles RocksDB once for this machine (about 10 CPU-minutes)
 	@scripts/rocksdb-lib.sh
 

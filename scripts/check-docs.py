@@ -9,6 +9,7 @@ Each page gets its own directory, shell and ports, and a node unless it starts i
   bash        commands that other tests run
   rust        an excerpt of client/examples/guides.rs, whose binary is in $RUST_EXAMPLES
   python, ts  a whole program; run `scripts/clients.sh build` first
+              with title="FILE": that file of the client's examples/courses, which the reader saves
   text        the output of the block before it
 
 In output, `…` matches any part of a line, or any lines if it stands alone. A position matches any position.
@@ -38,6 +39,7 @@ from local_nodes import PATIENCE_SECONDS, free_addresses
 from markdown_pages import Block, blocks_of, broken_links
 
 PAGES = [ROOT / "docs/getting-started.md", ROOT / "README.md", *sorted(ROOT.glob("docs/guides/*.md"))]
+TUTORIALS = sorted(ROOT.glob("docs/tutorial*.md"))
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 RUST_PROGRAM = Path(os.environ.get("RUST_EXAMPLES", TARGET / "debug/examples")).resolve() / "guides"
 CLIENTS = {"python": "python", "ts": "typescript"}
@@ -46,7 +48,8 @@ DEFAULT_ADDRESS = "127.0.0.1:7400"
 # CI runs the first two, and `make release-check` the third.
 RUN_ELSEWHERE = {"make demo", "make test", "cargo install --locked --path node"}
 # A reader starts these in terminals of their own.
-SERVERS = ("tidemark server", "nats-server")
+NODES = ("tidemark server", "npx tidemark-server server")
+SERVERS = (*NODES, "nats-server")
 # These only read a state that takes a moment to settle, so they are repeated until their output matches.
 POLLED = re.compile(r"tidemark (cluster status|(boundary|lease|subscription) list|schedule outcome)|curl .*/jsz")
 
@@ -63,6 +66,18 @@ def matches(shown: str, printed: str) -> bool:
     return not shown or bool(re.fullmatch("".join(patterns), "".join(line + "\n" for line in lines(printed))))
 
 
+def for_installing(packages: Path, home: Path) -> dict[str, str]:
+    """The variables of a reader who installs packages. pip and npm keep the user's settings and caches."""
+    for name in [".npmrc", ".npm", ".pip", ".config/pip", ".cache/pip"]:
+        if (Path.home() / name).exists():
+            (home / name).parent.mkdir(exist_ok=True)
+            (home / name).symlink_to(Path.home() / name)
+    inherited = {
+        name: value for name, value in os.environ.items() if not name.startswith(("TIDEMARK_", "XDG_", "PYTHON"))
+    }
+    return inherited | {"PACKAGES": str(packages.resolve())}
+
+
 class Shell:
     """A reader's terminal. It uses none of the user's profiles or nodes. Closing it kills all that it has started."""
 
@@ -72,10 +87,12 @@ class Shell:
         self.starting: list[str] = []
         (directory / "examples").symlink_to(ROOT / "examples")
         (programs := directory / "bin").mkdir()
-        (programs / "tidemark").symlink_to(tidemark.resolve())
+        if tidemark.is_file():
+            (programs / "tidemark").symlink_to(tidemark.resolve())
         if nats := os.environ.get("NATS_SERVERS"):
             (programs / "nats-server").symlink_to(Path(nats.split(":")[-1]).resolve())
         variables = {
+            **(for_installing(tidemark, directory) if tidemark.is_dir() else {}),
             "PATH": f"{programs}:{os.environ['PATH']}",
             "HOME": str(directory),
             "CARGO_TARGET_DIR": str(TARGET),
@@ -146,7 +163,12 @@ def run_session(shell: Shell, text: str) -> None:
 
 
 def run_block(shell: Shell, page: Path, block: Block, shown: str) -> None:
-    if block.language == "console":
+    if block.file:
+        example = FOLDERS[CLIENTS[block.language]] / "examples/courses" / block.file
+        if example.read_text() != block.text:
+            raise Mismatch(f"this block differs from {example.relative_to(ROOT)}")
+        shell.expect(shlex.join(["cp", str(example), "."]))
+    elif block.language == "console":
         run_session(shell, block.text)
     elif block.language == "sh":
         # curl exits with 0 after an HTTP error.
@@ -182,7 +204,7 @@ def check_page(tidemark: Path, page: Path) -> str | None:
         tempfile.TemporaryDirectory(prefix="tidemark-docs-", ignore_cleanup_errors=True) as scratch,
         closing(Shell(tidemark, Path(scratch))) as shell,
     ):
-        if not any("$ tidemark server" in block.text for block in blocks):
+        if not any(f"$ {node}" in block.text for block in blocks for node in NODES):
             shell.start_server("tidemark server")
         while blocks:
             block = blocks.pop(0)
@@ -196,10 +218,11 @@ def check_page(tidemark: Path, page: Path) -> str | None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("tidemark", type=Path)
-    parser.add_argument("pages", type=Path, nargs="*", default=PAGES, help="run only these")
+    parser.add_argument("tidemark", type=Path, help="the program; for the tutorials, a directory with all packages")
+    parser.add_argument("pages", type=Path, nargs="*", help="run only these")
     options = parser.parse_args()
-    if not options.tidemark.is_file():
+    options.pages = options.pages or (TUTORIALS if options.tidemark.is_dir() else PAGES)
+    if not options.tidemark.exists():
         parser.error(f"{options.tidemark} does not exist")
     if not os.environ.get("NATS_SERVERS") and any("$ nats-server" in page.read_text() for page in options.pages):
         parser.error("set NATS_SERVERS=$(scripts/nats-servers.sh)")

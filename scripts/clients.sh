@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Does one thing for each client in another language: `clients.sh build | check PROGRAM | package DIRECTORY | fix`.
+# Does one thing for each client in another language: `clients.sh build | check PROGRAM | package DIRECTORY | docs DIRECTORY | fix`.
 # A language is a folder of `clients` with a file `tasks`; clients/README.md has its rules.
 #
 #   build     installs the tools and builds the drivers
 #   check     compares the generated code, and runs linters, type checkers and tests against nodes of PROGRAM
 #   package   writes the packages
+#   docs      writes the API references
 #   fix       writes the generated code, and formats the rest
 #   usable    prints the languages that this machine has
 #   skipped   prints a line for each other one
@@ -58,6 +59,7 @@ package)
     mkdir -p "$2"
     for language in "${usable[@]}"; do "clients/$language/tasks" package "$(realpath "$2")"; done
     ;;
+docs) for language in "${usable[@]}"; do "clients/$language/tasks" docs "$(realpath -m "$2/$language")"; done ;;
 fix)
     lines "${skipped[@]}" >&2
     for language in "${usable[@]}"; do
@@ -66,7 +68,7 @@ fix)
     done
     ;;
 *)
-    echo "usage: scripts/clients.sh build | check PROGRAM | package DIRECTORY | fix | usable | skipped" >&2
+    echo "usage: scripts/clients.sh build | check PROGRAM | package DIRECTORY | docs DIRECTORY | fix | usable | skipped" >&2
     exit 2
     ;;
 esac

@@ -16,11 +16,17 @@ class Block:
     line: int
     language: str
     text: str
+    file: str
+    """Its name if the block is a whole file, from `title="…"` after the language."""
 
 
 def blocks_of(page: Path) -> list[Block]:
     text = page.read_text()
-    return [Block(text.count("\n", 0, found.start()) + 1, found[2], found[3]) for found in FENCE.finditer(text)]
+    blocks = []
+    for found in FENCE.finditer(text):
+        language, _, title = found[2].partition(" title=")
+        blocks.append(Block(text.count("\n", 0, found.start()) + 1, language, found[3], title.strip('"')))
+    return blocks
 
 
 def anchors_of(page: Path) -> set[str]:

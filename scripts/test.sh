@@ -69,7 +69,7 @@ build() { # more targets
     [ ! -e "$built/tidemark" ] || return 0
     [ -n "${ROCKSDB_LIB_DIR:-}" ] || step "RocksDB's library" scripts/rocksdb-lib.sh
     step "build with all features" cargo build "${everything[@]}" --bin tidemark --bin chaos --examples "$@"
-    cp "$target"/debug/{tidemark,chaos} "$target"/debug/examples/{driver,flights,guides} "$built"
+    cp "$target"/debug/{tidemark,chaos} "$target"/debug/examples/{courses,driver,flights,guides,projector} "$built"
 }
 
 tier_test() {
@@ -232,6 +232,13 @@ server_packages() {
     strip -o "$built/stripped" "$built/tidemark" &&
         scripts/package-server.py "$built/stripped" "$built/server" && scripts/check-server-packages.py "$built/server"
 }
+tutorials() { cp "$built"/server/* "$built/packages" && scripts/check-docs.py "$built/packages"; }
+projections() { RUST_EXAMPLES=$built scripts/check-projections.py "$built/tidemark" rust "${languages[@]}" --kills 3; }
+rust_courses() {
+    # shellcheck disable=SC2016 # The inner shell has the variable.
+    scripts/with-test-nodes.py "$built/tidemark" sh -c 'cd "$0" && TIDEMARK_URL=$TEST_ADDRESS ./courses' "$built" |
+        grep "Pottery has 0 free seats"
+}
 manual() { RUST_EXAMPLES=$built scripts/check-docs.py "$built/tidemark"; }
 
 tier_test-clients() {
@@ -239,6 +246,7 @@ tier_test-clients() {
     install_nats
     scripts/system-packages.sh http
     scripts/system-packages.sh clients || skip "the clients need Python with venv, and git"
+    scripts/system-packages.sh postgres || skip "the projections into PostgreSQL need its server"
     mapfile -t languages < <(scripts/clients.sh usable)
     while read -r line; do skip "${line#SKIPPED }"; done < <(scripts/clients.sh skipped)
     build
@@ -247,7 +255,10 @@ tier_test-clients() {
         step "clients: generated code, lints, types, tests" scripts/clients.sh check "$built/tidemark"
         step "clients: the program of each README while leaders die, and the packages of the server" \
             side_by_side readmes -- server_packages
-        step "the program of the README for Rust while leaders die" rust_readme
+        step "the program of the README for Rust, and projections that are killed, while leaders die" \
+            side_by_side rust_readme -- projections
+        step "the course example in Rust, and the API references" side_by_side rust_courses -- scripts/clients.sh docs "$built/docs"
+        [ "${CI:-}" != true ] || step "the tutorials, from the packages" tutorials
         step "the commands and programs of the README and the guides" manual
     fi
     step "conformance of the clients" suite sqlite --language rust "${languages[@]/#/--language=}"

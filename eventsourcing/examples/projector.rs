@@ -45,7 +45,8 @@ async fn main() -> Result<(), BoxError> {
     match mode.as_str() {
         "run" => match projection.run().await? {},
         "read" => {
-            let mut reader = client.read_after("payments", Event::select(["Paid"]), v1::Position::default());
+            let mut reader = client
+                .read_events(v1::ReadEventsRequest { boundary: "payments".into(), ..Default::default() });
             while reader.next().await?.is_some() {}
         }
         "session" => drop(Fixture::start().await),

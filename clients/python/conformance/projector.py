@@ -32,7 +32,7 @@ def main(mode: str, file: str) -> None:
             case "run":
                 projection.run()
             case "read":
-                for _ in client.read("payments", select(Paid)):
+                for _ in client.read("payments"):
                     pass
             case "rebuild":
                 projection.reset(lambda db: db.execute("DELETE FROM totals"))

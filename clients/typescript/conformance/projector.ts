@@ -27,7 +27,7 @@ const began = performance.now();
 if (mode === "run") {
   await projection.run();
 } else if (mode === "read") {
-  for await (const _ of client.read("payments", events));
+  for await (const _ of client.read("payments"));
 } else if (mode === "rebuild") {
   await projection.reset(() => db.exec("DELETE FROM totals"));
   await projection.catchUp();
