@@ -36,7 +36,7 @@ use crate::{
     bench::current_program,
     boundary::create_and_wait,
     cluster::{Health, LAG_ENTRIES, verdict},
-    exit::CliError,
+    exit::{CliError, file_error},
     output::{self, Output, counted, grouped},
     pages::Pages,
     signals,
@@ -44,6 +44,7 @@ use crate::{
 
 const BOUNDARY: &str = "flights";
 const NODES: u64 = 3;
+const FLIGHTS: &[u8] = include_bytes!("../../../examples/flights/flights.ndjson.gz");
 
 /// Dispatchers per aircraft, each with its own connection.
 const DISPATCHERS: usize = 2;
@@ -67,9 +68,9 @@ pub struct DemoArgs {
     /// Storage engine.
     #[arg(long, default_value_t, value_parser = parse_engine)]
     engine: Engine,
-    /// Events to import, as for `tidemark append`.
-    #[arg(long, default_value = "examples/flights/flights.ndjson.gz", value_name = "FILE")]
-    flights: PathBuf,
+    /// Events to import, as for `tidemark append` [default: 24,000 events of the public data set nycflights13].
+    #[arg(long, value_name = "FILE")]
+    flights: Option<PathBuf>,
     /// Events per second; limited so that the failover happens during the import.
     #[arg(long, default_value = "4000", value_name = "EVENTS")]
     rate: NonZeroU32,
@@ -89,7 +90,11 @@ fn parse_engine(text: &str) -> Result<Engine, UnknownEngine> {
 pub async fn run(args: DemoArgs, output: Output) -> Result<(), CliError> {
     let keep = if args.keep { Keep::Keep } else { Keep::Remove };
     let scratch = Scratch::new(None, "demo", keep)?;
-    let source = Source::new(&args.flights);
+    let built_in = scratch.path().join("flights.ndjson.gz");
+    if args.flights.is_none() {
+        std::fs::write(&built_in, FLIGHTS).map_err(file_error("write", &built_in))?;
+    }
+    let source = Source::new(args.flights.as_ref().unwrap_or(&built_in));
     let counted = Input::json(source.clone());
     let total = tokio::task::spawn_blocking(move || prefix(&counted, u64::MAX))
         .await
