@@ -25,6 +25,7 @@ mod erasure;
 mod exit;
 mod explain;
 mod group;
+mod health;
 mod index;
 mod lease;
 mod output;
@@ -212,6 +213,7 @@ enum Command {
     Verify(verify::VerifyArgs),
     Restore(Box<restore::RestoreArgs>),
     Doctor(doctor::DoctorArgs),
+    Health(health::HealthArgs),
     Bench {
         #[command(flatten)]
         connection: Connection,
@@ -322,9 +324,7 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
         }
         #[cfg(feature = "console")]
         Command::Console { connection, args } => console::run(&connection, &args, output).await,
-        Command::Backup { connection, args } => {
-            backup::run(&connection.client_of_these().await?, args, output).await
-        }
+        Command::Backup { connection, args } => backup::run(&connection.client_of_these().await?, args, output).await,
         Command::Export { connection, args } => {
             transfer::export::run(&connection.client_of_these().await?, args, output).await
         }
@@ -334,6 +334,7 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
         Command::Restore(args) => restore::one_boundary(*args, output).await,
         Command::Bench { connection, args } => bench::run(&connection, args, output).await,
         Command::Access(command) => access::run(command, output).await,
+        Command::Health(args) => health::run(args, output).await,
         Command::Demo(args) => demo::run(args, output).await,
         Command::Server(_)
         | Command::Completions(_)
@@ -456,6 +457,7 @@ mod tests {
             "restore b --boundary flights --as g --url a:1",
             "verify b --json",
             "doctor d --json",
+            "health --config c --listen a:1 --timeout 3",
             "restore b --node-id 1 --initial-members 1=127.0.0.1:1 --data-dir d",
             "bench --engine sqlite --nodes 3 --clients 4 --batch 1 --seconds 2 --json",
             "demo --engine sqlite --flights f --rate 100 --keep",

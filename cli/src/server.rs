@@ -20,6 +20,10 @@ use crate::{
 /// For tasks that are left after the node has stopped.
 const LEFTOVERS_TIMEOUT: Duration = Duration::from_millis(500);
 
+pub const NO_CLIENT_PORT: CliError = CliError::Usage(
+    "listen is \"none\", which only an embedded node can have: give it an address such as 127.0.0.1:7400",
+);
+
 /// Runs one node
 ///
 /// Without any configuration it is a single durable node on 127.0.0.1:7400 in ./tidemark-data.
@@ -137,6 +141,7 @@ pub fn run(args: ServerArgs, output: Output) -> Result<(), CliError> {
         };
     }
     let config = effective.config;
+    config.client_address().ok_or(NO_CLIENT_PORT)?;
     logging::init(&config.log)?;
     logging::detach();
     let _last_lines = LastLines;

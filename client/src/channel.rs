@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tidemark_proto::v1::{GetServerInfoRequest, event_store_client::EventStoreClient};
-use tidemark_proto::{ApiError, CLUSTER_IDENTITY_KEY, ClusterIdentity, Retry, with_causes};
+use tidemark_proto::{ApiError, CLUSTER_IDENTITY_KEY, ClusterIdentity, Dialer, Retry, with_causes};
 use tokio::time::Instant;
 use tokio_rustls::rustls::{ClientConfig, pki_types::ServerName};
 use tonic::body::Body;
@@ -40,7 +40,7 @@ struct Target {
     origin: Uri,
     /// Nothing: plain text.
     server_name: Option<ServerName<'static>>,
-    /// It is encrypted, or goes to loopback.
+    /// It is encrypted, or stays on this machine.
     is_private: bool,
     pin: Arc<Pin>,
     is_configured: bool,
@@ -188,7 +188,7 @@ impl Connector {
         let origin = format!("{scheme}://{bare_address}").parse().map_err(|_invalid_uri| invalid())?;
         let server_name =
             is_encrypted.then(|| ServerName::try_from(host.to_owned()).map_err(|_invalid_name| invalid()));
-        let is_private = is_encrypted || is_loopback(host);
+        let is_private = is_encrypted || is_loopback(host) || Dialer::of_host(host).is_some();
         if self.authorizer.is_some() && !is_private {
             return Err(in_plain_text().into());
         }

@@ -9,6 +9,7 @@ use hyper::client::conn::http2;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use parking_lot::Mutex;
+use tidemark_proto::Dialer;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -50,17 +51,9 @@ impl Connection {
         tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
         options: &Options,
     ) -> Result<Self, StdError> {
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(options.connect_timeout));
-        let socket = tcp.oneshot(origin.clone()).await?.into_inner();
-        let socket: Box<dyn Socket> = match tls {
-            None => Box::new(socket),
-            Some((config, name)) => {
-                let handshake = timeout(HANDSHAKE_TIMEOUT, TlsConnector::from(config).connect(name, socket));
-                Box::new(handshake.await.map_err(|_elapsed| "TLS handshake timeout")??)
-            }
+        let socket = match origin.host().and_then(Dialer::of_host) {
+            Some(dialer) => Box::new(dialer.dial()?),
+            None => connect(origin.clone(), tls, options.connect_timeout).await?,
         };
         let (sender, driver) = http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
@@ -106,4 +99,19 @@ impl Connection {
             }
         }
     }
+}
+
+async fn connect(
+    origin: Uri,
+    tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
+    patience: Duration,
+) -> Result<Box<dyn Socket>, StdError> {
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    tcp.set_nodelay(true);
+    tcp.set_connect_timeout(Some(patience));
+    let socket = tcp.oneshot(origin).await?.into_inner();
+    let Some((config, name)) = tls else { return Ok(Box::new(socket)) };
+    let handshake = timeout(HANDSHAKE_TIMEOUT, TlsConnector::from(config).connect(name, socket));
+    Ok(Box::new(handshake.await.map_err(|_elapsed| "TLS handshake timeout")??))
 }

@@ -137,7 +137,8 @@ pub use reader::Reader;
 pub use save::{SaveError, UnknownOutcome};
 pub use subscription::{Received, Subscription};
 pub use tidemark_proto::{
-    ApiError, ClusterIdentity, LeaderHint, LimitKind, Retry, UnknownCause, query_text::QueryTextError, v1,
+    ApiError, ClusterIdentity, Dialer, LeaderHint, LimitKind, Retry, UnknownCause,
+    query_text::QueryTextError, v1,
 };
 pub use types::{EventToSave, NOTHING, SaveRequest};
 pub use worker::{NotDone, Summary, Work, Worker};

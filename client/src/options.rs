@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tidemark_proto::ApiError;
+use tidemark_proto::{ApiError, Dialer};
 
 use crate::credentials::Credentials;
 use crate::error::Error;
@@ -83,6 +83,11 @@ impl Options {
     /// The defaults with these addresses.
     pub fn new<A: Into<String>>(addresses: impl IntoIterator<Item = A>) -> Self {
         Self { addresses: addresses.into_iter().map(Into::into).collect(), ..Self::default() }
+    }
+
+    /// The defaults for a node that this process embeds. All calls go through that node, which forwards them if it does not lead.
+    pub fn in_process(dialer: Dialer) -> Self {
+        Self { discovery: Discovery::GivenOnly, ..Self::new([dialer]) }
     }
 
     /// The defaults with what the variables of the `tidemark` command say: `TIDEMARK_URL` (addresses with commas; default

@@ -2,10 +2,9 @@
 
 use std::fmt::{Debug, Display};
 
-use tempfile::TempDir;
 use tidemark_client::{Client, Decision, EventToSave, Options, SaveRequest, v1};
 use tidemark_server::{
-    config::{Address, Config, Engine},
+    config::{Config, Engine},
     node::Node,
 };
 
@@ -20,27 +19,18 @@ pub struct Fixture {
     /// The name of the boundary.
     pub boundary: &'static str,
     _node: Node,
-    _directory: TempDir,
 }
 
 impl Fixture {
-    /// Starts the node on a free port of the loopback interface.
+    /// Starts the node in memory, without a socket.
     pub async fn start() -> Self {
-        let directory = tempfile::tempdir().expect("a temporary directory");
-        let config = Config {
-            data_dir: directory.path().join("node"),
-            engine: Engine::Memory,
-            listen: Address::new("127.0.0.1", 0),
-            ..Config::default()
-        };
+        let config = Config { engine: Engine::Memory, ..Config::embedded("unused") };
         let node = Node::start(config).await.expect("the node starts");
         node.recovered().await;
-        let client = Client::connect(Options::new([node.client_address().to_string()]))
-            .await
-            .expect("the node responds");
+        let client = Client::connect(Options::in_process(node.dialer())).await.expect("the node responds");
         let definition = v1::BoundaryDefinition { name: BOUNDARY.to_owned(), ..Default::default() };
         client.create_boundary(definition).await.expect("the boundary is created");
-        Self { client, boundary: BOUNDARY, _node: node, _directory: directory }
+        Self { client, boundary: BOUNDARY, _node: node }
     }
 
     /// Saves the history of a scenario.

@@ -15,6 +15,8 @@ mod event_batch;
 #[cfg(feature = "grpc")]
 mod history_removed;
 #[cfg(feature = "grpc")]
+mod in_process;
+#[cfg(feature = "grpc")]
 mod queries;
 #[cfg(feature = "grpc")]
 pub mod query_text;
@@ -40,6 +42,8 @@ pub use cluster_identity::ClusterIdentity;
 pub use error::{
     ApiError, LeaderHint, LimitKind, MIN_FREE_BYTES_LIMIT, QUOTA_STORED_BYTES_LIMIT, Retry, UnknownCause,
 };
+#[cfg(feature = "grpc")]
+pub use in_process::Dialer;
 #[cfg(feature = "grpc")]
 pub use status::ERROR_DOMAIN;
 #[cfg(feature = "grpc")]

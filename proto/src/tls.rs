@@ -171,3 +171,43 @@ impl ClientCertVerifier for Verifier {
 
     verify_signatures_with!(of_clients);
 }
+
+/// Accepts the server that holds the key of one certificate, whatever its issuer, names and dates are.
+#[derive(Debug)]
+pub struct Pinned {
+    certificate: CertificateDer<'static>,
+    signatures: Arc<WebPkiServerVerifier>,
+}
+
+impl Pinned {
+    /// # Errors
+    ///
+    /// It is no certificate.
+    pub fn new(
+        certificate: CertificateDer<'static>,
+        provider: Arc<CryptoProvider>,
+    ) -> Result<Arc<Self>, VerifierBuilderError> {
+        let signatures = Arc::clone(&Verifier::new(vec![certificate.clone()], &[], provider)?.of_servers);
+        Ok(Arc::new(Self { certificate, signatures }))
+    }
+}
+
+impl ServerCertVerifier for Pinned {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        if *leaf != self.certificate {
+            return Err(Error::General(
+                "the node's certificate is not the one in tls.certificate".to_owned(),
+            ));
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    verify_signatures_with!(signatures);
+}

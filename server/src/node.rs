@@ -8,6 +8,7 @@ mod disk;
 mod examine;
 mod force_new;
 mod founders;
+mod health;
 mod http_layer;
 mod join;
 mod listeners;
@@ -34,7 +35,7 @@ use std::{
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tidemark_proto::{peer::admission_server::AdmissionServer, record::AccessMode};
+use tidemark_proto::{Dialer, peer::admission_server::AdmissionServer, record::AccessMode};
 use tidemark_raft::{
     Handle, Leadership,
     environment::{Clock, Environment, Executor, Supervisor, SystemClock, TokioExecutor},
@@ -44,8 +45,9 @@ use tokio::{sync::watch, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    addresses::{bind, expose},
+    addresses::{bind, bind_if_set, expose},
     descriptors::Descriptors,
+    health::Health,
     listeners::{serve_clients, serve_peers},
     metrics_listener::serve_metrics,
     options::{
@@ -96,6 +98,7 @@ pub struct Node {
     leases: LeaseHolder,
     metrics: Arc<Metrics>,
     client_address: SocketAddr,
+    dialer: Dialer,
     metrics_address: Option<SocketAddr>,
     readiness: watch::Sender<Readiness>,
     listeners: CancellationToken,
@@ -174,19 +177,17 @@ impl Node {
             );
         }
         let certificate = certificate_files::load_for_clients(&config)?;
-        let mut clients = bind(&config.listen, descriptors.clients).await?;
-        let client_address = clients.address();
-        let mut metrics_listener = match &config.metrics.listen {
-            Some(address) => Some(bind(address, descriptors.metrics).await?),
-            None => None,
-        };
-        let advertised = addresses::advertised(&config, &clients);
+        let mut clients = bind_if_set(config.client_address(), descriptors.clients).await?;
+        let client_address = clients.as_ref().map_or(([0; 4], 0).into(), |listener| listener.address());
+        let mut metrics_listener = bind_if_set(config.metrics.listen.as_ref(), descriptors.metrics).await?;
+        let advertised = clients.as_ref().map(|listener| addresses::advertised(&config, listener));
+        let advertised_text = advertised.as_ref().map(ToString::to_string).unwrap_or_default();
         let consensus = ConsensusThreads::start(half_of_the_cores(config.server.raft_threads))?;
         let grpc = grpc_options(&config)?;
         let group = RaftGroupParts {
             data_dir: data_dir.clone(),
             engine,
-            advertised: advertised.to_string(),
+            advertised: advertised_text.clone(),
             grpc: grpc.clone(),
             clock,
         };
@@ -201,10 +202,15 @@ impl Node {
         };
         let others = addresses::other_members(&config, &raft);
         let shares_thread = others.is_empty() && threads::may_share(&config);
-        expose(&mut clients, &config.listen, &others).await?;
-        if let Some((listener, address)) = metrics_listener.as_mut().zip(config.metrics.listen.as_ref()) {
+        let ports = [
+            clients.as_mut().zip(config.client_address()),
+            metrics_listener.as_mut().zip(config.metrics.listen.as_ref()),
+        ];
+        for (listener, address) in ports.into_iter().flatten() {
             expose(listener, address, &others).await?;
         }
+        // Only now is the directory locked.
+        let (dialer, in_process) = Dialer::listen(&addresses::in_process_name(&data_dir));
         let removed = CancellationToken::new();
         let silence = Duration::from_millis(config.raft.election_min_ms);
         executor.spawn(Box::pin({
@@ -225,11 +231,14 @@ impl Node {
             certificate_files::follow_for_members(&config, certificates, raft.clone(), &environment);
         }
         if let Some(certificate) = certificate.clone() {
-            certificate_files::follow_for_clients(&config, certificate, advertised.clone(), &environment);
+            let advertised =
+                advertised.or_else(|| config.metrics.listen.clone()).unwrap_or_else(|| config.listen.clone());
+            certificate_files::follow_for_clients(&config, certificate, advertised, &environment);
         }
         let (admin_token_file, admin_token) = AdminTokenFile::write(&config, &data_dir).unzip();
 
         let (readiness, readiness_receiver) = watch::channel(Readiness::Recovering);
+        let health = Health::watch(raft.clone(), readiness_receiver.clone(), &config, &executor);
         let sequencer = Sequencer::start(raft.clone(), &environment, sequencer_options(&config));
         let write_path =
             WritePath::start(raft.clone(), &environment, sequencer, history_check_options(&config));
@@ -262,7 +271,7 @@ impl Node {
             limits: Limits::from(&config),
             readiness: readiness_receiver.clone(),
             request_timeout: Duration::from_millis(config.server.request_timeout_ms),
-            client_address: advertised.to_string(),
+            client_address: advertised_text,
         };
         let api = Arc::new(Api::with_access(
             parts,
@@ -279,7 +288,7 @@ impl Node {
             api: Arc::clone(&api),
             leases: leases.clone(),
             relays: Arc::clone(&relays),
-            readiness: readiness_receiver.clone(),
+            readiness: readiness_receiver,
         };
         let metrics = Arc::new(Metrics::new(sources, client_environment.clone()));
 
@@ -302,6 +311,7 @@ impl Node {
             tracing::info!(%address, "serving metrics");
             tokio::spawn(supervisor.clone().watch(serve_metrics(
                 (Arc::downgrade(&metrics), Arc::downgrade(&api)),
+                health.clone(),
                 listener,
                 Port::of_metrics(&config, certificate.clone()),
                 listeners.clone(),
@@ -330,10 +340,10 @@ impl Node {
         }
         let serving = Box::pin(supervisor.clone().watch(serve_clients(
             Arc::clone(&api),
-            (clients, Port::of_clients(&config, certificate), config.clone()),
+            (clients, in_process, Port::of_clients(&config, certificate), config.clone()),
             listeners.clone(),
             ended,
-            readiness_receiver,
+            health,
             admissions,
         )));
         let clients = if shares_thread {
@@ -348,6 +358,7 @@ impl Node {
             leases,
             metrics,
             client_address,
+            dialer,
             metrics_address,
             readiness,
             listeners,
@@ -364,7 +375,12 @@ impl Node {
         })
     }
 
-    /// The address that clients are served on.
+    /// Leads clients in this process to the node: `Options::in_process(node.dialer())`.
+    pub fn dialer(&self) -> Dialer {
+        self.dialer.clone()
+    }
+
+    /// The address that clients are served on; `0.0.0.0:0` if `listen` is `none`.
     pub fn client_address(&self) -> SocketAddr {
         self.client_address
     }

@@ -5,7 +5,9 @@ mod backup;
 mod blocked_log;
 mod conditional_appends;
 mod earlier_programs;
+mod embedded;
 mod fire_if;
+mod health;
 mod interfaces;
 mod leases;
 mod metrics;
@@ -16,6 +18,8 @@ mod peer_tls;
 mod public_paths;
 mod relays;
 mod releases;
+#[path = "../support/skip.rs"]
+mod skip;
 #[allow(dead_code)] // Each test binary uses a part of it.
 #[path = "../support/mod.rs"]
 mod support;

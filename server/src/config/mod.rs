@@ -3,6 +3,7 @@
 //! **Invariant**: keys, defaults and documentation stand in one table (`settings`); nothing else in the crate
 //! reads the environment or knows a default.
 
+mod embedded;
 mod error;
 pub mod limits;
 mod reference;

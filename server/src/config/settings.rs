@@ -8,6 +8,7 @@ use toml::Value;
 
 use super::{
     MissingStream, RelayMode,
+    embedded::Listen,
     sites::{HostNames, Origins},
     value::{
         Address, Codec, Count, CountOrZero, Engine, Flag, HostPort, LogFormat, Members, Millis, Name,
@@ -137,8 +138,8 @@ settings! {
         data_dir: PathBuf as Path = PathBuf::from("./tidemark-data");
         /// The storage engine. `memory` keeps nothing after the process ends.
         engine: Engine as Name = Engine::default(), shown "`rocksdb` where compiled in, else `sqlite`";
-        /// The address for clients. Port 0 takes any free one.
-        listen: Address as HostPort = Address::new("127.0.0.1", 7400);
+        /// The address for clients. Port 0 takes any free one. An embedded node may have `none`.
+        listen: Address as Listen = Address::new("127.0.0.1", 7400);
         /// The address that clients and other nodes are told, where it differs from `listen` (for example with a
         /// container's port mapping).
         advertise: Option<Address> as Optional<HostPort> = None, shown "the address that `listen` got";
@@ -393,8 +394,8 @@ settings! {
 
     /// Figures for Prometheus; `docs/operations.md` lists them.
     metrics: MetricsConfig {
-        /// The address that `GET /metrics` is answered on. Port 0 takes any free one. Beyond loopback and without
-        /// `insecure` it takes HTTPS only, and a token with the right `OBSERVE`.
+        /// The address that serves `/metrics`, `/livez` and `/readyz`. Port 0 takes any free one. Beyond loopback and without
+        /// `insecure` it takes HTTPS only, and `/metrics` needs a token with the permission `OBSERVE`.
         listen: Option<Address> as Optional<HostPort> = None, shown "nowhere";
     }
 

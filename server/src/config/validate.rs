@@ -86,7 +86,7 @@ impl Config {
         if let Some(address) = peer_address.filter(|address| !tls.is_on() && !address.is_loopback()) {
             return Err(ConfigError::PeersNotLoopback(address.clone()));
         }
-        let listeners = [("listen", Some(&self.listen)), ("metrics.listen", self.metrics.listen.as_ref())];
+        let listeners = [("listen", self.client_address()), ("metrics.listen", self.metrics.listen.as_ref())];
         for (key, address) in listeners {
             if let Some(address) = address.filter(|address| !self.tls.is_on() && !address.is_loopback()) {
                 return Err(ConfigError::NotLoopback { key, address: address.clone() });

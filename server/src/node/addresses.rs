@@ -8,8 +8,10 @@ use std::{
     collections::BTreeSet,
     io,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
+    path::Path,
 };
 
+use futures::future::OptionFuture;
 use tidemark_raft::{
     Handle,
     network::listener::{Bounds, Listener},
@@ -22,6 +24,20 @@ use crate::config::{Address, Config};
 pub(super) async fn bind(address: &Address, bounds: Bounds) -> Result<Listener, StartError> {
     let bound = async { Listener::bind(address.resolve()?, bounds).await };
     bound.await.map_err(|source| StartError::Listen { address: address.clone(), source })
+}
+
+/// Listens on `address`, if there is one.
+pub(super) async fn bind_if_set(
+    address: Option<&Address>,
+    bounds: Bounds,
+) -> Result<Option<Listener>, StartError> {
+    OptionFuture::from(address.map(|address| bind(address, bounds))).await.transpose()
+}
+
+/// The name of a node within its process. It stays the same after a restart, so clients reconnect.
+pub(super) fn in_process_name(data_dir: &Path) -> String {
+    let path = data_dir.canonicalize().unwrap_or_else(|_| data_dir.to_owned());
+    blake3::hash(path.as_os_str().as_encoded_bytes()).to_hex()[..32].to_owned()
 }
 
 /// If `address` means loopback here, makes its `listener` reachable for the `others`.

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use futures::{StreamExt, stream};
 use prost::Message;
 use prost_types::FileDescriptorSet;
 use tidemark_http::Handler;
@@ -26,13 +27,17 @@ use tidemark_raft::{
         listener::Listener,
     },
 };
-use tokio::sync::watch;
+use tokio::{
+    io::DuplexStream,
+    sync::{mpsc, watch},
+};
+use tokio_stream::wrappers::UnboundedReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic_health::ServingStatus;
 use tower::{Layer, ServiceExt};
 
-use super::{http_layer, security::Port};
+use super::{health::Health, http_layer, security::Port};
 use crate::{
     api::{
         Api,
@@ -40,7 +45,6 @@ use crate::{
         join::Admissions,
     },
     config::Config,
-    reads::Readiness,
 };
 
 /// HTTP/2 windows of clients: a stream of saves must not wait for window updates.
@@ -63,9 +67,6 @@ const CLIENT_HEADER_BYTES: u32 = 40 * 1024;
 /// (CVE-2023-44487). Nothing bounds the calls that a client has open, and it gives all of them up together when the node stood still
 /// beyond their deadlines. So this is eight times what the queue of saves holds.
 const GIVEN_UP_CALLS_MAX: usize = 32 * 1024;
-
-/// How often the health status follows the disk.
-const DISK_POLL: Duration = Duration::from_millis(500);
 
 pub(super) async fn serve_peers(
     api: Weak<Api>,
@@ -111,16 +112,21 @@ pub(super) async fn serve_peers(
 
 pub(super) async fn serve_clients(
     api: Arc<Api>,
-    (listener, port, config): (Listener, Port, Config),
+    (listener, in_process, port, config): (
+        Option<Listener>,
+        mpsc::UnboundedReceiver<DuplexStream>,
+        Port,
+        Config,
+    ),
     stop: CancellationToken,
     ended: watch::Sender<Option<String>>,
-    readiness: watch::Receiver<Readiness>,
+    health: Health,
     admissions: Option<AdmissionServer<Admissions>>,
 ) {
     let services = Services::new(Arc::clone(&api));
     let request_bytes = usize::try_from(api.limits().request_bytes()).unwrap_or(usize::MAX);
     let bounds = Arc::new(RequestBounds::new(*api.limits()));
-    let (reporter, health) = tonic_health::server::health_reporter();
+    let (reporter, health_service) = tonic_health::server::health_reporter();
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
@@ -139,7 +145,7 @@ pub(super) async fn serve_clients(
             .add_service(SubscriptionsServer::new(services.clone()))
             .add_service(AccessServer::new(services.clone()))
             .add_service(ClusterServer::new(services))
-            .add_service(health)
+            .add_service(health_service)
             .add_service(reflection);
     let routes = admissions.into_iter().fold(routes, Routes::add_service).prepare();
     let grpc = routes.map_request(move |request| bounds.apply(request));
@@ -152,11 +158,19 @@ pub(super) async fn serve_clients(
         .http2_max_header_list_size(CLIENT_HEADER_BYTES)
         .http2_keepalive_interval(Some(Duration::from_secs(10)))
         .http2_max_pending_accept_reset_streams(Some(GIVEN_UP_CALLS_MAX));
-    if cfg!(feature = "console") && config.http.enabled && config.console.enabled {
+    if cfg!(feature = "console")
+        && config.http.enabled
+        && config.console.enabled
+        && let Some(listener) = &listener
+    {
         let scheme = if port.certificate.is_some() { "https" } else { "http" };
         tracing::info!("the console is at {scheme}://{}/console/", listener.address());
     }
-    let connections = port.entrance.accept(listener.incoming(), port.certificate);
+    let connections = stream::select(
+        port.entrance.accept(stream::iter(listener.map(Listener::incoming)).flatten(), port.certificate),
+        UnboundedReceiverStream::new(in_process)
+            .map(move |stream| Ok(port.entrance.accept_in_process(stream))),
+    );
     let served = async {
         if !config.http.enabled {
             return server.serve_with_incoming_shutdown(grpc, connections, stop.cancelled()).await;
@@ -166,7 +180,7 @@ pub(super) async fn serve_clients(
     };
     let served = tokio::select! {
         biased;
-        never = report_health(reporter, readiness, api.reads().raft()) => match never {},
+        never = report_health(reporter, health) => match never {},
         served = served => served,
     };
     report(served, "clients", &stop, &ended);
@@ -197,21 +211,17 @@ fn health_names() -> Vec<String> {
 
 async fn report_health(
     reporter: tonic_health::server::HealthReporter,
-    mut readiness: watch::Receiver<Readiness>,
-    raft: &Handle,
+    mut health: Health,
 ) -> std::convert::Infallible {
     let mut reported = None;
     loop {
-        let is_serving =
-            *readiness.borrow_and_update() == Readiness::Serving && raft.disk_problem().is_none();
+        let is_serving = health.problem().is_none();
         if reported.replace(is_serving) != Some(is_serving) {
             let status = if is_serving { ServingStatus::Serving } else { ServingStatus::NotServing };
             for service in health_names() {
                 reporter.set_service_status(service, status).await;
             }
         }
-        if let Ok(Err(_)) = tokio::time::timeout(DISK_POLL, readiness.changed()).await {
-            return std::future::pending().await;
-        }
+        health.changed().await;
     }
 }

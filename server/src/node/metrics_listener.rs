@@ -1,10 +1,11 @@
-//! Answers `GET /metrics`.
+//! Answers `GET /metrics`, and the probes `/livez` and `/readyz`, which need no credentials.
 
 use std::{io, sync::Weak, time::Duration};
 
 use axum::{
     extract::{ConnectInfo, connect_info::Connected},
     http::{HeaderMap, StatusCode, header::CONTENT_TYPE},
+    routing::get,
     serve::IncomingStream,
 };
 use futures::{StreamExt, stream::BoxStream};
@@ -16,7 +17,7 @@ use tidemark_raft::network::{
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, metadata::MetadataMap, transport::server::Connected as _};
 
-use super::security::Port;
+use super::{health::Health, security::Port};
 use crate::{
     access::MetricsRequest,
     api::Api,
@@ -30,6 +31,7 @@ const ADMIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// parts weakly.
 pub(super) async fn serve_metrics(
     (metrics, api): (Weak<Metrics>, Weak<Api>),
+    health: Health,
     listener: Listener,
     port: Port,
     stop: CancellationToken,
@@ -46,7 +48,20 @@ pub(super) async fn serve_metrics(
         let text = metrics.text().await.map_err(|_| (StatusCode::INTERNAL_SERVER_ERROR, String::new()))?;
         Ok::<_, (StatusCode, String)>(([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text))
     };
-    let router = axum::Router::new().route("/metrics", axum::routing::get(page));
+    let probe = |problem: fn(&Health) -> Option<&'static str>| {
+        let health = health.clone();
+        get(async move || match problem(&health) {
+            None => (StatusCode::OK, "ok\n".to_owned()),
+            Some(problem) => (StatusCode::SERVICE_UNAVAILABLE, format!("{problem}\n")),
+        })
+    };
+    let router = axum::Router::new()
+        .route("/metrics", get(page))
+        .route(
+            "/livez",
+            probe(|health| (!health.is_live()).then_some("the threads of consensus do not respond")),
+        )
+        .route("/readyz", probe(Health::problem));
     let connections = Connections(port.entrance.accept(listener.incoming(), port.certificate).boxed());
     let served = axum::serve(connections, router.into_make_service_with_connect_info::<Peer>());
     // It ends only when it is told to.

@@ -49,7 +49,7 @@ pub(super) fn access_options(
     let (peer_tls, has_members) = (&config.peer_tls, config.peer_address().is_some());
     let node = NodeAccess {
         node_id: 0,
-        enforces: !config.insecure && !config.listen.is_loopback(),
+        enforces: !config.insecure && config.client_address().is_some_and(|address| !address.is_loopback()),
         clients_in_clear: config.insecure || !config.tls.is_on(),
         clients_encrypted: config.tls.is_on(),
         members_in_clear: has_members && (!peer_tls.is_on() || peer_tls.optional),

@@ -175,6 +175,13 @@ const LAYERS: &[Layer] = &[
         out_of_reach: &[],
         not_named: &["rocksdb", "rusqlite"],
     },
+    Layer {
+        member: "tidemark-example-embedded",
+        feature_sets: &[""],
+        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, RAFT, SERVER, CLIENT],
+        out_of_reach: &["clap", "mimalloc"],
+        not_named: &[STORAGE, STATE_MACHINE, PROTO, HTTP, RAFT],
+    },
     // As a user's program: the client, and nothing else of ours.
     Layer {
         member: DEADLINES,

@@ -3,7 +3,7 @@
 use std::{
     borrow::Borrow,
     io,
-    net::IpAddr,
+    net::{IpAddr, Ipv4Addr},
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
@@ -12,7 +12,7 @@ use std::{
 
 use futures::{Stream, StreamExt};
 use tokio::{
-    io::ReadBuf,
+    io::{DuplexStream, ReadBuf},
     net::TcpStream,
     time::{Instant, timeout_at},
 };
@@ -102,15 +102,28 @@ impl ClientCertificate {
     }
 }
 
+type Socket = Either<Connection, Box<TlsStream<Connection>>>;
+
 /// A connection that has passed its [`Entrance`].
 #[derive(Debug)]
 pub struct Accepted {
-    stream: Either<Connection, Box<TlsStream<Connection>>>,
+    stream: Either<Socket, DuplexStream>,
     greeting: Greeting,
     caller: CallerInfo,
 }
 
 greeted_stream!(Accepted);
+
+impl Entrance {
+    /// A caller in this process needs no TLS, and otherwise counts as one on loopback.
+    pub fn accept_in_process(self, stream: DuplexStream) -> Accepted {
+        Accepted {
+            stream: Either::Right(stream),
+            greeting: Greeting::until(Instant::now() + self.handshake),
+            caller: CallerInfo { host: Some(Ipv4Addr::LOCALHOST.into()), ..CallerInfo::default() },
+        }
+    }
+}
 
 impl Connected for Accepted {
     type ConnectInfo = CallerInfo;
@@ -146,7 +159,7 @@ pub(super) fn accept_all(
             let certificate = certificate.and_then(|der| ClientCertificate::parse(der)).map(Arc::new);
             let host = address.map(|address| address.ip().to_canonical());
             let caller = CallerInfo { host, certificate, is_encrypted: matches!(stream, Either::Right(_)) };
-            Some(Ok(Accepted { stream, greeting: Greeting::until(deadline), caller }))
+            Some(Ok(Accepted { stream: Either::Left(stream), greeting: Greeting::until(deadline), caller }))
         }
     });
     // The listener bounds their number. A smaller bound here would let slow callers hold up all others.
@@ -158,7 +171,7 @@ async fn handshake(
     mut connection: Connection,
     entrance: Entrance,
     config: Option<Arc<ServerConfig>>,
-) -> Result<Option<Either<Connection, Box<TlsStream<Connection>>>>, String> {
+) -> Result<Option<Socket>, String> {
     let Some(mut config) = config else { return Ok(Some(Either::Left(connection))) };
     let mut first = [0];
     if !Borrow::<TcpStream>::borrow(&connection).peek(&mut first).await.is_ok_and(|read| read > 0) {
