@@ -324,7 +324,7 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
         }
         #[cfg(feature = "console")]
         Command::Console { connection, args } => console::run(&connection, &args, output).await,
-        Command::Backup { connection, args } => backup::run(&connection.client_of_these().await?, args, output).await,
+        Command::Backup { connection, args } => backup::run(&connection, args, output).await,
         Command::Export { connection, args } => {
             transfer::export::run(&connection.client_of_these().await?, args, output).await
         }
@@ -458,6 +458,7 @@ mod tests {
             "verify b --json",
             "doctor d --json",
             "health --config c --listen a:1 --timeout 3",
+            "backup --to-dir d --keep 3 --metrics-file m",
             "restore b --node-id 1 --initial-members 1=127.0.0.1:1 --data-dir d",
             "bench --engine sqlite --nodes 3 --clients 4 --batch 1 --seconds 2 --json",
             "demo --engine sqlite --flights f --rate 100 --keep",

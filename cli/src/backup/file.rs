@@ -83,6 +83,12 @@ impl PartFile {
         self.file.sync_all().map_err(file_error("sync", &self.part))
     }
 
+    /// As [`finish`](Self::finish), with another name in the same directory.
+    pub fn finish_as(mut self, target: &Path) -> Result<(), CliError> {
+        self.target = target.to_owned();
+        self.finish()
+    }
+
     /// Gives the file its name, for good.
     pub fn finish(mut self) -> Result<(), CliError> {
         fs::rename(&self.part, &self.target).map_err(file_error("write", &self.target))?;

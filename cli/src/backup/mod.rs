@@ -2,8 +2,11 @@
 
 mod contents;
 mod file;
+mod metrics;
+mod rotation;
 
 use std::{
+    num::NonZeroUsize,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
 };
@@ -14,8 +17,9 @@ use tidemark_client::Client;
 use tidemark_proto::v1::{Local, ReadConsistency, TakeBackupRequest, read_consistency::Level};
 
 use crate::{
+    access::Connection,
     exit::{CliError, file_error},
-    output::{Form, Output, bytes, counted, progress},
+    output::{Output, bytes, counted, progress},
     signals,
 };
 
@@ -31,8 +35,17 @@ pub use self::file::{PartFile, directory_of};
 #[derive(Args, Debug)]
 pub struct BackupArgs {
     /// The file to write.
+    #[arg(long, value_name = "FILE", required_unless_present = "to_dir", conflicts_with_all = ["to_dir", "keep"])]
+    to: Option<PathBuf>,
+    /// Writes a new file into this directory, named after the cluster and the time.
+    #[arg(long, value_name = "DIR")]
+    to_dir: Option<PathBuf>,
+    /// Keeps only this many backups of the cluster in --to-dir. The oldest are removed after the new one is verified.
+    #[arg(long, value_name = "BACKUPS")]
+    keep: Option<NonZeroUsize>,
+    /// Records the time of the last verified backup in this file, for the textfile collector of Prometheus.
     #[arg(long, value_name = "FILE")]
-    to: PathBuf,
+    metrics_file: Option<PathBuf>,
     /// Uses the node's local state, even if the node lags or the cluster has no quorum.
     #[arg(long)]
     local: bool,
@@ -42,25 +55,43 @@ pub struct BackupArgs {
 }
 
 /// Runs the command.
-pub async fn run(client: &Client, args: BackupArgs, output: Output) -> Result<(), CliError> {
+pub async fn run(connection: &Connection, args: BackupArgs, output: Output) -> Result<(), CliError> {
+    if let Some(path) = args.metrics_file.as_ref().filter(|path| !path.exists()) {
+        // So that the alert also fires if no backup ever succeeds. The second write reports a failure, after the backup.
+        let _ = metrics::write(path, 0);
+    }
+    let client = connection.client_of_these().await?;
+    // With one name for the unfinished file, a killed command leaves nothing that the next one does not overwrite.
+    let unnamed = args.to_dir.as_ref().map(|directory| directory.join("tidemark"));
+    let mut path = args.to.clone().or(unnamed).ok_or(CliError::Usage("give --to or --to-dir"))?;
+    let mut file = PartFile::create(&path)?;
     let contents = tokio::select! {
-        written = write(client, &args) => written?,
+        written = write(&client, &args, &mut file) => written?,
         () = signals::interrupted() => return Err(CliError::Interrupted),
     };
-    match output.form() {
-        Form::Json => output.json(&contents.json()),
-        Form::Human => output.line(format!(
-            "wrote {}, {}, to {}",
-            counted(contents.header.events, "event"),
-            bytes(contents.bytes),
-            args.to.display()
-        )),
+    let series = rotation::Series::of(&contents.header.cluster_id, client.cluster_identity());
+    if args.to_dir.is_some() {
+        path.set_file_name(series.name(contents.header.taken_at_ms));
     }
+    file.finish_as(&path)?;
+    let removed = args.keep.map(|keep| series.rotate(&path, keep)).transpose()?.unwrap_or_default();
+
+    let mut json = contents.json();
+    json["file"] = path.to_string_lossy().into();
+    json["removed"] = removed.iter().map(|path| path.to_string_lossy()).collect();
+    let mut text = format!(
+        "wrote {}, {}, to {}",
+        counted(contents.header.events, "event"),
+        bytes(contents.bytes),
+        path.display()
+    );
+    text.extend(removed.iter().map(|path| format!("\nremoved {}", path.display())));
+    output.result(&json, text)?;
+    args.metrics_file.map_or(Ok(()), |path| metrics::write(&path, contents.header.taken_at_ms))
 }
 
-async fn write(client: &Client, args: &BackupArgs) -> Result<Contents, CliError> {
+async fn write(client: &Client, args: &BackupArgs, file: &mut PartFile) -> Result<Contents, CliError> {
     let consistency = args.local.then_some(ReadConsistency { level: Some(Level::Local(Local {})) });
-    let mut file = PartFile::create(&args.to)?;
     if args.with_credentials {
         std::fs::set_permissions(file.path(), PermissionsExt::from_mode(0o600))
             .map_err(file_error("write", file.path()))?;
@@ -77,9 +108,7 @@ async fn write(client: &Client, args: &BackupArgs) -> Result<Contents, CliError>
     bar.finish_and_clear();
     file.sync()?;
     // Read the file back before it replaces an older backup.
-    let contents = check(file.path())?;
-    file.finish()?;
-    Ok(contents)
+    check(file.path())
 }
 
 /// Reads a whole backup, with a progress bar.

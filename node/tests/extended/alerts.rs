@@ -4,9 +4,10 @@ use serde_json::{Value, json};
 
 use crate::support::shell::Shell;
 
-const RULES: &str = include_str!("../../../docs/grafana/alerts.yaml");
+const NODES: &str = include_str!("../../../docs/grafana/alerts.yaml");
+const BACKUPS: &str = include_str!("../../../docs/grafana/backup-alerts.yaml");
 
-/// The alert, a series, and its value per minute on the healthy and on the sick node: a constant, or a start and a step.
+/// The alert, a series, and its value per minute on the healthy and on the sick node: a constant, a start and a step, or `_` for none.
 const CASES: &str = r#"
 NodeDown            up{}                                                    1          0
 NoQuorum            tidemark_in_quorum{}                                    1          0
@@ -43,6 +44,8 @@ LogDropped          tidemark_dropped_log_lines_total{}                      7   
 CertificateExpires  tidemark_tls_expiry_time_seconds{}                      2700000    2500000
 ClientCertificateExpires tidemark_client_certificate_expiry_time_seconds{}  700000     500000
 TokenExpires        tidemark_token_expiry_time_seconds{}                    700000     500000
+BackupOld           tidemark_backup_success_time_seconds{}                  -90000     -93600
+BackupUnknown       tidemark_backup_success_time_seconds{}                  0          _
 "#;
 
 fn scenario(alert: &str, fires: bool) -> Value {
@@ -52,7 +55,7 @@ fn scenario(alert: &str, fires: bool) -> Value {
         .filter(|row| row.first() == Some(&alert));
     let series = rows.map(|row| {
         let values = row[2 + usize::from(fires)];
-        let step = if values[1..].contains(['+', '-']) { "" } else { "+0" };
+        let step = if values == "_" || values[1..].contains(['+', '-']) { "" } else { "+0" };
         json!({"series": row[1].replace('}', r#"job="tidemark",instance="n"}"#), "values": format!("{values}{step}x45")})
     });
     // A healthy node does not even get a pending alert, however old its sample is at the evaluation.
@@ -69,11 +72,13 @@ fn scenario(alert: &str, fires: bool) -> Value {
 #[tokio::test]
 async fn each_rule_fires_for_its_problem_and_is_silent_without_it() {
     let shell = Shell::new();
-    let alerts = RULES.lines().filter_map(|line| line.trim().strip_prefix("- alert: Tidemark"));
+    let rules = [NODES, BACKUPS].concat();
+let alerts = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: Tidemark"));
     let tests = Vec::from_iter(alerts.flat_map(|alert| [scenario(alert, false), scenario(alert, true)]));
-    assert_eq!(tests.len(), 2 * RULES.matches("expr:").count());
-    let file = json!({"rule_files": ["rules"], "evaluation_interval": "30s", "tests": tests});
-    std::fs::write(shell.dir.path().join("rules"), RULES).unwrap();
+    assert_eq!(tests.len(), 2 * rules.matches("expr:").count());
+    let file = json!({"rule_files": ["nodes", "backups"], "evaluation_interval": "30s", "tests": tests});
+    std::fs::write(shell.dir.path().join("nodes"), NODES).unwrap();
+std::fs::write(shell.dir.path().join("backups"), BACKUPS).unwrap();
     std::fs::write(shell.dir.path().join("tests"), file.to_string()).unwrap();
     shell.ok("promtool test rules tests").await;
 }

@@ -18,6 +18,7 @@ mod peer_tls;
 mod public_paths;
 mod relays;
 mod releases;
+mod scheduled_backups;
 #[path = "../support/skip.rs"]
 mod skip;
 #[allow(dead_code)] // Each test binary uses a part of it.
