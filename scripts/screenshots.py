@@ -71,6 +71,7 @@ def main() -> None:
         paths = {
             "events": "b/flights?" + urlencode({"q": AIRCRAFT}),
             "event": f"b/flights/e/{prepare(cluster.program)}",
+            "overview": "",
             "groups": "groups",
             "cluster": "cluster",
         }

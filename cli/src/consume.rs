@@ -206,7 +206,7 @@ impl Printer {
                     Err(error) => break Err(self.group.explain(error)),
                 },
             };
-            if let Err(error) = ndjson(&delivery.event).and_then(|line| self.output.line(line)) {
+            if let Err(error) = self.output.line(ndjson(&delivery.event)) {
                 unprinted = Some(delivery);
                 break Err(error);
             }
@@ -251,7 +251,7 @@ async fn execute(command: String, work: Work, not_started: &OnceLock<String>) ->
         not_started.get_or_init(|| why);
         NotDone::stop_worker()
     };
-    let mut line = ndjson(&work.event)?;
+    let mut line = ndjson(&work.event);
     line.push('\n');
     let mut child = Command::new("sh")
         .args(["-c", &command])

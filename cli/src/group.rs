@@ -507,6 +507,6 @@ fn parked_json(parked: &ParkedEvent) -> Result<impl serde::Serialize, CliError> 
         attempts: parked.attempts,
         reason: parked.reason.clone(),
         parked_at: parked.parked_at.as_ref().map(timestamp),
-        event: parked.event.as_ref().map(|event| ndjson(event).and_then(raw)).transpose()?,
+        event: parked.event.as_ref().map(|event| raw(ndjson(event))).transpose()?,
     })
 }

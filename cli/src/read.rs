@@ -206,7 +206,7 @@ fn print(events: &[Event], args: &ReadArgs, with_headings: bool, output: Output)
     if args.format == Format::Table && !events.is_empty() && output.form() == Form::Human {
         print_table(events, with_headings, output)
     } else {
-        events.iter().try_for_each(|event| output.line(ndjson(event)?))
+        events.iter().try_for_each(|event| output.line(ndjson(event)))
     }
 }
 
@@ -218,7 +218,7 @@ fn print_table(events: &[Event], with_headings: bool, output: Output) -> Result<
             date(event),
             event.event_type.clone(),
             event.event_id.clone(),
-            payload(&event.data)?,
+            payload(&event.data),
         ]);
     }
     let skipped = usize::from(!with_headings);

@@ -211,7 +211,7 @@ fn conditions(event: &Event) -> String {
 
 fn list(found: &ListScheduledResponse, output: Output) -> Result<(), CliError> {
     if output.form() == Form::Json {
-        return found.events.iter().try_for_each(|event| output.line(ndjson(event)?));
+        return found.events.iter().try_for_each(|event| output.line(ndjson(event)));
     }
     if found.events.is_empty() {
         return Ok(());

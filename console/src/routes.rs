@@ -24,8 +24,8 @@ use crate::{
     caller::{self, Login},
     failure, guard, links,
     pages::{
-        access, boundaries, cluster, event, events, group, groups, leases, login, parked, role, schedule,
-        settings, user, write,
+        access, boundaries, cluster, event, events, group, groups, leases, login, matches, parked, role,
+        schedule, settings, user, write,
     },
     params::Params,
     parts::layout::Answer,
@@ -62,6 +62,7 @@ const ROUTES: &[(Method, &str, Handler)] = routes! {
     POST "/console/boundaries"                            boundaries::create;
     GET  "/console/b/{boundary}"                          events::list;
     GET  "/console/b/{boundary}/tail"                     tail::follow;
+    GET  "/console/b/{boundary}/raw"                      matches::download;
     GET  "/console/b/{boundary}/e/{position}"             event::show;
     GET  "/console/b/{boundary}/e/{position}/raw"         event::raw;
     GET  "/console/b/{boundary}/write"                    write::form;

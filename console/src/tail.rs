@@ -24,7 +24,7 @@ use crate::{
     links,
     pages::events,
     params,
-    parts::{event_row, layout::Answer},
+    parts::{event_row::EventTable, layout::Answer},
     visit::{READ_TIMEOUT, Visit},
 };
 
@@ -51,6 +51,7 @@ pub(crate) async fn follow(visit: &Visit) -> Result<Answer, ApiError> {
         consistency: visit.consistency(),
         ..Default::default()
     };
+    let table = EventTable::new(visit.boundary(), request.query.as_ref());
     let mut client = SubscriptionsClient::new(visit.api.clone()).max_decoding_message_size(usize::MAX);
     let started = timeout(READ_TIMEOUT, client.catch_up_subscribe_to_events(visit.request(request))).await;
     // A browser tries again after a stream that ends, but not after an error of HTTP.
@@ -60,26 +61,26 @@ pub(crate) async fn follow(visit: &Visit) -> Result<Answer, ApiError> {
     };
     let (boundary, query) = (visit.boundary().to_owned(), visit.params.trimmed("q").to_owned());
     let prefix = visit.prefix().to_owned();
-    let events =
-        throttled(answers).map(move |news| Ok::<_, Infallible>(to_event(news, &boundary, &query, &prefix)));
+    let events = throttled(answers)
+        .map(move |news| Ok::<_, Infallible>(to_event(news, &table, &boundary, &query, &prefix)));
     // Without it nginx holds rows back until its buffer is full.
     let unbuffered = [("x-accel-buffering", "no")];
     Ok(Answer::Other((unbuffered, Sse::new(events).keep_alive(KeepAlive::default())).into_response()))
 }
 
-fn to_event(news: News, boundary: &str, query: &str, prefix: &str) -> Event {
+fn to_event(news: News, table: &EventTable, boundary: &str, query: &str, prefix: &str) -> Event {
     // The format has no way to carry a CR.
     let row = |position, row: Markup| {
         Event::default().id(observed_text(position)).data(crate::html::finish(row, prefix).replace('\r', " "))
     };
     match news {
-        News::Event(event) => row(event.position.as_ref(), event_row::row(boundary, &event)),
+        News::Event(event) => row(event.position.as_ref(), table.row(&event)),
         News::Skipped(count, last) => {
             let link = links::with(
                 &links::boundary(boundary),
                 &[("q", query), ("from", &observed_text(Some(&last)))],
             );
-            row(Some(&last), event_row::gap(&link, &format!("{} not shown", counted(count, "further event"))))
+            row(Some(&last), table.gap(&link, &format!("{} not shown", counted(count, "further event"))))
         }
         News::Failed(error) => {
             let name = if error.retryable() == Retry::Never { "ended" } else { "interrupted" };

@@ -128,13 +128,37 @@ impl Visit {
         self.caller.as_ref().is_some_and(|caller| caller.mode() == AccessMode::Open)
     }
 
-    /// Whether the caller has `ADMIN`, or `right` for exactly this name. Pages ask first where most callers would be
-    /// refused, because the audit lists each refusal.
+    /// Whether the caller has `right` in the boundary, or in the cluster if that is empty. Pages ask first where most callers
+    /// would be refused, because the audit lists each refusal.
     pub(crate) fn is_granted(&self, right: Right, boundary: &str) -> bool {
+        self.has_grant(right, |grant| covers_boundary(grant, boundary))
+    }
+
+    /// Whether to offer an action that needs `right`. The node decides again when it is taken.
+    pub(crate) fn may(&self, right: Right, boundary: &str) -> bool {
+        !self.is_enforced() || self.is_granted(right, boundary)
+    }
+
+    pub(crate) fn may_create_boundaries(&self) -> bool {
+        !self.is_enforced() || self.has_grant(Right::Manage, |_| true)
+    }
+
+    /// For the group that the path names.
+    pub(crate) fn may_consume(&self) -> bool {
+        let covers = |grant: &v1::Grant| {
+            covers_boundary(grant, self.boundary())
+                && (grant.names.is_empty() || matches(&grant.names, self.params.text("group")))
+        };
+        !self.is_enforced() || self.has_grant(Right::Consume, covers)
+    }
+
+    fn is_enforced(&self) -> bool {
+        self.caller.as_ref().is_none_or(|caller| caller.mode() == AccessMode::Enforced)
+    }
+
+    fn has_grant(&self, right: Right, covers: impl Fn(&v1::Grant) -> bool) -> bool {
         let mut grants = self.caller.iter().flat_map(|caller| &caller.grants);
-        grants.any(|grant| {
-            grant.rights().any(|own| own == Right::Admin || (own == right && grant.boundary == boundary))
-        })
+        grants.any(|grant| grant.rights().any(|own| own == Right::Admin || (own == right && covers(grant))))
     }
 
     /// Where programs reach the API.
@@ -149,4 +173,15 @@ impl Visit {
 
 pub(crate) fn local() -> Option<v1::ReadConsistency> {
     Some(v1::ReadConsistency { level: Some(Level::Local(v1::Local {})) })
+}
+
+fn covers_boundary(grant: &v1::Grant, boundary: &str) -> bool {
+    match boundary {
+        "tidemark_admin" | "tidemark_audit" => grant.boundary == boundary,
+        _ => matches(&grant.boundary, boundary),
+    }
+}
+
+fn matches(pattern: &str, name: &str) -> bool {
+    pattern.strip_suffix('*').map_or(pattern == name, |prefix| name.starts_with(prefix))
 }

@@ -149,7 +149,8 @@ impl Scrubber {
         others.retain(|member| member.node_id != self.raft.identity().node_id);
         let asked = others.iter().map(async |member| {
             let described =
-                timeout(STEP_TIMEOUT, self.raft.peer(member).describe(peer::DescribeRequest {})).await;
+                timeout(STEP_TIMEOUT, self.raft.peer(member).describe(peer::DescribeRequest::default()))
+                    .await;
             Some((member.node_id, described.ok()?.ok()?.scrubbed))
         });
         join_all(asked).await.into_iter().flatten().collect()

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use prost_types::Timestamp;
-use tidemark_state_machine::query::civil_date;
+pub use tidemark_proto::text::times::timestamp;
 
 /// The text is not a duration.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -37,15 +37,6 @@ pub fn parse_moment(text: &str) -> Result<i64, MomentError> {
     let moment: Timestamp = text.parse().map_err(|_| MomentError)?;
     let ms = moment.seconds.checked_mul(1_000).ok_or(MomentError)?;
     Ok(ms + i64::from(moment.nanos / 1_000_000))
-}
-
-/// RFC 3339 in UTC with milliseconds.
-pub fn timestamp(at: &Timestamp) -> String {
-    let days = at.seconds.div_euclid(86_400);
-    let second = at.seconds.rem_euclid(86_400);
-    let (year, month, day) = civil_date(days);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", at.nanos / 1_000_000)
 }
 
 /// As [`timestamp`], of milliseconds since 1970.

@@ -2,7 +2,6 @@
 //!
 //! Results go to standard output, everything else to standard error. Colours and bars appear on terminals only.
 
-pub mod event_lines;
 mod table;
 
 use std::{
@@ -16,6 +15,7 @@ use rustix::{
     termios::{tcgetpgrp, tcgetwinsize},
 };
 use serde::Serialize;
+pub use tidemark_proto::text::event_lines;
 pub use tidemark_proto::text::figures::{bytes, counted, duration_ms, grouped};
 use tidemark_proto::text::invisible;
 

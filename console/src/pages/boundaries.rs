@@ -1,9 +1,11 @@
 //! The first page: what is wrong right now, and the boundaries.
 
+use futures::future::join_all;
 use maud::{Markup, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
+    text::figures::{bytes, grouped},
     v1::{
         self, BoundaryState, boundaries_client::BoundariesClient, cluster_client::ClusterClient,
         groups_client::GroupsClient, leases_client::LeasesClient,
@@ -14,7 +16,7 @@ use super::ROWS;
 use crate::{
     failure, links,
     parts::{
-        form,
+        activity, form,
         layout::{Answer, Page},
         notice::Change,
         problems,
@@ -28,8 +30,14 @@ use crate::{
 /// Boundaries, groups and leases that are looked at for problems.
 const WATCHED_MAX: u32 = 10_000;
 
-const BOUNDARIES: Table<4> =
-    Table([("Name", "type"), ("State", ""), ("Description", "text"), ("Created", "when")]);
+const BOUNDARIES: Table<6> = Table([
+    ("Name", "type"),
+    ("State", ""),
+    ("Description", "text"),
+    ("Events", "figure"),
+    ("Size", "figure"),
+    ("Created", "when"),
+]);
 
 pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
     let (name, from) = (visit.params.trimmed("name"), visit.params.text("from"));
@@ -39,28 +47,35 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
         consistency: visit.consistency(),
         name_contains: name.to_owned(),
     };
-    let (page, health) = tokio::join!(call!(visit, BoundariesClient.list_boundaries, request), health(visit));
-    let link = |from| links::with(links::HOME, &[("name", name), ("from", from)]);
-    let rows = failure::part(visit, page.as_ref().map_err(Clone::clone), |page| {
+    let page = async {
+        let page = call!(visit, BoundariesClient.list_boundaries, request).await?;
+        Ok((join_all(page.boundaries.iter().map(|boundary| row(visit, boundary))).await, page.next_name))
+    };
+    let (page, health, activity) = tokio::join!(page, health(visit), activity::graphs(visit));
+    let link = |from: &str| links::with(links::HOME, &[("name", name), ("from", from)]);
+    let rows = failure::part(visit, page, |(rows, next)| {
         html! {
-            (BOUNDARIES.of(page.boundaries.iter().map(|boundary| row(visit, boundary)), "No boundary that you may see matches."))
+            (BOUNDARIES.of(rows, "No boundary that you may see matches."))
             (pager([
                 ("First", (!from.is_empty()).then(|| link(""))),
-                ("Next", (!page.next_name.is_empty()).then(|| link(&page.next_name))),
+                ("Next", (!next.is_empty()).then(|| link(&next))),
             ]))
         }
     });
     let body = html! {
         section #health data-refresh { (health) }
+        section #activity data-refresh { (activity) }
         section {
             h2 { "Boundaries" }
             (form::search(visit))
             div #boundaries data-refresh { (rows) }
-            (form::folded("New boundary", "/console/boundaries", &html! {
-                (form::required("Name", "name", "", "Letters, digits and underscores, such as orders."))
-                (form::field("Description", "description", "", ""))
-                (form::submit(visit, "primary", "Create"))
-            }))
+            @if visit.may_create_boundaries() {
+                (form::folded("New boundary", "/console/boundaries", &html! {
+                    (form::required("Name", "name", "", "Letters, digits and underscores, such as orders."))
+                    (form::field("Description", "description", "", ""))
+                    (form::submit(visit, "primary", "Create"))
+                }))
+            }
         }
     };
     let request = json!({"nameContains": name, "fromName": from, "count": ROWS});
@@ -140,14 +155,30 @@ fn unchecked<T>(
     Some(format!("{what} were not checked: {why}."))
 }
 
-fn row(visit: &Visit, boundary: &v1::Boundary) -> [Markup; 4] {
+async fn row(visit: &Visit, boundary: &v1::Boundary) -> [Markup; 6] {
     let v1::BoundaryDefinition { name, description, .. } = boundary.definition.clone().unwrap_or_default();
     let is_active = boundary.state() == BoundaryState::Active;
-    let link = if is_active { links::boundary(&name) } else { links::tab(&name, "settings") };
+    let link = if is_active && visit.may(v1::Right::Read, &name) {
+        links::boundary(&name)
+    } else {
+        links::tab(&name, "settings")
+    };
+    let rights =
+        [v1::Right::Read, v1::Right::Append, v1::Right::Subscribe, v1::Right::Consume, v1::Right::Manage];
+    let mut size = None;
+    if visit.is_open() || rights.into_iter().any(|right| visit.is_granted(right, &name)) {
+        let request = v1::GetBoundaryRequest { name: name.clone(), consistency: visit::local() };
+        size = call!(visit, BoundariesClient.get_boundary, request)
+            .await
+            .ok()
+            .and_then(|found| found.statistics);
+    }
     cells![
         { a data-row href=(link) { (name) } },
         { (state(visit, boundary)) },
         { (description) },
+        { @if let Some(size) = size { (grouped(size.events)) } },
+        { @if let Some(size) = size { (bytes(size.bytes)) } },
         { (time::of(boundary.created_at)) },
     ]
 }
@@ -163,7 +194,9 @@ pub(super) fn state(visit: &Visit, boundary: &v1::Boundary) -> Markup {
             BoundaryState::Inactive => span.badge { "being deleted" },
             BoundaryState::Failed => {
                 span.badge.bad { "failed" } " " (boundary.failure)
-                form method="post" action=(links::tab(name, "settings/retry")) { (form::submit(visit, "small", "Try again")) }
+                @if visit.may(v1::Right::Manage, name) {
+                    form method="post" action=(links::tab(name, "settings/retry")) { (form::submit(visit, "small", "Try again")) }
+                }
             }
         }
     }

@@ -127,11 +127,12 @@ fn row(visit: &Visit, cluster: &v1::GetClusterInfoResponse, member: &MemberInfo)
         { (disk(member)) },
         { @if let Some(offset_ms) = member.clock_offset_ms { (format!("{offset_ms:+} ms")) } },
         {
-            @if member.reachable && !member.voter {
+            @let is_changeable = member.reachable && visit.may(v1::Right::Operate, "");
+            @if is_changeable && !member.voter {
                 (form::folded("Promote", "/console/cluster/promote", &html! {
                     (node) (form::submit(visit, "primary", "Let it vote"))
                 }))
-            } @else if member.reachable && member.role() != Role::Leader {
+            } @else if is_changeable && member.role() != Role::Leader {
                 (form::folded("Hand over", "/console/cluster/transfer", &html! {
                     (node) (form::submit(visit, "primary", "Let it lead"))
                 }))

@@ -49,7 +49,9 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
                 div.actions {
                     @if is_json(&event.content_type) {
                         button type="button" data-copy=(format!("{own}/raw")) hidden { "Copy" }
-                        a.button href=(links::with(&links::tab(boundary, "write"), &[("like", &text)])) { "Write one like it" }
+                        @if visit.may(v1::Right::Append, boundary) {
+                            a.button href=(links::with(&links::tab(boundary, "write"), &[("like", &text)])) { "Write one like it" }
+                        }
                     }
                     a.button href=(format!("{own}/raw")) { "Raw" }
                 }

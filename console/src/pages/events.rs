@@ -13,11 +13,12 @@ use tidemark_proto::{
     },
 };
 
-use super::ROWS;
+use super::{ROWS, matches};
 use crate::{
     failure, links,
     parts::{
-        event_row, form,
+        event_row::EventTable,
+        form,
         layout::{Answer, Page},
         shell_command::Same,
         table::pager,
@@ -67,8 +68,12 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
     let request = search.request(query.clone()).await?;
     let same = same(&request);
     let orders_by_time = query.as_ref().is_some_and(times::orders_by_time);
-    let (page, plan) =
-        tokio::join!(call!(visit, EventStoreClient.get_events, request), explain(visit, query));
+    let table = EventTable::new(visit.boundary(), query.as_ref());
+    let (page, plan, matches) = tokio::join!(
+        call!(visit, EventStoreClient.get_events, request),
+        explain(visit, query.clone()),
+        matches::summary(visit, query)
+    );
     if let Err(error) = &page
         && failure::is_boundary_gone(error)
     {
@@ -83,7 +88,8 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
         (search.form(head))
         @if let Some(plan) = &plan { (search.plan(plan)) }
         @if orders_by_time { p.muted { "Note: " (times::HINT) "." } }
-        (failure::part(visit, page, |page| search.rows(page)))
+        @if page.as_ref().is_ok_and(|page| !page.events.is_empty() || page.next_position.is_some()) { (matches) }
+        (failure::part(visit, page, |page| search.rows(&table, page)))
     };
     Ok(Page::new("Events", body).same_as(same))
 }
@@ -121,12 +127,7 @@ impl Search<'_> {
             Direction::Descending => ("lte", at_ms / 1_000 * 1_000 + 999, i64::MAX),
             Direction::Ascending | Direction::Unspecified => ("gte", at_ms, 0),
         };
-        let second = time::timestamp(at_ms / 1_000 * 1_000).to_string();
-        let bound = Tag::new(
-            "__dateCreated",
-            operator,
-            format!("{}.{:03}Z", second.trim_end_matches('Z'), at_ms % 1_000),
-        );
+        let bound = Tag::new("__dateCreated", operator, times::timestamp(&time::timestamp(at_ms)));
         let criteria =
             request.query.take().map_or_else(|| vec![v1::Criterion::default()], |query| query.criteria);
         let bounded =
@@ -216,7 +217,7 @@ impl Search<'_> {
             p.muted {
                 @if indexes.is_empty() { "No index serves this query. " } @else { "Uses the index " (indexes.join(", ")) ". " }
                 "The search for the latest match looked at " (counted(plan.keys_examined, "key")) ". "
-                @if !advised.is_empty() && plan.unseen_fields.is_empty() {
+                @if !advised.is_empty() && plan.unseen_fields.is_empty() && self.visit.may(v1::Right::Manage, self.visit.boundary()) {
                     a href=(links::new_index(self.visit.boundary(), &plan.advised_fields)) { "Create an index on " (advised.join(", ")) }
                 }
             }
@@ -229,7 +230,7 @@ impl Search<'_> {
         }
     }
 
-    fn rows(&self, mut page: v1::GetEventsResponse) -> Markup {
+    fn rows(&self, table: &EventTable, mut page: v1::GetEventsResponse) -> Markup {
         let link =
             |name, position: Option<Position>| Some(self.link(&[(name, &observed_text(Some(&position?)))]));
         let (previous, next, further) = match self.back {
@@ -250,7 +251,7 @@ impl Search<'_> {
         let (boundary, stopped) =
             (self.visit.boundary(), further.filter(|_| page.events.len() < ROWS as usize));
         html! {
-            (event_row::table(page.events.iter().map(|event| event_row::row(boundary, event))))
+            (table.of(&page.events))
             @if let Some(further) = stopped {
                 p.notice {
                     "The search stopped at " span.position { (observed_text(page.next_position.as_ref())) } " with "
@@ -260,7 +261,8 @@ impl Search<'_> {
             } @else if page.events.is_empty() {
                 p.empty {
                     @if self.is_at_the_newest() && self.visit.params.trimmed("q").is_empty() {
-                        "This boundary has no events yet. " a href=(links::tab(boundary, "write")) { "Write the first one" }
+                        "This boundary has no events yet. "
+                        @if self.visit.may(v1::Right::Append, boundary) { a href=(links::tab(boundary, "write")) { "Write the first one" } }
                     } @else { "No event matches." }
                 }
             }

@@ -9,6 +9,7 @@ pub(crate) mod group;
 pub(crate) mod groups;
 pub(crate) mod leases;
 pub(crate) mod login;
+pub(crate) mod matches;
 pub(crate) mod parked;
 pub(crate) mod role;
 pub(crate) mod schedule;

@@ -163,7 +163,7 @@ fn confirmation(
                 (form::hidden("first", &text(choice.first)))
                 (form::hidden("last", &text(choice.last)))
             }
-            (button)
+            @if visit.may_consume() { (button) } @else { p.notice { "This needs the right CONSUME for the group." } }
         }
     };
     Page::new(format!("{title}?"), body).into()

@@ -94,10 +94,12 @@ fn row(visit: &Visit, event: &v1::Event) -> [Markup; 5] {
             @if conditions.len() > CONDITIONS_MAX { p.muted { "and more" } }
         },
         {
-            (form::folded("Move", &action("move"), &html! {
-                (which) (time::input("To", Some(due_ms))) (form::submit(visit, "primary", "Move the event"))
-            }))
-            (form::folded("Cancel", &action("cancel"), &html! { (which) (form::submit(visit, "danger", "Cancel the event")) }))
+            @if visit.may(v1::Right::Append, visit.boundary()) {
+                (form::folded("Move", &action("move"), &html! {
+                    (which) (time::input("To", Some(due_ms))) (form::submit(visit, "primary", "Move the event"))
+                }))
+                (form::folded("Cancel", &action("cancel"), &html! { (which) (form::submit(visit, "danger", "Cancel the event")) }))
+            }
         },
     ]
 }

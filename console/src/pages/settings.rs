@@ -66,10 +66,10 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
     }
     let body = html! {
         section #facts data-refresh { (failure::part(visit, found, |found| facts(visit, found, &holds))) }
-        @if is_active { section { h2 { "Indexes" } div #indexes data-refresh { (indexes) } (new_index(visit)) } }
+        @if is_active { section { h2 { "Indexes" } div #indexes data-refresh { (indexes) } @if may_manage(visit) { (new_index(visit)) } } }
         (erasures)
         section { h2 { "Who changed this boundary" } (history) }
-        @if exists {
+        @if exists && may_manage(visit) {
             section {
                 h2 { "Delete" }
                 p { "This removes all its events, indexes and groups for good." }
@@ -138,20 +138,20 @@ async fn erasures(visit: &Visit) -> Markup {
     };
     let listed = call!(visit, ErasuresClient.list_erasures, request).await.unwrap_or_default();
     let rows = listed.erasures.iter().map(|one| {
-        ERASURES.row(cells![
+        cells![
             { @if one.finished_at.is_some() { (time::of(one.finished_at)) } },
             { (erasure::state(one)) },
             { (erasure::fields(one)) },
             { (grouped(one.events)) },
             { (one.reference) },
             { (one.id) },
-        ])
+        ]
     });
     html! {
         @if !listed.erasures.is_empty() {
             section #erasures data-refresh {
                 h2 { "Erasures" }
-                (ERASURES.around("erased", rows))
+                (ERASURES.of(rows, ""))
                 @if !listed.next_id.is_empty() { p.muted { code { "tidemark erasure list" } " shows the older ones, too." } }
             }
         }
@@ -206,12 +206,16 @@ async fn indexes(visit: &Visit) -> Markup {
             { code { (fields_text(&definition)) } },
             { @if !condition.is_empty() { code { (condition) } } },
             { @if index.state() == IndexState::Ready { "ready" } @else { span.badge { "building " (index.percent) " %" } } },
-            { (form::folded("Drop", &links::tab(visit.boundary(), "settings/drop-index"), &drop)) },
+            { @if may_manage(visit) { (form::folded("Drop", &links::tab(visit.boundary(), "settings/drop-index"), &drop)) } },
         ]
     };
     failure::part(visit, call!(visit, IndexesClient.list_indexes, request).await, |page| {
         INDEXES.of(page.indexes.into_iter().map(row), "Only the event type and attributes have indexes.")
     })
+}
+
+fn may_manage(visit: &Visit) -> bool {
+    visit.may(v1::Right::Manage, visit.boundary())
 }
 
 /// Open, and filled in, if a link has advised fields.

@@ -16,7 +16,36 @@ pub(super) fn preview(json: &[u8]) -> String {
     let text = String::from_utf8_lossy(&json[..json.len().min(16 * PREVIEW_CHARS)]);
     let spaced =
         tokens(&text).flat_map(|token| token.chars().chain(matches!(token, ":" | ",").then_some(' ')));
-    let mut characters = spaced.fuse();
+    shortened(spaced)
+}
+
+/// The first values that a query finds under `name`: keys are joined by dots, and an array stands for its elements.
+pub(super) fn values(documents: &[&str], name: &str) -> String {
+    // What is left of the name at the next value, and at each object or array around it.
+    let name = format!("{name}.");
+    let (mut rest, mut outer, mut found) = (Some(&*name), Vec::new(), Vec::new());
+    let mut tokens = documents.iter().flat_map(|json| tokens(json)).peekable();
+    while let Some(token) = tokens.next().filter(|_| found.len() < PREVIEW_CHARS) {
+        match token {
+            "{" | "[" => outer.push(rest),
+            "}" | "]" => rest = outer.pop().flatten(),
+            "," | ":" => {}
+            _ if tokens.peek() == Some(&":") => {
+                rest =
+                    outer.last().and_then(|rest| (*rest)?.strip_prefix(&unquoted(token))?.strip_prefix('.'));
+            }
+            _ => found.extend((rest == Some("")).then(|| unquoted(token))),
+        }
+    }
+    shortened(found.join(", ").chars())
+}
+
+fn unquoted(token: &str) -> String {
+    serde_json::from_str(token).unwrap_or_else(|_| token.to_owned())
+}
+
+fn shortened(characters: impl Iterator<Item = char>) -> String {
+    let mut characters = characters.fuse();
     let shown: String = characters.by_ref().take(PREVIEW_CHARS).collect();
     if characters.next().is_some() { shown + "…" } else { shown }
 }
@@ -32,7 +61,6 @@ pub(crate) fn indented(json: &[u8]) -> (String, bool) {
 pub(crate) fn block(json: &[u8], link: impl Fn(&str, &str) -> Option<String>) -> Markup {
     let text = String::from_utf8_lossy(json);
     let (pieces, is_whole) = pieces(&text);
-    let unquoted = |token: &str| serde_json::from_str(token).unwrap_or_else(|_| token.to_owned());
     let show = |index: usize, Piece { token, depth, .. }: &Piece<'_>| {
         if pieces.get(index + 1).is_some_and(|next| next.token == ":") {
             return html! { span.key { (token) } };

@@ -5,7 +5,10 @@ use axum::{
     response::{Html, IntoResponse, Redirect, Response},
 };
 use maud::{DOCTYPE, Markup, html};
-use tidemark_proto::{text::figures::duration_ms, v1::NodeState};
+use tidemark_proto::{
+    text::figures::duration_ms,
+    v1::{NodeState, Right},
+};
 
 use super::{notice, shell_command::Same, time};
 use crate::{Credentials, assets, links, visit::Visit};
@@ -18,8 +21,14 @@ const MENU: [(&str, &str); 5] = [
     ("Access", links::ACCESS),
 ];
 
-const TABS: [(&str, &str); 4] =
-    [("Groups", "groups"), ("Schedule", "schedule"), ("Write", "write"), ("Settings", "settings")];
+/// Each with the rights of which a visitor needs one, if any.
+const TABS: [(&str, &str, &[Right]); 5] = [
+    ("Events", "", &[Right::Read]),
+    ("Groups", "/groups", &[Right::Consume, Right::Manage]),
+    ("Schedule", "/schedule", &[Right::Read]),
+    ("Write", "/write", &[Right::Append]),
+    ("Settings", "/settings", &[]),
+];
 
 const KEYS: [(&str, &str); 6] = [
     ("/", "Go to the query or the search"),
@@ -162,8 +171,10 @@ fn state(visit: &Visit) -> Markup {
 }
 
 fn tabs(visit: &Visit, boundary: &str) -> Markup {
-    let others = TABS.map(|(name, tab)| (name, links::tab(boundary, tab)));
-    let tabs: Vec<_> = [("Events", links::boundary(boundary))].into_iter().chain(others).collect();
+    let offered = TABS
+        .iter()
+        .filter(|(.., rights)| rights.is_empty() || rights.iter().any(|right| visit.may(*right, boundary)));
+    let tabs: Vec<_> = offered.map(|(name, path, _)| (name, links::boundary(boundary) + path)).collect();
     let current = tabs.iter().rposition(|(_, link)| visit.uri.path().starts_with(link));
     html! {
         div.boundary {

@@ -1,5 +1,6 @@
 //! What several pages are made of.
 
+pub(crate) mod activity;
 pub(crate) mod event_row;
 pub(crate) mod form;
 pub(crate) mod history;

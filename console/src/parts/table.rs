@@ -7,30 +7,32 @@ use maud::{Markup, html};
 pub(crate) struct Table<const N: usize>(pub(crate) [(&'static str, &'static str); N]);
 
 impl<const N: usize> Table<N> {
-    pub(crate) fn row(&self, cells: [Markup; N]) -> Markup {
-        html! {
-            tr {
-                @for ((label, class), cell) in self.0.iter().zip(cells) { td class=(class) data-label=(label) { (cell) } }
-            }
-        }
-    }
-
     /// The table, or the sentence `empty` if there is no row.
     pub(crate) fn of(&self, rows: impl IntoIterator<Item = [Markup; N]>, empty: &str) -> Markup {
-        let rows: Vec<_> = rows.into_iter().map(|cells| self.row(cells)).collect();
+        let rows: Vec<_> = rows.into_iter().map(|cells| row(&self.0, cells)).collect();
         if rows.is_empty() {
             html! { p.empty { (empty) } }
         } else {
-            self.around("", rows)
+            around(&self.0, "", rows)
         }
     }
+}
 
-    pub(crate) fn around(&self, class: &str, rows: impl IntoIterator<Item = Markup>) -> Markup {
-        html! {
-            table class=(class) {
-                thead { tr { @for (label, class) in self.0 { th class=(class) scope="col" { span { (label) } } } } }
-                tbody { @for row in rows { (row) } }
-            }
+pub(super) fn row(columns: &[(&str, &str)], cells: impl IntoIterator<Item = Markup>) -> Markup {
+    html! {
+        tr { @for ((label, class), cell) in columns.iter().zip(cells) { td class=(class) data-label=(label) { (cell) } } }
+    }
+}
+
+pub(super) fn around(
+    columns: &[(&str, &str)],
+    class: &str,
+    rows: impl IntoIterator<Item = Markup>,
+) -> Markup {
+    html! {
+        table class=(class) {
+            thead { tr { @for (label, class) in columns { th class=(class) scope="col" { span { (label) } } } } }
+            tbody { @for row in rows { (row) } }
         }
     }
 }

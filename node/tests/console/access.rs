@@ -172,3 +172,45 @@ async fn the_command_serves_the_pages_with_its_credentials_and_outlives_a_node()
     wait_until("another node answers", async || visitor.get("/console/b/shop").await.rows() == ["Paid"])
         .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_visitor_is_offered_exactly_the_changes_that_her_grants_allow() {
+    let mut shop = Shop::start(2, |_| {}).await;
+    let (mut paths, mut admin) = (shop.fill("billing").await, shop.admin().await);
+    paths.retain(|(method, path)| method == "GET" && !path.ends_with("tail"));
+    shop.api.tell("Access/SetAccess", json!({"mode": "ACCESS_MODE_ENFORCED"})).await;
+    let cases = [
+        ("APPEND:other*\nCONSUME:shop:mail*", ""),
+        ("APPEND:sh*", "cancel move write"),
+        ("MANAGE:shop", "boundaries create-index delete drop-index"),
+        ("CONSUME:*:bill*", "replay skip"),
+        ("OPERATE", "transfer"),
+    ];
+    for (number, (grants, expected)) in cases.into_iter().enumerate() {
+        let (name, grants) = (format!("u{number}"), format!("READ:*\nOBSERVE\n{grants}"));
+        admin
+            .post("/console/access/users", &[("name", &name), ("grants", &grants)])
+            .await
+            .says(200, "User u");
+        let (token, mut visitor) =
+            (shop.api.tell("Access/IssueToken", json!({"user": name})).await, shop.visitor.clone());
+        visitor
+            .post("/console/login", &[("token", token["secret"].as_str().unwrap())])
+            .await
+            .says(200, "Overview");
+        let mut offered = std::collections::BTreeSet::new();
+        for (_, path) in &paths {
+            let (page, mut form) = (visitor.get(&format!("{path}?event=1/1")).await, "");
+            for element in &page.elements {
+                form = element.attribute("action").unwrap_or(form);
+                let link = element
+                    .attribute("href")
+                    .and_then(|link| link.split('?').next())
+                    .filter(|link| link.ends_with("/write"));
+                let target = element.attribute("data-writes").map(|_| form).or(link);
+                offered.extend(target.and_then(|target| target.rsplit('/').next()).map(str::to_owned));
+            }
+        }
+        assert_eq!(Vec::from_iter(offered).join(" "), expected, "{grants}");
+    }
+}

@@ -83,7 +83,9 @@ async fn every_page_has_one_script_whatever_clients_and_visitors_write() {
         let page = match (&**method, path.rsplit('/').next().unwrap()) {
             ("GET", "tail") => tail(&admin, path).await,
             ("GET", "raw") => {
-                assert_eq!(admin.get(path).await.answer.header("content-type"), "text/plain; charset=utf-8");
+                let expected =
+                    if path.contains("/e/") { "text/plain; charset=utf-8" } else { "application/x-ndjson" };
+                assert_eq!(admin.get(path).await.answer.header("content-type"), expected);
                 continue;
             }
             ("GET", _) => admin.get(&format!("{path}?all=1")).await,
@@ -108,7 +110,7 @@ async fn every_page_has_one_script_whatever_clients_and_visitors_write() {
     }
     let without = paths.iter().filter(|(method, path)| method == "GET" && !with_the_text.contains(&path));
     let without: Vec<_> = without.map(|(_, path)| path.rsplit('/').next().unwrap()).collect();
-    assert_eq!(without, ["raw", "write", "cluster", "login"]);
+    assert_eq!(without, ["raw", "raw", "write", "cluster", "login"]);
     let named = encoded(&[("", SCRIPT)]);
     for path in [
         "/console/b/{}",

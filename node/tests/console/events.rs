@@ -189,3 +189,32 @@ async fn erased_events_and_conditions_are_marked_and_the_erasure_is_listed() {
         .says(200, "waits for a scrub")
         .says(200, "<b>T-1</b>");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_query_gets_its_fields_as_columns_a_count_and_a_download() {
+    let shop = Shop::start(1, |config| config.limits.read_scan_keys = 2_000).await;
+    let order = json!({
+        "eventType": "Order", "attributes": [{"key": "till", "text": "t1"}],
+        "data": {"sku": "no", "items": [{"sku": "a\"", "n": {"sku": "no"}}, {"sku": [u64::MAX]}], "items.sku": true},
+    });
+    shop.save(json!(vec![order; 60]), json!([])).await;
+    shop.save_types(["Other"; 2_500]).await;
+    let search =
+        async |query| shop.visitor.get(&format!("{EVENTS}?{}", page::encoded(&[("q", query)]))).await;
+
+    let query = "@type=Order and items.sku=true and till=t1";
+    let page = search(query).await;
+    page.says(200, "matches 60 events").says(200, "Typeitems.skutillData");
+    page.says(200, "Ordera\", 18446744073709551615, truet1{");
+    let file = shop.visitor.get(page.link("Download all matches").unwrap()).await.answer;
+    let printed = support::shell::Shell::new()
+        .ok(&format!("tidemark read shop --url {} --query '{query}' 2>notes", shop.api.url))
+        .await;
+    assert_eq!((file.text.lines().count(), &file.text), (60, &printed));
+    assert_eq!(file.header("content-disposition"), "attachment; filename=\"shop.ndjson\"");
+
+    search("@type=Other").await.says(200, "matches at least ");
+    let all = shop.visitor.get(search("").await.link("Download all events").unwrap()).await;
+    assert_eq!(all.answer.text.lines().count(), 2_560);
+    assert_eq!(shop.visitor.get("/console/b/missing/raw").await.answer.status, 404);
+}

@@ -141,3 +141,36 @@ async fn without_a_leader_every_page_shows_what_the_node_had_and_no_button_write
         .says(200, "Node 3 does not answer");
     assert_eq!(admin.get("/console/b/shop").await.rows().len(), 4);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_overview_adds_up_the_saves_of_all_members_and_names_those_that_are_missing() {
+    let mut shop = Shop::start(3, |_| {}).await;
+    shop.save_types(["A", "B"]).await;
+    let once = json!({
+        "boundary": "shop", "events": [{"eventType": "Once", "data": {}}],
+        "consistency": [{"query": "@type=Once", "position": "none"}],
+    });
+    for (index, status) in [(1, 200), (2, 409)] {
+        assert_eq!(
+            Api::at(&shop.cluster.address(index)).ask("EventStore/SaveEvents", once.clone()).await.status,
+            status
+        );
+    }
+    let shows = async |visitor: &Visitor, saves: &str, conflicts: &str| {
+        let page = visitor.get("/console/").await;
+        let figures = Vec::from_iter(page.all("strong").map(|figure| &*figure.text));
+        matches!(figures[..], [.., a, b, latency] if (a, b) == (saves, conflicts) && latency.ends_with(" ms"))
+    };
+    wait_until("all members count", async || shows(&shop.visitor, "2", "1").await).await;
+    let page = shop.visitor.get("/console/").await;
+    let cell = |label| &page.all("td").find(|cell| cell.attribute("data-label") == Some(label)).unwrap().text;
+    assert!(
+        page.rows()[0] == "shop" && cell("Events") == "3" && cell("Size").ends_with('B'),
+        "{}",
+        page.text
+    );
+
+    shop.cluster.stop_node(2).await;
+    wait_until("two members count", async || shows(&shop.visitor, "2", "0").await).await;
+    shop.visitor.get("/console/").await.says(200, "that node 3 received are missing");
+}

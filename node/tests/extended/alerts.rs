@@ -73,12 +73,12 @@ fn scenario(alert: &str, fires: bool) -> Value {
 async fn each_rule_fires_for_its_problem_and_is_silent_without_it() {
     let shell = Shell::new();
     let rules = [NODES, BACKUPS].concat();
-let alerts = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: Tidemark"));
+    let alerts = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: Tidemark"));
     let tests = Vec::from_iter(alerts.flat_map(|alert| [scenario(alert, false), scenario(alert, true)]));
     assert_eq!(tests.len(), 2 * rules.matches("expr:").count());
     let file = json!({"rule_files": ["nodes", "backups"], "evaluation_interval": "30s", "tests": tests});
     std::fs::write(shell.dir.path().join("nodes"), NODES).unwrap();
-std::fs::write(shell.dir.path().join("backups"), BACKUPS).unwrap();
+    std::fs::write(shell.dir.path().join("backups"), BACKUPS).unwrap();
     std::fs::write(shell.dir.path().join("tests"), file.to_string()).unwrap();
     shell.ok("promtool test rules tests").await;
 }

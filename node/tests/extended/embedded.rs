@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use tidemark_client::{Client, Credentials, EventToSave, Options, Received, SaveRequest, v1};
-use tidemark_node::{config::{Config, Sources}, node::Node};
+use tidemark_node::{
+    config::{Config, Sources},
+    node::Node,
+};
 
 use crate::support::{boundary, create, everything, shell::Shell};
 
@@ -37,7 +40,8 @@ async fn a_client_stays_with_its_directory_through_a_restart() {
     assert!(other.get_events(everything("b")).await.is_err());
 
     node.shutdown().await;
-    let refused = Client::connect(Options { request_timeout: Duration::from_secs(1), ..options }).await.unwrap_err();
+    let refused =
+        Client::connect(Options { request_timeout: Duration::from_secs(1), ..options }).await.unwrap_err();
     assert!(refused.to_string().contains("the embedded node is not running"), "{refused}");
     let node = start("own").await.unwrap();
     client.save(save(1)).await.unwrap();
@@ -49,7 +53,8 @@ async fn a_client_stays_with_its_directory_through_a_restart() {
 async fn callers_in_the_process_pass_the_access_gate() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(Config::embedded(dir.path())).await.unwrap();
-    let connect = |credentials| Client::connect(Options { credentials, ..Options::in_process(node.dialer()) });
+    let connect =
+        |credentials| Client::connect(Options { credentials, ..Options::in_process(node.dialer()) });
     let admin = connect(Some(Credentials::token_file(dir.path().join("admin.token")))).await.unwrap();
     admin.list_users().await.unwrap();
     let refused = connect(None).await.unwrap().list_users().await.unwrap_err();

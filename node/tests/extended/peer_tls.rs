@@ -67,7 +67,7 @@ async fn ask(cluster: &Cluster, certificates: Option<Certificates>) -> Result<De
         },
     );
     let address = PeerAddress { node_id: 1, address: info.members[0].peer_address.clone() };
-    transport.connect(&address, Lane::Control).describe(DescribeRequest {}).await
+    transport.connect(&address, Lane::Control).describe(DescribeRequest::default()).await
 }
 
 fn certificates(trusted: &Authority, signed_by: &Authority) -> Certificates {

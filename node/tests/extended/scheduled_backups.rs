@@ -9,7 +9,9 @@ const MEMBER: &str = "--node-id 1 --initial-members 1=$HOST:7501";
 async fn neither_a_failure_nor_an_emptied_cluster_displaces_good_backups() {
     let shell = Shell::new();
     let last_success = || shell.read("age.prom").split_whitespace().last().unwrap().parse::<u64>().unwrap();
-    let contents = async || shell.ok(r#"for file in kept/*; do tidemark verify $file --json | jq '[.backup.boundaries[] | select(.name == "b").events] | add'; done | sort | xargs"#).await;
+    let contents = async || {
+        shell.ok(r#"for file in kept/*; do tidemark verify $file --json | jq '[.backup.boundaries[] | select(.name == "b").events] | add'; done | sort | xargs"#).await
+    };
     shell.fails(&format!("mkdir kept; {BACKUP} --timeout 1"), "no node").await;
     assert_eq!(last_success(), 0);
 

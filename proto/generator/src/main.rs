@@ -37,11 +37,12 @@ const SECRETS: [&str; 4] = [
 ];
 
 /// Methods that services got after they were published.
-const LATER_METHODS: [&str; 11] = [
+const LATER_METHODS: [&str; 12] = [
     "change_boundary",
     "change_group",
     "count_events",
     "delete_position",
+    "get_activity",
     "get_dependents",
     "get_node_state",
     "get_write_result",

@@ -2,6 +2,8 @@
 //! [`query_text`](crate::query_text).
 
 pub mod erasure;
+#[cfg(feature = "event-lines")]
+pub mod event_lines;
 pub mod figures;
 pub mod grant;
 pub mod index;

@@ -24,6 +24,12 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
     ms.filter(|ms| *ms > 0).map(Duration::from_millis)
 }
 
+/// RFC 3339 in UTC with milliseconds.
+pub fn timestamp(at: &prost_types::Timestamp) -> String {
+    let second = prost_types::Timestamp { nanos: 0, ..*at }.to_string();
+    format!("{}.{:03}Z", second.trim_matches(['+', 'Z']), at.nanos / 1_000_000)
+}
+
 /// Whether `query` orders a field of the event by a date with a time of day.
 pub fn orders_by_time(query: &Query) -> bool {
     query.criteria.iter().flat_map(|criterion| &criterion.tags).any(|tag| {

@@ -53,6 +53,11 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// What to tell about this node.
     async fn describe(&self) -> Result<peer::DescribeResponse, PeerError>;
 
+    /// The saves that the node has received lately.
+    fn activity(&self) -> Option<peer::Activity> {
+        None
+    }
+
     /// How the node is secured, and whom it has refused.
     async fn describe_access(&self) -> Result<peer::DescribeAccessResponse, PeerError> {
         Err(PeerError::Unavailable("the node does not describe its access".to_owned()))
@@ -359,7 +364,13 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         self.peer_handler()?.forward(requests).await
     }
 
-    async fn describe(&self, _: peer::DescribeRequest) -> Result<peer::DescribeResponse, PeerError> {
+    async fn describe(&self, request: peer::DescribeRequest) -> Result<peer::DescribeResponse, PeerError> {
+        if request.activity {
+            return Ok(peer::DescribeResponse {
+                activity: self.peer_handler()?.activity(),
+                ..Default::default()
+            });
+        }
         self.peer_handler()?.describe().await
     }
 

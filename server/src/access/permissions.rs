@@ -94,6 +94,7 @@ needs! {
     "Cluster.GetClusterInfo", v1::GetClusterInfoRequest, |_| any();
     "Cluster.GetNodeState", v1::GetNodeStateRequest, |_| any();
     "Cluster.CompareReplicas", v1::CompareReplicasRequest, |_| all(&[Operate], "");
+    "Cluster.GetActivity", v1::GetActivityRequest, |_| all(&[Observe], "");
     "Cluster.Scrub", v1::ScrubRequest, |_| all(&[Operate], "");
     "Cluster.ChangeMembers", v1::ChangeMembersRequest, |r| all(&[Operate], "").named(describe(r.change.as_ref())).audited();
 

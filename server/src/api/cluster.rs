@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// A member that does not describe itself within this time is shown as unreachable.
-const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(800);
+pub(super) const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// A node has no leader if none with a quorum answers within this time.
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(500);
@@ -75,6 +75,7 @@ impl Api {
             disk_bytes: self.raft.space().disk_bytes().unwrap_or(0),
             certificate_expires_at_ms: self.access.certificate_expires_at_ms(),
             peer_certificate_expires_at_ms: self.access.peer_certificate_expires_at_ms(),
+            activity: None,
         }
     }
 
@@ -188,7 +189,8 @@ impl Api {
             return Ok(self.describe().await);
         }
         let (peer, asked) = (self.raft.peer(member), self.raft.contacts().ask());
-        let answer = tokio::time::timeout(DESCRIBE_TIMEOUT, peer.describe(peer::DescribeRequest {})).await;
+        let answer =
+            tokio::time::timeout(DESCRIBE_TIMEOUT, peer.describe(peer::DescribeRequest::default())).await;
         let described = answer.unwrap_or(Err(PeerError::TimedOut))?;
         self.raft.contacts().learn_clock(member.node_id, asked, described.wall_clock_ms);
         Ok(described)

@@ -1,6 +1,7 @@
 //! The API of a node, callable without a socket. The gRPC services are a thin layer over it.
 
 mod access;
+mod activity;
 mod backup;
 mod boundaries;
 mod cluster;

@@ -84,7 +84,7 @@ impl Api {
             Ok(ref mut valid) => (valid.request.events.len(), self.save(valid, deadline).await),
             Err(error) => (0, Err(*error)),
         };
-        self.stats.saved(events, &answer, save.began.elapsed());
+        self.stats.saved(events, &answer, save.began.elapsed(), self.environment.clock.wall_ms());
         answer
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use prometheus_client::metrics::{counter::Counter, family::Family, histogram::Histogram};
 use tidemark_proto::{ApiError, Retry, v1};
 
+use super::activity::LastHour;
 use crate::telemetry::durations::{Label, seconds};
 
 /// Counts since the node started.
@@ -16,13 +17,19 @@ pub(crate) struct ApiStats {
     pub(crate) events: Counter,
     /// From the request to the answer, whatever it is.
     pub(crate) save_seconds: Histogram,
+    pub(super) last_hour: LastHour,
 }
 
 const SAVE_RESULTS: [&str; 6] = ["written", "repeated", "conflict", "rejected", "unavailable", "unknown"];
 
 impl Default for ApiStats {
     fn default() -> Self {
-        let stats = Self { saves: Family::default(), events: Counter::default(), save_seconds: seconds() };
+        let stats = Self {
+            saves: Family::default(),
+            events: Counter::default(),
+            save_seconds: seconds(),
+            last_hour: LastHour::default(),
+        };
         // Prometheus needs a zero before the first save to compute a rate.
         for result in SAVE_RESULTS {
             drop(stats.saves.get_or_create(&[("result", result)]));
@@ -32,13 +39,20 @@ impl Default for ApiStats {
 }
 
 impl ApiStats {
-    pub(super) fn saved(&self, events: usize, answer: &Result<v1::WriteResult, ApiError>, took: Duration) {
+    pub(super) fn saved(
+        &self,
+        events: usize,
+        answer: &Result<v1::WriteResult, ApiError>,
+        took: Duration,
+        now_ms: u64,
+    ) {
         let result = save_result(answer);
         self.saves.get_or_create(&[("result", result)]).inc();
         if result == "written" {
             self.events.inc_by(events as u64);
         }
         self.save_seconds.observe(took.as_secs_f64());
+        self.last_hour.count(result, took, now_ms);
     }
 }
 

@@ -36,6 +36,10 @@ impl PeerHandler for NodePeerHandler {
         Ok(self.api()?.describe().await)
     }
 
+    fn activity(&self) -> Option<peer::Activity> {
+        Some(self.api.upgrade()?.activity_here())
+    }
+
     async fn describe_access(&self) -> Result<peer::DescribeAccessResponse, PeerError> {
         Ok(self.api()?.access().describe())
     }

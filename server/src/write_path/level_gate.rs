@@ -75,7 +75,7 @@ async fn level_of(raft: &Handle, member: &MemberStatus, until: Instant) -> (u64,
     if member.node_id == raft.identity().node_id {
         return (member.node_id, raft.contacts().own_feature_level());
     }
-    match timeout_at(until, raft.peer(member).describe(peer::DescribeRequest {})).await {
+    match timeout_at(until, raft.peer(member).describe(peer::DescribeRequest::default())).await {
         Ok(Ok(described)) => (member.node_id, described.feature_level.max(FEATURE_LEVEL_COMMON)),
         Ok(Err(_)) | Err(_) => (member.node_id, 0),
     }

@@ -402,7 +402,7 @@ mod tests {
                 expires_at: at(7, 0),
                 ..Default::default()
             };
-            let copy = parse(crate::output::event_lines::ndjson(&event).unwrap().as_bytes()).unwrap();
+            let copy = parse(crate::output::event_lines::ndjson(&event).as_bytes()).unwrap();
             assert_eq!(
                 (copy.data, copy.content_type, copy.ttl_ms),
                 (event.data, event.content_type, Some(1_100))

@@ -6609,6 +6609,32 @@ pub struct ReplicaDigest {
     #[prost(string, tag = "5")]
     pub problem: ::prost::alloc::string::String,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetActivityRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetActivityResponse {
+    /// 60 minutes, oldest first. The last one is still running. A member forgets its counts when it restarts.
+    #[prost(message, repeated, tag = "1")]
+    pub minutes: ::prost::alloc::vec::Vec<ActivityMinute>,
+    /// Members that did not respond, or whose release does not count.
+    #[prost(uint64, repeated, tag = "2")]
+    pub missing_node_ids: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ActivityMinute {
+    /// Milliseconds since 1970.
+    #[prost(uint64, tag = "1")]
+    pub start_ms: u64,
+    /// Saves that were written.
+    #[prost(uint64, tag = "2")]
+    pub saves: u64,
+    /// Saves whose condition no longer held.
+    #[prost(uint64, tag = "3")]
+    pub conflicts: u64,
+    /// The latency of all saves, whatever their result, rounded up by at most a fifth. 0: there was none.
+    #[prost(uint64, tag = "4")]
+    pub latency_p99_us: u64,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum NodeState {
@@ -6823,6 +6849,31 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("tidemark.v1.Cluster", "GetNodeState"));
             self.inner.unary(req, path, codec).await
         }
+        /// Counts the saves that all members have received, in each minute of the last hour.
+        pub async fn get_activity(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetActivityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetActivityResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Cluster/GetActivity",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Cluster", "GetActivity"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Compares the digests of all replicas at one log entry.
         pub async fn compare_replicas(
             &mut self,
@@ -6924,6 +6975,14 @@ pub mod cluster_server {
             request: tonic::Request<super::GetNodeStateRequest>,
         ) -> std::result::Result<
             tonic::Response<super::GetNodeStateResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        /// Counts the saves that all members have received, in each minute of the last hour.
+        async fn get_activity(
+            &self,
+            request: tonic::Request<super::GetActivityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetActivityResponse>,
             tonic::Status,
         > { drop(request); Err(tonic::Status::unimplemented("")) }
         /// Compares the digests of all replicas at one log entry.
@@ -7100,6 +7159,51 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetNodeStateSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Cluster/GetActivity" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetActivitySvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::GetActivityRequest>
+                    for GetActivitySvc<T> {
+                        type Response = super::GetActivityResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetActivityRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::get_activity(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetActivitySvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -635,7 +635,30 @@ pub struct AppendResult {
     pub already_applied: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DescribeRequest {}
+pub struct DescribeRequest {
+    /// The response has only `activity`. Earlier releases ignore this.
+    #[prost(bool, tag = "1")]
+    pub activity: bool,
+}
+/// The saves that clients have sent to one member.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Activity {
+    #[prost(message, repeated, tag = "1")]
+    pub minutes: ::prost::alloc::vec::Vec<ActivityMinute>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ActivityMinute {
+    /// Since 1970.
+    #[prost(uint64, tag = "1")]
+    pub minute: u64,
+    #[prost(uint64, tag = "2")]
+    pub saves: u64,
+    #[prost(uint64, tag = "3")]
+    pub conflicts: u64,
+    /// A histogram, whose bucket `i` ends at 2^(i/4) microseconds.
+    #[prost(uint64, repeated, tag = "4")]
+    pub latencies: ::prost::alloc::vec::Vec<u64>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DescribeResponse {
     #[prost(uint64, tag = "1")]
@@ -705,6 +728,8 @@ pub struct DescribeResponse {
     pub scrubbed: u64,
     #[prost(string, tag = "30")]
     pub scrub_activity: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "31")]
+    pub activity: ::core::option::Option<Activity>,
 }
 /// As `tidemark.v1.CostlyCondition`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

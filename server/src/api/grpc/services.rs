@@ -232,6 +232,7 @@ service! {
 
 service! {
     Cluster [api, request, pass, deadline] {
+        get_activity(GetActivityRequest) -> GetActivityResponse = api.activity(request, deadline);
         scrub(ScrubRequest) -> ScrubResponse = api.scrub(&request, deadline);
         change_members(ChangeMembersRequest) -> ChangeMembersResponse = api.change_members(request, deadline);
     }

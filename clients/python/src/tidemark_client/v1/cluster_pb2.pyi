@@ -266,3 +266,27 @@ class ReplicaDigest(_message.Message):
     row_count: int
     problem: str
     def __init__(self, node_id: _Optional[int] = ..., digest: _Optional[bytes] = ..., applied_index: _Optional[int] = ..., row_count: _Optional[int] = ..., problem: _Optional[str] = ...) -> None: ...
+
+class GetActivityRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class GetActivityResponse(_message.Message):
+    __slots__ = ("minutes", "missing_node_ids")
+    MINUTES_FIELD_NUMBER: _ClassVar[int]
+    MISSING_NODE_IDS_FIELD_NUMBER: _ClassVar[int]
+    minutes: _containers.RepeatedCompositeFieldContainer[ActivityMinute]
+    missing_node_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, minutes: _Optional[_Iterable[_Union[ActivityMinute, _Mapping]]] = ..., missing_node_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class ActivityMinute(_message.Message):
+    __slots__ = ("start_ms", "saves", "conflicts", "latency_p99_us")
+    START_MS_FIELD_NUMBER: _ClassVar[int]
+    SAVES_FIELD_NUMBER: _ClassVar[int]
+    CONFLICTS_FIELD_NUMBER: _ClassVar[int]
+    LATENCY_P99_US_FIELD_NUMBER: _ClassVar[int]
+    start_ms: int
+    saves: int
+    conflicts: int
+    latency_p99_us: int
+    def __init__(self, start_ms: _Optional[int] = ..., saves: _Optional[int] = ..., conflicts: _Optional[int] = ..., latency_p99_us: _Optional[int] = ...) -> None: ...

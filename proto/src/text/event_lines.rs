@@ -1,22 +1,26 @@
 //! Formats an event as one line of JSON.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use serde_json::{json, value::RawValue};
-use tidemark_proto::v1::{Event, EventToSave, event_to_save::Delivery};
-use tidemark_server::convert::attributes_to_json;
+use serde_json::{Map, Value, json, map::Entry, value::RawValue};
 
+use super::times::timestamp;
 use crate::{
-    arguments::{position::shown, query::expectation_text, time::timestamp},
-    exit::CliError,
+    query_text::observation_text,
+    v1::{self, Event, EventToSave, event_to_save::Delivery},
 };
 
 /// The event as one line: what `tidemark append` takes, and what the store set.
-pub fn ndjson(event: &Event) -> Result<String, CliError> {
+pub fn ndjson(event: &Event) -> String {
     let mut line = format!(
         "{{\"position\":{},\"event_id\":{},{}",
-        json!(shown(event.position.as_ref())),
+        json!(
+            event
+                .position
+                .map(|at| format!("{}/{}", at.commit_position, at.prepare_position))
+                .unwrap_or_default()
+        ),
         json!(event.event_id),
-        content_fields(event)?
+        content_fields(event)
     );
     if let (Some(created), Some(expires)) = (&event.date_created, &event.expires_at) {
         let ms =
@@ -28,15 +32,15 @@ pub fn ndjson(event: &Event) -> Result<String, CliError> {
         line.push_str(&format!(",\"erasure\":{}", json!(event.erasure)));
     }
     if let Some(condition) = &event.condition {
-        let fire_if: Vec<_> = condition.fire_if.iter().map(expectation_text).collect();
+        let fire_if: Vec<_> = condition.fire_if.iter().map(observation_text).collect();
         line.push_str(&format!(",\"handle\":{},\"fire_if\":{}", condition.handle, json!(fire_if)));
     }
     line.push_str(&format!(",\"write_id\":{},\"date\":{}}}", json!(event.write_id), json!(date(event))));
-    Ok(line)
+    line
 }
 
 /// An event that is yet to be saved, as one line that `tidemark append` takes.
-pub fn unsaved_ndjson(event: &EventToSave) -> Result<String, CliError> {
+pub fn unsaved_ndjson(event: &EventToSave) -> String {
     let EventToSave {
         event_id,
         event_type,
@@ -49,10 +53,10 @@ pub fn unsaved_ndjson(event: &EventToSave) -> Result<String, CliError> {
         fire_if,
     } = event.clone();
     let content = Event { event_type, data, metadata, content_type, attributes, ..Event::default() };
-    let fire_if: Vec<_> = fire_if.iter().map(expectation_text).collect();
+    let fire_if: Vec<_> = fire_if.iter().map(observation_text).collect();
     let fields = [
         (!event_id.is_empty()).then(|| format!("\"event_id\":{}", json!(event_id))),
-        Some(content_fields(&content)?),
+        Some(content_fields(&content)),
         delivery.map(|delivery| match delivery {
             Delivery::DelayMs(ms) => format!("\"delay_ms\":{ms}"),
             Delivery::DeliverAtMs(ms) => format!("\"deliver_at_ms\":{ms}"),
@@ -60,35 +64,55 @@ pub fn unsaved_ndjson(event: &EventToSave) -> Result<String, CliError> {
         ttl_ms.map(|ms| format!("\"ttl_ms\":{ms}")),
         (!fire_if.is_empty()).then(|| format!("\"fire_if\":{}", json!(fire_if))),
     ];
-    Ok(format!("{{{}}}", fields.into_iter().flatten().collect::<Vec<_>>().join(",")))
+    format!("{{{}}}", fields.into_iter().flatten().collect::<Vec<_>>().join(","))
 }
 
 /// Type, data, metadata and attributes.
-fn content_fields(event: &Event) -> Result<String, CliError> {
+fn content_fields(event: &Event) -> String {
     let attributes = attributes_to_json(&event.attributes);
-    let mut line = format!("\"event_type\":{}{}", json!(event.event_type), data_fields(event)?);
+    let mut line = format!("\"event_type\":{}{}", json!(event.event_type), data_fields(event));
     if !event.metadata.is_empty() {
-        line.push_str(&format!(",\"metadata\":{}", payload(&event.metadata)?));
+        line.push_str(&format!(",\"metadata\":{}", payload(&event.metadata)));
     }
     if !attributes.is_empty() {
-        line.push_str(&format!(",\"attributes\":{}", serde_json::Value::Object(attributes)));
+        line.push_str(&format!(",\"attributes\":{}", Value::Object(attributes)));
     }
-    Ok(line)
+    line
 }
 
 /// The fields that hold the data, each after a comma. Other content types than JSON keep every byte in `data_base64`, and have
 /// `data` too if they are text.
-fn data_fields(event: &Event) -> Result<String, CliError> {
+fn data_fields(event: &Event) -> String {
     let is_json = is_json(&event.content_type);
     let mut fields = String::new();
     if is_json || str::from_utf8(&event.data).is_ok() {
-        fields = format!(",\"data\":{}", payload(&event.data)?);
+        fields = format!(",\"data\":{}", payload(&event.data));
     }
     if !is_json {
         let (content_type, encoded) = (json!(event.content_type), BASE64_STANDARD.encode(&event.data));
         fields.push_str(&format!(",\"content_type\":{content_type},\"data_base64\":\"{encoded}\""));
     }
-    Ok(fields)
+    fields
+}
+
+/// An object with a member for each key. A key with several values has a list.
+pub fn attributes_to_json(attributes: &[v1::Attribute]) -> Map<String, Value> {
+    let mut object = Map::new();
+    for attribute in attributes {
+        let value = match &attribute.value {
+            Some(v1::attribute::Value::Text(text)) => Value::from(text.as_str()),
+            Some(v1::attribute::Value::Integer(integer)) => Value::from(*integer),
+            None => Value::Null,
+        };
+        match object.entry(&attribute.key) {
+            Entry::Vacant(member) => drop(member.insert(value)),
+            Entry::Occupied(member) => match member.into_mut() {
+                Value::Array(values) => values.push(value),
+                first => *first = Value::Array(vec![first.take(), value]),
+            },
+        }
+    }
+    object
 }
 
 /// Whether data of this type is JSON.
@@ -97,12 +121,11 @@ pub fn is_json(content_type: &str) -> bool {
 }
 
 /// JSON on one line with its numbers as they are stored; payloads of other content types as a text.
-pub fn payload(data: &[u8]) -> Result<String, CliError> {
+pub fn payload(data: &[u8]) -> String {
     match serde_json::from_slice::<&RawValue>(data) {
         // Line breaks in JSON can stand between tokens only, where a blank means the same.
-        Ok(raw) => Ok(raw.get().replace(['\n', '\r'], " ")),
-        Err(_) => serde_json::to_string(&String::from_utf8_lossy(data))
-            .map_err(|error| CliError::Output(error.into())),
+        Ok(raw) => raw.get().replace(['\n', '\r'], " "),
+        Err(_) => json!(String::from_utf8_lossy(data)).to_string(),
     }
 }
 
@@ -113,11 +136,8 @@ pub fn date(event: &Event) -> String {
 
 #[cfg(test)]
 mod tests {
-    use tidemark_proto::v1::attribute;
-
-    use tidemark_proto::v1::{Attribute, Position};
-
     use super::*;
+    use crate::v1::{Attribute, Position, attribute};
 
     fn event() -> Event {
         Event {
@@ -135,15 +155,12 @@ mod tests {
     #[test]
     fn a_line_has_position_write_id_and_date_and_keeps_numbers() {
         let expected = r#"{"position":"3/7","event_id":"e\"1","event_type":"T","data":{"b":1.50, "a":1e3},"attributes":{"n":-7},"write_id":"w","date":"2013-01-01T00:00:00.005Z"}"#;
-        assert_eq!(ndjson(&event()).unwrap(), expected);
+        assert_eq!(ndjson(&event()), expected);
     }
 
     #[test]
     fn opaque_data_is_shown_as_text() {
         let opaque = Event { data: (&b"\xff\x00x"[..]).into(), ..event() };
-        assert!(
-            ndjson(&opaque).unwrap().contains(r#""data":"\ufffd"#)
-                || ndjson(&opaque).unwrap().contains("\u{fffd}")
-        );
+        assert!(ndjson(&opaque).contains(r#""data":"\ufffd"#) || ndjson(&opaque).contains("\u{fffd}"));
     }
 }

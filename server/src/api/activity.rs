@@ -1,0 +1,122 @@
+//! The saves of the last hour by minute, for graphs that need no Prometheus.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use parking_lot::Mutex;
+use tidemark_proto::{ApiError, peer, v1};
+use tidemark_raft::MemberStatus;
+use tokio::time::{Instant, timeout_at};
+
+use super::{Api, cluster::DESCRIBE_TIMEOUT};
+
+const MINUTES: u64 = 60;
+const MINUTE_MS: u64 = 60_000;
+const BUCKETS_PER_DOUBLING: f64 = 4.0;
+
+/// Each minute replaces the one an hour before it.
+#[derive(Debug)]
+pub(super) struct LastHour(Mutex<Vec<peer::ActivityMinute>>);
+
+impl Default for LastHour {
+    fn default() -> Self {
+        Self(Mutex::new(vec![peer::ActivityMinute::default(); MINUTES as usize]))
+    }
+}
+
+impl LastHour {
+    pub(super) fn count(&self, result: &str, took: Duration, now_ms: u64) {
+        let bucket = ((took.as_secs_f64() * 1e6).log2() * BUCKETS_PER_DOUBLING).ceil() as usize;
+        let (minute, mut minutes) = (now_ms / MINUTE_MS, self.0.lock());
+        let counts = &mut minutes[(minute % MINUTES) as usize];
+        if counts.minute != minute {
+            *counts = peer::ActivityMinute { minute, ..Default::default() };
+        }
+        counts.saves += u64::from(result == "written");
+        counts.conflicts += u64::from(result == "conflict");
+        counts.latencies.resize(counts.latencies.len().max(bucket + 1), 0);
+        counts.latencies[bucket] += 1;
+    }
+}
+
+impl Api {
+    pub(crate) fn activity_here(&self) -> peer::Activity {
+        peer::Activity { minutes: self.stats.last_hour.0.lock().clone() }
+    }
+
+    pub(super) async fn activity(
+        &self,
+        _: v1::GetActivityRequest,
+        deadline: Instant,
+    ) -> Result<v1::GetActivityResponse, ApiError> {
+        let (members, deadline) =
+            (self.raft.status().members, deadline.min(Instant::now() + DESCRIBE_TIMEOUT));
+        let answers = join_all(members.iter().map(|member| self.activity_of(member, deadline))).await;
+        let missing = members.iter().zip(&answers).filter(|(_, answer)| answer.is_none());
+        let missing_node_ids = missing.map(|(member, _)| member.node_id).collect();
+        let counts = Vec::from_iter(answers.into_iter().flatten().flat_map(|answer| answer.minutes));
+        Ok(v1::GetActivityResponse {
+            minutes: merge(&counts, self.environment.clock.wall_ms()),
+            missing_node_ids,
+        })
+    }
+
+    async fn activity_of(&self, member: &MemberStatus, deadline: Instant) -> Option<peer::Activity> {
+        if member.node_id == self.raft.identity().node_id {
+            return Some(self.activity_here());
+        }
+        timeout_at(deadline, self.raft.peer(member).describe(peer::DescribeRequest { activity: true }))
+            .await
+            .ok()?
+            .ok()?
+            .activity
+    }
+}
+
+fn merge(counts: &[peer::ActivityMinute], now_ms: u64) -> Vec<v1::ActivityMinute> {
+    let merged = |minute| {
+        let members = || counts.iter().filter(move |counts| counts.minute == minute);
+        v1::ActivityMinute {
+            start_ms: minute * MINUTE_MS,
+            saves: members().map(|counts| counts.saves).sum(),
+            conflicts: members().map(|counts| counts.conflicts).sum(),
+            latency_p99_us: p99_us(
+                members().flat_map(|counts| counts.latencies.iter().copied().enumerate()).collect(),
+            ),
+        }
+    };
+    let last = now_ms / MINUTE_MS;
+    (last.saturating_sub(MINUTES - 1)..=last).map(merged).collect()
+}
+
+fn p99_us(mut buckets: Vec<(usize, u64)>) -> u64 {
+    buckets.sort_unstable();
+    let (all, mut slower) = (buckets.iter().map(|(_, count)| count).sum::<u64>(), 0);
+    let found = buckets.into_iter().rfind(|(_, count)| {
+        slower += count;
+        slower > all / 100
+    });
+    found.map_or(0, |(bucket, _)| (bucket as f64 / BUCKETS_PER_DOUBLING).exp2().ceil() as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_add_up_by_minute_and_older_hours_do_not_count() {
+        let (one, other, ms) = (LastHour::default(), LastHour::default(), Duration::from_millis);
+        one.count("written", ms(1), 39 * MINUTE_MS);
+        one.count("written", ms(1), 40 * MINUTE_MS);
+        one.count("unknown", Duration::ZERO, 41 * MINUTE_MS);
+        (0..98).for_each(|at| one.count("written", ms(1), 100 * MINUTE_MS + at));
+        other.count("conflict", ms(30), 100 * MINUTE_MS);
+        other.count("written", ms(9_000), 101 * MINUTE_MS - 1);
+
+        let hour = merge(&[one.0.into_inner(), other.0.into_inner()].concat(), 100 * MINUTE_MS);
+        let figures =
+            Vec::from_iter(hour.iter().map(|minute| (minute.saves, minute.conflicts, minute.latency_p99_us)));
+        assert_eq!(hour[0].start_ms, 41 * MINUTE_MS);
+        assert_eq!(figures, [&[(0, 0, 1)][..], &[(0, 0, 0); 58], &[(99, 1, 32_768)]].concat());
+    }
+}
