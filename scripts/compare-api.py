@@ -17,6 +17,8 @@ ALLOWED = [
     rf"^(constructible_struct_adds_field|enum_variant_added): .*{GENERATED}",
     r"^constructible_struct_adds_field: field \w*Config\.\w+ in .*server/src/config/settings\.rs",
     r"/tidemark\.(record|peer\.v1)\.rs",
+    # Now a re-export from `proto`, which the tool does not follow. The relay calls it by this path.
+    r"^function_missing: function tidemark_server::convert::attributes_to_json,",
 ]
 EXIT_LINTS_FAILED = 100
 
