@@ -8,6 +8,8 @@
 # These two variables open the node to anyone who can reach it, without TLS or authentication, so the image does not set
 # them. docs/security.md shows how to secure a node.
 
+ARG RUNTIME=debian:bookworm-slim
+
 FROM rust:1.95.0-bookworm AS build
 WORKDIR /src
 COPY rust-toolchain.toml ./
@@ -21,17 +23,20 @@ COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
     scripts/with-rocksdb.sh cargo build --locked --release -p tidemark-node --features rocksdb \
-    && install -D target/release/tidemark /out/tidemark
+    && mkdir /out && objcopy --strip-debug target/release/tidemark /out/tidemark
 
-FROM debian:bookworm-slim
-RUN useradd --system --uid 10001 --home-dir /var/lib/tidemark --create-home tidemark
+FROM ${RUNTIME}
+RUN groupadd --gid 10001 tidemark && useradd --uid 10001 --gid 10001 --home-dir /var/lib/tidemark --create-home tidemark
 COPY --from=build /out/tidemark /usr/local/bin/tidemark
-USER tidemark
+# Numeric, so that Kubernetes can check runAsNonRoot.
+USER 10001:10001
 WORKDIR /var/lib/tidemark
 ENV TIDEMARK_DATA_DIR=/var/lib/tidemark/data
 VOLUME /var/lib/tidemark
 EXPOSE 7400 7401
 # The node hands leadership over and flushes within ten seconds.
 STOPSIGNAL SIGTERM
+# It finds the node through the same variables, and does not see its flags.
+HEALTHCHECK --interval=10s --start-period=5m CMD ["tidemark", "health"]
 ENTRYPOINT ["tidemark"]
 CMD ["server"]

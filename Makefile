@@ -181,15 +181,11 @@ release: ## Builds the optimised binary with both engines: target/release/tidema
 	scripts/with-rocksdb.sh cargo build --locked --release -p tidemark-node --features rocksdb
 
 packages: program = $(target_dir)/release/tidemark$(if $(filter no,$(PGO)),,-pgo)
-packages: ## Writes the wheels and npm packages of the clients and the server into target/packages (PGO=no is quicker)
+packages: ## Writes the archive, .deb, image, wheels, npm packages and crates into target/packages (PGO=no is quicker)
 	$(if $(filter no,$(PGO)),$(MAKE) release,scripts/with-rocksdb.sh scripts/build-pgo.py $(program))
-	@scripts/system-packages.sh clients
-	scripts/clients.sh build
-	scripts/clients.sh package $(target_dir)/packages
-	strip -o $(target_dir)/release/tidemark-stripped $(program)
-	scripts/package-server.py $(target_dir)/release/tidemark-stripped $(target_dir)/packages
+	scripts/packages.sh $(program) $(target_dir)/packages
 
-release-check: ## Checks source compatibility, a rolling upgrade and the installation
+release-check: ## Checks source compatibility, a rolling upgrade and all packages; needs root (PGO=no is quicker)
 	@scripts/test.sh $@
 
 upgrade: N ?= 1

@@ -8,10 +8,6 @@ keep=no
 if [ "${1:-}" = --keep ]; then keep=yes; shift; fi
 [ $# -gt 0 ] || set -- "scripts/system-packages.sh base" "make demo" "make rocksdb-lib"
 [ "$(id -u)" -eq 0 ] || { echo "a fresh machine is made by root: run it with sudo" >&2; exit 1; }
-if ! command -v mmdebstrap >/dev/null; then
-    apt-get update -qq
-    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq mmdebstrap >&2
-fi
 machine=$(mktemp -d "${TMPDIR:-/tmp}/fresh-machine.XXXXXX")
 mounts=()
 
@@ -29,12 +25,7 @@ share() { # folder, where; read-only
     mount -o remount,bind,ro "$machine$2"
 }
 
-release=$(. /etc/os-release && echo "$VERSION_CODENAME")
-echo "making a minimal $release in $machine" >&2
-# The package sources of this machine, so that mirrors and proxies that are set up here work there.
-sources=(/etc/apt/sources.list)
-[ -s "${sources[0]}" ] || sources=(/etc/apt/sources.list.d/*.sources)
-mmdebstrap --quiet --variant=minbase --include=ca-certificates "$release" "$machine" "${sources[@]}"
+"$here/scripts/minimal-debian.sh" "$machine" ca-certificates
 for file in /etc/apt/apt.conf.d/*; do
     cp -n "$file" "$machine/etc/apt/apt.conf.d/" 2>/dev/null || true
 done

@@ -123,10 +123,12 @@ def write_npm_package(binary: Binary, directory: Path) -> Path:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary", type=Path, help="it is packed as it is, so strip it first")
+    parser.add_argument("binary", type=Path, help="it is packed as it is")
     parser.add_argument("directory", type=Path, nargs="?", default=ROOT / "target/packages")
+    parser.add_argument("--licence", type=Path, action="append", default=[], help="a further licence file")
     options = parser.parse_args()
     try:
+        LICENCES.update({file.name: file.read_bytes() for file in options.licence})
         binary = read_binary(options.binary)
         options.directory.mkdir(parents=True, exist_ok=True)
         print(write_wheel(binary, options.directory))

@@ -66,5 +66,15 @@ if [ ! -f "$name-$way/librocksdb.a" ]; then
         compile upstream
     fi
 fi
+# Replaces the link by a copy with one more object, also in a directory that an older clone has made.
+cxx_library=$name-$way/libstdc++.a
+if [ "$(uname -s)" = Linux ] && [ -L "$cxx_library" ] && [ -f "$cxx_library" ]; then
+    copy=$(mktemp -d "$name-$way/copy.XXXXXX")
+    install -m 644 "$cxx_library" "$copy"
+    "${CC:-cc}" -c -O2 -fPIC -fvisibility=hidden -o "$copy/arc4random.o" "$here/storage/rocksdb-lib/arc4random.c"
+    ar rs "$copy/libstdc++.a" "$copy/arc4random.o"
+    mv "$copy/libstdc++.a" "$cxx_library"
+    rm -r "$copy"
+fi
 ln -sfn "$name-$way" "$here/.rocksdb"
 echo "$name-$way"

@@ -14,6 +14,9 @@
 #   browser   Chromium, its driver and nginx, for the tests of the console
 #   alerts    promtool, which tests the alerting rules
 #   perf      perf, which counts the calls and context switches of a node
+#   debian    mmdebstrap, which writes a minimal Debian into a folder
+#   image     buildah, which builds the image without a Docker engine
+#   packages  lintian and systemd-nspawn, for the tests of the packages
 #   peers     etcd, and what the other stores and their clients need to be installed
 #
 # Each check looks for a package in the way that the build will use it. Tests set SYSTEM_ROOT, a prefix of the searched
@@ -103,6 +106,16 @@ if [ "${1:-base}" = alerts ]; then
 fi
 if [ "${1:-base}" = perf ]; then
     command -v perf >/dev/null || missing+=(linux-perf)
+fi
+if [ "${1:-base}" = debian ]; then
+    command -v mmdebstrap >/dev/null || missing+=(mmdebstrap)
+fi
+if [ "${1:-base}" = image ]; then
+    command -v buildah >/dev/null || missing+=(buildah)
+fi
+if [ "${1:-base}" = packages ]; then
+    command -v lintian >/dev/null || missing+=(lintian)
+    command -v systemd-nspawn >/dev/null || missing+=(systemd-container)
 fi
 if [ "${1:-base}" = peers ]; then
     command -v etcd >/dev/null || missing+=(etcd-server)

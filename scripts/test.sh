@@ -178,7 +178,7 @@ relays() { "$built/chaos" relay --part interruptions --rounds 1 --engine "$1" --
 subscribers() { "$built/chaos" subscriptions --part failover --kills 2 --engine "$1"; }
 cancellations() { "$built/chaos" schedules --part races --races 1000 --engine "$1"; }
 consumers() { "$built/chaos" groups --part settle --events 5000 --kills 1 --engine "$1"; }
-demo() { "$built/tidemark" demo --engine "$1"; }
+demo() { (cd "$built" && ./tidemark demo --engine "$1"); }
 
 tier_test-faults() {
     install_nats
@@ -265,7 +265,10 @@ tier_test-clients() {
     step "seeded faults of a client are caught" client_faults
 }
 
-installation() { CARGO_INSTALL_ROOT=$built cargo install --locked --path node && "$built/bin/tidemark" demo; }
+installation() {
+    local clone=$PWD
+    (cd "$built" && cargo install --locked --root . --git "file://$clone" tidemark-node && bin/tidemark demo)
+}
 
 tier_release-check() {
     scripts/system-packages.sh base
@@ -273,7 +276,14 @@ tier_release-check() {
     step "rolling upgrade from $last_release" make upgrade FROM="$last_release"
     step "tests compile with SQLite alone" one_engine sqlite --all-targets
     step "tests compile with RocksDB alone" one_engine rocksdb --all-targets
-    step "the README's installation runs the demo" installation
+    step "cargo install gives a program that runs the demo" installation
+    step "packages" make packages
+    if [ "$(id -u)" = 0 ]; then
+        step "each package installs and runs" scripts/check-packages.sh "$target/packages"
+        step "docs/deployment.md, on three machines with systemd" scripts/check-deployment.py "$target/packages"
+    else
+        skip "the tests of the packages need root"
+    fi
 }
 
 for tier in "${@:-}"; do
