@@ -4,7 +4,7 @@
 
 use std::{convert::Infallible, time::Duration};
 
-use tidemark_client::{ApiError, Client, Error, Received, v1};
+use tidemark_client::{ApiError, Client, Error, Received, Subscription, v1};
 use tidemark_proto::query_text::{observed_text, parse_position};
 use tokio::time::{Instant, sleep};
 
@@ -15,6 +15,9 @@ const HEARTBEAT_MS: u32 = 1_000;
 const STANDBY: Duration = Duration::from_millis(250);
 const REPORT_EVERY: Duration = Duration::from_secs(5);
 const POLL_MAX: Duration = Duration::from_millis(50);
+/// While it catches up, a batch grows until it has reached one of these.
+const BATCH_EVENTS: usize = 2_000;
+const BATCH_BYTES: usize = 1 << 20;
 
 /// Events in the order of the log, each with the stored event that it was decoded from.
 pub type Batch<E> = Vec<(E, v1::Event)>;
@@ -133,7 +136,7 @@ impl<M: ReadModel> Projection<M> {
     /// Ends at `target`, or when another instance has the name or has changed the checkpoint.
     async fn follow(&self, target: Option<v1::Position>) -> Result<(), ProjectionError> {
         let mut checkpoint = self.model.checkpoint(&self.name).await?;
-        let mut subscription = self.client.subscribe(v1::CatchUpSubscribeToEventsRequest {
+        let subscription = self.client.subscribe(v1::CatchUpSubscribeToEventsRequest {
             boundary: self.boundary.clone(),
             query: Some(self.query.clone()),
             after_position: Some(self.parse(&checkpoint)?.0),
@@ -141,40 +144,47 @@ impl<M: ReadModel> Projection<M> {
             heartbeat_ms: HEARTBEAT_MS,
             ..Default::default()
         });
-        let (mut reported, mut report_at) = (None, Instant::now());
+        let mut source = Source { subscription, is_behind: true };
+        let (mut reported, mut report_at, mut ahead) = (None, Instant::now(), None);
         loop {
-            let first = match subscription.next().await {
-                Ok(Received::Event(event)) => Some(event),
-                Ok(Received::CaughtUp { .. } | Received::Heartbeat { .. }) => None,
-                Err(Error::Api(ApiError::SubscriberBusy { .. } | ApiError::LeaseLost)) => {
-                    sleep(STANDBY).await;
-                    return Ok(());
-                }
-                Err(error) => return Err(error.into()),
+            let batch = match ahead {
+                Some(batch) => batch,
+                None => source.take(1).await,
             };
-            let (origin, (_, known)) = (subscription.origin().unwrap_or_default(), self.parse(&checkpoint)?);
+            if let Err(ProjectionError::Client(Error::Api(
+                ApiError::SubscriberBusy { .. } | ApiError::LeaseLost,
+            ))) = batch
+            {
+                sleep(STANDBY).await;
+                return Ok(());
+            }
+            let (batch, position) = (batch?, source.subscription.position());
+            let (origin, (_, known)) =
+                (source.subscription.origin().unwrap_or_default(), self.parse(&checkpoint)?);
             if !origin.starts_with(known) && !known.starts_with(&origin) {
                 return Err(ProjectionError::OtherLog(self.name.clone()));
             }
-            let events = first.into_iter().chain(subscription.take_arrived());
-            let batch = events
-                .map(|event| Ok((M::Event::decode(&event)?, event)))
-                .collect::<Result<_, DecodeError>>()?;
-            let position = subscription.position();
             let next = format!("{} {}", observed_text(position.as_ref()), known.max(&origin));
-            let is_ours = if next == checkpoint {
-                self.model.checkpoint(&self.name).await? == checkpoint
-            } else {
-                self.model.advance(&self.name, &checkpoint, &next, batch).await?
+            let is_done = target.is_some() && position.map(order) >= target.map(order);
+            // The cluster's copy of the position holds retention back, and shows the lag. It must not include what is read ahead.
+            let reports = position != reported && (is_done || Instant::now() >= report_at);
+            let reads_ahead = source.is_behind && !reports && !is_done;
+            let applying = async {
+                if next == checkpoint {
+                    Ok(self.model.checkpoint(&self.name).await? == checkpoint)
+                } else {
+                    self.model.advance(&self.name, &checkpoint, &next, batch).await
+                }
             };
+            let reading =
+                async { Ok(if reads_ahead { Some(source.take(BATCH_EVENTS).await) } else { None }) };
+            let (is_ours, read) = tokio::try_join!(biased; applying, reading)?;
             if !is_ours {
                 return Ok(());
             }
-            checkpoint = next;
-            let is_done = target.is_some() && position.map(order) >= target.map(order);
-            // The cluster's copy of the position holds retention back, and shows the lag.
-            if position != reported && (is_done || Instant::now() >= report_at) {
-                subscription.commit().await?;
+            (checkpoint, ahead) = (next, read);
+            if reports {
+                source.subscription.commit().await?;
                 (reported, report_at) = (position, Instant::now() + REPORT_EVERY);
             }
             if is_done {
@@ -204,5 +214,28 @@ impl<M: ReadModel> Projection<M> {
         let position =
             if checkpoint.is_empty() { Some(v1::Position::default()) } else { parse_position(position) };
         Ok((position.ok_or_else(|| ProjectionError::OtherLog(self.name.clone()))?, origin))
+    }
+}
+
+struct Source {
+    subscription: Subscription,
+    /// The node has more to send at once.
+    is_behind: bool,
+}
+
+impl Source {
+    /// Decodes whole messages, until it has `wanted` events or the node has no more.
+    async fn take<E: DomainEvent>(&mut self, wanted: usize) -> Result<Batch<E>, ProjectionError> {
+        let (mut batch, mut bytes) = (Vec::with_capacity(wanted), 0);
+        while batch.len() < wanted && bytes < BATCH_BYTES {
+            let received = self.subscription.next().await?;
+            self.is_behind &= !matches!(received, Received::CaughtUp { .. });
+            let Received::Event(first) = received else { break };
+            for event in [first].into_iter().chain(self.subscription.take_arrived()) {
+                bytes += event.data.len() + event.metadata.len();
+                batch.push((E::decode(&event)?, event));
+            }
+        }
+        Ok(batch)
     }
 }

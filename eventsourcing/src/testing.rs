@@ -24,7 +24,9 @@ pub struct Fixture {
 impl Fixture {
     /// Starts the node in memory, without a socket.
     pub async fn start() -> Self {
-        let config = Config { engine: Engine::Memory, ..Config::embedded("unused") };
+        let mut config = Config { engine: Engine::Memory, ..Config::embedded("unused") };
+        // Allocating a segment is most of the start. This one still holds the largest entry.
+        config.raft.segment_bytes = config.limits.max_entry_bytes + (1 << 20);
         let node = Node::start(config).await.expect("the node starts");
         node.recovered().await;
         let client = Client::connect(Options::in_process(node.dialer())).await.expect("the node responds");

@@ -11,8 +11,8 @@ export type Decimal = AnyDecimal;
 
 const MARK = randomUUID();
 const MARKED = new RegExp(`"${MARK}([^"]*)"`, "g");
-/** A `number` holds any 15 digits, unless the exponent is extreme. */
-const MAY_ROUND = /\d[\d.]{15}|\d[eE][+-]?\d{3}/;
+/** A `number` holds any 15 digits, unless the exponent is extreme. Anchored, because many UUIDs have a part like `1e345`. */
+const MAY_ROUND = /(?:^|[:,[])\s*-?(?:[\d.]{16}|[\d.]+[eE][+-]?\d{3})/;
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[-+.\deE]*/g;
 
 /** Reads a stored number, or a string of one. For schemas: `z.transform(toDecimal)`. */

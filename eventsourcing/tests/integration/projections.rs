@@ -105,3 +105,20 @@ async fn a_checkpoint_of_another_log_is_refused() {
     assert!(matches!(outcomes[..], [Ok(()), Err(ProjectionError::OtherLog(_))]), "{outcomes:?}");
     assert_eq!(rows(&file), "a1");
 }
+
+#[tokio::test]
+async fn a_long_history_is_applied_once_and_in_order_although_a_batch_fails_on_the_way() {
+    let (test, file) = (Fixture::start().await, NamedTempFile::new().unwrap());
+    let (seen, db) = (projection(&test, &file, "a"), Connection::open(&file).unwrap());
+    test.given((1..=7_000).map(|n| Counted { n })).await;
+    db.execute_batch(
+        "CREATE TRIGGER t AFTER INSERT ON seen WHEN new.n = 3500 BEGIN SELECT raise(ABORT, ''); END",
+    )
+    .unwrap();
+    assert!(matches!(seen.catch_up().await, Err(ProjectionError::ReadModel(_))));
+    assert!((2..3_500).contains(&rows(&file).split(' ').count()));
+
+    db.execute_batch("DROP TRIGGER t").unwrap();
+    seen.catch_up().await.unwrap();
+    assert!(rows(&file).split(' ').eq((1..=7_000).map(|n| format!("a{n}"))));
+}
