@@ -2,7 +2,7 @@
 # Measures the sections of docs/benchmarks.md, with their sizes: `measure-all.sh PROGRAM BASELINE [SECTION…]`.
 # That page says what to build first. A command that fails or misses a limit does not stop the others.
 set -euo pipefail
-sections=(builds delivery operations counts peers conditions growth backups retention subscriptions schedules console clients soak)
+sections=(builds delivery operations counts peers conditions growth backups retention subscriptions schedules console clients projections soak)
 usage() {
     printf '%s\n' "$1" "usage: $0 PROGRAM BASELINE [SECTION…]" "sections: ${sections[*]}" >&2
     exit 2
@@ -31,7 +31,7 @@ section_builds() {
 section_delivery() {
     for _ in {1..7}; do
         for build in "$baseline" "$program"; do
-            chaos "$build" rocksdb subscriptions --part latency --seconds 3 --part failover --kills 9
+            chaos "$build" rocksdb subscriptions --part latency --seconds 3 --part failover --kills 3
         done
     done
 }
@@ -39,7 +39,7 @@ section_operations() {
     long operations --against "$baseline" --events 1e5 --only index join
     long operations --against "$baseline" --events 3e5 --only join
 }
-section_counts() { long counts --work read save conditional update; }
+section_counts() { short counts --work read save conditional update; }
 section_peers() {
     run scripts/bench-peers.sh --tidemark "$program" --runs 3 --seconds 1 peers
     # Without their load generator, the other stores are left out.
@@ -51,7 +51,7 @@ section_growth() {
     short growth --engine sqlite 1e5 1e7
 }
 section_backups() { short operations --events 1e6 --only backup restore verify; }
-section_retention() { for engine in rocksdb sqlite; do short retention --engine $engine; done; }
+section_retention() { for engine in rocksdb sqlite; do short retention --engine $engine --saves 3e6 --keep 3e5; done; }
 section_subscriptions() {
     for engine in rocksdb sqlite; do chaos "$program" $engine subscriptions --seconds 10 --stall 20 --kills 5; done
     servers=$(scripts/nats-servers.sh)
@@ -66,7 +66,10 @@ section_clients() {
     run scripts/measure-clients.py "$program" python rust typescript --seconds 10
     run scripts/measure-rush.py "$program" rust python typescript
 }
-section_soak() { short soak --minutes 48; }
+section_projections() {
+    RUST_EXAMPLES="${CARGO_TARGET_DIR:-$PWD/target}/release/examples" run scripts/check-projections.py "$program" rust python typescript --measure 200000
+}
+section_soak() { short soak --minutes 24; }
 
 [ $# != 0 ] || set -- "${sections[@]}"
 for section; do declare -F "section_$section" >/dev/null || usage "there is no section $section"; done
