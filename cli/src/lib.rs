@@ -14,13 +14,16 @@ mod boundary;
 mod cert;
 mod cluster;
 mod completions;
+mod connections;
 #[cfg(feature = "console")]
 mod console;
 mod consume;
 mod context;
 mod count;
+mod debug;
 mod demo;
 mod doctor;
+mod each_node;
 mod erasure;
 mod exit;
 mod explain;
@@ -182,6 +185,18 @@ enum Command {
         #[command(subcommand)]
         command: cluster::ClusterCommand,
     },
+    Connections {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: connections::ConnectionsArgs,
+    },
+    Debug {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(subcommand)]
+        command: debug::DebugCommand,
+    },
     #[cfg(feature = "console")]
     Console {
         #[command(flatten)]
@@ -324,6 +339,12 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
         }
         #[cfg(feature = "console")]
         Command::Console { connection, args } => console::run(&connection, &args, output).await,
+        Command::Connections { connection, args } => {
+            connections::run(&connection.client().await?, &args, output).await
+        }
+        Command::Debug { connection, command } => {
+            debug::run(&connection.client().await?, command, output).await
+        }
         Command::Backup { connection, args } => backup::run(&connection, args, output).await,
         Command::Export { connection, args } => {
             transfer::export::run(&connection.client_of_these().await?, args, output).await

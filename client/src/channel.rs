@@ -11,7 +11,10 @@ use tidemark_proto::{ApiError, CLUSTER_IDENTITY_KEY, ClusterIdentity, Dialer, Re
 use tokio::time::Instant;
 use tokio_rustls::rustls::{ClientConfig, pki_types::ServerName};
 use tonic::body::Body;
-use tonic::codegen::http::{HeaderValue, Request, Response, Uri, header::AUTHORIZATION};
+use tonic::codegen::http::{
+    HeaderValue, Request, Response, Uri,
+    header::{AUTHORIZATION, USER_AGENT},
+};
 use tonic::{Code, Status};
 use tower::util::BoxCloneService;
 use tower::{Service, service_fn};
@@ -140,6 +143,10 @@ impl Target {
         authorization: Option<HeaderValue>,
         mut request: Request<Body>,
     ) -> impl Future<Output = Result<Response<Body>, Status>> + use<> {
+        request.headers_mut().insert(
+            USER_AGENT,
+            const { HeaderValue::from_static(concat!("tidemark-rust/", env!("CARGO_PKG_VERSION"))) },
+        );
         if let Some(authorization) = authorization {
             request.headers_mut().insert(AUTHORIZATION, authorization);
         }

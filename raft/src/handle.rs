@@ -21,6 +21,7 @@ use crate::{
     barrier::ReadIndex,
     clocks::Clocks,
     counters::RaftCounters,
+    drain::Drain,
     error::{BarrierError, ChangeError, ProposeError},
     identity::Identity,
     log::LogHandle,
@@ -308,9 +309,14 @@ impl Handle {
         self.inner.contacts.disks.known.lock().problem
     }
 
-    /// Whether a follower has last told this leader of a [disk problem](Self::disk_problem). Then it cannot take over.
+    /// Whether a follower has last told this leader of a [disk problem](Self::disk_problem) or a drain. Then it should not take over.
     pub fn has_unhealthy_disk(&self, follower: NodeId) -> bool {
         self.inner.contacts.disks.is_unhealthy(follower)
+    }
+
+    /// Whether this member is being taken out of service.
+    pub fn drain(&self) -> &Drain {
+        &self.inner.contacts.drain
     }
 
     /// Whether this member sends its clients to others, whose disks are healthy.

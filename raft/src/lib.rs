@@ -13,6 +13,7 @@ mod convert;
 mod counters;
 mod database;
 pub mod disk_health;
+mod drain;
 pub mod environment;
 pub mod error;
 pub mod examination;
@@ -37,6 +38,7 @@ pub mod wake_ups;
 
 pub use convert::{log_id_from_record, log_id_to_record};
 pub use counters::RaftCounters;
+pub use drain::Drain;
 pub use force_new::{ForceNewReport, SKIPPED_EVENT_IDS, force_new};
 pub use group::{Options, Retention, Timing, start, start_supervised};
 pub use handle::{Handle, Leadership, MemberStatus, Proposal, Role, Status};

@@ -111,6 +111,14 @@ pub trait Peer: Send + Sync + 'static {
         Err(PeerError::Unavailable("the node does not describe its access".to_owned()))
     }
 
+    /// An operator's request that is about this node.
+    async fn administer(
+        &self,
+        _request: peer::AdministerRequest,
+    ) -> Result<peer::AdministerResponse, PeerError> {
+        Err(PeerError::Unavailable("the node takes no requests of operators".to_owned()))
+    }
+
     /// Who is subscribed at the member.
     async fn list_subscriptions(
         &self,

@@ -4,6 +4,7 @@ mod addresses;
 mod certificate_files;
 mod clean_backup;
 mod descriptors;
+mod diagnostics;
 mod disk;
 mod examine;
 mod force_new;
@@ -291,6 +292,7 @@ impl Node {
             readiness: readiness_receiver,
         };
         let metrics = Arc::new(Metrics::new(sources, client_environment.clone()));
+        api.set_diagnostics(diagnostics::of(&config, Arc::downgrade(&metrics)));
 
         if let Some(source) = nats {
             let parts = relay::Parts {
@@ -492,7 +494,9 @@ impl Node {
         let others =
             info.members.iter().filter(|member| member.voter && member.node_id != own_id && member.reachable);
         let healthy = others.filter(|member| member.disk_problem.is_empty());
-        let Some(successor) = healthy.max_by_key(|member| member.last_log_index) else { return };
+        let Some(successor) = healthy.max_by_key(|member| (!member.draining, member.last_log_index)) else {
+            return;
+        };
         tracing::info!(successor = successor.node_id, "handing leadership over");
         self.raft.transfer_leader(successor.node_id).await;
         let moved = leadership.wait_for(|leadership| !matches!(leadership, Leadership::Ready { .. }));

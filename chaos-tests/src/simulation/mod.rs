@@ -9,6 +9,8 @@ pub mod clocks;
 mod cluster;
 mod consumer;
 mod contender;
+#[cfg(test)]
+mod drain;
 mod duty;
 mod environment;
 mod executor;

@@ -18,7 +18,7 @@ use super::{
 const LONG: Duration = Duration::from_secs(20);
 const SLOW: Duration = Duration::from_millis(700);
 
-fn each_seed(scenario: impl AsyncFn(&Cluster, u64)) {
+pub(super) fn each_seed(scenario: impl AsyncFn(&Cluster, u64)) {
     for seed in 0..2 {
         let played = in_simulated_time(seed, async {
             let (cluster, leader) = begin(seed).await?;
@@ -29,12 +29,12 @@ fn each_seed(scenario: impl AsyncFn(&Cluster, u64)) {
     }
 }
 
-fn node(cluster: &Cluster, id: u64) -> Running {
+pub(super) fn node(cluster: &Cluster, id: u64) -> Running {
     cluster.nodes[&id].running().expect("it runs")
 }
 
 /// Saves until one takes less than `quick`, moving on after each error as a client does.
-async fn time_until_saved(cluster: &Cluster, mut at: u64, quick: Duration) -> Duration {
+pub(super) async fn time_until_saved(cluster: &Cluster, mut at: u64, quick: Duration) -> Duration {
     let began = Instant::now();
     while began.elapsed() < LONG {
         match save(cluster, at, "e").await {

@@ -33,6 +33,11 @@ impl PartFile {
         if target.is_dir() {
             return Err(file_error("write", target)(io::ErrorKind::IsADirectory.into()));
         }
+        Self::unnamed(target)
+    }
+
+    /// Begins a backup for [`finish_as`](Self::finish_as), under a temporary name that is derived from `target`.
+    pub fn unnamed(target: &Path) -> Result<Self, CliError> {
         let mut part = target.as_os_str().to_owned();
         part.push(".part");
         let part = PathBuf::from(part);

@@ -64,7 +64,7 @@ pub async fn run(connection: &Connection, args: BackupArgs, output: Output) -> R
     // With one name for the unfinished file, a killed command leaves nothing that the next one does not overwrite.
     let unnamed = args.to_dir.as_ref().map(|directory| directory.join("tidemark"));
     let mut path = args.to.clone().or(unnamed).ok_or(CliError::Usage("give --to or --to-dir"))?;
-    let mut file = PartFile::create(&path)?;
+    let mut file = if args.to.is_some() { PartFile::create(&path) } else { PartFile::unnamed(&path) }?;
     let contents = tokio::select! {
         written = write(&client, &args, &mut file) => written?,
         () = signals::interrupted() => return Err(CliError::Interrupted),

@@ -1,5 +1,6 @@
 //! `tidemark cluster`: shows, verifies and changes the members of a cluster.
 
+mod drain;
 pub mod force_new;
 mod members;
 mod scrub;
@@ -46,6 +47,8 @@ pub enum ClusterCommand {
     Replace(members::ReplaceArgs),
     /// Transfers leadership to another voter.
     Transfer(members::TransferArgs),
+    /// Moves leadership, duties and clients off a member, and waits until it can be stopped.
+    Drain(drain::DrainArgs),
     /// Makes a new cluster from one stopped node, when the majority is permanently lost.
     ForceNew(force_new::ForceNewArgs),
 }
@@ -72,6 +75,7 @@ pub async fn run(api: &Client, command: ClusterCommand, output: Output) -> Resul
         ClusterCommand::Remove(args) => members::remove(api, &args, output).await,
         ClusterCommand::Replace(args) => members::replace(api, &args, output).await,
         ClusterCommand::Transfer(args) => members::transfer(api, &args, output).await,
+        ClusterCommand::Drain(args) => drain::run(api, &args, output).await,
         ClusterCommand::ForceNew(args) => force_new::run(args, output).await,
     }
 }
@@ -220,7 +224,8 @@ fn role_name(member: &MemberInfo) -> &'static str {
     }
 }
 
-fn status_json(info: &GetClusterInfoResponse, verdict: &Verdict) -> serde_json::Value {
+/// The status as `--json` prints it.
+pub fn status_json(info: &GetClusterInfoResponse, verdict: &Verdict) -> serde_json::Value {
     let costly = |costly: &CostlyCondition| json!({"boundary": costly.boundary, "fields": costly.fields, "budget_percent": costly.budget_percent});
     let members = info.members.iter().map(|member| {
         json!({
@@ -237,7 +242,7 @@ fn status_json(info: &GetClusterInfoResponse, verdict: &Verdict) -> serde_json::
             "becomes_voter": member.becomes_voter, "store_id": hex(&member.store_id),
             "clock_offset_ms": member.clock_offset_ms, "stamp_offset_ms": member.stamp_offset_ms,
             "feature_level": member.feature_level, "free_bytes": member.free_bytes,
-            "min_free_bytes": member.min_free_bytes, "disk_problem": member.disk_problem,
+            "min_free_bytes": member.min_free_bytes, "disk_problem": member.disk_problem, "draining": member.draining,
             "costly_conditions": member.costly_conditions.iter().map(costly).collect::<Vec<_>>(),
         })
     });

@@ -113,6 +113,11 @@ fn problem(member: &MemberInfo, leader: &MemberInfo) -> Option<String> {
     if !member.disk_problem.is_empty() {
         return Some(format!("the disk of node {id} is unhealthy: {}", member.disk_problem));
     }
+    if member.draining {
+        return Some(format!(
+            "node {id} is drained until it restarts, or until `tidemark cluster drain {id} --undo`"
+        ));
+    }
     if leader.first_log_index > member.last_log_index + 1 {
         return Some(format!("node {id} is behind the leader's log and needs a snapshot"));
     }

@@ -8,6 +8,7 @@ mod generated;
 mod groups;
 mod indexes;
 mod leases;
+mod members;
 mod positions;
 mod reads;
 mod schedules;

@@ -109,6 +109,7 @@ pub(crate) fn of_cluster(cluster: &v1::GetClusterInfoResponse, now_ms: u64) -> V
             [
                 absence(member),
                 unhealthy_disk(member),
+                drained(member),
                 lag(member),
                 disk(member),
                 clock(member, cluster),
@@ -150,6 +151,12 @@ fn unhealthy_disk(member: &MemberInfo) -> Option<Problem> {
     let what = format!("The disk of node {} is unhealthy: {}.", member.node_id, member.disk_problem);
     let next = html! { "Check its volume. The node catches up by itself once the disk recovers." };
     (!member.disk_problem.is_empty()).then(|| problem(what, next))
+}
+
+fn drained(member: &MemberInfo) -> Option<Problem> {
+    let next =
+        html! { "Restart it, or run " code { "tidemark cluster drain " (member.node_id) " --undo" } "." };
+    member.draining.then(|| problem(format!("Node {} is drained.", member.node_id), next))
 }
 
 fn lag(member: &MemberInfo) -> Option<Problem> {

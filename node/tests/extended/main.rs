@@ -10,6 +10,7 @@ mod fire_if;
 mod health;
 mod interfaces;
 mod leases;
+mod maintenance;
 mod metrics;
 mod moved_members;
 mod nats;

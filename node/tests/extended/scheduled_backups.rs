@@ -26,6 +26,7 @@ async fn neither_a_failure_nor_an_emptied_cluster_displaces_good_backups() {
     assert_eq!((&*contents().await, last_success()), ("2 3\n", succeeded));
     shell.fails("tidemark backup --to-dir kept --keep 0", "--keep").await;
     shell.fails("tidemark backup --to file --keep 1", "cannot be used with").await;
+    shell.ok("mkdir -p other/tidemark; tidemark backup --to-dir other").await;
 
     node.kill().await.unwrap();
     let _node = shell.server(&format!("{MEMBER} --data-dir empty"));

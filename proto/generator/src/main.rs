@@ -37,20 +37,25 @@ const SECRETS: [&str; 4] = [
 ];
 
 /// Methods that services got after they were published.
-const LATER_METHODS: [&str; 12] = [
+const LATER_METHODS: [&str; 15] = [
     "change_boundary",
     "change_group",
     "count_events",
     "delete_position",
+    "drain",
     "get_activity",
     "get_dependents",
+    "get_diagnostics",
     "get_node_state",
     "get_write_result",
+    "list_connections",
     "list_holds",
     "rewind_group",
     "rewind_position",
     "scrub",
 ];
+
+const LATER_PEER_METHODS: [&str; 1] = ["administer"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out = PathBuf::from(env::args_os().nth(1).ok_or("usage: tidemark-proto-generator DIRECTORY")?);
@@ -141,7 +146,8 @@ fn services(out: &Path, files: &FileDescriptorSet) -> Result<(), Box<dyn Error>>
         .extern_path(".tidemark.v1.EventBatch", "crate::v1::EventBatch")
         .out_dir(directory(out, "api")?)
         .compile_fds(select(files, &api))?;
-    default_later_methods(&out.join("api/tidemark.v1.rs"))?;
+    default_later_methods(&out.join("api/tidemark.v1.rs"), &LATER_METHODS)?;
+    default_later_methods(&out.join("peer_service/tidemark.peer.v1.rs"), &LATER_PEER_METHODS)?;
     // Comments would make the set that reflection serves several times larger.
     let mut published = select(files, &api);
     for file in &mut published.file {
@@ -153,9 +159,9 @@ fn services(out: &Path, files: &FileDescriptorSet) -> Result<(), Box<dyn Error>>
 
 /// Gives these methods of the server traits a body that answers `UNIMPLEMENTED`, so that programs which implement a trait still
 /// compile. The generator's own option for this would change the types of all streams.
-fn default_later_methods(generated: &Path) -> Result<(), Box<dyn Error>> {
+fn default_later_methods(generated: &Path, methods: &[&str]) -> Result<(), Box<dyn Error>> {
     let mut code = fs::read_to_string(generated)?;
-    for method in LATER_METHODS {
+    for method in methods {
         // That of the client is `pub`.
         let start = code.find(&format!("  async fn {method}(")).ok_or(format!("no trait has {method}"))?;
         let end = start + code[start..].find(';').ok_or(format!("{method} has no end"))?;

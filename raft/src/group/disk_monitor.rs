@@ -49,7 +49,7 @@ impl<RT: AsyncRuntime> DiskMonitor<RT> {
             let membership = metrics.membership_config.membership();
             let problem = self.check(term.map(|_| membership), &mut findings);
             let is_outlier = findings >= CHECKS;
-            self.raft.runtime_config().elect(!is_outlier);
+            self.raft.runtime_config().elect(!is_outlier && !self.defers());
 
             transfer = transfer.filter(|transfer| Some(transfer.term) == term).or_else(|| {
                 Some(Transfer {
@@ -75,6 +75,12 @@ impl<RT: AsyncRuntime> DiskMonitor<RT> {
                 *next_at = Instant::now() + self.election();
             }
         }
+    }
+
+    /// A member that drains lets the others go first, but it may be the only one whose log can win.
+    fn defers(&self) -> bool {
+        self.contacts.drain.is_on()
+            && self.contacts.since_leader_contact().is_some_and(|since| since < 2 * self.election())
     }
 
     fn election(&self) -> Duration {

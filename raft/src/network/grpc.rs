@@ -239,6 +239,13 @@ impl Peer for Stub {
         self.client()?.describe(request).await.map(Response::into_inner).map_err(from_status)
     }
 
+    async fn administer(
+        &self,
+        request: peer::AdministerRequest,
+    ) -> Result<peer::AdministerResponse, PeerError> {
+        self.client()?.administer(request).await.map(Response::into_inner).map_err(from_status)
+    }
+
     async fn describe_access(&self) -> Result<peer::DescribeAccessResponse, PeerError> {
         self.client()?
             .describe_access(peer::DescribeAccessRequest {})
@@ -411,6 +418,14 @@ impl peer::peer_server::Peer for GrpcService {
         request: Request<peer::DescribeRequest>,
     ) -> Result<Response<peer::DescribeResponse>, Status> {
         reply(self.peer.describe(self.admit(request)?).await)
+    }
+
+    async fn administer(
+        &self,
+        request: Request<peer::AdministerRequest>,
+    ) -> Result<Response<peer::AdministerResponse>, Status> {
+        self.member(&request)?;
+        reply(self.peer.administer(self.admit(request)?).await)
     }
 
     async fn describe_access(

@@ -27,6 +27,7 @@ use crate::{
     convert,
     counters::RaftCounters,
     disk_health::DiskHealth,
+    drain::Drain,
     environment::{Clock, Environment},
     machine::{Digests, Machine},
     peer::{Peer, PeerError, Stream},
@@ -53,9 +54,12 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// What to tell about this node.
     async fn describe(&self) -> Result<peer::DescribeResponse, PeerError>;
 
-    /// The saves that the node has received lately.
-    fn activity(&self) -> Option<peer::Activity> {
-        None
+    /// An operator's request that is about this node.
+    async fn administer(
+        &self,
+        _request: peer::AdministerRequest,
+    ) -> Result<peer::AdministerResponse, PeerError> {
+        Err(PeerError::Unavailable("the node takes no requests of operators".to_owned()))
     }
 
     /// How the node is secured, and whom it has refused.
@@ -104,6 +108,7 @@ pub struct Contacts {
     unapplied: Mutex<BTreeMap<NodeId, u64>>,
     pub(crate) space: Arc<Space>,
     pub(crate) disks: DiskHealth,
+    pub(crate) drain: Drain,
     /// Monotonic milliseconds of the last message of a leader, plus one; 0: none yet.
     leader_contact: AtomicU64,
     /// Changes when another member asks for a read index.
@@ -123,6 +128,7 @@ impl Contacts {
             unapplied: Mutex::default(),
             space: Arc::default(),
             disks: DiskHealth::default(),
+            drain: Drain::default(),
             follower_reads: Default::default(),
             leader_contact: AtomicU64::new(0),
         }
@@ -297,7 +303,7 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
             applied_index: Some(applied.map_or(0, |log_id| log_id.index)),
             disk: self.contacts.space.own(),
             disk_latency_ms: Some(disks.own_latency_ms),
-            has_unhealthy_disk: disks.problem.is_some(),
+            has_unhealthy_disk: disks.problem.is_some() || self.contacts.drain.is_on(),
             ..answer
         })
     }
@@ -364,13 +370,14 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         self.peer_handler()?.forward(requests).await
     }
 
-    async fn describe(&self, request: peer::DescribeRequest) -> Result<peer::DescribeResponse, PeerError> {
-        if request.activity {
-            return Ok(peer::DescribeResponse {
-                activity: self.peer_handler()?.activity(),
-                ..Default::default()
-            });
-        }
+    async fn administer(
+        &self,
+        request: peer::AdministerRequest,
+    ) -> Result<peer::AdministerResponse, PeerError> {
+        self.peer_handler()?.administer(request).await
+    }
+
+    async fn describe(&self, _: peer::DescribeRequest) -> Result<peer::DescribeResponse, PeerError> {
         self.peer_handler()?.describe().await
     }
 

@@ -162,9 +162,10 @@ impl Issuer {
         } else {
             client.no_proxy().redirect(reqwest::redirect::Policy::none())
         };
-        let (mut answer, mut bytes) =
-            (client.build()?.get(url).send().await?.error_for_status()?, Vec::new());
-        while let Some(chunk) = answer.chunk().await? {
+        let answer = client.build()?.get(url).send().await.and_then(reqwest::Response::error_for_status);
+        // The error is logged, and the URL may hold a secret.
+        let (mut answer, mut bytes) = (answer.map_err(reqwest::Error::without_url)?, Vec::new());
+        while let Some(chunk) = answer.chunk().await.map_err(reqwest::Error::without_url)? {
             bytes.extend_from_slice(&chunk);
             if bytes.len() > KEY_SET_BYTES_MAX {
                 return Err("the answer has more than 1 MiB".into());

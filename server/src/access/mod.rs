@@ -9,6 +9,7 @@
 mod audit;
 mod authorization;
 mod caller;
+mod connections;
 pub(crate) mod credentials;
 mod expiry;
 #[cfg(fuzzing)]
@@ -40,8 +41,8 @@ use tokio::{
 };
 
 use self::{
-    audit::Audit, expiry::ClientCertificates, jwt::Issuer, passwords::Passwords, refresh::Freshness,
-    refusals::Refusals,
+    audit::Audit, connections::Connections, expiry::ClientCertificates, jwt::Issuer, passwords::Passwords,
+    refresh::Freshness, refusals::Refusals,
 };
 use crate::{catalog::Catalog, reads::StateReader, telemetry::durations::Label, write_path::Router};
 
@@ -117,6 +118,7 @@ pub(crate) struct AccessControl {
     refusals: Refusals,
     client_certificates: ClientCertificates,
     audit: Audit,
+    pub(crate) connections: Arc<Connections>,
     subscriptions: Arc<Semaphore>,
     pub(crate) refusals_total: Family<Label, Counter>,
     pub(crate) logins_total: Family<Label, Counter>,
@@ -149,6 +151,7 @@ impl AccessControl {
             refusals: Refusals::default(),
             client_certificates: ClientCertificates::default(),
             audit: Audit::default(),
+            connections: Arc::default(),
             subscriptions: Arc::new(Semaphore::new(places)),
             refusals_total: counters("reason", REFUSAL_REASONS),
             logins_total: counters("result", LOGIN_RESULTS),

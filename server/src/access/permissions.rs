@@ -95,6 +95,11 @@ needs! {
     "Cluster.GetNodeState", v1::GetNodeStateRequest, |_| any();
     "Cluster.CompareReplicas", v1::CompareReplicasRequest, |_| all(&[Operate], "");
     "Cluster.GetActivity", v1::GetActivityRequest, |_| all(&[Observe], "");
+    "Cluster.Drain", v1::DrainRequest, |r| {
+        all(&[Operate], "").named(format!("{} {}", if r.undo { "undo" } else { "drain" }, r.node_id)).audited()
+    };
+    "Cluster.ListConnections", v1::ListConnectionsRequest, |_| all(&[Operate], "");
+    "Cluster.GetDiagnostics", v1::GetDiagnosticsRequest, |_| all(&[Operate], "");
     "Cluster.Scrub", v1::ScrubRequest, |_| all(&[Operate], "");
     "Cluster.ChangeMembers", v1::ChangeMembersRequest, |r| all(&[Operate], "").named(describe(r.change.as_ref())).audited();
 

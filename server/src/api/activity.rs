@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
-use tidemark_proto::{ApiError, peer, v1};
-use tidemark_raft::MemberStatus;
-use tokio::time::{Instant, timeout_at};
+use tidemark_proto::{
+    ApiError,
+    peer::{self, administer_request::Call},
+    v1,
+};
+use tokio::time::Instant;
 
 use super::{Api, cluster::DESCRIBE_TIMEOUT};
 
@@ -40,36 +43,28 @@ impl LastHour {
 }
 
 impl Api {
-    pub(crate) fn activity_here(&self) -> peer::Activity {
+    pub(super) fn activity_here(&self) -> peer::Activity {
         peer::Activity { minutes: self.stats.last_hour.0.lock().clone() }
     }
 
     pub(super) async fn activity(
         &self,
-        _: v1::GetActivityRequest,
+        request: v1::GetActivityRequest,
         deadline: Instant,
     ) -> Result<v1::GetActivityResponse, ApiError> {
         let (members, deadline) =
             (self.raft.status().members, deadline.min(Instant::now() + DESCRIBE_TIMEOUT));
-        let answers = join_all(members.iter().map(|member| self.activity_of(member, deadline))).await;
-        let missing = members.iter().zip(&answers).filter(|(_, answer)| answer.is_none());
+        let answers = join_all(members.iter().map(|member| {
+            self.administer::<peer::Activity>(member.node_id, Call::GetActivity, &request, deadline)
+        }))
+        .await;
+        let missing = members.iter().zip(&answers).filter(|(_, answer)| answer.is_err());
         let missing_node_ids = missing.map(|(member, _)| member.node_id).collect();
         let counts = Vec::from_iter(answers.into_iter().flatten().flat_map(|answer| answer.minutes));
         Ok(v1::GetActivityResponse {
             minutes: merge(&counts, self.environment.clock.wall_ms()),
             missing_node_ids,
         })
-    }
-
-    async fn activity_of(&self, member: &MemberStatus, deadline: Instant) -> Option<peer::Activity> {
-        if member.node_id == self.raft.identity().node_id {
-            return Some(self.activity_here());
-        }
-        timeout_at(deadline, self.raft.peer(member).describe(peer::DescribeRequest { activity: true }))
-            .await
-            .ok()?
-            .ok()?
-            .activity
     }
 }
 

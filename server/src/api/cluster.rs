@@ -75,7 +75,7 @@ impl Api {
             disk_bytes: self.raft.space().disk_bytes().unwrap_or(0),
             certificate_expires_at_ms: self.access.certificate_expires_at_ms(),
             peer_certificate_expires_at_ms: self.access.peer_certificate_expires_at_ms(),
-            activity: None,
+            draining: self.raft.drain().is_on(),
         }
     }
 
@@ -241,6 +241,7 @@ impl Api {
                 min_free_bytes: described.disk.map_or(0, |disk| disk.min_free_bytes),
                 costly_conditions: described.costly_conditions.into_iter().map(costly_condition).collect(),
                 disk_problem: described.disk_problem,
+                draining: described.draining,
                 scrubbed: described.scrubbed,
                 scrub_activity: described.scrub_activity,
                 disk_bytes: described.disk_bytes,

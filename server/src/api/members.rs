@@ -158,8 +158,11 @@ impl Api {
         // The members are asked, because a response to a heartbeat can wait for the very disk that it would report.
         let asked = tokio::time::timeout((deadline - Instant::now()) / 3, Box::pin(self.cluster_info()));
         let members = asked.await.unwrap_or_default().members;
-        let is_healthy =
-            |id| members.iter().all(|member| member.node_id != id || member.disk_problem.is_empty());
+        let is_healthy = |id| {
+            members
+                .iter()
+                .all(|member| member.node_id != id || (member.disk_problem.is_empty() && !member.draining))
+        };
         let (status, own_id) = (self.raft.status(), self.raft.identity().node_id);
         let best = status.successor(own_id, is_healthy).or_else(|| status.successor(own_id, |_| true));
         let to = (wanted != 0)
@@ -167,7 +170,13 @@ impl Api {
             .or(best)
             .ok_or_else(|| api_error(ChangeError::LastVoter(own_id)))?;
         if to != own_id && !is_healthy(to) {
-            let why = format!("the disk of node {to} is unhealthy, so it cannot lead: choose another node");
+            let why = if members.iter().any(|member| member.node_id == to && member.draining) {
+                format!(
+                    "node {to} is drained: choose another node, or run `tidemark cluster drain {to} --undo`"
+                )
+            } else {
+                format!("the disk of node {to} is unhealthy, so it cannot lead: choose another node")
+            };
             return Err(ApiError::MembersUnchanged { why });
         }
         self.raft.hand_over(to, deadline).await.map(|()| to).map_err(api_error)

@@ -2,9 +2,12 @@
 
 mod access;
 mod activity;
+mod administer;
 mod backup;
 mod boundaries;
 mod cluster;
+mod connections;
+mod drain;
 mod erasures;
 mod groups;
 pub mod grpc;
@@ -24,7 +27,10 @@ mod subscriptions;
 pub mod validate;
 mod visible;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use tidemark_proto::v1;
 use tidemark_raft::{
@@ -48,6 +54,7 @@ use crate::{
     write_path::{Router, WritePath},
 };
 
+pub(crate) use administer::Diagnostics;
 pub use backup::BackupStream;
 pub use read::EventStream;
 pub(crate) use stats::ApiStats;
@@ -76,6 +83,7 @@ pub struct Api {
     /// One node joins after the other, so that a repeated request finds what the first one did.
     joining: tokio::sync::Mutex<()>,
     stats: ApiStats,
+    diagnostics: OnceLock<Diagnostics>,
 }
 
 /// What an [`Api`] is made of.
@@ -183,6 +191,7 @@ impl Api {
             client_address,
             joining: tokio::sync::Mutex::default(),
             stats: ApiStats::default(),
+            diagnostics: OnceLock::new(),
         }
     }
 

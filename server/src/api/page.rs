@@ -30,6 +30,14 @@ impl Api {
     pub(super) fn full_page(&self, count: u32) -> PageSize {
         self.page_size(if count == 0 { u32::MAX } else { count })
     }
+
+    /// Members take no larger messages from each other.
+    pub(super) fn for_member(&self, size: PageSize) -> PageSize {
+        PageSize {
+            bytes: size.bytes.min(usize::try_from(self.limits.max_entry_bytes).unwrap_or(usize::MAX)),
+            ..size
+        }
+    }
 }
 
 impl PageSize {

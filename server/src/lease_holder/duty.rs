@@ -15,7 +15,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 impl LeaseHolder {
     /// Runs `duty` while this node holds the lease `name`, as long as the node runs. A duty that ends gives the lease
-    /// back; one whose lease is lost is dropped where it waits, and so is one of a node that has lost its vote: it is
+    /// back; one whose lease is lost is dropped where it waits, and so is one of a node that drains or has no vote: it is
     /// about to leave, or is only a learner.
     pub fn run_duty<F>(&self, name: LeaseName, duty: F)
     where
@@ -39,6 +39,10 @@ impl LeaseHolder {
             self.vote(true).await;
             able().await;
             self.wait_until_free(&name).await;
+            if self.inner.raft.drain().is_on() {
+                self.inner.raft.drain().wait_for(false).await;
+                continue;
+            }
             match self.acquire(name.clone()).await {
                 Ok(held) => {
                     pause = PAUSE_MIN;
@@ -46,8 +50,8 @@ impl LeaseHolder {
                     tokio::select! {
                         () = duty(held.clone()) => {}
                         () = held.lost() => tracing::warn!(lease = ?name, "a duty ends: its lease is over"),
-                        () = self.vote(false) => {
-                            tracing::info!(lease = ?name, "a duty ends: this node has no vote any more");
+                        () = self.leaving() => {
+                            tracing::info!(lease = ?name, "a duty ends: this node drains, or has no vote any more");
                         }
                     }
                     self.release(&held).await;
@@ -60,6 +64,14 @@ impl LeaseHolder {
             }
             pause = pause.clamp(PAUSE_MIN, PAUSE_MAX);
             tokio::time::sleep(pause).await;
+        }
+    }
+
+    async fn leaving(&self) {
+        tokio::select! {
+            biased;
+            () = self.vote(false) => {}
+            () = self.inner.raft.drain().wait_for(true) => {}
         }
     }
 

@@ -105,6 +105,15 @@ impl LeaseHolder {
         u64::try_from(self.inner.options.duration.as_millis()).unwrap_or(u64::MAX)
     }
 
+    /// Whether this node holds a lease other than the name of a subscriber.
+    pub(crate) fn has_duties(&self) -> bool {
+        self.inner
+            .held
+            .lock()
+            .values()
+            .any(|lease| lease.name().kind() != LeaseKind::Subscriber && lease.is_valid())
+    }
+
     /// How many leases of a kind this node holds.
     pub fn count(&self, kind: LeaseKind) -> usize {
         let held = self.inner.held.lock();

@@ -23,7 +23,7 @@ pub(super) struct Health {
 /// What the threads of consensus saw last.
 struct Report {
     at: Instant,
-    has_disk_problem: bool,
+    problem: Option<&'static str>,
     waits_for_quorum: bool,
 }
 
@@ -35,7 +35,7 @@ impl Health {
         consensus: &impl Executor,
     ) -> Self {
         let (reports, report) =
-            watch::channel(Report { at: Instant::now(), has_disk_problem: false, waits_for_quorum: false });
+            watch::channel(Report { at: Instant::now(), problem: None, waits_for_quorum: false });
         // A leader would have called within two elections.
         let grace = 2 * Duration::from_millis(config.raft.election_max_ms);
         consensus.spawn(Box::pin(async move { match keep_reporting(&raft, grace, &reports).await {} }));
@@ -52,7 +52,7 @@ impl Health {
         let (readiness, report) = (*self.readiness.borrow(), self.report.borrow());
         match readiness {
             Readiness::Stopping => Some("stopping"),
-            _ if report.has_disk_problem => Some("the disk is stalled or slow"),
+            _ if report.problem.is_some() => report.problem,
             Readiness::Recovering if !report.waits_for_quorum => Some("recovering"),
             Readiness::Recovering | Readiness::Serving => None,
         }
@@ -76,7 +76,10 @@ async fn keep_reporting(raft: &Handle, grace: Duration, reports: &watch::Sender<
         let is_member = || raft.status().members.iter().any(|member| member.node_id == own_id);
         reports.send_replace(Report {
             at: Instant::now(),
-            has_disk_problem: raft.disk_problem().is_some(),
+            problem: raft
+                .disk_problem()
+                .map(|_| "the disk is stalled or slow")
+                .or(raft.drain().is_on().then_some("drained")),
             waits_for_quorum: silence >= grace && is_member(),
         });
         sleep(POLL).await;
@@ -88,7 +91,8 @@ mod tests {
     use super::*;
 
     fn health(readiness: Readiness, has_disk_problem: bool, waits_for_quorum: bool) -> Health {
-        let report = Report { at: Instant::now(), has_disk_problem, waits_for_quorum };
+        let report =
+            Report { at: Instant::now(), problem: has_disk_problem.then_some("the disk"), waits_for_quorum };
         Health { readiness: watch::channel(readiness).1, report: watch::channel(report).1 }
     }
 

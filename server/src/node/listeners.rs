@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use prost::Message;
 use prost_types::FileDescriptorSet;
 use tidemark_http::Handler;
@@ -171,6 +171,8 @@ pub(super) async fn serve_clients(
         UnboundedReceiverStream::new(in_process)
             .map(move |stream| Ok(port.entrance.accept_in_process(stream))),
     );
+    let connections =
+        connections.map_ok(|accepted| accepted.attach(|caller| api.access().connections.open(caller)));
     let served = async {
         if !config.http.enabled {
             return server.serve_with_incoming_shutdown(grpc, connections, stop.cancelled()).await;

@@ -36,8 +36,11 @@ impl PeerHandler for NodePeerHandler {
         Ok(self.api()?.describe().await)
     }
 
-    fn activity(&self) -> Option<peer::Activity> {
-        Some(self.api.upgrade()?.activity_here())
+    async fn administer(
+        &self,
+        request: peer::AdministerRequest,
+    ) -> Result<peer::AdministerResponse, PeerError> {
+        Ok(self.api()?.administer_here(request).await)
     }
 
     async fn describe_access(&self) -> Result<peer::DescribeAccessResponse, PeerError> {

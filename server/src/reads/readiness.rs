@@ -17,19 +17,24 @@ pub enum Readiness {
 }
 
 impl StateReader {
+    /// As clients see it. The node's own work goes on while it drains.
     pub(crate) fn readiness(&self) -> Readiness {
-        *self.readiness.borrow()
+        if self.raft().drain().is_on() { Readiness::Stopping } else { *self.readiness.borrow() }
     }
 
     pub(crate) fn is_stopping(&self) -> bool {
         self.readiness() == Readiness::Stopping
     }
 
-    /// Waits until the node stops.
+    /// Waits until the node stops or drains.
     pub(crate) async fn stopping(&self) {
         let mut readiness = self.readiness.clone();
         // An error means that the node is gone.
-        let _ = readiness.wait_for(|readiness| *readiness == Readiness::Stopping).await;
+        tokio::select! {
+            biased;
+            _ = readiness.wait_for(|readiness| *readiness == Readiness::Stopping) => {}
+            () = self.raft().drain().wait_for(true) => {}
+        }
     }
 
     /// Waits until the node serves, at most until the caller's deadline.

@@ -109,7 +109,7 @@ impl Subscriptions {
         self.connectivity.join(true).guard(stream).boxed()
     }
 
-    /// Opens a subscription. `wanted` is `request` after its checks.
+    /// Opens a subscription, and returns it with its id. `wanted` is `request` after its checks.
     pub(crate) async fn subscribe(
         &self,
         incarnation: EventId,
@@ -117,7 +117,7 @@ impl Subscriptions {
         wanted: &ValidSubscription,
         previous_epoch: u64,
         deadline: Instant,
-    ) -> Result<SubscriptionStream, ApiError> {
+    ) -> Result<(SubscriptionStream, u64), ApiError> {
         let subject = SubscribedBoundary { boundary: wanted.boundary.clone(), incarnation };
         let name = match &wanted.subscriber {
             Some(name) => match self.take_name(&subject, name, previous_epoch, deadline).await {
@@ -152,6 +152,7 @@ impl Subscriptions {
             },
             after,
         );
+        let id = registration.id;
         let reader = Reader {
             reads: Arc::clone(&self.reads),
             subject,
@@ -167,7 +168,7 @@ impl Subscriptions {
             heartbeat: wanted.heartbeat,
             registration: Some(registration),
         };
-        Ok(reader.into_stream(after, boundary.cut()))
+        Ok((reader.into_stream(after, boundary.cut()), id))
     }
 
     /// Checks that no other incarnation has followed, as far as this node has applied.

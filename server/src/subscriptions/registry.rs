@@ -39,7 +39,7 @@ impl Registry {
 
 /// A subscription while it runs.
 pub(crate) struct ActiveSubscription {
-    /// Counts the subscriptions of this node.
+    /// Counts the subscriptions of this node, from 1.
     pub(crate) id: u64,
     pub(crate) description: Description,
     state: Mutex<State>,
@@ -74,13 +74,13 @@ impl ActiveSubscription {
 /// Keeps a subscription in the registry until it is dropped.
 pub(super) struct Registration {
     registry: Arc<Registry>,
-    id: u64,
+    pub(super) id: u64,
     active: Arc<ActiveSubscription>,
 }
 
 impl Registration {
     pub(super) fn new(registry: Arc<Registry>, description: Description, after: Option<Position>) -> Self {
-        let id = registry.next.fetch_add(1, Ordering::Relaxed);
+        let id = registry.next.fetch_add(1, Ordering::Relaxed) + 1;
         let state = Mutex::new(State { position: after, events_sent: 0 });
         let active = Arc::new(ActiveSubscription { id, description, state });
         registry.all.lock().insert(id, Arc::clone(&active));

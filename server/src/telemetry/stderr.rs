@@ -2,6 +2,7 @@
 
 use std::{
     backtrace::{Backtrace, BacktraceStatus},
+    collections::VecDeque,
     io::{self, Write},
     mem, thread,
     time::Duration,
@@ -16,6 +17,10 @@ const QUEUE_BYTES_MAX: usize = 1 << 20;
 static QUEUE: Mutex<Queue> =
     Mutex::new(Queue { has_thread: false, waiting: Vec::new(), bytes: 0, dropped: 0 });
 static CHANGED: Condvar = Condvar::new();
+
+/// The end of the log, also of what standard error has not accepted.
+static RECENT: Mutex<VecDeque<u8>> = Mutex::new(VecDeque::new());
+const RECENT_BYTES: usize = 512 << 10;
 
 struct Queue {
     has_thread: bool,
@@ -40,6 +45,7 @@ impl Write for Lines {
 }
 
 fn push(line: &[u8], bytes_max: usize) {
+    remember(line);
     let mut queue = QUEUE.lock();
     if !queue.has_thread {
         drop(queue);
@@ -97,4 +103,29 @@ pub fn finish(last: &str, patience: Duration) {
 
 pub(crate) fn dropped_lines() -> u64 {
     QUEUE.lock().dropped
+}
+
+fn remember(line: &[u8]) {
+    let (line, mut recent) = (&line[line.len().saturating_sub(RECENT_BYTES)..], RECENT.lock());
+    let excess = (recent.len() + line.len()).saturating_sub(RECENT_BYTES);
+    recent.drain(..excess);
+    recent.extend(line);
+}
+
+/// The first line may lack its beginning.
+pub(crate) fn recent_lines() -> String {
+    String::from_utf8_lossy(RECENT.lock().make_contiguous()).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_end_of_the_log_is_remembered() {
+        remember(b"first\n");
+        remember(&vec![b'x'; 2 * RECENT_BYTES]);
+        remember(b"last\n");
+        assert!(recent_lines() == "x".repeat(RECENT_BYTES - 5) + "last\n");
+    }
 }

@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/cluster.proto.
  */
 export const file_tidemark_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("Chl0aWRlbWFyay92MS9jbHVzdGVyLnByb3RvEgt0aWRlbWFyay52MSIOCgxTY3J1YlJlcXVlc3QiIQoNU2NydWJSZXNwb25zZRIQCghzY3J1Yl9pZBgBIAEoBCKHAgoUQ2hhbmdlTWVtYmVyc1JlcXVlc3QSJQoDYWRkGAEgASgLMhYudGlkZW1hcmsudjEuQWRkTWVtYmVySAASLQoHcHJvbW90ZRgCIAEoCzIaLnRpZGVtYXJrLnYxLlByb21vdGVNZW1iZXJIABIrCgZyZW1vdmUYAyABKAsyGS50aWRlbWFyay52MS5SZW1vdmVNZW1iZXJIABItCgdyZXBsYWNlGAQgASgLMhoudGlkZW1hcmsudjEuUmVwbGFjZU1lbWJlckgAEjMKCHRyYW5zZmVyGAUgASgLMh8udGlkZW1hcmsudjEuVHJhbnNmZXJMZWFkZXJzaGlwSABCCAoGY2hhbmdlIigKFUNoYW5nZU1lbWJlcnNSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEIkoKCUFkZE1lbWJlchIUCgxwZWVyX2FkZHJlc3MYASABKAkSEAoIc3RvcmVfaWQYAiABKAwSFQoNc3RheXNfbGVhcm5lchgDIAEoCCIgCg1Qcm9tb3RlTWVtYmVyEg8KB25vZGVfaWQYASABKAQiHwoMUmVtb3ZlTWVtYmVyEg8KB25vZGVfaWQYASABKAQiNgoNUmVwbGFjZU1lbWJlchIPCgdub2RlX2lkGAEgASgEEhQKDHN1Y2Nlc3Nvcl9pZBgCIAEoBCIlChJUcmFuc2ZlckxlYWRlcnNoaXASDwoHbm9kZV9pZBgBIAEoBCIXChVHZXRDbHVzdGVySW5mb1JlcXVlc3QilgIKFkdldENsdXN0ZXJJbmZvUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoDBIQCghncm91cF9pZBgCIAEoDRIPCgdub2RlX2lkGAMgASgEEhEKCWxlYWRlcl9pZBgEIAEoBBIMCgR0ZXJtGAUgASgEEigKB21lbWJlcnMYBiADKAsyFy50aWRlbWFyay52MS5NZW1iZXJJbmZvEhsKE21heF9jbG9ja19vZmZzZXRfbXMYByABKAQSFQoNZmVhdHVyZV9sZXZlbBgIIAEoDRIYChBjbHVzdGVyX2lkZW50aXR5GAkgASgJEhQKDHNjcnViX3dhbnRlZBgKIAEoBBIWCg5zY3J1Yl9maW5pc2hlZBgLIAEoBCItChNHZXROb2RlU3RhdGVSZXF1ZXN0EhYKDmNoZWNrX3NjaGVkdWxlGAEgASgIIrEBChRHZXROb2RlU3RhdGVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEEiUKBXN0YXRlGAIgASgOMhYudGlkZW1hcmsudjEuTm9kZVN0YXRlEh4KEXF1b3J1bV9jb250YWN0X21zGAMgASgESACIAQESFQoNd2FsbF9jbG9ja19tcxgEIAEoBBIUCgx1bmRlY2lkZWRfbXMYBSABKARCFAoSX3F1b3J1bV9jb250YWN0X21zIpMICgpNZW1iZXJJbmZvEg8KB25vZGVfaWQYASABKAQSFAoMcGVlcl9hZGRyZXNzGAIgASgJEhYKDmNsaWVudF9hZGRyZXNzGAMgASgJEg0KBXZvdGVyGAQgASgIEhEKCXJlYWNoYWJsZRgFIAEoCBIPCgdwcm9ibGVtGAYgASgJEh8KBHJvbGUYByABKA4yES50aWRlbWFyay52MS5Sb2xlEg8KB3ZlcnNpb24YCCABKAkSDgoGZW5naW5lGAkgASgJEgwKBHRlcm0YCiABKAQSFgoObGFzdF9sb2dfaW5kZXgYCyABKAQSFwoPY29tbWl0dGVkX2luZGV4GAwgASgEEhUKDWFwcGxpZWRfaW5kZXgYDSABKAQSHQoVZHVyYWJsZV9hcHBsaWVkX2luZGV4GA4gASgEEhcKD2ZpcnN0X2xvZ19pbmRleBgPIAEoBBIRCglsb2dfYnl0ZXMYECABKAQSFgoOZGF0YWJhc2VfYnl0ZXMYESABKAQSFQoNbGFzdF9ldmVudF9pZBgSIAEoBBIQCghjbG9ja19tcxgTIAEoBBIRCgl1cHRpbWVfbXMYFCABKAQSEwoLbGFnX2VudHJpZXMYFSABKAQSFAoMZnN5bmNfcDUwX3VzGBYgASgEEhQKDGZzeW5jX3A5OV91cxgXIAEoBBIUCgxuYXRzX3Byb2JsZW0YGCABKAkSFQoNYmVjb21lc192b3RlchgZIAEoCBIQCghzdG9yZV9pZBgaIAEoDBIcCg9jbG9ja19vZmZzZXRfbXMYGyABKBJIAIgBARIcCg9zdGFtcF9vZmZzZXRfbXMYHCABKBJIAYgBARIVCg1mZWF0dXJlX2xldmVsGB0gASgNEhcKCmZyZWVfYnl0ZXMYHiABKARIAogBARIWCg5taW5fZnJlZV9ieXRlcxgfIAEoBBI3ChFjb3N0bHlfY29uZGl0aW9ucxggIAMoCzIcLnRpZGVtYXJrLnYxLkNvc3RseUNvbmRpdGlvbhISCgpkaXNrX2J5dGVzGCEgASgEEiYKGWNlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMYIiABKARIA4gBARIrCh5wZWVyX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMYIyABKARIBIgBARIUCgxkaXNrX3Byb2JsZW0YJCABKAkSEAoIc2NydWJiZWQYJSABKAQSFgoOc2NydWJfYWN0aXZpdHkYJiABKAlCEgoQX2Nsb2NrX29mZnNldF9tc0ISChBfc3RhbXBfb2Zmc2V0X21zQg0KC19mcmVlX2J5dGVzQhwKGl9jZXJ0aWZpY2F0ZV9leHBpcmVzX2F0X21zQiEKH19wZWVyX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMiSwoPQ29zdGx5Q29uZGl0aW9uEhAKCGJvdW5kYXJ5GAEgASgJEg4KBmZpZWxkcxgCIAMoCRIWCg5idWRnZXRfcGVyY2VudBgDIAEoDSIsChZDb21wYXJlUmVwbGljYXNSZXF1ZXN0EhIKCnRpbWVvdXRfbXMYASABKA0iVgoXQ29tcGFyZVJlcGxpY2FzUmVzcG9uc2USDQoFZXF1YWwYASABKAgSLAoIcmVwbGljYXMYAiADKAsyGi50aWRlbWFyay52MS5SZXBsaWNhRGlnZXN0ImsKDVJlcGxpY2FEaWdlc3QSDwoHbm9kZV9pZBgBIAEoBBIOCgZkaWdlc3QYAiABKAwSFQoNYXBwbGllZF9pbmRleBgDIAEoBBIRCglyb3dfY291bnQYBCABKAQSDwoHcHJvYmxlbRgFIAEoCSIUChJHZXRBY3Rpdml0eVJlcXVlc3QiXQoTR2V0QWN0aXZpdHlSZXNwb25zZRIsCgdtaW51dGVzGAEgAygLMhsudGlkZW1hcmsudjEuQWN0aXZpdHlNaW51dGUSGAoQbWlzc2luZ19ub2RlX2lkcxgCIAMoBCJcCg5BY3Rpdml0eU1pbnV0ZRIQCghzdGFydF9tcxgBIAEoBBINCgVzYXZlcxgCIAEoBBIRCgljb25mbGljdHMYAyABKAQSFgoObGF0ZW5jeV9wOTlfdXMYBCABKAQqjQEKCU5vZGVTdGF0ZRIaChZOT0RFX1NUQVRFX1VOU1BFQ0lGSUVEEAASFgoSTk9ERV9TVEFURV9TRVJWSU5HEAESGAoUTk9ERV9TVEFURV9OT19MRUFERVIQAhIZChVOT0RFX1NUQVRFX1JFQ09WRVJJTkcQAxIXChNOT0RFX1NUQVRFX1NUT1BQSU5HEAQqZgoEUm9sZRIUChBST0xFX1VOU1BFQ0lGSUVEEAASDwoLUk9MRV9MRUFERVIQARIRCg1ST0xFX0ZPTExPV0VSEAISEgoOUk9MRV9DQU5ESURBVEUQAxIQCgxST0xFX0xFQVJORVIQBDKBBAoHQ2x1c3RlchJZCg5HZXRDbHVzdGVySW5mbxIiLnRpZGVtYXJrLnYxLkdldENsdXN0ZXJJbmZvUmVxdWVzdBojLnRpZGVtYXJrLnYxLkdldENsdXN0ZXJJbmZvUmVzcG9uc2USUwoMR2V0Tm9kZVN0YXRlEiAudGlkZW1hcmsudjEuR2V0Tm9kZVN0YXRlUmVxdWVzdBohLnRpZGVtYXJrLnYxLkdldE5vZGVTdGF0ZVJlc3BvbnNlElAKC0dldEFjdGl2aXR5Eh8udGlkZW1hcmsudjEuR2V0QWN0aXZpdHlSZXF1ZXN0GiAudGlkZW1hcmsudjEuR2V0QWN0aXZpdHlSZXNwb25zZRJcCg9Db21wYXJlUmVwbGljYXMSIy50aWRlbWFyay52MS5Db21wYXJlUmVwbGljYXNSZXF1ZXN0GiQudGlkZW1hcmsudjEuQ29tcGFyZVJlcGxpY2FzUmVzcG9uc2USVgoNQ2hhbmdlTWVtYmVycxIhLnRpZGVtYXJrLnYxLkNoYW5nZU1lbWJlcnNSZXF1ZXN0GiIudGlkZW1hcmsudjEuQ2hhbmdlTWVtYmVyc1Jlc3BvbnNlEj4KBVNjcnViEhkudGlkZW1hcmsudjEuU2NydWJSZXF1ZXN0GhoudGlkZW1hcmsudjEuU2NydWJSZXNwb25zZWIGcHJvdG8z");
+  fileDesc("Chl0aWRlbWFyay92MS9jbHVzdGVyLnByb3RvEgt0aWRlbWFyay52MSIOCgxTY3J1YlJlcXVlc3QiIQoNU2NydWJSZXNwb25zZRIQCghzY3J1Yl9pZBgBIAEoBCKHAgoUQ2hhbmdlTWVtYmVyc1JlcXVlc3QSJQoDYWRkGAEgASgLMhYudGlkZW1hcmsudjEuQWRkTWVtYmVySAASLQoHcHJvbW90ZRgCIAEoCzIaLnRpZGVtYXJrLnYxLlByb21vdGVNZW1iZXJIABIrCgZyZW1vdmUYAyABKAsyGS50aWRlbWFyay52MS5SZW1vdmVNZW1iZXJIABItCgdyZXBsYWNlGAQgASgLMhoudGlkZW1hcmsudjEuUmVwbGFjZU1lbWJlckgAEjMKCHRyYW5zZmVyGAUgASgLMh8udGlkZW1hcmsudjEuVHJhbnNmZXJMZWFkZXJzaGlwSABCCAoGY2hhbmdlIigKFUNoYW5nZU1lbWJlcnNSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEIkoKCUFkZE1lbWJlchIUCgxwZWVyX2FkZHJlc3MYASABKAkSEAoIc3RvcmVfaWQYAiABKAwSFQoNc3RheXNfbGVhcm5lchgDIAEoCCIgCg1Qcm9tb3RlTWVtYmVyEg8KB25vZGVfaWQYASABKAQiHwoMUmVtb3ZlTWVtYmVyEg8KB25vZGVfaWQYASABKAQiNgoNUmVwbGFjZU1lbWJlchIPCgdub2RlX2lkGAEgASgEEhQKDHN1Y2Nlc3Nvcl9pZBgCIAEoBCIlChJUcmFuc2ZlckxlYWRlcnNoaXASDwoHbm9kZV9pZBgBIAEoBCIXChVHZXRDbHVzdGVySW5mb1JlcXVlc3QilgIKFkdldENsdXN0ZXJJbmZvUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoDBIQCghncm91cF9pZBgCIAEoDRIPCgdub2RlX2lkGAMgASgEEhEKCWxlYWRlcl9pZBgEIAEoBBIMCgR0ZXJtGAUgASgEEigKB21lbWJlcnMYBiADKAsyFy50aWRlbWFyay52MS5NZW1iZXJJbmZvEhsKE21heF9jbG9ja19vZmZzZXRfbXMYByABKAQSFQoNZmVhdHVyZV9sZXZlbBgIIAEoDRIYChBjbHVzdGVyX2lkZW50aXR5GAkgASgJEhQKDHNjcnViX3dhbnRlZBgKIAEoBBIWCg5zY3J1Yl9maW5pc2hlZBgLIAEoBCItChNHZXROb2RlU3RhdGVSZXF1ZXN0EhYKDmNoZWNrX3NjaGVkdWxlGAEgASgIIrEBChRHZXROb2RlU3RhdGVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEEiUKBXN0YXRlGAIgASgOMhYudGlkZW1hcmsudjEuTm9kZVN0YXRlEh4KEXF1b3J1bV9jb250YWN0X21zGAMgASgESACIAQESFQoNd2FsbF9jbG9ja19tcxgEIAEoBBIUCgx1bmRlY2lkZWRfbXMYBSABKARCFAoSX3F1b3J1bV9jb250YWN0X21zIqUICgpNZW1iZXJJbmZvEg8KB25vZGVfaWQYASABKAQSFAoMcGVlcl9hZGRyZXNzGAIgASgJEhYKDmNsaWVudF9hZGRyZXNzGAMgASgJEg0KBXZvdGVyGAQgASgIEhEKCXJlYWNoYWJsZRgFIAEoCBIPCgdwcm9ibGVtGAYgASgJEh8KBHJvbGUYByABKA4yES50aWRlbWFyay52MS5Sb2xlEg8KB3ZlcnNpb24YCCABKAkSDgoGZW5naW5lGAkgASgJEgwKBHRlcm0YCiABKAQSFgoObGFzdF9sb2dfaW5kZXgYCyABKAQSFwoPY29tbWl0dGVkX2luZGV4GAwgASgEEhUKDWFwcGxpZWRfaW5kZXgYDSABKAQSHQoVZHVyYWJsZV9hcHBsaWVkX2luZGV4GA4gASgEEhcKD2ZpcnN0X2xvZ19pbmRleBgPIAEoBBIRCglsb2dfYnl0ZXMYECABKAQSFgoOZGF0YWJhc2VfYnl0ZXMYESABKAQSFQoNbGFzdF9ldmVudF9pZBgSIAEoBBIQCghjbG9ja19tcxgTIAEoBBIRCgl1cHRpbWVfbXMYFCABKAQSEwoLbGFnX2VudHJpZXMYFSABKAQSFAoMZnN5bmNfcDUwX3VzGBYgASgEEhQKDGZzeW5jX3A5OV91cxgXIAEoBBIUCgxuYXRzX3Byb2JsZW0YGCABKAkSFQoNYmVjb21lc192b3RlchgZIAEoCBIQCghzdG9yZV9pZBgaIAEoDBIcCg9jbG9ja19vZmZzZXRfbXMYGyABKBJIAIgBARIcCg9zdGFtcF9vZmZzZXRfbXMYHCABKBJIAYgBARIVCg1mZWF0dXJlX2xldmVsGB0gASgNEhcKCmZyZWVfYnl0ZXMYHiABKARIAogBARIWCg5taW5fZnJlZV9ieXRlcxgfIAEoBBI3ChFjb3N0bHlfY29uZGl0aW9ucxggIAMoCzIcLnRpZGVtYXJrLnYxLkNvc3RseUNvbmRpdGlvbhISCgpkaXNrX2J5dGVzGCEgASgEEiYKGWNlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMYIiABKARIA4gBARIrCh5wZWVyX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMYIyABKARIBIgBARIUCgxkaXNrX3Byb2JsZW0YJCABKAkSEAoIc2NydWJiZWQYJSABKAQSFgoOc2NydWJfYWN0aXZpdHkYJiABKAkSEAoIZHJhaW5pbmcYJyABKAhCEgoQX2Nsb2NrX29mZnNldF9tc0ISChBfc3RhbXBfb2Zmc2V0X21zQg0KC19mcmVlX2J5dGVzQhwKGl9jZXJ0aWZpY2F0ZV9leHBpcmVzX2F0X21zQiEKH19wZWVyX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMiSwoPQ29zdGx5Q29uZGl0aW9uEhAKCGJvdW5kYXJ5GAEgASgJEg4KBmZpZWxkcxgCIAMoCRIWCg5idWRnZXRfcGVyY2VudBgDIAEoDSIsChZDb21wYXJlUmVwbGljYXNSZXF1ZXN0EhIKCnRpbWVvdXRfbXMYASABKA0iVgoXQ29tcGFyZVJlcGxpY2FzUmVzcG9uc2USDQoFZXF1YWwYASABKAgSLAoIcmVwbGljYXMYAiADKAsyGi50aWRlbWFyay52MS5SZXBsaWNhRGlnZXN0ImsKDVJlcGxpY2FEaWdlc3QSDwoHbm9kZV9pZBgBIAEoBBIOCgZkaWdlc3QYAiABKAwSFQoNYXBwbGllZF9pbmRleBgDIAEoBBIRCglyb3dfY291bnQYBCABKAQSDwoHcHJvYmxlbRgFIAEoCSIUChJHZXRBY3Rpdml0eVJlcXVlc3QiXQoTR2V0QWN0aXZpdHlSZXNwb25zZRIsCgdtaW51dGVzGAEgAygLMhsudGlkZW1hcmsudjEuQWN0aXZpdHlNaW51dGUSGAoQbWlzc2luZ19ub2RlX2lkcxgCIAMoBCJcCg5BY3Rpdml0eU1pbnV0ZRIQCghzdGFydF9tcxgBIAEoBBINCgVzYXZlcxgCIAEoBBIRCgljb25mbGljdHMYAyABKAQSFgoObGF0ZW5jeV9wOTlfdXMYBCABKAQiLQoMRHJhaW5SZXF1ZXN0Eg8KB25vZGVfaWQYASABKAQSDAoEdW5kbxgCIAEoCCIkCg1EcmFpblJlc3BvbnNlEhMKC3dhaXRpbmdfZm9yGAEgASgJIkkKFkxpc3RDb25uZWN0aW9uc1JlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBBIPCgdmcm9tX2lkGAIgASgEEg0KBWNvdW50GAMgASgNIl4KF0xpc3RDb25uZWN0aW9uc1Jlc3BvbnNlEjIKC2Nvbm5lY3Rpb25zGAEgAygLMh0udGlkZW1hcmsudjEuQ2xpZW50Q29ubmVjdGlvbhIPCgduZXh0X2lkGAIgASgEIrIBChBDbGllbnRDb25uZWN0aW9uEgoKAmlkGAEgASgEEg8KB2FkZHJlc3MYAiABKAkSEQoJZW5jcnlwdGVkGAMgASgIEgwKBHVzZXIYBCABKAkSEgoKdXNlcl9hZ2VudBgFIAEoCRIOCgZhZ2VfbXMYBiABKAQSDQoFY2FsbHMYByABKAQSLQoHcmVhZGVycxgIIAMoCzIcLnRpZGVtYXJrLnYxLkNvbm5lY3RlZFJlYWRlciKTAQoPQ29ubmVjdGVkUmVhZGVyEhAKCGJvdW5kYXJ5GAEgASgJEgwKBG5hbWUYAiABKAkSDQoFZ3JvdXAYAyABKAkSFwoPc3Vic2NyaXB0aW9uX2lkGAQgASgEEhIKCmxhZ19ldmVudHMYBSABKAQSDgoGbGFnX21zGAYgASgEEhQKDGxhZ19pc19leGFjdBgHIAEoCCIoChVHZXREaWFnbm9zdGljc1JlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBCJeChZHZXREaWFnbm9zdGljc1Jlc3BvbnNlEhUKDWNvbmZpZ3VyYXRpb24YASABKAkSDwoHbWV0cmljcxgCIAEoCRILCgNsb2cYAyABKAkSDwoHdGhyZWFkcxgEIAEoCSqNAQoJTm9kZVN0YXRlEhoKFk5PREVfU1RBVEVfVU5TUEVDSUZJRUQQABIWChJOT0RFX1NUQVRFX1NFUlZJTkcQARIYChROT0RFX1NUQVRFX05PX0xFQURFUhACEhkKFU5PREVfU1RBVEVfUkVDT1ZFUklORxADEhcKE05PREVfU1RBVEVfU1RPUFBJTkcQBCpmCgRSb2xlEhQKEFJPTEVfVU5TUEVDSUZJRUQQABIPCgtST0xFX0xFQURFUhABEhEKDVJPTEVfRk9MTE9XRVIQAhISCg5ST0xFX0NBTkRJREFURRADEhAKDFJPTEVfTEVBUk5FUhAEMvoFCgdDbHVzdGVyElkKDkdldENsdXN0ZXJJbmZvEiIudGlkZW1hcmsudjEuR2V0Q2x1c3RlckluZm9SZXF1ZXN0GiMudGlkZW1hcmsudjEuR2V0Q2x1c3RlckluZm9SZXNwb25zZRJTCgxHZXROb2RlU3RhdGUSIC50aWRlbWFyay52MS5HZXROb2RlU3RhdGVSZXF1ZXN0GiEudGlkZW1hcmsudjEuR2V0Tm9kZVN0YXRlUmVzcG9uc2USUAoLR2V0QWN0aXZpdHkSHy50aWRlbWFyay52MS5HZXRBY3Rpdml0eVJlcXVlc3QaIC50aWRlbWFyay52MS5HZXRBY3Rpdml0eVJlc3BvbnNlElwKD0NvbXBhcmVSZXBsaWNhcxIjLnRpZGVtYXJrLnYxLkNvbXBhcmVSZXBsaWNhc1JlcXVlc3QaJC50aWRlbWFyay52MS5Db21wYXJlUmVwbGljYXNSZXNwb25zZRJWCg1DaGFuZ2VNZW1iZXJzEiEudGlkZW1hcmsudjEuQ2hhbmdlTWVtYmVyc1JlcXVlc3QaIi50aWRlbWFyay52MS5DaGFuZ2VNZW1iZXJzUmVzcG9uc2USPgoFU2NydWISGS50aWRlbWFyay52MS5TY3J1YlJlcXVlc3QaGi50aWRlbWFyay52MS5TY3J1YlJlc3BvbnNlEj4KBURyYWluEhkudGlkZW1hcmsudjEuRHJhaW5SZXF1ZXN0GhoudGlkZW1hcmsudjEuRHJhaW5SZXNwb25zZRJcCg9MaXN0Q29ubmVjdGlvbnMSIy50aWRlbWFyay52MS5MaXN0Q29ubmVjdGlvbnNSZXF1ZXN0GiQudGlkZW1hcmsudjEuTGlzdENvbm5lY3Rpb25zUmVzcG9uc2USWQoOR2V0RGlhZ25vc3RpY3MSIi50aWRlbWFyay52MS5HZXREaWFnbm9zdGljc1JlcXVlc3QaIy50aWRlbWFyay52MS5HZXREaWFnbm9zdGljc1Jlc3BvbnNlYgZwcm90bzM");
 
 /**
  * @generated from message tidemark.v1.ScrubRequest
@@ -612,6 +612,13 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
    * @generated from field: string scrub_activity = 38;
    */
   scrubActivity: string;
+
+  /**
+   * The member was told to drain.
+   *
+   * @generated from field: bool draining = 39;
+   */
+  draining: boolean;
 };
 
 /**
@@ -817,6 +824,288 @@ export const ActivityMinuteSchema: GenMessage<ActivityMinute> = /*@__PURE__*/
   messageDesc(file_tidemark_v1_cluster, 20);
 
 /**
+ * @generated from message tidemark.v1.DrainRequest
+ */
+export type DrainRequest = Message<"tidemark.v1.DrainRequest"> & {
+  /**
+   * @generated from field: uint64 node_id = 1;
+   */
+  nodeId: bigint;
+
+  /**
+   * Ends the drain instead.
+   *
+   * @generated from field: bool undo = 2;
+   */
+  undo: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.DrainRequest.
+ * Use `create(DrainRequestSchema)` to create a new message.
+ */
+export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 21);
+
+/**
+ * @generated from message tidemark.v1.DrainResponse
+ */
+export type DrainResponse = Message<"tidemark.v1.DrainResponse"> & {
+  /**
+   * Why the member should not be stopped yet, for people. Empty: it can be stopped.
+   *
+   * @generated from field: string waiting_for = 1;
+   */
+  waitingFor: string;
+};
+
+/**
+ * Describes the message tidemark.v1.DrainResponse.
+ * Use `create(DrainResponseSchema)` to create a new message.
+ */
+export const DrainResponseSchema: GenMessage<DrainResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 22);
+
+/**
+ * @generated from message tidemark.v1.ListConnectionsRequest
+ */
+export type ListConnectionsRequest = Message<"tidemark.v1.ListConnectionsRequest"> & {
+  /**
+   * 0: the answering node.
+   *
+   * @generated from field: uint64 node_id = 1;
+   */
+  nodeId: bigint;
+
+  /**
+   * The `next_id` of the previous page.
+   *
+   * @generated from field: uint64 from_id = 2;
+   */
+  fromId: bigint;
+
+  /**
+   * 0: as many as fit into a page.
+   *
+   * @generated from field: uint32 count = 3;
+   */
+  count: number;
+};
+
+/**
+ * Describes the message tidemark.v1.ListConnectionsRequest.
+ * Use `create(ListConnectionsRequestSchema)` to create a new message.
+ */
+export const ListConnectionsRequestSchema: GenMessage<ListConnectionsRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 23);
+
+/**
+ * @generated from message tidemark.v1.ListConnectionsResponse
+ */
+export type ListConnectionsResponse = Message<"tidemark.v1.ListConnectionsResponse"> & {
+  /**
+   * Oldest first.
+   *
+   * @generated from field: repeated tidemark.v1.ClientConnection connections = 1;
+   */
+  connections: ClientConnection[];
+
+  /**
+   * 0: this is the last page.
+   *
+   * @generated from field: uint64 next_id = 2;
+   */
+  nextId: bigint;
+};
+
+/**
+ * Describes the message tidemark.v1.ListConnectionsResponse.
+ * Use `create(ListConnectionsResponseSchema)` to create a new message.
+ */
+export const ListConnectionsResponseSchema: GenMessage<ListConnectionsResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 24);
+
+/**
+ * @generated from message tidemark.v1.ClientConnection
+ */
+export type ClientConnection = Message<"tidemark.v1.ClientConnection"> & {
+  /**
+   * Unique on its node until that restarts.
+   *
+   * @generated from field: uint64 id = 1;
+   */
+  id: bigint;
+
+  /**
+   * The client's IP address and port. The port is 0 for a client in the node's process.
+   *
+   * @generated from field: string address = 2;
+   */
+  address: string;
+
+  /**
+   * @generated from field: bool encrypted = 3;
+   */
+  encrypted: boolean;
+
+  /**
+   * The caller of the latest call. Empty if there was none, or its credentials are not valid.
+   *
+   * @generated from field: string user = 4;
+   */
+  user: string;
+
+  /**
+   * The first 128 bytes of the first `user-agent` header.
+   *
+   * @generated from field: string user_agent = 5;
+   */
+  userAgent: string;
+
+  /**
+   * Time since the connection was accepted.
+   *
+   * @generated from field: uint64 age_ms = 6;
+   */
+  ageMs: bigint;
+
+  /**
+   * A stream counts once, however many requests it carries.
+   *
+   * @generated from field: uint64 calls = 7;
+   */
+  calls: bigint;
+
+  /**
+   * @generated from field: repeated tidemark.v1.ConnectedReader readers = 8;
+   */
+  readers: ConnectedReader[];
+};
+
+/**
+ * Describes the message tidemark.v1.ClientConnection.
+ * Use `create(ClientConnectionSchema)` to create a new message.
+ */
+export const ClientConnectionSchema: GenMessage<ClientConnection> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 25);
+
+/**
+ * A subscription or a consumer.
+ *
+ * @generated from message tidemark.v1.ConnectedReader
+ */
+export type ConnectedReader = Message<"tidemark.v1.ConnectedReader"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * The name of the subscriber or consumer, if it has one.
+   *
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * The group of a consumer. `GetGroup` has its backlog.
+   *
+   * @generated from field: string group = 3;
+   */
+  group: string;
+
+  /**
+   * These as in `Subscription`; 0 for a consumer.
+   *
+   * @generated from field: uint64 subscription_id = 4;
+   */
+  subscriptionId: bigint;
+
+  /**
+   * @generated from field: uint64 lag_events = 5;
+   */
+  lagEvents: bigint;
+
+  /**
+   * @generated from field: uint64 lag_ms = 6;
+   */
+  lagMs: bigint;
+
+  /**
+   * @generated from field: bool lag_is_exact = 7;
+   */
+  lagIsExact: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.ConnectedReader.
+ * Use `create(ConnectedReaderSchema)` to create a new message.
+ */
+export const ConnectedReaderSchema: GenMessage<ConnectedReader> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 26);
+
+/**
+ * @generated from message tidemark.v1.GetDiagnosticsRequest
+ */
+export type GetDiagnosticsRequest = Message<"tidemark.v1.GetDiagnosticsRequest"> & {
+  /**
+   * 0: the answering node.
+   *
+   * @generated from field: uint64 node_id = 1;
+   */
+  nodeId: bigint;
+};
+
+/**
+ * Describes the message tidemark.v1.GetDiagnosticsRequest.
+ * Use `create(GetDiagnosticsRequestSchema)` to create a new message.
+ */
+export const GetDiagnosticsRequestSchema: GenMessage<GetDiagnosticsRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 27);
+
+/**
+ * All fields are for people, and their formats may change.
+ *
+ * @generated from message tidemark.v1.GetDiagnosticsResponse
+ */
+export type GetDiagnosticsResponse = Message<"tidemark.v1.GetDiagnosticsResponse"> & {
+  /**
+   * The effective configuration, without secrets.
+   *
+   * @generated from field: string configuration = 1;
+   */
+  configuration: string;
+
+  /**
+   * In the text format of Prometheus.
+   *
+   * @generated from field: string metrics = 2;
+   */
+  metrics: string;
+
+  /**
+   * The latest 512 KiB. Empty if an embedding program does the logging.
+   *
+   * @generated from field: string log = 3;
+   */
+  log: string;
+
+  /**
+   * The name, state and processor time of each thread, and where it waits in the kernel.
+   *
+   * @generated from field: string threads = 4;
+   */
+  threads: string;
+};
+
+/**
+ * Describes the message tidemark.v1.GetDiagnosticsResponse.
+ * Use `create(GetDiagnosticsResponseSchema)` to create a new message.
+ */
+export const GetDiagnosticsResponseSchema: GenMessage<GetDiagnosticsResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 28);
+
+/**
  * @generated from enum tidemark.v1.NodeState
  */
 export enum NodeState {
@@ -847,6 +1136,8 @@ export enum NodeState {
   RECOVERING = 3,
 
   /**
+   * It stops, or was drained.
+   *
    * @generated from enum value: NODE_STATE_STOPPING = 4;
    */
   STOPPING = 4,
@@ -958,6 +1249,37 @@ export const Cluster: GenService<{
     methodKind: "unary";
     input: typeof ScrubRequestSchema;
     output: typeof ScrubResponseSchema;
+  },
+  /**
+   * Makes a member give up leadership and duties and send its clients to other members, until it restarts. Repeat the call until
+   * `waiting_for` is empty.
+   *
+   * @generated from rpc tidemark.v1.Cluster.Drain
+   */
+  drain: {
+    methodKind: "unary";
+    input: typeof DrainRequestSchema;
+    output: typeof DrainResponseSchema;
+  },
+  /**
+   * Lists the client connections of one member.
+   *
+   * @generated from rpc tidemark.v1.Cluster.ListConnections
+   */
+  listConnections: {
+    methodKind: "unary";
+    input: typeof ListConnectionsRequestSchema;
+    output: typeof ListConnectionsResponseSchema;
+  },
+  /**
+   * Returns the configuration, metrics, recent log and threads of one member.
+   *
+   * @generated from rpc tidemark.v1.Cluster.GetDiagnostics
+   */
+  getDiagnostics: {
+    methodKind: "unary";
+    input: typeof GetDiagnosticsRequestSchema;
+    output: typeof GetDiagnosticsResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_tidemark_v1_cluster, 0);

@@ -6567,6 +6567,9 @@ pub struct MemberInfo {
     /// What its scrub does or waits for; empty if it has none to do.
     #[prost(string, tag = "38")]
     pub scrub_activity: ::prost::alloc::string::String,
+    /// The member was told to drain.
+    #[prost(bool, tag = "39")]
+    pub draining: bool,
 }
 /// Checks of one boundary's conditions that used more than a tenth of the scan budget. As the boundary grows, such
 /// conditions will be refused.
@@ -6635,6 +6638,109 @@ pub struct ActivityMinute {
     #[prost(uint64, tag = "4")]
     pub latency_p99_us: u64,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DrainRequest {
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// Ends the drain instead.
+    #[prost(bool, tag = "2")]
+    pub undo: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DrainResponse {
+    /// Why the member should not be stopped yet, for people. Empty: it can be stopped.
+    #[prost(string, tag = "1")]
+    pub waiting_for: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListConnectionsRequest {
+    /// 0: the answering node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// The `next_id` of the previous page.
+    #[prost(uint64, tag = "2")]
+    pub from_id: u64,
+    /// 0: as many as fit into a page.
+    #[prost(uint32, tag = "3")]
+    pub count: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListConnectionsResponse {
+    /// Oldest first.
+    #[prost(message, repeated, tag = "1")]
+    pub connections: ::prost::alloc::vec::Vec<ClientConnection>,
+    /// 0: this is the last page.
+    #[prost(uint64, tag = "2")]
+    pub next_id: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClientConnection {
+    /// Unique on its node until that restarts.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// The client's IP address and port. The port is 0 for a client in the node's process.
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub encrypted: bool,
+    /// The caller of the latest call. Empty if there was none, or its credentials are not valid.
+    #[prost(string, tag = "4")]
+    pub user: ::prost::alloc::string::String,
+    /// The first 128 bytes of the first `user-agent` header.
+    #[prost(string, tag = "5")]
+    pub user_agent: ::prost::alloc::string::String,
+    /// Time since the connection was accepted.
+    #[prost(uint64, tag = "6")]
+    pub age_ms: u64,
+    /// A stream counts once, however many requests it carries.
+    #[prost(uint64, tag = "7")]
+    pub calls: u64,
+    #[prost(message, repeated, tag = "8")]
+    pub readers: ::prost::alloc::vec::Vec<ConnectedReader>,
+}
+/// A subscription or a consumer.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConnectedReader {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    /// The name of the subscriber or consumer, if it has one.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// The group of a consumer. `GetGroup` has its backlog.
+    #[prost(string, tag = "3")]
+    pub group: ::prost::alloc::string::String,
+    /// These as in `Subscription`; 0 for a consumer.
+    #[prost(uint64, tag = "4")]
+    pub subscription_id: u64,
+    #[prost(uint64, tag = "5")]
+    pub lag_events: u64,
+    #[prost(uint64, tag = "6")]
+    pub lag_ms: u64,
+    #[prost(bool, tag = "7")]
+    pub lag_is_exact: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetDiagnosticsRequest {
+    /// 0: the answering node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+}
+/// All fields are for people, and their formats may change.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetDiagnosticsResponse {
+    /// The effective configuration, without secrets.
+    #[prost(string, tag = "1")]
+    pub configuration: ::prost::alloc::string::String,
+    /// In the text format of Prometheus.
+    #[prost(string, tag = "2")]
+    pub metrics: ::prost::alloc::string::String,
+    /// The latest 512 KiB. Empty if an embedding program does the logging.
+    #[prost(string, tag = "3")]
+    pub log: ::prost::alloc::string::String,
+    /// The name, state and processor time of each thread, and where it waits in the kernel.
+    #[prost(string, tag = "4")]
+    pub threads: ::prost::alloc::string::String,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum NodeState {
@@ -6645,6 +6751,7 @@ pub enum NodeState {
     NoLeader = 2,
     /// It has not caught up with a leader since it started.
     Recovering = 3,
+    /// It stops, or was drained.
     Stopping = 4,
 }
 impl NodeState {
@@ -6946,6 +7053,78 @@ pub mod cluster_client {
             req.extensions_mut().insert(GrpcMethod::new("tidemark.v1.Cluster", "Scrub"));
             self.inner.unary(req, path, codec).await
         }
+        /// Makes a member give up leadership and duties and send its clients to other members, until it restarts. Repeat the call until
+        /// `waiting_for` is empty.
+        pub async fn drain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DrainRequest>,
+        ) -> std::result::Result<tonic::Response<super::DrainResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Cluster/Drain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("tidemark.v1.Cluster", "Drain"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the client connections of one member.
+        pub async fn list_connections(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListConnectionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListConnectionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Cluster/ListConnections",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Cluster", "ListConnections"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the configuration, metrics, recent log and threads of one member.
+        pub async fn get_diagnostics(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetDiagnosticsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetDiagnosticsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Cluster/GetDiagnostics",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Cluster", "GetDiagnostics"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -7007,6 +7186,28 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::ScrubRequest>,
         ) -> std::result::Result<tonic::Response<super::ScrubResponse>, tonic::Status> { drop(request); Err(tonic::Status::unimplemented("")) }
+        /// Makes a member give up leadership and duties and send its clients to other members, until it restarts. Repeat the call until
+        /// `waiting_for` is empty.
+        async fn drain(
+            &self,
+            request: tonic::Request<super::DrainRequest>,
+        ) -> std::result::Result<tonic::Response<super::DrainResponse>, tonic::Status> { drop(request); Err(tonic::Status::unimplemented("")) }
+        /// Lists the client connections of one member.
+        async fn list_connections(
+            &self,
+            request: tonic::Request<super::ListConnectionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListConnectionsResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        /// Returns the configuration, metrics, recent log and threads of one member.
+        async fn get_diagnostics(
+            &self,
+            request: tonic::Request<super::GetDiagnosticsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetDiagnosticsResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
     }
     #[derive(Debug)]
     pub struct ClusterServer<T> {
@@ -7337,6 +7538,139 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ScrubSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Cluster/Drain" => {
+                    #[allow(non_camel_case_types)]
+                    struct DrainSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::DrainRequest>
+                    for DrainSvc<T> {
+                        type Response = super::DrainResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DrainRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::drain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DrainSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Cluster/ListConnections" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListConnectionsSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::ListConnectionsRequest>
+                    for ListConnectionsSvc<T> {
+                        type Response = super::ListConnectionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListConnectionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::list_connections(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListConnectionsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Cluster/GetDiagnostics" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetDiagnosticsSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::GetDiagnosticsRequest>
+                    for GetDiagnosticsSvc<T> {
+                        type Response = super::GetDiagnosticsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetDiagnosticsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::get_diagnostics(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetDiagnosticsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -121,7 +121,7 @@ pub struct AppendEntriesResponse {
     /// The longest of the follower's latest log syncs and of its unfinished disk work; only in answers to heartbeats.
     #[prost(uint64, optional, tag = "10")]
     pub disk_latency_ms: ::core::option::Option<u64>,
-    /// The follower would refuse a transfer of leadership; only in answers to heartbeats.
+    /// The follower should not be handed leadership, because of its disk or a drain; only in answers to heartbeats.
     #[prost(bool, tag = "11")]
     pub has_unhealthy_disk: bool,
     #[prost(oneof = "append_entries_response::Result", tags = "1, 2, 3")]
@@ -635,10 +635,36 @@ pub struct AppendResult {
     pub already_applied: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DescribeRequest {
-    /// The response has only `activity`. Earlier releases ignore this.
-    #[prost(bool, tag = "1")]
-    pub activity: bool,
+pub struct DescribeRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdministerRequest {
+    /// Each is the encoded request of that method of `tidemark.v1.Cluster`.
+    #[prost(oneof = "administer_request::Call", tags = "1, 2, 3, 4")]
+    pub call: ::core::option::Option<administer_request::Call>,
+}
+/// Nested message and enum types in `AdministerRequest`.
+pub mod administer_request {
+    /// Each is the encoded request of that method of `tidemark.v1.Cluster`.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Call {
+        #[prost(bytes, tag = "1")]
+        GetActivity(::prost::bytes::Bytes),
+        #[prost(bytes, tag = "2")]
+        Drain(::prost::bytes::Bytes),
+        #[prost(bytes, tag = "3")]
+        ListConnections(::prost::bytes::Bytes),
+        #[prost(bytes, tag = "4")]
+        GetDiagnostics(::prost::bytes::Bytes),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdministerResponse {
+    /// The encoded response; for `get_activity`, an `Activity`.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub response: ::prost::bytes::Bytes,
+    /// Encoded `tidemark.v1.Error`, if the call failed.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub error: ::core::option::Option<::prost::bytes::Bytes>,
 }
 /// The saves that clients have sent to one member.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -728,8 +754,8 @@ pub struct DescribeResponse {
     pub scrubbed: u64,
     #[prost(string, tag = "30")]
     pub scrub_activity: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "31")]
-    pub activity: ::core::option::Option<Activity>,
+    #[prost(bool, tag = "32")]
+    pub draining: bool,
 }
 /// As `tidemark.v1.CostlyCondition`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -470,6 +470,31 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("tidemark.peer.v1.Peer", "ChangeMembers"));
             self.inner.unary(req, path, codec).await
         }
+        /// Forwards an operator's request that is about this node.
+        pub async fn administer(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::peer::AdministerRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::peer::AdministerResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.peer.v1.Peer/Administer",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.peer.v1.Peer", "Administer"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -614,6 +639,14 @@ pub mod peer_server {
             tonic::Response<crate::peer::ChangeMembersResponse>,
             tonic::Status,
         >;
+        /// Forwards an operator's request that is about this node.
+        async fn administer(
+            &self,
+            request: tonic::Request<crate::peer::AdministerRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::peer::AdministerResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
     }
     #[derive(Debug)]
     pub struct PeerServer<T> {
@@ -1360,6 +1393,51 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ChangeMembersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.peer.v1.Peer/Administer" => {
+                    #[allow(non_camel_case_types)]
+                    struct AdministerSvc<T: Peer>(pub Arc<T>);
+                    impl<
+                        T: Peer,
+                    > tonic::server::UnaryService<crate::peer::AdministerRequest>
+                    for AdministerSvc<T> {
+                        type Response = crate::peer::AdministerResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::peer::AdministerRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Peer>::administer(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AdministerSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -171,7 +171,22 @@ impl<RT: AsyncRuntime> Members<RT> {
         }
     }
 
+    /// The voter that can take over now, if this leader drains.
+    fn relief(&self) -> Option<NodeId> {
+        let (_, situation) = self.contacts.drain.is_on().then(|| self.situation())?.ok()??;
+        let can_lead = |id: &NodeId| {
+            *id != self.own_id
+                && situation.check_successor(*id).is_ok()
+                && !self.contacts.disks.is_unhealthy(*id)
+        };
+        situation.membership.voter_ids().filter(can_lead).max_by_key(|id| situation.matched.get(id))
+    }
+
     async fn do_duty(&self) -> Result<(), ChangeError> {
+        if let Some(successor) = self.relief() {
+            tracing::info!(successor, "handing leadership over because of the drain");
+            return self.transfer(successor, Instant::now() + DUTY_TIMEOUT).await;
+        }
         let next = || -> Result<_, ChangeError> {
             let Some((at, situation)) = self.situation()? else { return Ok(None) };
             let duty = situation.duty(|node_id, member| self.news_of(node_id, member));

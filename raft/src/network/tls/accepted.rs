@@ -1,6 +1,7 @@
 //! A port that takes TLS, plain text or both, told apart by the first byte.
 
 use std::{
+    any::Any,
     borrow::Borrow,
     io,
     net::{IpAddr, Ipv4Addr},
@@ -61,6 +62,10 @@ pub struct CallerInfo {
     pub certificate: Option<Arc<ClientCertificate>>,
     /// The connection has TLS.
     pub is_encrypted: bool,
+    /// The caller's port; 0 in this process.
+    pub port: u16,
+    /// What the server has [attached](Accepted::attach) to the connection.
+    pub attachment: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 /// What a verified certificate says.
@@ -114,6 +119,15 @@ pub struct Accepted {
 
 greeted_stream!(Accepted);
 
+impl Accepted {
+    /// Adds state that all requests of the connection share, and that is dropped with it.
+    #[must_use]
+    pub fn attach<T: Any + Send + Sync>(mut self, state: impl FnOnce(&CallerInfo) -> Arc<T>) -> Self {
+        self.caller.attachment = Some(state(&self.caller));
+        self
+    }
+}
+
 impl Entrance {
     /// A caller in this process needs no TLS, and otherwise counts as one on loopback.
     pub fn accept_in_process(self, stream: DuplexStream) -> Accepted {
@@ -158,7 +172,13 @@ pub(super) fn accept_all(
             };
             let certificate = certificate.and_then(|der| ClientCertificate::parse(der)).map(Arc::new);
             let host = address.map(|address| address.ip().to_canonical());
-            let caller = CallerInfo { host, certificate, is_encrypted: matches!(stream, Either::Right(_)) };
+            let caller = CallerInfo {
+                host,
+                certificate,
+                is_encrypted: matches!(stream, Either::Right(_)),
+                port: address.map_or(0, |address| address.port()),
+                attachment: None,
+            };
             Some(Ok(Accepted { stream: Either::Left(stream), greeting: Greeting::until(deadline), caller }))
         }
     });

@@ -3,6 +3,7 @@
 use futures::{future::BoxFuture, stream::BoxStream};
 use tidemark_proto::{
     ApiError, INCARNATION_KEY, PREVIOUS_EPOCH_KEY,
+    peer::administer_request::Call,
     v1::{
         self, access_server::Access, backups_server::Backups, boundaries_server::Boundaries,
         cluster_server::Cluster, erasures_server::Erasures, event_store_server::EventStore,
@@ -37,7 +38,7 @@ macro_rules! service {
             $(fn $method<'s: 'f, 'f>(&'s self, request: Request<v1::$in>) -> Unary<'f, v1::$out> where Self: 'f {
                 fn serve(services: &Services, request: Request<v1::$in>) -> Unary<'_, v1::$out> {
                     Box::pin(async move {
-                        let Admitted { api: $api, request: $request, pass: $pass, deadline: $deadline } =
+                        let Admitted { api: $api, request: $request, pass: $pass, deadline: $deadline, .. } =
                             services.admit(request).await?;
                         let need = $request.need().into_owned();
                         Ok(Response::new($pass.attend(need, $call).await?))
@@ -233,6 +234,11 @@ service! {
 service! {
     Cluster [api, request, pass, deadline] {
         get_activity(GetActivityRequest) -> GetActivityResponse = api.activity(request, deadline);
+        drain(DrainRequest) -> DrainResponse = api.drain(request, deadline);
+        list_connections(ListConnectionsRequest) -> ListConnectionsResponse =
+            api.administer(request.node_id, Call::ListConnections, &request, deadline);
+        get_diagnostics(GetDiagnosticsRequest) -> GetDiagnosticsResponse =
+            api.administer(request.node_id, Call::GetDiagnostics, &request, deadline);
         scrub(ScrubRequest) -> ScrubResponse = api.scrub(&request, deadline);
         change_members(ChangeMembersRequest) -> ChangeMembersResponse = api.change_members(request, deadline);
     }

@@ -34,10 +34,17 @@ impl Admitted<'_, Api, v1::CatchUpSubscribeToEventsRequest> {
         previous_epoch: u64,
     ) -> Result<Response<Answers<v1::CatchUpSubscribeToEventsResponse>>, ApiError> {
         let place = self.pass.subscriber_place()?;
-        let (messages, incarnation) =
+        let (messages, subscription_id, incarnation) =
             self.api.subscribe_within(meant, previous_epoch, &self.request, self.deadline).await?;
-        let mut response =
-            Response::new(answers(self.pass.guard(self.request.need().into_owned(), messages, place)));
+        let (boundary, name) = (self.request.boundary.clone(), self.request.subscriber_name.clone());
+        let listed = self.connection.map(|own| {
+            own.list(v1::ConnectedReader { boundary, name, subscription_id, ..Default::default() })
+        });
+        let mut response = Response::new(answers(self.pass.guard(
+            self.request.need().into_owned(),
+            messages,
+            (place, listed),
+        )));
         response.metadata_mut().insert(INCARNATION_KEY, incarnation.get().into());
         Ok(response)
     }
@@ -54,7 +61,7 @@ impl Admitted<'_, Api, v1::TakeBackupRequest> {
 impl Admitted<'_, Api, Streaming<v1::ConsumeRequest>> {
     /// The first message says which group it is, and so what the caller needs.
     pub(super) fn deliveries(self) -> Answers<v1::ConsumeResponse> {
-        let (api, Self { request, pass, deadline, .. }) = (Arc::clone(self.api), self);
+        let (api, Self { request, pass, deadline, connection, .. }) = (Arc::clone(self.api), self);
         let opened = async move {
             let mut requests = request.map_err(ApiError::from).boxed();
             let mut open = groups::first(&mut requests, deadline).await?;
@@ -64,6 +71,10 @@ impl Admitted<'_, Api, Streaming<v1::ConsumeRequest>> {
                 open.create = None;
             }
             let place = pass.subscriber_place()?;
+            let (boundary, name, group) =
+                (open.boundary.clone(), open.consumer_name.clone(), open.group.clone());
+            let listed = connection
+                .map(|own| own.list(v1::ConnectedReader { boundary, name, group, ..Default::default() }));
             // A consumer that reads no answers could still settle.
             let (refuse, refusal) = oneshot::channel();
             let requests = requests.take_until(pass.clone().lost(need.clone()).map(|lost| refuse.send(lost)));
@@ -74,7 +85,11 @@ impl Admitted<'_, Api, Streaming<v1::ConsumeRequest>> {
             let end = end.filter_map(|(mut refusal, pass, need)| {
                 ready(refusal.try_recv().ok().inspect(|_| pass.record_refusal(&need)).map(Err))
             });
-            Ok::<_, ApiError>(pass.guard(need, api.consume(requests.boxed(), deadline).chain(end), place))
+            Ok::<_, ApiError>(pass.guard(
+                need,
+                api.consume(requests.boxed(), deadline).chain(end),
+                (place, listed),
+            ))
         };
         answers(stream::once(opened).try_flatten().boxed())
     }

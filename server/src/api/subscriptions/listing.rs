@@ -137,8 +137,7 @@ impl Api {
             described.await.map_err(|fault| PeerError::Unavailable(errors::fault(&fault).to_string()))?;
         let mut size = self.page_size(request.count);
         if request.count > 0 {
-            // Members take no larger messages from each other.
-            size.bytes = size.bytes.min(usize::try_from(self.limits.max_entry_bytes).unwrap_or(usize::MAX));
+            size = self.for_member(size);
         }
         let (subscriptions, next) = page(subscriptions, &request.from_token, size);
         Ok(peer::ListSubscriptionsResponse {
@@ -190,6 +189,15 @@ impl Api {
     fn lags(&self) -> impl FnOnce() -> Result<Lags, Fault> + Send + use<> {
         let (db, clock) = (self.raft.database(), Arc::clone(&self.environment.clock));
         move || Lags::new(&*db, &clock)
+    }
+
+    pub(in crate::api) async fn local_subscriptions(&self) -> Result<Vec<v1::Subscription>, ApiError> {
+        let (lags, node_id, all) =
+            (self.lags(), self.raft.identity().node_id, self.subscriptions.registry().all());
+        self.environment
+            .blocking(move || describe(&lags()?, node_id, &all))
+            .await
+            .map_err(|fault| errors::fault(&fault))
     }
 
     /// The stored positions of all subscribers, as if none were connected. Blocks on the database.
@@ -265,7 +273,7 @@ fn describe(
             lag_is_exact: lag.is_exact,
             events_sent: state.events_sent,
             query: description.query.clone(),
-            id: active.id + 1,
+            id: active.id,
         });
     }
     Ok(described)

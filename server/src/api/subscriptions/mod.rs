@@ -40,14 +40,14 @@ impl Api {
         Ok(self.subscribe_within(None, 0, request, deadline).await?.0)
     }
 
-    /// As [`subscribe`](Self::subscribe), only in the incarnation `meant` if there is one; also returns the incarnation.
+    /// As [`subscribe`](Self::subscribe), only in the incarnation `meant` if there is one; also returns its id and the incarnation.
     pub(super) async fn subscribe_within(
         self: &Arc<Self>,
         meant: Option<u64>,
         previous_epoch: u64,
         request: &v1::CatchUpSubscribeToEventsRequest,
         deadline: Instant,
-    ) -> Result<(SubscriptionStream, EventId), ApiError> {
+    ) -> Result<(SubscriptionStream, u64, EventId), ApiError> {
         let wanted = &validate::subscription(request, &self.limits)?;
         if wanted.level != ReadLevel::Local {
             self.reads.serving(deadline).await?;
@@ -58,7 +58,7 @@ impl Api {
                 self.reads.check_start(&wanted.boundary, after, deadline).await?;
             }
             let stream = self.subscriptions.subscribe(incarnation, request, wanted, previous_epoch, deadline);
-            Ok((stream.await?, incarnation))
+            stream.await.map(|(stream, id)| (stream, id, incarnation))
         };
         self.reads.with_boundary(&wanted.boundary, deadline, open).await
     }
