@@ -19,6 +19,7 @@ pub mod error;
 pub mod examination;
 mod files;
 mod force_new;
+pub mod founding;
 mod group;
 mod handle;
 mod identity;

@@ -19,6 +19,7 @@ mod moved_members;
 mod options;
 mod peer_handler;
 mod raft_group;
+mod rejoin;
 mod removal;
 mod restore;
 mod security;
@@ -41,6 +42,8 @@ use tidemark_raft::{
     Handle, Leadership,
     environment::{Clock, Environment, Executor, Supervisor, SystemClock, TokioExecutor},
     error::StartError as GroupError,
+    founding,
+    vfs::RealVfs,
 };
 use tokio::{sync::watch, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
@@ -215,12 +218,8 @@ impl Node {
         let removed = CancellationToken::new();
         let silence = Duration::from_millis(config.raft.election_min_ms);
         executor.spawn(Box::pin({
-            let removal = removal::removed(
-                raft.clone(),
-                config.cluster.join.clone(),
-                grpc.certificates.clone(),
-                silence,
-            );
+            let removal =
+                removal::removed(raft.clone(), join::contacts(&config), grpc.certificates.clone(), silence);
             let (supervisor, removed) = (supervisor.clone(), removed.clone());
             async move {
                 let why = removal.await;
@@ -332,7 +331,10 @@ impl Node {
             };
             let listener = consensus.run(listening).await??;
             consensus.runtime().spawn(supervisor.clone().watch(serve_peers(
-                Arc::downgrade(&api),
+                Admissions::for_peers(
+                    Arc::downgrade(&api),
+                    founding::response_of_member(&RealVfs, &data_dir)?,
+                ),
                 raft.clone(),
                 grpc,
                 listener,

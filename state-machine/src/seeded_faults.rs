@@ -188,11 +188,15 @@ mod planted {
         EventsBeforeContexts,
         /// An erasure does not look for events that have moved or fired since its plan.
         OnePlanOnly,
+        /// An empty node founds a cluster although a minority of the founders has not responded.
+        MajorityFounds,
+        /// An empty node takes its old id although the members founded the cluster with another directory.
+        AnyDirectoryFounds,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 76] = [
+        pub const ALL: [(&'static str, Self); 78] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -269,6 +273,8 @@ mod planted {
             ("entry-handed-to-erased", Self::EntryHandedToErased),
             ("events-before-contexts", Self::EventsBeforeContexts),
             ("one-plan-only", Self::OnePlanOnly),
+            ("majority-founds", Self::MajorityFounds),
+            ("any-directory-founds", Self::AnyDirectoryFounds),
         ];
 
         /// The fault of this name.

@@ -22,6 +22,8 @@ mod network;
 mod node;
 mod nodes;
 mod panics;
+#[cfg(test)]
+mod rejoin;
 mod run;
 mod scrub;
 #[cfg(test)]

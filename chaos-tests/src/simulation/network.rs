@@ -59,6 +59,7 @@ pub struct Sender {
 /// One life of a node, as a receiver.
 #[derive(Clone)]
 pub(super) struct Receiver {
+    member: u64,
     pub(super) service: Arc<dyn Peer>,
     pub(super) executor: SimulatedExecutor,
 }
@@ -128,9 +129,9 @@ impl Network {
         self.changes.send_modify(|change| *change += 1);
     }
 
-    /// Lets a node answer.
-    pub fn attach(&self, node: u64, service: Arc<dyn Peer>, executor: SimulatedExecutor) {
-        self.state.lock().receivers.insert(node, Receiver { service, executor });
+    /// Lets a node answer as `member`, which differs from its number once it has rejoined.
+    pub fn attach(&self, node: u64, member: u64, service: Arc<dyn Peer>, executor: SimulatedExecutor) {
+        self.state.lock().receivers.insert(node, Receiver { member, service, executor });
     }
 
     /// A node answers no more.
@@ -143,8 +144,9 @@ impl Network {
         Arc::new(SimulatedTransport { network: self.clone(), sender })
     }
 
-    pub(super) fn receiver(&self, node: u64) -> Result<Receiver, PeerError> {
-        let receiver = self.state.lock().receivers.get(&node).cloned();
+    pub(super) fn receiver(&self, node: u64, member: u64) -> Result<Receiver, PeerError> {
+        let receiver =
+            self.state.lock().receivers.get(&node).filter(|receiver| receiver.member == member).cloned();
         receiver.ok_or_else(|| PeerError::Unreachable("nobody listens".to_owned()))
     }
 
@@ -198,6 +200,6 @@ struct SimulatedTransport {
 impl Transport for SimulatedTransport {
     fn connect(&self, target: &PeerAddress, _lane: Lane) -> Arc<dyn Peer> {
         // Every call and stream has a connection of its own, so lanes cannot disturb each other.
-        Arc::new(Stub::new(self.network.clone(), self.sender.clone(), target.node_id))
+        Arc::new(Stub::new(self.network.clone(), self.sender.clone(), target))
     }
 }

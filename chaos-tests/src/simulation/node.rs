@@ -47,7 +47,7 @@ use crate::history::{AppliedEntry, Election};
 /// The same on all simulated nodes. It reaches no log, so no run depends on it.
 pub(super) static ADMIN_TOKEN: LazyLock<AdminToken> = LazyLock::new(AdminToken::generate);
 
-const DATA_DIR: &str = "/data";
+pub(super) const DATA_DIR: &str = "/data";
 
 /// A process whose disk is full needs this long to end.
 const LAST_MOMENTS: Duration = Duration::from_millis(100);
@@ -153,6 +153,19 @@ impl Node {
         Self { inner: Arc::new(inner) }
     }
 
+    /// Takes the node down, and returns the same machine with new disks.
+    #[cfg(test)]
+    pub(super) fn wiped(&self) -> Self {
+        self.crash(Crash::PowerLoss);
+        let Inner { id, random, profile, clock, network, trace, .. } = &*self.inner;
+        Self::new(*id, random.lock().random(), profile.clone(), clock.clone(), network.clone(), trace.clone())
+    }
+
+    #[cfg(test)]
+    pub(super) fn disk(&self) -> &SimulatedDisk {
+        &self.inner.disk
+    }
+
     /// Its id.
     pub fn id(&self) -> u64 {
         self.inner.id
@@ -176,7 +189,7 @@ impl Node {
         matches!(*self.inner.life.lock(), Life::Down)
     }
 
-    /// Starts the node on the members `members`. It comes up by itself; nothing happens unless it is down.
+    /// Starts the node on the founders `members`, which are none if it has joined. It comes up by itself; nothing happens unless it is down.
     pub fn start(&self, members: &BTreeMap<u64, String>, sync_latency: Duration) {
         if !self.is_down() {
             return;
@@ -285,7 +298,12 @@ impl Node {
             served.send_replace(Readiness::Serving);
         }));
         self.watch(&raft, &executor);
-        self.inner.network.attach(self.inner.id, raft.peer_service(), executor.clone());
+        self.inner.network.attach(
+            self.inner.id,
+            raft.identity().node_id,
+            raft.peer_service(),
+            executor.clone(),
+        );
         Running { raft, api, router, executor, _readiness: readiness }
     }
 
@@ -310,7 +328,9 @@ impl Node {
         let cluster = cluster_id("simulation", &founding);
         let data_dir = Path::new(DATA_DIR);
         let (vfs, random) = (&*environment.vfs, &*environment.random);
-        let identity = Identity::load_or_create(vfs, random, data_dir, Some(cluster), self.inner.id)
+        let joined = members.is_empty().then(|| Identity::read(vfs, data_dir).transpose()).flatten();
+        let identity = joined
+            .unwrap_or_else(|| Identity::load_or_create(vfs, random, data_dir, Some(cluster), self.inner.id))
             .expect("the identity survives every crash");
         let profile = &self.inner.profile;
         let limits = Limits::DEFAULT;

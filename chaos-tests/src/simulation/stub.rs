@@ -8,7 +8,7 @@ use futures::{FutureExt, StreamExt, future::BoxFuture};
 use tidemark_proto::peer;
 use tidemark_raft::{
     environment::Executor,
-    peer::{Peer, PeerError, Stream},
+    peer::{Peer, PeerAddress, PeerError, Stream},
 };
 use tokio::{
     sync::{mpsc, oneshot},
@@ -30,6 +30,7 @@ pub(super) struct Stub {
     network: Network,
     sender: Sender,
     to: u64,
+    member: u64,
 }
 
 /// A message under way; `None` is the regular end of a stream.
@@ -39,8 +40,10 @@ struct Frame<T> {
 }
 
 impl Stub {
-    pub(super) fn new(network: Network, sender: Sender, to: u64) -> Self {
-        Self { network, sender, to }
+    pub(super) fn new(network: Network, sender: Sender, target: &PeerAddress) -> Self {
+        let to =
+            target.address.trim_start_matches("peer-").parse().expect("an address names a simulated node");
+        Self { network, sender, to, member: target.node_id }
     }
 
     fn way(&self, kind: &'static str) -> Way {
@@ -62,7 +65,7 @@ impl Stub {
         let way = self.way(kind);
         self.network.arrival(way, self.network.send(way)).await?;
         self.alive().await?;
-        let receiver = self.network.receiver(self.to)?;
+        let receiver = self.network.receiver(self.to, self.member)?;
         let (sender, answer) = oneshot::channel();
         let serving = serve(receiver.service);
         receiver.executor.spawn(Box::pin(async move {
@@ -89,7 +92,7 @@ impl Stub {
         let (network, way) = (self.network.clone(), self.way(kind));
         network.arrival(way, network.send(way)).await?;
         self.alive().await?;
-        let receiver = network.receiver(self.to)?;
+        let receiver = network.receiver(self.to, self.member)?;
         let closed = CancellationToken::new();
         let (request_sender, request_frames) = mpsc::channel(UNDER_WAY);
         let (answer_sender, answer_frames) = mpsc::channel(UNDER_WAY);

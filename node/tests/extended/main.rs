@@ -17,6 +17,7 @@ mod nats;
 mod paused;
 mod peer_tls;
 mod public_paths;
+mod rejoin;
 mod relays;
 mod releases;
 mod scheduled_backups;

@@ -68,12 +68,10 @@ impl Cluster {
             adjust(&mut config);
             configs.push(config);
         }
-        let mut cluster = Self { nodes: Vec::new(), configs, _dir: dir };
-        for index in 0..cluster.configs.len() {
-            cluster.nodes.push(None);
-            cluster.start_node(index).await;
-        }
-        cluster
+        // With `rejoin`, each start waits for the others.
+        let started = futures::future::join_all(configs.iter().cloned().map(Node::start)).await;
+        let nodes = started.into_iter().map(|node| Some(node.expect("the node starts"))).collect();
+        Self { nodes, configs, _dir: dir }
     }
 
     /// Starts a node that joins through `member`, in a new data directory; its index. Its id is one more if no node has joined

@@ -55,7 +55,7 @@ const LATER_METHODS: [&str; 15] = [
     "scrub",
 ];
 
-const LATER_PEER_METHODS: [&str; 1] = ["administer"];
+const LATER_PEER_METHODS: [&str; 2] = ["administer", "probe"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out = PathBuf::from(env::args_os().nth(1).ok_or("usage: tidemark-proto-generator DIRECTORY")?);

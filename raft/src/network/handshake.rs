@@ -94,10 +94,13 @@ pub(super) fn check(metadata: &MetadataMap, own: &PeerIdentity, stores: &Stores)
     for (name, own) in checks {
         let theirs = header(name).unwrap_or("nothing");
         if theirs != own {
+            let replace =
+                format!("; if node {own} has taken its place, run `tidemark cluster replace {theirs} {own}`");
             return Err(Status::failed_precondition(format!(
                 "the call from node {} says {name} {theirs}, but this node has {own}: check `initial_members` and \
-                 `id_token` on both",
+                 `id_token` on both{}",
                 header(FROM).unwrap_or("unknown"),
+                if name == TO { &replace } else { "" },
             )));
         }
     }

@@ -18,17 +18,23 @@ use super::{Api, grpc};
 pub struct Admissions {
     api: Weak<Api>,
     is_for_clients: bool,
+    probed: peer::ProbeResponse,
 }
 
 impl Admissions {
     /// The service of one node.
     pub fn new(api: Weak<Api>) -> Self {
-        Self { api, is_for_clients: false }
+        Self::for_peers(api, peer::ProbeResponse::default())
+    }
+
+    /// The same with its response to probes.
+    pub(crate) fn for_peers(api: Weak<Api>, probed: peer::ProbeResponse) -> Self {
+        Self { api, is_for_clients: false, probed }
     }
 
     /// The same at the address for clients, where nobody joins a node that enforces access.
     pub(crate) fn for_clients(api: Weak<Api>) -> Self {
-        Self { api, is_for_clients: true }
+        Self { is_for_clients: true, ..Self::new(api) }
     }
 }
 
@@ -44,6 +50,10 @@ impl Admission for Admissions {
             api.access.admit_joining(deadline).await?;
         }
         Ok(Response::new(api.join(request.into_inner(), deadline).await?))
+    }
+
+    async fn probe(&self, _: Request<peer::ProbeRequest>) -> Result<Response<peer::ProbeResponse>, Status> {
+        Ok(Response::new(self.probed.clone()))
     }
 }
 

@@ -128,10 +128,14 @@ impl Config {
     /// Where this node listens for its peers: `peer_listen`, else its own address among the initial members; nothing
     /// for a single node.
     pub fn peer_address(&self) -> Option<&Address> {
-        let own = [&self.cluster.moved_members, &self.cluster.initial_members]
+        self.peer_listen.as_ref().or(self.member_address())
+    }
+
+    /// This node's address among the configured members.
+    pub(crate) fn member_address(&self) -> Option<&Address> {
+        [&self.cluster.moved_members, &self.cluster.initial_members]
             .into_iter()
-            .find_map(|members| members.get(&self.node_id()));
-        self.peer_listen.as_ref().or(own)
+            .find_map(|members| members.get(&self.node_id()))
     }
 }
 

@@ -166,6 +166,9 @@ settings! {
         /// cluster gives it an id; it needs `peer_listen`, and no `node_id` and `initial_members`. Not needed after the
         /// node has joined. With `peer_tls` it must be the address for other nodes.
         join: Option<Address> as Optional<HostPort> = None, shown "none: the node begins or knows its cluster";
+        /// A node with an empty data directory first asks the other `initial_members`. If their cluster exists, it joins under
+        /// a new id, even if its `node_id` is not among them. Set it on all nodes; the first start then needs all founders.
+        rejoin: bool as Flag = false;
         /// A node that joins stays without a vote, until `tidemark cluster promote`. Otherwise it votes as soon as it has
         /// caught up.
         learner: bool as Flag = false;

@@ -96,13 +96,21 @@ impl Config {
     }
 
     fn check_joining(&self) -> Result<(), ConfigError> {
-        if self.cluster.join.is_none() {
-            return Ok(());
-        }
-        if self.cluster.node_id.is_some() || !self.cluster.initial_members.is_empty() {
-            return Err(ConfigError::JoinsAndFounds);
-        }
-        let address = self.peer_listen.as_ref().ok_or(ConfigError::JoinsUnreachable)?;
+        let (cluster, needs) =
+            (&self.cluster, |needed| ConfigError::Incomplete { key: "cluster.rejoin", needed });
+        let address = match cluster.join {
+            Some(_) if cluster.node_id.is_some() || !cluster.initial_members.is_empty() => {
+                return Err(ConfigError::JoinsAndFounds);
+            }
+            _ if cluster.rejoin && cluster.initial_members.is_empty() => {
+                return Err(needs("cluster.initial_members"));
+            }
+            Some(_) => self.peer_listen.as_ref().ok_or(ConfigError::JoinsUnreachable)?,
+            None if cluster.rejoin => {
+                self.member_address().or(self.peer_listen.as_ref()).ok_or_else(|| needs("peer_listen"))?
+            }
+            None => return Ok(()),
+        };
         let is_any = address.host.parse::<IpAddr>().is_ok_and(|host| host.is_unspecified());
         if is_any || address.port == 0 {
             return Err(ConfigError::JoinsAnywhere(address.clone()));
@@ -131,7 +139,7 @@ impl Config {
             return Ok(());
         }
         let node_id = self.cluster.node_id.ok_or(ConfigError::NodeIdMissing)?;
-        if !members.contains_key(&node_id) {
+        if !members.contains_key(&node_id) && !self.cluster.rejoin {
             let members = members.keys().map(u64::to_string).collect::<Vec<_>>().join(", ");
             return Err(ConfigError::NotAMember { node_id, members });
         }

@@ -64,7 +64,7 @@ pub(super) async fn expose(
 /// called.
 pub(super) fn other_members(config: &Config, raft: &Handle) -> Vec<Address> {
     let own_id = raft.identity().node_id;
-    let founders = config.cluster.initial_members.iter().filter(|(id, _)| **id != own_id);
+    let founders = config.cluster.initial_members.iter().filter(|(id, _)| **id != config.node_id());
     let configured = founders.map(|(_, other)| other).chain(&config.cluster.join).cloned();
     let logged = raft.status().members.into_iter().filter(|member| member.node_id != own_id);
     let mut others: Vec<Address> = logged.filter_map(|member| member.peer_address.parse().ok()).collect();

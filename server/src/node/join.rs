@@ -7,10 +7,13 @@ use tidemark_proto::{
     peer::{JoinRequest, JoinResponse, admission_client::AdmissionClient, join_request::Membership},
     with_causes,
 };
-use tidemark_raft::{Identity, environment::Random, network::tls::Certificates, vfs::Vfs};
-use tonic::{Code, Request, transport::Endpoint};
+use tidemark_raft::{Identity, environment::Random, network::tls::Certificates, stores::StoreId, vfs::Vfs};
+use tonic::{
+    Code, Request,
+    transport::{Channel, Endpoint},
+};
 
-use super::StartError;
+use super::{StartError, rejoin};
 use crate::config::{Address, Config};
 
 /// How long a member may take to answer: it may have to wait for a leader.
@@ -20,7 +23,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pause between two requests.
-const ASK_AGAIN: Duration = Duration::from_millis(500);
+pub(super) const ASK_AGAIN: Duration = Duration::from_millis(500);
 
 /// The identity of a node that joins the cluster at `address`, or has joined it before. Asks until a member answers.
 pub(super) async fn join(
@@ -31,10 +34,8 @@ pub(super) async fn join(
     random: &dyn Random,
     data_dir: &Path,
 ) -> Result<Identity, StartError> {
-    let peer_address = config.peer_address().map(ToString::to_string).unwrap_or_default();
-    let (stays_learner, feature_level) = (config.cluster.learner, config.feature_level());
     if let Some(identity) = Identity::load(vfs, data_dir)? {
-        return match confirm(address, certificates, identity, feature_level).await {
+        return match confirm(address, certificates, identity, config.feature_level()).await {
             Err(source) if is_final(&source) && !source.is_about_caller() => {
                 Err(StartError::Join { address: address.clone(), source })
             }
@@ -43,27 +44,55 @@ pub(super) async fn join(
         };
     }
     let store_id = Identity::joining_store(vfs, random, data_dir)?;
-    let store = store_id.to_vec().into();
-    let request = JoinRequest { store_id: store, peer_address, stays_learner, joined: None, feature_level };
-    let answer = loop {
-        match ask(address, certificates, request.clone(), JOIN_TIMEOUT).await {
-            Ok(answer) => break answer,
-            Err(source) if is_final(&source) => {
-                return Err(StartError::Join { address: address.clone(), source });
-            }
-            Err(error) => tracing::warn!(%address, %error, "cannot join the cluster yet; trying again"),
+    loop {
+        if let Some(identity) =
+            attempt(config, config.peer_address(), address, certificates, store_id).await?
+        {
+            identity.write(vfs, data_dir)?;
+            return Ok(identity);
         }
         tokio::time::sleep(ASK_AGAIN).await;
+    }
+}
+
+/// The members through which this node joins.
+pub(super) fn contacts(config: &Config) -> Vec<Address> {
+    let founders = rejoin::other_founders(config).into_values().filter(|_| config.cluster.rejoin);
+    founders.chain(config.cluster.join.clone()).collect()
+}
+
+/// Asks the member at `address` once to admit the node at `own_address`. Nothing if that may succeed later.
+pub(super) async fn attempt(
+    config: &Config,
+    own_address: Option<&Address>,
+    address: &Address,
+    certificates: Option<&Certificates>,
+    store_id: StoreId,
+) -> Result<Option<Identity>, StartError> {
+    let request = JoinRequest {
+        store_id: store_id.to_vec().into(),
+        peer_address: own_address.map(ToString::to_string).unwrap_or_default(),
+        stays_learner: config.cluster.learner,
+        joined: None,
+        feature_level: config.feature_level(),
+    };
+    let answer = match ask(address, certificates, request, JOIN_TIMEOUT).await {
+        Ok(answer) => answer,
+        Err(source) if is_final(&source) => {
+            return Err(StartError::Join { address: address.clone(), source });
+        }
+        Err(error) => {
+            tracing::warn!(%address, %error, "cannot join the cluster yet; trying again");
+            return Ok(None);
+        }
     };
     let malformed = || StartError::Join {
         address: address.clone(),
         source: ApiError::Internal { what: "name the cluster that the node joins".to_owned() },
     };
     let cluster_id = answer.cluster_id.as_ref().try_into().map_err(|_| malformed())?;
-    let identity = Identity { cluster_id, node_id: answer.node_id, store_id };
-    identity.write(vfs, data_dir)?;
-    tracing::info!(node_id = identity.node_id, "joined the cluster; catching up");
-    Ok(identity)
+    tracing::info!(node_id = answer.node_id, "joined the cluster; catching up");
+    Ok(Some(Identity { cluster_id, node_id: answer.node_id, store_id }))
 }
 
 /// Asks the member at `address` whether the node `identity` is still a member. Changes nothing.
@@ -79,27 +108,33 @@ pub(super) async fn confirm(
     ask(address, certificates, request, CONFIRM_TIMEOUT).await
 }
 
-async fn ask(
+pub(super) async fn connect(
     address: &Address,
     certificates: Option<&Certificates>,
-    request: JoinRequest,
-    timeout: Duration,
-) -> Result<JoinResponse, ApiError> {
+) -> Result<AdmissionClient<Channel>, ApiError> {
     let unreachable = |error: tonic::transport::Error| {
         // The causes say whether the network or a certificate failed.
         let message = with_causes(&format!("cannot connect to {address}: {error}"), &error);
         ApiError::Transport { code: Code::Unavailable, message }
     };
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(unreachable)?;
+    let channel = match certificates {
+        Some(certificates) => endpoint.connect_with_connector(certificates.connector()).await,
+        None => endpoint.connect().await,
+    };
+    channel.map(AdmissionClient::new).map_err(unreachable)
+}
+
+async fn ask(
+    address: &Address,
+    certificates: Option<&Certificates>,
+    request: JoinRequest,
+    timeout: Duration,
+) -> Result<JoinResponse, ApiError> {
     let asked = async {
-        let channel = match certificates {
-            Some(certificates) => endpoint.connect_with_connector(certificates.connector()).await,
-            None => endpoint.connect().await,
-        };
-        let channel = channel.map_err(unreachable)?;
         let mut request = Request::new(request);
         request.set_timeout(timeout);
-        let answer = AdmissionClient::new(channel).join(request).await;
+        let answer = connect(address, certificates).await?.join(request).await;
         answer.map(tonic::Response::into_inner).map_err(ApiError::from)
     };
     tokio::time::timeout(timeout, asked).await.unwrap_or(Err(ApiError::DeadlineExceeded))

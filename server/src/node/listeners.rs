@@ -1,9 +1,6 @@
 //! The listeners of a node: one for clients and one for the other members.
 
-use std::{
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use prost::Message;
@@ -25,6 +22,7 @@ use tidemark_raft::{
     network::{
         grpc::{GrpcOptions, PeerIdentity, server as peer_server},
         listener::Listener,
+        tls::Certificates,
     },
 };
 use tokio::{
@@ -69,7 +67,7 @@ const CLIENT_HEADER_BYTES: u32 = 40 * 1024;
 const GIVEN_UP_CALLS_MAX: usize = 32 * 1024;
 
 pub(super) async fn serve_peers(
-    api: Weak<Api>,
+    admissions: Admissions,
     raft: Handle,
     grpc: GrpcOptions,
     listener: Listener,
@@ -90,8 +88,18 @@ pub(super) async fn serve_peers(
         .http2_keepalive_timeout(Some(grpc.keep_alive))
         .http2_max_pending_accept_reset_streams(Some(GIVEN_UP_CALLS_MAX))
         .add_service(peer_server(identity, raft.stores().clone(), raft.peer_service(), &grpc))
-        .add_service(AdmissionServer::new(Admissions::new(api)));
-    let served = match grpc.certificates {
+        .add_service(AdmissionServer::new(admissions));
+    report(serve_members(server, grpc.certificates, listener, &stop).await, "peers", &stop, &ended);
+}
+
+/// Serves a peer listener, with TLS if members have certificates.
+pub(super) async fn serve_members(
+    server: tonic::transport::server::Router,
+    certificates: Option<Certificates>,
+    listener: Listener,
+    stop: &CancellationToken,
+) -> Result<(), tonic::transport::Error> {
+    match certificates {
         Some(certificates) if certificates.are_optional() => {
             server
                 .serve_with_incoming_shutdown(
@@ -106,8 +114,7 @@ pub(super) async fn serve_peers(
                 .await
         }
         None => server.serve_with_incoming_shutdown(listener.members(), stop.cancelled()).await,
-    };
-    report(served, "peers", &stop, &ended);
+    }
 }
 
 pub(super) async fn serve_clients(

@@ -17,6 +17,7 @@ use super::{
     join,
     moved_members::MovedMembers,
     options::{SNAPSHOT_BLOCK_BYTES, segment_bytes},
+    rejoin,
 };
 use crate::config::Config;
 
@@ -46,12 +47,16 @@ pub(super) async fn start_group(
     let known = Identity::load(&*vfs, &parts.data_dir)?.map(|known| known.node_id);
     let node_id = config.cluster.node_id.or(known).unwrap_or_else(|| config.node_id());
     let founders = Founders::of(&config, node_id);
-    let identity = match &config.cluster.join {
-        Some(address) => {
+    let rejoined = rejoin::joined(&config, parts.grpc.certificates.as_ref(), &parts.data_dir).await?;
+    let identity = match (rejoined, &config.cluster.join) {
+        (Some(identity), _) => identity,
+        (None, Some(address)) => {
             join::join(&config, address, parts.grpc.certificates.as_ref(), &*vfs, &*random, &parts.data_dir)
                 .await?
         }
-        None => Identity::load_or_create(&*vfs, &*random, &parts.data_dir, founders.cluster_id, node_id)?,
+        (None, None) => {
+            Identity::load_or_create(&*vfs, &*random, &parts.data_dir, founders.cluster_id, node_id)?
+        }
     };
     let node_id = identity.node_id;
     let peer_identity = PeerIdentity { cluster_id: identity.cluster_id, group_id: RAFT_GROUP, node_id };
@@ -66,7 +71,7 @@ pub(super) async fn start_group(
         executor,
     };
     let has_joined = identity.has_joined(&*environment.vfs, &parts.data_dir)?;
-    let initial_members = if founders.cluster_id.is_none() && has_joined {
+    let initial_members = if rejoined.is_some() || (founders.cluster_id.is_none() && has_joined) {
         // With an empty log it would begin a second cluster under the name of the one that it has joined.
         BTreeMap::new()
     } else {

@@ -19,21 +19,19 @@ pub(super) fn says_removed(error: &ApiError) -> bool {
 }
 
 /// Waits until a member has confirmed with a quorum that this node was removed; gives what its operator has to know.
-/// A node that has got no log yet knows only the member that it `joined` through.
+/// A node that has got no log yet knows only the members that it may have `joined` through.
 pub(super) async fn removed(
     raft: Handle,
-    joined: Option<Address>,
+    joined: Vec<Address>,
     certificates: Option<Certificates>,
     silence: Duration,
 ) -> String {
     loop {
         tokio::time::sleep(silence).await;
-        if !has_leader(&raft, silence).await
-            && is_removed(&raft, joined.as_ref(), certificates.as_ref()).await
-        {
+        if !has_leader(&raft, silence).await && is_removed(&raft, &joined, certificates.as_ref()).await {
             return format!(
                 "node {} {REMOVED}: do not start it again. To use this machine as a new member, empty the data \
-                 directory and start the node with --join instead of --node-id and --initial-members",
+                 directory and start the node with --rejoin, or with --join instead of --node-id and --initial-members",
                 raft.identity().node_id
             );
         }
@@ -48,11 +46,11 @@ async fn has_leader(raft: &Handle, silence: Duration) -> bool {
     raft.contacts().since_leader_contact().is_some_and(|since| since < silence)
 }
 
-async fn is_removed(raft: &Handle, joined: Option<&Address>, certificates: Option<&Certificates>) -> bool {
+async fn is_removed(raft: &Handle, joined: &[Address], certificates: Option<&Certificates>) -> bool {
     let (identity, feature_level) = (raft.identity(), raft.contacts().own_feature_level());
     let others = raft.status().members.into_iter().filter(|member| member.node_id != identity.node_id);
     let addresses: Vec<Address> =
-        others.filter_map(|member| member.peer_address.parse().ok()).chain(joined.cloned()).collect();
+        others.filter_map(|member| member.peer_address.parse().ok()).chain(joined.iter().cloned()).collect();
     let answers: FuturesUnordered<_> = addresses
         .iter()
         .map(|address| join::confirm(address, certificates, identity, feature_level))

@@ -2,7 +2,10 @@
 
 use std::io::Read;
 
-use tidemark_raft::backup::{self, Reader, Restored, Target};
+use tidemark_raft::{
+    backup::{self, Reader, Restored, Target},
+    error::StartError as GroupError,
+};
 
 use super::{
     StartError,
@@ -41,6 +44,10 @@ pub fn restore<R: Read>(
         return Err(RestoreError::Memory);
     }
     let Founders { cluster_id, members } = Founders::of(config, config.node_id());
+    if !members.contains_key(&config.node_id()) {
+        let why = "only initial members are restored; with cluster.rejoin, start this node empty after them";
+        return Err(StartError::Group(GroupError::Configuration(why.to_owned())).into());
+    }
     let target = Target {
         data_dir: config.data_dir.clone(),
         node_id: config.node_id(),

@@ -1611,6 +1611,31 @@ pub mod admission_client {
                 .insert(GrpcMethod::new("tidemark.peer.v1.Admission", "Join"));
             self.inner.unary(req, path, codec).await
         }
+        /// Tells a node with an empty data directory whether this one is empty too.
+        pub async fn probe(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::peer::ProbeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::peer::ProbeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.peer.v1.Admission/Probe",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.peer.v1.Admission", "Probe"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1634,6 +1659,14 @@ pub mod admission_server {
             tonic::Response<crate::peer::JoinResponse>,
             tonic::Status,
         >;
+        /// Tells a node with an empty data directory whether this one is empty too.
+        async fn probe(
+            &self,
+            request: tonic::Request<crate::peer::ProbeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::peer::ProbeResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
     }
     /// For nodes that are not members yet. Both listeners serve it; with peer TLS only the peer listener does. Calls carry
     /// no metadata.
@@ -1743,6 +1776,51 @@ pub mod admission_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = JoinSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.peer.v1.Admission/Probe" => {
+                    #[allow(non_camel_case_types)]
+                    struct ProbeSvc<T: Admission>(pub Arc<T>);
+                    impl<
+                        T: Admission,
+                    > tonic::server::UnaryService<crate::peer::ProbeRequest>
+                    for ProbeSvc<T> {
+                        type Response = crate::peer::ProbeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::peer::ProbeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admission>::probe(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ProbeSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
