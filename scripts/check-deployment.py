@@ -7,25 +7,18 @@ It runs each `sh` block of the page as printed, and types the password where a b
 import argparse
 import os
 import shutil
-import sys
 import tempfile
 import time
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from containers import SCRIPTS, Container, boot
+from containers import SCRIPTS, Container, boot, require
 from local_nodes import wait_until
 from markdown_pages import blocks_of
 
 HEALTH = "tidemark health --config /etc/tidemark/tidemark.toml"
 PID = "systemctl show --property MainPID --value tidemark"
-
-
-def require(holds: bool, what: str) -> None:
-    if not holds:
-        sys.exit(f"FAILED: {what}")
-    print(f"ok: {what}", flush=True)
 
 
 def wait_until_ready(node: Container) -> None:

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests what packages.sh has written: `check-packages.sh DIRECTORY [CHECK…]`. Needs root. check-deployment.py runs the .deb.
 set -euo pipefail
-checks=(checksums archive symbols lintian image languages crates)
+checks=(checksums archive symbols lintian image kubernetes languages crates)
 [[ -d ${1:-} && $(id -u) = 0 ]] || { echo "usage, as root: $0 DIRECTORY [${checks[*]}]" >&2; exit 2; }
 packages=$(realpath "$1") clone=$(realpath "$(dirname "$0")/..")
 shift
@@ -62,6 +62,16 @@ check_image() {
         kill $!
         wait $!
         test -f /var/lib/tidemark/data/identity' </dev/null
+}
+
+check_kubernetes() {
+    local manifest=("$packages"/*-kubernetes.yaml)
+    for set in clients http; do "$scripts/system-packages.sh" $set; done
+    python3 -m venv validator
+    validator/bin/pip install --quiet kubernetes-validate==1.37.0
+    for version in 1.28 1.37; do validator/bin/kubernetes-validate --strict --kubernetes-version $version "${manifest[0]}"; done
+    validator/bin/python -c 'import json, sys, yaml; print(json.dumps(list(yaml.safe_load_all(sys.stdin))))' <"${manifest[0]}" >objects.json
+    "$scripts/check-kubernetes.py" unpacked/tidemark objects.json
 }
 
 check_languages() { "$scripts/check-server-packages.py" --demo "$packages"; }

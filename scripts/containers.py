@@ -22,6 +22,12 @@ def run(*words: str | Path) -> None:
     subprocess.run(words, check=True)
 
 
+def require(holds: bool, what: str) -> None:
+    if not holds:
+        sys.exit(f"FAILED: {what}")
+    print(f"ok: {what}", flush=True)
+
+
 def tracking_groups() -> list[Path]:
     """This process's control groups in the hierarchies by which systemd tracks its units."""
     own = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
@@ -72,25 +78,33 @@ class Container:
         return ended.stdout.strip()
 
 
-def boot(names: list[str], directory: Path, at_end: ExitStack) -> list[Container]:
-    """Root on each of them reaches the others by name, without a password."""
-    base, switch = directory / "base", directory.name.replace("_", "0")
-    for packages in ("addresses", "packages"):
-        run(SCRIPTS / "system-packages.sh", packages)
-    run(SCRIPTS / "minimal-debian.sh", base, "systemd,dbus,openssh-server")
-    run("chroot", base, "sh", "-ec", SSH)
+def network(names: list[str], switch: str, at_end: ExitStack) -> dict[str, str]:
+    """Connects the network namespaces `{switch}-{name}`, and returns their addresses."""
+    run(SCRIPTS / "system-packages.sh", "addresses")
     addresses = {name: f"192.0.2.{number}" for number, name in enumerate(names, 1)}
     for namespace in (switch, *(f"{switch}-{name}" for name in names)):
         run("ip", "netns", "add", namespace)
         at_end.callback(run, "ip", "netns", "delete", namespace)
     run(*f"ip -n {switch} link add name hub up type bridge".split())
-    containers = []
     for name, address in addresses.items():
-        root, namespace = directory / name, f"{switch}-{name}"
+        namespace = f"{switch}-{name}"
         run(*f"ip -n {switch} link add name {name} up master hub type veth peer eth0 netns {namespace}".split())
         run(*f"ip -n {namespace} address add {address}/24 dev eth0".split())
         for device in ("lo", "eth0"):
             run("ip", "-n", namespace, "link", "set", device, "up")
+    return addresses
+
+
+def boot(names: list[str], directory: Path, at_end: ExitStack) -> list[Container]:
+    """Root on each of them reaches the others by name, without a password."""
+    base, switch = directory / "base", directory.name.replace("_", "0")
+    run(SCRIPTS / "system-packages.sh", "packages")
+    run(SCRIPTS / "minimal-debian.sh", base, "systemd,dbus,openssh-server")
+    run("chroot", base, "sh", "-ec", SSH)
+    addresses = network(names, switch, at_end)
+    containers = []
+    for name in names:
+        root, namespace = directory / name, f"{switch}-{name}"
         run("cp", "-a", base, root)
         # Debian's installer gives a machine's own name this address.
         hosts = addresses | {"localhost": "127.0.0.1", name: "127.0.1.1"}

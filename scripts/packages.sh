@@ -32,7 +32,7 @@ gather() {
     for shell in bash fish zsh; do "$program" completions $shell >"$files/completions/tidemark.$shell"; done
     for unit in tidemark{,-backup}.service; do cat deploy/systemd/{"$unit",sandbox.conf} >"$files/systemd/$unit"; done
     cp deploy/systemd/*.timer "$files/systemd"
-    cp -r deploy/{tidemark.toml,backup.env} LICENSE* README.md CHANGELOG.md docs "$files"
+    cp -r deploy/{tidemark.toml,backup.env,kubernetes} LICENSE* README.md CHANGELOG.md docs "$files"
     scripts/third-party-licences.py >"$files/LICENSE-THIRD-PARTY"
     chmod -R u=rwX,go=rX "$files"
 }
@@ -105,6 +105,7 @@ gather
 archive "$name"
 archive "$name-debug"
 clients
+scripts/kubernetes-manifest.sh >"$out/tidemark-$version-kubernetes.yaml"
 scripts/package-server.py --licence "$files/LICENSE-THIRD-PARTY" "$files/tidemark" "$out" >/dev/null
 if command -v dpkg-deb >/dev/null; then debian; else skip "the .deb needs dpkg-deb"; fi
 if [ "$(id -u)" = 0 ]; then image >/dev/null; else skip "the image needs root"; fi

@@ -16,7 +16,8 @@
 #   perf      perf, which counts the calls and context switches of a node
 #   debian    mmdebstrap, which writes a minimal Debian into a folder
 #   image     buildah, which builds the image without a Docker engine
-#   packages  lintian and systemd-nspawn, for the tests of the packages
+#   packages  lintian, systemd-nspawn and pgrep, for the tests of the packages
+#   kubernetes  kubectl, which renders the manifests
 #   peers     etcd, and what the other stores and their clients need to be installed
 #
 # Each check looks for a package in the way that the build will use it. Tests set SYSTEM_ROOT, a prefix of the searched
@@ -116,6 +117,10 @@ fi
 if [ "${1:-base}" = packages ]; then
     command -v lintian >/dev/null || missing+=(lintian)
     command -v systemd-nspawn >/dev/null || missing+=(systemd-container)
+    command -v pgrep >/dev/null || missing+=(procps)
+fi
+if [ "${1:-base}" = kubernetes ]; then
+    command -v kubectl >/dev/null || missing+=(kubernetes-client)
 fi
 if [ "${1:-base}" = peers ]; then
     command -v etcd >/dev/null || missing+=(etcd-server)

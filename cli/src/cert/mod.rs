@@ -36,7 +36,7 @@ pub struct CertArgs {
     #[command(subcommand)]
     command: Option<CertCommand>,
     /// One argument per node: the host names and IP addresses at which other nodes reach it, separated by commas. The
-    /// node's files are named after the first.
+    /// node's files are named after the first. A name may be a wildcard, such as *.example.org.
     #[arg(required_unless_present = "client", conflicts_with = "client", value_name = "HOST,…")]
     nodes: Vec<String>,
     /// Creates a certificate for a client of this name instead.
@@ -80,12 +80,15 @@ impl Files {
         let hosts: Vec<String> = node.split(',').map(|host| host.trim().to_owned()).collect();
         let fits = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
         let is_name = |host: &str| !host.is_empty() && !host.starts_with('.') && host.bytes().all(fits);
-        if !hosts.iter().all(|host| is_name(host) || host.parse::<IpAddr>().is_ok()) {
+        if !hosts
+            .iter()
+            .all(|host| is_name(host.strip_prefix("*.").unwrap_or(host)) || host.parse::<IpAddr>().is_ok())
+        {
             return Err(CliError::Usage(
                 "give each node as host names and IP addresses, without ports, for example db1,10.0.0.1",
             ));
         }
-        let name = &hosts[0];
+        let name = &hosts[0].replace('*', "wildcard");
         if [NODES, CLIENTS].contains(&&**name) {
             return Err(CliError::Usage(
                 "ca is the name of the authority: put another name of the node first",

@@ -6,6 +6,7 @@ use crate::support::shell::Shell;
 
 const NODES: &str = include_str!("../../../docs/grafana/alerts.yaml");
 const BACKUPS: &str = include_str!("../../../docs/grafana/backup-alerts.yaml");
+const JOBS: &str = include_str!("../../../docs/grafana/kubernetes-alerts.yaml");
 
 /// The alert, a series, and its value per minute on the healthy and on the sick node: a constant, a start and a step, or `_` for none.
 const CASES: &str = r#"
@@ -46,6 +47,9 @@ ClientCertificateExpires tidemark_client_certificate_expiry_time_seconds{}  7000
 TokenExpires        tidemark_token_expiry_time_seconds{}                    700000     500000
 BackupOld           tidemark_backup_success_time_seconds{}                  -90000     -93600
 BackupUnknown       tidemark_backup_success_time_seconds{}                  0          _
+BackupJobOld        kube_cronjob_status_last_successful_time{cronjob="tidemark-backup",} -90000 _
+BackupJobOld        kube_cronjob_created{cronjob="tidemark-backup",}        -93600     -93600
+BackupJobUnknown    kube_cronjob_created{cronjob="tidemark-backup",}        0          _
 "#;
 
 fn scenario(alert: &str, fires: bool) -> Value {
@@ -72,13 +76,15 @@ fn scenario(alert: &str, fires: bool) -> Value {
 #[tokio::test]
 async fn each_rule_fires_for_its_problem_and_is_silent_without_it() {
     let shell = Shell::new();
-    let rules = [NODES, BACKUPS].concat();
+    let rules = [NODES, BACKUPS, JOBS].concat();
     let alerts = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: Tidemark"));
     let tests = Vec::from_iter(alerts.flat_map(|alert| [scenario(alert, false), scenario(alert, true)]));
     assert_eq!(tests.len(), 2 * rules.matches("expr:").count());
-    let file = json!({"rule_files": ["nodes", "backups"], "evaluation_interval": "30s", "tests": tests});
+    let file =
+        json!({"rule_files": ["nodes", "backups", "jobs"], "evaluation_interval": "30s", "tests": tests});
     std::fs::write(shell.dir.path().join("nodes"), NODES).unwrap();
     std::fs::write(shell.dir.path().join("backups"), BACKUPS).unwrap();
+    std::fs::write(shell.dir.path().join("jobs"), JOBS).unwrap();
     std::fs::write(shell.dir.path().join("tests"), file.to_string()).unwrap();
     shell.ok("promtool test rules tests").await;
 }
