@@ -22,7 +22,7 @@ RUN scripts/system-packages.sh rocksdb && scripts/rocksdb-lib.sh
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
-    scripts/with-rocksdb.sh cargo build --locked --release -p tidemark-node --features rocksdb \
+    scripts/with-rocksdb.sh cargo build --locked --release -p tidemark-node --features full \
     && mkdir /out && objcopy --strip-debug target/release/tidemark /out/tidemark
 
 FROM ${RUNTIME}

@@ -162,8 +162,8 @@ bench: release ## Measures saves per second and their latency on this machine (A
 bench-peers: release ## Compares Tidemark with those of Tephra, UmaDB, etcd and NATS that are installed; takes 20 minutes (PEERS=install installs them)
 	scripts/bench-peers.sh $(ARGS) peers --engine $(engine)
 
-measure: release ## Measures a table of docs/benchmarks.md (TABLE=builds, conditions, counts, growth, operations, console or soak)
-	$(if $(TABLE),,$(error name a table: make measure TABLE=builds, conditions, counts, growth, operations, console or soak))
+measure: release ## Measures a table of docs/benchmarks.md (TABLE=builds, conditions, counts, growth, operations, console, traces or soak)
+	$(if $(TABLE),,$(error name a table: make measure TABLE=builds, conditions, counts, growth, operations, console, traces or soak))
 	$(if $(filter counts,$(TABLE)),@scripts/system-packages.sh perf)
 	scripts/measure.py --tidemark $(target_dir)/release/tidemark $(TABLE) --engine $(engine) $(ARGS)
 
@@ -177,8 +177,8 @@ security: ## Measures revocations, the time of refusals, and saves beside slow c
 
 ##@ Release
 
-release: ## Builds the optimised binary with both engines: target/release/tidemark
-	scripts/with-rocksdb.sh cargo build --locked --release -p tidemark-node --features rocksdb
+release: ## Builds the optimised binary with all features: target/release/tidemark
+	scripts/with-rocksdb.sh cargo build --locked --release -p tidemark-node --features full
 
 packages: program = $(target_dir)/release/tidemark$(if $(filter no,$(PGO)),,-pgo)
 packages: ## Writes the archive, .deb, image, wheels, npm packages and crates into target/packages (PGO=no is quicker)

@@ -41,7 +41,7 @@ def llvm_profdata() -> Path:
 def build(flag: str) -> Path:
     # With --target the flag spares build scripts. With --config it adds to the flags of .cargo/config.toml.
     host = rustc("host-tuple")
-    command = ["cargo", "build", "--locked", "--release", "-p", "tidemark-node", "--features", "rocksdb"]
+    command = ["cargo", "build", "--locked", "--release", "-p", "tidemark-node", "--features", "full"]
     flags = [f"--target={host}", f"--config=build.rustflags=[{json.dumps(flag)}]"]
     environment = {name: value for name, value in os.environ.items() if name != "RUSTFLAGS"}
     subprocess.run(command + flags, cwd=ROOT, env=environment, check=True)

@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 
 target=${CARGO_TARGET_DIR:-target}
 # A seeded fault does nothing until a test plants it.
-everything=(--locked --workspace --features "rocksdb,seeded-faults")
+everything=(--locked --workspace --features "full,seeded-faults")
 # Most tests of nodes wait half of their time.
 threads=$((2 * $(nproc)))
 last_release=8900afc
@@ -82,9 +82,9 @@ tier_test() {
 
 script_tests() { scripts/tests/system-packages.sh && scripts/tests/rocksdb-lib.sh; }
 format() { cargo fmt --all --check && cargo fmt --manifest-path scripts/benchmarks/competitors/Cargo.toml --check; }
-clippy() { cargo clippy --locked --workspace --all-targets --features rocksdb,generator -- -D warnings; }
+clippy() { cargo clippy --locked --workspace --all-targets --features full,generator -- -D warnings; }
 # With an example, to reuse the dependencies that clippy has checked.
-docs() { RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps --features rocksdb,generator --lib --bins --example flights; }
+docs() { RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps --features full,generator --lib --bins --example flights; }
 one_engine() {
     cargo check --locked -p tidemark-storage -p tidemark-server -p tidemark-cli -p tidemark-node --no-default-features --features "$@"
 }

@@ -11,7 +11,7 @@ NOTICE = re.compile(r"(LICEN[CS]E|NOTICE|COPYRIGHT|UNLICENSE)(?!.*\.rs$)", re.IG
 
 
 def cargo(*words: str) -> str:
-    command = ["cargo", *words, "--locked", "--features=tidemark-node/rocksdb"]
+    command = ["cargo", *words, "--locked", "--features=tidemark-node/full"]
     return subprocess.check_output(command, cwd=Path(__file__).parent, text=True)
 
 

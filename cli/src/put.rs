@@ -127,7 +127,7 @@ pub async fn run(client: &Client, args: PutArgs, output: Output) -> Result<(), C
         boundary: args.boundary,
         consistency: args.expectations.into_iter().map(|Expectation(fact)| fact).collect(),
         idempotency_key: args.key.clone().unwrap_or_default(),
-        tracking: None,
+        ..Default::default()
     };
     let queries = request.consistency.iter().filter_map(|fact| fact.query.as_ref());
     note_unseen(client, &request.boundary, queries, Consistency::Local).await;

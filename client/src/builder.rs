@@ -1,13 +1,15 @@
 //! Makes a client with settings that [`Options`] does not have.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use tidemark_proto::ClusterIdentity;
+use tidemark_proto::{ClusterIdentity, TraceContext};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::client::Client;
 use crate::error::Error;
 use crate::options::{Options, variable};
+use crate::spans::ContextSource;
 use crate::topology::Refreshed;
 
 /// The pause between two attempts to find a node while connecting.
@@ -19,12 +21,13 @@ const CONNECT_PAUSE: Duration = Duration::from_millis(100);
 pub struct ClientBuilder {
     options: Options,
     cluster_identity: Option<ClusterIdentity>,
+    trace_context: Option<ContextSource>,
 }
 
 impl ClientBuilder {
     /// A client with these options.
     pub fn new(options: Options) -> Self {
-        Self { options, cluster_identity: None }
+        Self { options, cluster_identity: None, trace_context: None }
     }
 
     /// [`Options::from_environment`], and the identity in `TIDEMARK_CLUSTER_IDENTITY`.
@@ -34,7 +37,7 @@ impl ClientBuilder {
     pub fn from_environment() -> Result<Self, Error> {
         let identity =
             variable("CLUSTER_IDENTITY").map(|value| value.to_string_lossy().parse()).transpose()?;
-        Ok(Self { options: Options::of_variables()?, cluster_identity: identity })
+        Ok(Self { cluster_identity: identity, ..Self::new(Options::of_variables()?) })
     }
 
     /// The options so far.
@@ -51,6 +54,12 @@ impl ClientBuilder {
     /// with a warning, once the first is gone.
     pub fn cluster_identity(self, identity: ClusterIdentity) -> Self {
         Self { cluster_identity: Some(identity), ..self }
+    }
+
+    /// Each save belongs to the span that `current` returns, unless its request has a `traceparent`. With the feature
+    /// `opentelemetry` this is not needed: the client then continues the current span of `tracing`.
+    pub fn trace_context(self, current: impl Fn() -> Option<TraceContext> + Send + Sync + 'static) -> Self {
+        Self { trace_context: Some(ContextSource(Arc::new(current))), ..self }
     }
 
     /// As [`Client::connect`].
@@ -80,6 +89,6 @@ impl ClientBuilder {
     /// # Errors
     /// Bad options.
     pub fn connect_lazy(self) -> Result<Client, Error> {
-        Client::new(self.options, self.cluster_identity)
+        Client::new(self.options, self.cluster_identity, self.trace_context)
     }
 }

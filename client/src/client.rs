@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidemark_proto::v1::cluster_client::ClusterClient;
 use tidemark_proto::v1::event_store_client::EventStoreClient;
-use tidemark_proto::{ClusterIdentity, v1};
+use tidemark_proto::{ClusterIdentity, TraceContext, v1};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
@@ -20,6 +20,7 @@ use crate::index_advice::Explained;
 use crate::node::{Node, attempt, within};
 use crate::options::{Discovery, Options};
 use crate::retry::{Attempts, Failure};
+use crate::spans::ContextSource;
 use crate::topology::Topology;
 use crate::turns::Turns;
 
@@ -40,6 +41,7 @@ struct Inner {
     in_flight: Semaphore,
     turns: Turns,
     explained: Explained,
+    trace_context: Option<ContextSource>,
     _refresher: AbortOnDropHandle<()>,
 }
 
@@ -66,7 +68,11 @@ impl Client {
         ClientBuilder::new(options).connect_lazy()
     }
 
-    pub(crate) fn new(mut options: Options, identity: Option<ClusterIdentity>) -> Result<Self, Error> {
+    pub(crate) fn new(
+        mut options: Options,
+        identity: Option<ClusterIdentity>,
+        trace_context: Option<ContextSource>,
+    ) -> Result<Self, Error> {
         if options.credentials.as_ref().is_some_and(Credentials::is_of_one_node) {
             options.discovery = Discovery::GivenOnly;
         }
@@ -81,6 +87,7 @@ impl Client {
                 in_flight,
                 turns: Turns::default(),
                 explained: Explained::default(),
+                trace_context,
                 _refresher,
             }),
         })
@@ -218,6 +225,10 @@ impl Client {
 
     pub(crate) fn explained(&self) -> &Explained {
         &self.inner.explained
+    }
+
+    pub(crate) fn trace_context(&self) -> Option<TraceContext> {
+        self.inner.trace_context.as_ref().and_then(|current| current.0())
     }
 
     pub(crate) fn turns(&self) -> &Turns {

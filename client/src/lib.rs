@@ -113,6 +113,7 @@ mod read_stream;
 mod reader;
 mod retry;
 mod save;
+mod spans;
 mod subscription;
 mod tls;
 mod topology;
@@ -135,9 +136,10 @@ pub use query::{
 };
 pub use reader::Reader;
 pub use save::{SaveError, UnknownOutcome};
+pub use spans::process_span;
 pub use subscription::{Received, Subscription};
 pub use tidemark_proto::{
-    ApiError, ClusterIdentity, Dialer, LeaderHint, LimitKind, Retry, UnknownCause,
+    ApiError, ClusterIdentity, Dialer, LeaderHint, LimitKind, Retry, TraceContext, UnknownCause,
     query_text::QueryTextError, v1,
 };
 pub use types::{EventToSave, NOTHING, SaveRequest};

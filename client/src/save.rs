@@ -8,10 +8,12 @@ use bytes::Bytes;
 use prost::Message;
 use tidemark_proto::v1;
 use tokio::time::Instant;
+use tracing::Span;
 
 use crate::client::Client;
 use crate::error::Error;
 use crate::pin::Pin;
+use crate::spans;
 use crate::types::SaveRequest;
 
 /// The error of [`Client::try_save`] and [`Decide::try_run`](crate::Decide::try_run).
@@ -108,7 +110,15 @@ impl Client {
         if request.message.idempotency_key.is_empty() {
             request.message.idempotency_key = new_key();
         }
-        let save = Bytes::from(request.message.encode_to_vec());
+        let message = &mut request.message;
+        if message.traceparent.is_empty()
+            && let Some(context) = self.trace_context()
+        {
+            (message.traceparent, message.tracestate) = context.into_headers();
+        }
+        let span =
+            if message.traceparent.is_empty() { spans::save_span(&message.boundary) } else { Span::none() };
+        let mut encoded = None;
 
         let mut attempts = self.attempts_until(deadline).perhaps_done(sent_to.is_some());
         let permit = self.admit(deadline).await;
@@ -117,13 +127,20 @@ impl Client {
             if sent_to.as_ref().is_some_and(|earlier| node.pin().check_continues(earlier).is_err()) {
                 break;
             }
-            let failure = match node.save(&request.message, &save, until).await {
+            let attempt_span = spans::attempt_span(&span, node.address());
+            if let Some(context) = spans::context_of(&attempt_span) {
+                ((message.traceparent, message.tracestate), encoded) = (context.into_headers(), None);
+            }
+            let save = encoded.get_or_insert_with(|| Bytes::from(message.encode_to_vec()));
+            let failure = match node.save(message, save, until).await {
                 Ok(written) => {
                     node.succeeded();
                     return Ok(written);
                 }
                 Err(failure) => failure,
             };
+            spans::mark_failed(&attempt_span);
+            drop(attempt_span);
             // A short timeout of the caller does not count against the node.
             if attempts.is_time_left() {
                 topology.learn_from(&node, &failure);
@@ -131,12 +148,13 @@ impl Client {
             match attempts.pause_after(failure).await {
                 // A caller that is refused now cannot learn what became of an earlier attempt.
                 Err(error) if error.is_about_caller() && attempts.may_have_been_done() => break,
-                paused => paused.map_err(Error::Api)?,
+                paused => paused.map_err(Error::Api).inspect_err(|_| spans::mark_failed(&span))?,
             }
             if attempts.may_have_been_done() {
                 sent_to.get_or_insert_with(|| Arc::clone(node.pin()));
             }
         }
+        spans::mark_failed(&span);
         Err(match sent_to {
             Some(sent_to) => {
                 SaveError::Unknown(Box::new(UnknownOutcome { client: self.clone(), request, sent_to }))

@@ -7,6 +7,7 @@ use std::{convert::Infallible, time::Duration};
 use tidemark_client::{ApiError, Client, Error, Received, Subscription, v1};
 use tidemark_proto::query_text::{observed_text, parse_position};
 use tokio::time::{Instant, sleep};
+use tracing::Instrument;
 
 use crate::{BoxError, DecodeError, DomainEvent, Selection, selection::order};
 
@@ -173,7 +174,8 @@ impl<M: ReadModel> Projection<M> {
                 if next == checkpoint {
                     Ok(self.model.checkpoint(&self.name).await? == checkpoint)
                 } else {
-                    self.model.advance(&self.name, &checkpoint, &next, batch).await
+                    let span = tidemark_client::process_span(batch.iter().map(|(_, event)| event));
+                    self.model.advance(&self.name, &checkpoint, &next, batch).instrument(span).await
                 }
             };
             let reading =

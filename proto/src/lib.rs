@@ -33,6 +33,8 @@ mod timeout;
 #[cfg(feature = "tls")]
 #[doc(hidden)]
 pub mod tls;
+#[cfg(feature = "grpc")]
+mod trace_context;
 
 #[cfg(feature = "grpc")]
 pub use causes::with_causes;
@@ -48,6 +50,8 @@ pub use in_process::Dialer;
 pub use status::ERROR_DOMAIN;
 #[cfg(feature = "grpc")]
 pub use timeout::grpc_timeout;
+#[cfg(feature = "grpc")]
+pub use trace_context::{TRACEPARENT_KEY, TRACESTATE_KEY, TraceContext};
 
 /// What is stored and logged (package `tidemark.record`).
 #[allow(missing_docs)]

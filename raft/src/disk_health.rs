@@ -58,6 +58,10 @@ impl Stopwatch {
         *laps = [took, laps[0], laps[1]];
     }
 
+    pub(crate) fn latest_lap(&self) -> Duration {
+        self.laps.lock()[0]
+    }
+
     /// The latest ones, ascending.
     pub(crate) fn laps(&self) -> [Duration; 3] {
         let mut laps = *self.laps.lock();

@@ -223,6 +223,11 @@ impl Handle {
         self.inner.replica.proposals.add(batch);
     }
 
+    /// When a [remembered](Self::remember) batch was committed, if it was.
+    pub fn commit_of(&self, batch: &ProposedBatch) -> Option<crate::Commit> {
+        self.inner.replica.proposals.commit(batch)
+    }
+
     /// Who leads; changes are announced.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.leadership.clone()

@@ -44,6 +44,7 @@ pub use force_new::{ForceNewReport, SKIPPED_EVENT_IDS, force_new};
 pub use group::{Options, Retention, Timing, start, start_supervised};
 pub use handle::{Handle, Leadership, MemberStatus, Proposal, Role, Status};
 pub use identity::{Identity, cluster_id};
+pub use machine::Commit;
 pub use machine::Digests;
 pub use members::MemberChange;
 pub use openraft_rt_tokio::TokioRuntime;

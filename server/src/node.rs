@@ -26,6 +26,7 @@ mod security;
 #[cfg(feature = "seeded-faults")]
 mod shifted_clock;
 mod start_error;
+mod telemetry;
 mod threads;
 
 use std::{
@@ -118,6 +119,7 @@ pub struct Node {
     shutdown_timeout: Duration,
     memory_dir: Option<PathBuf>,
     admin_token: Mutex<Option<AdminTokenFile>>,
+    last_export: Mutex<Option<telemetry::LastExport>>,
 }
 
 impl Node {
@@ -240,8 +242,9 @@ impl Node {
         let (readiness, readiness_receiver) = watch::channel(Readiness::Recovering);
         let health = Health::watch(raft.clone(), readiness_receiver.clone(), &config, &executor);
         let sequencer = Sequencer::start(raft.clone(), &environment, sequencer_options(&config));
-        let write_path =
-            WritePath::start(raft.clone(), &environment, sequencer, history_check_options(&config));
+        let (telemetry, last_export) = telemetry::start(&config, raft.identity().node_id)?;
+        let checks = history_check_options(&config);
+        let write_path = WritePath::with_telemetry(raft.clone(), &environment, sequencer, checks, telemetry);
         janitor::start(raft.clone(), &environment, write_path.clone());
         conditional_events::start(raft.clone(), &environment, write_path.clone());
         feature_level::start(raft.clone(), &environment, write_path.clone());
@@ -376,6 +379,7 @@ impl Node {
             shutdown_timeout: Duration::from_millis(config.server.shutdown_timeout_ms),
             memory_dir,
             admin_token: Mutex::new(admin_token_file),
+            last_export: Mutex::new(last_export),
         })
     }
 
@@ -456,6 +460,8 @@ impl Node {
         if tokio::time::timeout_at(deadline, self.stop()).await.is_err() {
             tracing::warn!("the shutdown took too long; the next start replays the log");
         }
+        let last_export = self.last_export.lock().take();
+        futures::future::OptionFuture::from(last_export).await;
         self.raft.storage_fault().map_or(Ok(()), Err)
     }
 

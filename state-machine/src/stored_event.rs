@@ -121,6 +121,9 @@ const ATTRIBUTES_TAG: u32 = 7;
 /// The number of `StoredEvent.erasure`.
 const ERASURE_TAG: u32 = 12;
 
+/// The number of `StoredEvent.trace`.
+const TRACE_TAG: u32 = 13;
+
 /// Takes the next field of a message: its number, its wire type, and the bytes after those.
 fn next_field<'a>(rest: &mut &'a [u8]) -> Result<(u32, WireType, &'a [u8]), DecodeError> {
     let (tag, wire_type) = encoding::decode_key(rest)?;
@@ -145,8 +148,17 @@ pub(crate) fn repeats_an_attribute(mut stored: &[u8]) -> bool {
 }
 
 /// Whether an erasure has changed the encoded event.
-pub(crate) fn is_erased(mut stored: &[u8]) -> bool {
-    std::iter::from_fn(|| next_field(&mut stored).ok()).any(|(tag, ..)| tag == ERASURE_TAG)
+pub(crate) fn is_erased(stored: &[u8]) -> bool {
+    has_field(stored, ERASURE_TAG)
+}
+
+/// Whether the encoded event names the span that saved it.
+pub(crate) fn is_traced(stored: &[u8]) -> bool {
+    has_field(stored, TRACE_TAG)
+}
+
+fn has_field(mut stored: &[u8], wanted: u32) -> bool {
+    std::iter::from_fn(|| next_field(&mut stored).ok()).any(|(tag, ..)| tag == wanted)
 }
 
 /// One event as it is stored, with its place.
@@ -254,6 +266,9 @@ pub struct EncodedEvent {
     /// The id of the latest erasure that changed it.
     #[prost(string, tag = "12")]
     pub erasure: String,
+    /// The span that saved it, encoded.
+    #[prost(bytes = "bytes", tag = "13")]
+    pub trace: Bytes,
     /// Replicated time of its entry, milliseconds since 1970.
     #[prost(fixed64, tag = "16")]
     pub appended_at_ms: u64,

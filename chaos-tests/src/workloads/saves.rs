@@ -40,7 +40,7 @@ impl Save {
             events,
             consistency: context.iter().map(observation).collect(),
             idempotency_key: key,
-            tracking: None,
+            ..Default::default()
         };
         Self { request, event_ids, context, race: None }
     }

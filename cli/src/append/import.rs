@@ -163,6 +163,7 @@ async fn save(
         consistency: options.observations.clone(),
         idempotency_key: batch.key.clone(),
         tracking: batch.mark.clone(),
+        ..Default::default()
     };
     let (written, retries) = patiently(options.patience, || destination.save(request())).await;
     match written {

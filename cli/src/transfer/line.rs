@@ -11,6 +11,7 @@ use serde_json::{
     value::{RawValue, to_raw_value},
 };
 use tidemark_proto::{
+    TraceContext,
     record::{Attribute, StoredEvent, attribute::Value},
     v1,
 };
@@ -134,6 +135,10 @@ struct Event<'a> {
     expires_at_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     erasure: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    traceparent: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    tracestate: String,
 }
 
 /// What only the store can read.
@@ -236,6 +241,7 @@ fn put_event(lines: &mut Vec<u8>, key: &EventKey, stored: &StoredEvent) {
     });
     let attributes = (!stored.attributes.is_empty())
         .then(|| to_raw_value(&Vec::from_iter(attributes)).expect("strings and numbers are always JSON"));
+    let (traceparent, tracestate) = TraceContext::headers_of(&stored.trace);
     let event = Event {
         position: key.position().to_string(),
         event_id: stored.event_id.clone(),
@@ -255,6 +261,8 @@ fn put_event(lines: &mut Vec<u8>, key: &EventKey, stored: &StoredEvent) {
         happened_at_ms: stored.happened_at_ms,
         expires_at_ms: stored.expires_at_ms,
         erasure: stored.erasure.clone(),
+        traceparent,
+        tracestate,
     };
     put(lines, &Line::Event(Box::new(event)));
 }
@@ -401,6 +409,11 @@ fn event_row(boundary: &str, event: Event<'_>) -> Result<(Bytes, Bytes), LineErr
         happened_at_ms: event.happened_at_ms,
         expires_at_ms: event.expires_at_ms,
         erasure: event.erasure,
+        trace: match TraceContext::parse(&event.traceparent, &event.tracestate) {
+            Some(context) => context.encode(),
+            None if event.traceparent.is_empty() => Bytes::new(),
+            None => return Err(LineError::Text("the traceparent")),
+        },
         write_commit_position: event.write_commit_position,
     };
     let key = EventKey::at(BoundaryHash::of(boundary), at);

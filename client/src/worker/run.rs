@@ -14,10 +14,12 @@ use tidemark_proto::v1;
 use tidemark_proto::v1::settle_request::Verdict;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
+use tracing::Instrument;
 
 use crate::consumer::Consumer;
 use crate::delivery::{Delivery, SettleError, Settled};
 use crate::error::Error;
+use crate::spans::{mark_failed, process_span};
 use crate::worker::{NotDone, Summary, Work};
 
 /// With more verdicts in flight than this, the worker takes no new events, so that it does not swamp a slow cluster.
@@ -211,12 +213,17 @@ where
                 self.next_check = since + check_interval(&delivery);
             }
             self.left -= 1;
+            let span = process_span([&delivery.event]);
             let work = Work { event: delivery.event.clone(), attempt: delivery.attempt };
             self.in_progress.insert(key, EventInProgress { delivery, since });
             let handler = self.handler.clone();
             self.handlers.spawn(async move {
                 // Within the task, because the handler may panic before it returns a future.
-                let handled = AssertUnwindSafe(async move { handler(work).await }).catch_unwind().await;
+                let handling = async move { handler(work).await }.instrument(span.clone());
+                let handled = AssertUnwindSafe(handling).catch_unwind().await;
+                if !matches!(handled, Ok(Ok(()))) {
+                    mark_failed(&span);
+                }
                 (key, handled.unwrap_or_else(|panic| Err(panicked(panic.as_ref()))))
             });
         }

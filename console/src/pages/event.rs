@@ -156,6 +156,7 @@ fn facts(boundary: &str, event: &v1::Event) -> Markup {
             dt { "Expires" } dd { @if event.expires_at.is_some() { (time::of(event.expires_at)) } @else { "never" } }
             dt { "Position" } dd { code { (observed_text(event.position.as_ref())) } }
             dt { "Id" } dd { code { (event.event_id) } }
+            @if let Some(trace) = event.trace_context() { dt { "Trace" } dd { code { (format!("{:032x}", trace.trace_id)) } } }
             @if !event.erasure.is_empty() {
                 dt { "Fields erased" } dd { a href={ (links::tab(boundary, "settings")) "#erasures" } { code { (event.erasure) } } }
             }

@@ -75,7 +75,7 @@ async fn write(visit: &Visit) -> Result<Answer, ApiError> {
         events: vec![event],
         consistency: params.lines("only_if").map(condition).collect::<Result<_, _>>()?,
         idempotency_key: params.text("key").to_owned(),
-        tracking: None,
+        ..Default::default()
     };
     let written = call!(visit, EventStoreClient.save_events, request).await?;
     let change = if written.already_applied { Change::Repeated } else { Change::Written };

@@ -22,7 +22,9 @@ use http::{
 };
 use http_body_util::Full;
 use prost_reflect::MethodDescriptor;
-use tidemark_proto::{ApiError, CLUSTER_IDENTITY_KEY, INCARNATION_KEY, PREVIOUS_EPOCH_KEY};
+use tidemark_proto::{
+    ApiError, CLUSTER_IDENTITY_KEY, INCARNATION_KEY, PREVIOUS_EPOCH_KEY, TRACEPARENT_KEY, TRACESTATE_KEY,
+};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Status, Streaming, body::Body, metadata::MetadataMap};
 
@@ -36,7 +38,8 @@ use crate::{
 pub(crate) const TIMEOUT: &str = "connect-timeout-ms";
 
 /// The headers of a request that its call gets as metadata, beside `authorization`.
-pub(crate) const REQUEST_METADATA: [&str; 3] = [INCARNATION_KEY, PREVIOUS_EPOCH_KEY, CLUSTER_IDENTITY_KEY];
+pub(crate) const REQUEST_METADATA: [&str; 5] =
+    [INCARNATION_KEY, PREVIOUS_EPOCH_KEY, CLUSTER_IDENTITY_KEY, TRACEPARENT_KEY, TRACESTATE_KEY];
 
 /// Connect allows ten digits.
 const TIMEOUT_MS_MAX: u64 = 9_999_999_999;

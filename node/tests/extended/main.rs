@@ -26,5 +26,6 @@ mod skip;
 #[allow(dead_code)] // Each test binary uses a part of it.
 #[path = "../support/mod.rs"]
 mod support;
+mod traces;
 mod transfer;
 mod upgrade;

@@ -20,6 +20,7 @@ use tokio::{
 
 use crate::nats::{self, NatsServer};
 use crate::support::{Cluster, PATIENCE, boundary, create, wait_until};
+use crate::traces::{SAMPLED, traced};
 
 const STREAM: &str = "TIDEMARK_orders";
 
@@ -364,4 +365,24 @@ async fn nothing_else_needs_nats() {
     })
     .await;
     assert_eq!(relay(&client).await, None, "who cannot publish does not contend");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_trace_of_an_event_becomes_its_headers() {
+    each_server(async |program| {
+        let server = NatsServer::start(program).await;
+        let cluster = cluster(1, &server, RelayMode::Event, |_| {}).await;
+        let client = cluster.client(0).await;
+        create(&client, boundary("orders")).await;
+        let event = EventToSave::new("Order.Placed", "{}").event_id("0").metadata(r#"{"by":"test"}"#);
+        client.save(traced("orders", SAMPLED, "a=1").event(event)).await.unwrap();
+        wait_for_events(&server, 1).await;
+        let stream = jetstream::new(server.client().await).get_stream(STREAM).await.unwrap();
+        let headers = stream.get_raw_message(1).await.unwrap().headers;
+        assert_eq!(
+            ["traceparent", "tracestate"].map(|name| headers.get(name).unwrap().as_str()),
+            [SAMPLED, "a=1"]
+        );
+    })
+    .await;
 }

@@ -28,8 +28,12 @@ pub fn ndjson(event: &Event) -> String {
         let ttl_ms = ms(expires) - ms(created);
         line.push_str(&format!(",\"ttl_ms\":{ttl_ms},\"expires_at\":{}", json!(timestamp(expires))));
     }
-    if !event.erasure.is_empty() {
-        line.push_str(&format!(",\"erasure\":{}", json!(event.erasure)));
+    for (name, text) in
+        [("erasure", &event.erasure), ("traceparent", &event.traceparent), ("tracestate", &event.tracestate)]
+    {
+        if !text.is_empty() {
+            line.push_str(&format!(",\"{name}\":{}", json!(text)));
+        }
     }
     if let Some(condition) = &event.condition {
         let fire_if: Vec<_> = condition.fire_if.iter().map(observation_text).collect();

@@ -36,9 +36,13 @@ use tidemark_storage::{
     contract::{Db, Snapshot},
     metadata, tables,
 };
-use tokio::sync::{Notify, watch};
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
 
 pub use digests::Digests;
+pub use proposals::Commit;
 use proposals::Proposals;
 use replacement::CopyBacklog;
 pub(crate) use replacement::{Replacement, Step};
@@ -355,6 +359,12 @@ impl<RT: AsyncRuntime> Machine<RT> {
         let Some(last) = entries.last() else { return Ok(()) };
         self.replica.log.wait_durable(last.log_id.index).await.map_err(io::Error::other)?;
         let replica = Arc::clone(&self.replica);
+        for entry in &entries {
+            if let Payload::Normal(command) = &entry.payload {
+                let now = || Commit { at: Instant::now(), sync: replica.log.stopwatch().latest_lap() };
+                replica.proposals.note_commit(&command.0, now);
+            }
+        }
         let _work = self.replica.applying.start();
         // An index build holds the lock for milliseconds.
         let is_short = entries.iter().map(payload_bytes).sum::<usize>() <= SHORT_CHUNK_BYTES

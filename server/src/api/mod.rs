@@ -51,6 +51,7 @@ use crate::{
     relay_status::RelayStates,
     scrub::Scrubber,
     subscriptions::Subscriptions,
+    telemetry::RequestTelemetry,
     write_path::{Router, WritePath},
 };
 
@@ -140,6 +141,7 @@ impl Api {
             Arc::clone(&catalog),
             limits,
             readiness,
+            Arc::clone(router.write_path().telemetry()),
         ));
         let scrubber = Scrubber::start(
             raft.clone(),
@@ -193,6 +195,10 @@ impl Api {
             stats: ApiStats::default(),
             diagnostics: OnceLock::new(),
         }
+    }
+
+    pub(crate) fn telemetry(&self) -> &RequestTelemetry {
+        self.router.write_path().telemetry()
     }
 
     /// When a request that came now and allows `timeout` must be answered.

@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
-use tidemark_proto::{ApiError, v1};
+use tidemark_proto::{ApiError, TraceContext, v1};
 use tidemark_state_machine::{
-    AppendOutcome, ObservationKind, access::AUDIT_BOUNDARY, catalog::ADMIN_BOUNDARY, command::AppendRequest,
+    AppendOutcome, ObservationKind,
+    access::AUDIT_BOUNDARY,
+    catalog::ADMIN_BOUNDARY,
+    command::{AppendRequest, FEATURE_LEVEL_TRACES},
     first_format, read,
 };
 use tidemark_storage::BoundaryHash;
@@ -12,23 +15,25 @@ use tokio::time::Instant;
 
 use super::{
     Api,
+    stats::save_result,
     validate::{self, FirstIdempotency, ValidSave},
 };
 use crate::{
     convert::{errors, write_result},
     reads::ReadLevel,
-    write_path::{WriteAnswer, WriteRequest},
+    write_path::{SaveTrace, WriteAnswer, WriteRequest},
 };
 
 /// A save after the checks that need no state.
 pub(super) struct CheckedSave {
-    valid: Result<Save, Box<ApiError>>,
+    /// With the name of its boundary.
+    valid: Result<(String, Save), Box<ApiError>>,
+    caller: Option<Box<TraceContext>>,
     began: Instant,
 }
 
 /// A valid save. It is small, and what saves rarely wait for is boxed: each future on a save's way copies the next one.
 struct Save {
-    boundary: String,
     request: Arc<AppendRequest>,
     /// Where each observation stands in the client's request: some may have been merged.
     observation_indexes: Vec<u32>,
@@ -39,7 +44,7 @@ struct Save {
 
 impl CheckedSave {
     pub(super) fn refused(error: ApiError) -> Self {
-        Self { valid: Err(Box::new(error)), began: Instant::now() }
+        Self { valid: Err(Box::new(error)), caller: None, began: Instant::now() }
     }
 }
 
@@ -59,10 +64,11 @@ impl Api {
 
     pub(super) fn check_save(&self, request: v1::SaveEventsRequest) -> CheckedSave {
         let began = Instant::now();
-        CheckedSave { valid: self.valid_save(request).map_err(Box::new), began }
+        let caller = TraceContext::parse(&request.traceparent, &request.tracestate).map(Box::new);
+        CheckedSave { valid: self.valid_save(request).map_err(Box::new), caller, began }
     }
 
-    fn valid_save(&self, request: v1::SaveEventsRequest) -> Result<Save, ApiError> {
+    fn valid_save(&self, request: v1::SaveEventsRequest) -> Result<(String, Save), ApiError> {
         let first = if self.catalog.may_have_first_keys() { FirstIdempotency::of(&request) } else { None };
         let (ValidSave { boundary, mut request, observation_indexes, conditional, .. }, context) =
             validate::save_with_context(request, &self.limits, || self.new_event_id())?;
@@ -72,7 +78,7 @@ impl Api {
         let request = AppendRequest::from_record(request)
             .map(|request| Arc::new(AppendRequest { context, ..request }))
             .map_err(|error| ApiError::invalid("events", error.to_string()))?;
-        Ok(Save { boundary, request, observation_indexes, conditional, first: first.map(Box::new) })
+        Ok((boundary, Save { request, observation_indexes, conditional, first: first.map(Box::new) }))
     }
 
     pub(super) async fn save_checked(
@@ -80,16 +86,31 @@ impl Api {
         mut save: CheckedSave,
         deadline: Instant,
     ) -> Result<v1::WriteResult, ApiError> {
-        let (events, answer) = match save.valid {
-            Ok(ref mut valid) => (valid.request.events.len(), self.save(valid, deadline).await),
-            Err(error) => (0, Err(*error)),
+        let (name, valid) = match &mut save.valid {
+            Ok((name, valid)) => (Some(&**name), Ok(valid)),
+            Err(error) => (None, Err(&**error)),
         };
+        let mut trace = SaveTrace::of_client(self.telemetry(), name, save.caller.take(), save.began);
+        let (events, answer) = match valid {
+            Ok(valid) => (
+                valid.request.events.len(),
+                self.save(name.unwrap_or_default(), valid, &trace, deadline).await,
+            ),
+            Err(error) => (0, Err(error.clone())),
+        };
+        trace.result = save_result(&answer);
         self.stats.saved(events, &answer, save.began.elapsed(), self.environment.clock.wall_ms());
         answer
     }
 
-    async fn save(&self, save: &mut Save, deadline: Instant) -> Result<v1::WriteResult, ApiError> {
-        let (name, conditional, first) = (&save.boundary, &save.conditional, save.first.as_deref());
+    async fn save(
+        &self,
+        name: &str,
+        save: &mut Save,
+        trace: &SaveTrace<'_>,
+        deadline: Instant,
+    ) -> Result<v1::WriteResult, ApiError> {
+        let (conditional, first) = (&save.conditional, save.first.as_deref());
         let refusal = || ApiError::PermissionDenied { what: format!("writing to {name}") };
         if name == ADMIN_BOUNDARY {
             return Err(refusal());
@@ -101,6 +122,12 @@ impl Api {
         if !conditional.is_empty() {
             Box::pin(self.check_later_conditions(name, &save.request, deadline)).await?;
         }
+        // A trace is no reason to refuse an event.
+        if let Some(context) = trace.context()
+            && self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_TRACES
+        {
+            Arc::make_mut(&mut save.request).add_trace(context.encode(), self.limits.max_save_bytes);
+        }
         let submit = |incarnation| {
             Arc::make_mut(&mut save.request).incarnation = incarnation;
             let request = Arc::clone(&save.request);
@@ -110,7 +137,7 @@ impl Api {
                 {
                     return write_result(outcome, name, conditional);
                 }
-                match self.router.submit(WriteRequest::Append(request), deadline).await? {
+                match self.router.submit_traced(WriteRequest::Append(request), Some(trace), deadline).await? {
                     WriteAnswer::Append(outcome) => write_result(outcome, name, conditional),
                     WriteAnswer::Refused(error) => Err(error),
                     _ => Err(ApiError::Internal { what: "match an answer to a save".to_owned() }),

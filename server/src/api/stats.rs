@@ -57,7 +57,7 @@ impl ApiStats {
 }
 
 /// One of [`SAVE_RESULTS`].
-fn save_result(answer: &Result<v1::WriteResult, ApiError>) -> &'static str {
+pub(super) fn save_result(answer: &Result<v1::WriteResult, ApiError>) -> &'static str {
     match answer {
         Ok(written) if written.already_applied => "repeated",
         Ok(_) => "written",

@@ -35,7 +35,7 @@ pub enum ConfigError {
         suggestion: Option<String>,
     },
     /// A value is not what its key takes.
-    #[error("{key} in {origin} is {value}, but must be {expected}")]
+    #[error("{key}{} is {value}, but must be {expected}", placed(origin))]
     WrongValue {
         /// The key.
         key: &'static str,
@@ -159,6 +159,10 @@ pub enum ConfigError {
         #[source]
         source: tracing_subscriber::filter::ParseError,
     },
+}
+
+fn placed(origin: &Origin) -> String {
+    if *origin == Origin::Default { String::new() } else { format!(" in {origin}") }
 }
 
 fn suggested(suggestion: Option<&str>) -> String {

@@ -10,6 +10,7 @@ mod reference;
 mod relay;
 mod settings;
 mod sites;
+pub(crate) mod traces;
 mod validate;
 mod value;
 
@@ -25,7 +26,7 @@ pub use reference::reference;
 pub use settings::{
     AccessConfig, ClusterConfig, Config, ConsoleConfig, HttpConfig, KEYS, Key, LimitsConfig, LogConfig,
     OidcConfig, PeerTlsConfig, RaftConfig, SECTIONS, Section, SequencerConfig, ServerConfig, StorageConfig,
-    TlsConfig,
+    TlsConfig, TracesConfig,
 };
 pub use value::{Address, AddressError, Engine, LogFormat, UnknownEngine, parse_size};
 
@@ -71,7 +72,7 @@ impl fmt::Display for Origin {
 pub struct Sources {
     /// The file to read.
     pub file: Option<PathBuf>,
-    /// All environment variables; those without the prefix `TIDEMARK_` are not looked at.
+    /// All environment variables; only those with the prefix `TIDEMARK_`, and `OTEL_RESOURCE_ATTRIBUTES`, are looked at.
     pub environment: Vec<(String, String)>,
     /// Key paths and values given on the command line.
     pub flags: Vec<(String, String)>,
@@ -159,6 +160,14 @@ impl Effective {
     }
 
     fn apply_environment(&mut self, variables: &[(String, String)]) -> Result<(), ConfigError> {
+        if let Some((name, text)) = variables.iter().find(|(name, _)| name == "OTEL_RESOURCE_ATTRIBUTES") {
+            // OpenTelemetry's specification has a malformed value discarded. It may be meant for another program.
+            let _ = self.set(
+                "traces.resource_attributes",
+                &text.as_str().into(),
+                Origin::Environment(name.clone()),
+            );
+        }
         for (name, text) in variables.iter().filter(|(name, _)| is_setting(name)) {
             let origin = Origin::Environment(name.clone());
             let Some(key) = KEYS.iter().find(|key| key.variable() == *name) else {

@@ -10,6 +10,7 @@ use super::{
     MissingStream, RelayMode,
     embedded::Listen,
     sites::{HostNames, Origins},
+    traces::{Collector, Pairs, Ratio},
     value::{
         Address, Codec, Count, CountOrZero, Engine, Flag, HostPort, LogFormat, Members, Millis, Name,
         Optional, Path, Size, SizeOrZero, Span, Text,
@@ -402,6 +403,18 @@ settings! {
         listen: Option<Address> as Optional<HostPort> = None, shown "nowhere";
     }
 
+    /// Spans for OpenTelemetry; `docs/tracing.md` lists them.
+    traces: TracesConfig {
+        /// The collector, which takes OTLP over gRPC. It needs a build with the feature `traces`; packages have it.
+        endpoint: Option<String> as Optional<Collector> = None, shown "none: no spans are exported";
+        /// The share of the saves without a `traceparent` that start a trace. For all others the caller decides.
+        sample_ratio: f64 as Ratio = 0.01;
+        /// The certificates to trust for an `https` endpoint.
+        ca: Option<PathBuf> as Optional<Path> = None, shown "those of the system";
+        /// Describes this node in its spans. `OTEL_RESOURCE_ATTRIBUTES` sets it too.
+        resource_attributes: Option<String> as Optional<Pairs> = None, shown "none";
+    }
+
     /// Threads and time-outs of the process.
     server: ServerConfig {
         /// Threads that serve clients. 0: one per core that this process may use. With at most two cores and
@@ -424,6 +437,8 @@ settings! {
         /// What is logged: a level, or a filter like `info,tidemark_raft=debug`. The library `openraft` logs every step
         /// of every election at `info`, which only its developers need.
         level: String as Text = "info,openraft=warn".to_owned();
+        /// A save or a read that takes this number of milliseconds is logged, with its longest stage. 0: none is.
+        slow_request_ms: u64 as CountOrZero = 500;
     }
 }
 

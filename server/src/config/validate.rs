@@ -21,6 +21,15 @@ impl Config {
         if !self.engine.compiled_in() {
             return Err(ConfigError::EngineMissing(self.engine));
         }
+        if let Some(endpoint) = self.traces.endpoint.clone().filter(|_| !cfg!(feature = "traces")) {
+            let expected = "unset, because it needs a build with `--features traces`; packages have it";
+            return Err(ConfigError::WrongValue {
+                key: "traces.endpoint",
+                origin: Origin::Default,
+                value: endpoint,
+                expected,
+            });
+        }
         self.check_security()?;
         self.check_addresses()?;
         self.check_joining()?;
@@ -56,12 +65,14 @@ impl Config {
     fn check_security(&self) -> Result<(), ConfigError> {
         let (tls, oidc) = (&self.tls, &self.oidc);
         let (issuer, audience, keys) = (oidc.issuer.is_some(), oidc.audience.is_some(), oidc.keys.is_some());
+        let encrypts_spans = self.traces.endpoint.as_ref().is_some_and(|url| url.starts_with("https:"));
         for (key, is_set, needed, is_there) in [
             ("tls.certificate", tls.is_on(), "tls.key", tls.key.is_some()),
             ("tls.key", tls.key.is_some(), "tls.certificate", tls.is_on()),
             ("tls.client_ca", tls.client_ca.is_some(), "tls.certificate", tls.is_on()),
             ("peer_tls.optional", self.peer_tls.optional, "peer_tls.ca", self.peer_tls.is_on()),
             ("peer_tls.optional", self.peer_tls.optional, "insecure", self.insecure),
+            ("traces.ca", self.traces.ca.is_some(), "a traces.endpoint with https://", encrypts_spans),
             ("oidc.issuer", issuer, "oidc.audience", audience),
             ("oidc.audience", audience, "oidc.keys", keys),
             ("oidc.keys", keys, "oidc.issuer", issuer),

@@ -171,6 +171,11 @@ impl DeliveryTracker {
         self.open.contains_key(&position) || self.closed.contains(&position)
     }
 
+    /// Whether a consumer has the event at `position`, or its verdict is on its way into the log.
+    pub(super) fn is_busy(&self, position: Position) -> bool {
+        self.open.get(&position).is_some_and(Open::is_busy)
+    }
+
     /// Events that can be delivered for the first time.
     pub(super) fn fresh(&self) -> usize {
         self.fresh.len()

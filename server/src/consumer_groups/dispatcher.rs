@@ -8,6 +8,7 @@ mod fetching;
 mod late;
 mod messages;
 mod settling;
+mod spans;
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -40,7 +41,10 @@ use super::{
     settler::Settler,
     stats::GroupStats,
 };
-use crate::write_path::{LeaderClock, WritePath};
+use crate::{
+    telemetry::traces::Span,
+    write_path::{LeaderClock, WritePath},
+};
 
 pub(super) use self::fetching::SENDS_FOR;
 pub(super) use self::messages::{
@@ -107,6 +111,8 @@ pub(super) struct Dispatcher {
     advance_not_before: Instant,
     delivered: u64,
     redelivered: u64,
+    /// Of the traced events that are in flight.
+    spans: BTreeMap<Position, Span>,
 }
 
 /// What a group begins with.
@@ -160,6 +166,7 @@ impl Dispatcher {
             advance_not_before: now,
             delivered: 0,
             redelivered: 0,
+            spans: BTreeMap::new(),
             clock,
             group,
             incarnation,
@@ -285,6 +292,7 @@ impl Dispatcher {
             Message::Leave(id) => {
                 if self.consumers.remove(&id).is_some_and(|consumer| consumer.conduct == Conduct::Leaving) {
                     self.tracker.release_all(id);
+                    self.end_released_spans();
                 }
                 for (position, attempt) in self.tracker.leave(id) {
                     self.failed(position, attempt, Some(0), "its consumer was disconnected");

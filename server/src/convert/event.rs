@@ -1,6 +1,6 @@
 //! A stored event as clients see it.
 
-use tidemark_proto::{record, v1};
+use tidemark_proto::{TraceContext, record, v1};
 use tidemark_state_machine::{Boundary, Event, Fault, conditional::PendingEvent};
 
 use super::{observation_to_message, position_to_message};
@@ -22,6 +22,7 @@ pub(crate) fn to_message(event: Event) -> Result<v1::Event, Fault> {
     let content_type = event.content_type().to_owned();
     let position = position_to_message(event.position());
     let stored = event.stored;
+    let (traceparent, tracestate) = TraceContext::headers_of(&stored.trace);
     Ok(v1::Event {
         position: Some(position),
         event_id: stored.event_id,
@@ -36,6 +37,8 @@ pub(crate) fn to_message(event: Event) -> Result<v1::Event, Fault> {
         expires_at: stored.expires_at_ms.map(timestamp),
         condition: None,
         erasure: stored.erasure,
+        traceparent,
+        tracestate,
     })
 }
 

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use prost::{Message, encoding};
-use tidemark_proto::v1;
+use tidemark_proto::{TraceContext, v1};
 use tidemark_state_machine::{Fault, stored_event::EncodedEvent};
 use tidemark_storage::EventKey;
 
@@ -44,6 +44,10 @@ struct Sent {
     expires_at: Option<prost_types::Timestamp>,
     #[prost(string, tag = "13")]
     erasure: String,
+    #[prost(string, tag = "14")]
+    traceparent: String,
+    #[prost(string, tag = "15")]
+    tracestate: String,
 }
 
 /// The events of these rows as a batch.
@@ -59,6 +63,7 @@ pub(crate) fn batch(rows: Vec<(EventKey, Bytes)>) -> Result<v1::EventBatch, Faul
 
 fn sent(key: EventKey, value: Bytes) -> Result<Sent, Fault> {
     let stored = EncodedEvent::decode_from(&key, value)?;
+    let (traceparent, tracestate) = TraceContext::headers_of(&stored.trace);
     Ok(Sent {
         position: Some(position_to_message(key.position())),
         content_type: stored.content_type(),
@@ -72,6 +77,8 @@ fn sent(key: EventKey, value: Bytes) -> Result<Sent, Fault> {
         date_appended: Some(timestamp(stored.appended_at_ms)),
         expires_at: stored.expires_at_ms.map(timestamp),
         erasure: stored.erasure,
+        traceparent,
+        tracestate,
     })
 }
 
@@ -107,6 +114,7 @@ mod tests {
                     boundary: "orders".to_owned(),
                     event_id: texts.0,
                     event_type: texts.1,
+                    trace: payloads.0.iter().map(|byte| byte % 64 + 32).collect(),
                     data: payloads.0.into(),
                     metadata: payloads.1.into(),
                     content_type: texts.2,

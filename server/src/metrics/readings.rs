@@ -147,6 +147,11 @@ impl Readings {
             "Log lines that standard error did not accept in time",
             stderr::dropped_lines(),
         )?;
+        page.metric(
+            "tidemark_trace_spans_dropped",
+            "Spans that found the queue full, or that the collector did not accept",
+            &self.sources.api.telemetry().tracer.dropped(),
+        )?;
         page.gauge(
             "tidemark_disk_unhealthy",
             "1 if the disk is stalled, or far slower than those of a majority",

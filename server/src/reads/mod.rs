@@ -27,12 +27,16 @@ use tidemark_state_machine::{
 use tidemark_storage::{Position, Snapshot};
 use tokio::{sync::watch, time::Instant};
 
-use self::{short_lane::ShortLane, stats::ReadStats};
+use self::{
+    short_lane::ShortLane,
+    stats::{ReadStats, TimedRead},
+};
 use crate::{
     catalog::Catalog,
     config::limits::Limits,
     convert::{errors, position_to_message},
     scan_budget::{SHORT_SEARCH_KEYS, ScanBudget},
+    telemetry::RequestTelemetry,
 };
 
 /// Where a read runs.
@@ -64,6 +68,7 @@ pub(crate) struct StateReader {
     first_visible: Arc<FirstVisiblePositions>,
     short_lane: Arc<ShortLane>,
     stats: ReadStats,
+    telemetry: Arc<RequestTelemetry>,
     /// The cluster's nonce, which never changes.
     nonce: OnceLock<u64>,
 }
@@ -75,6 +80,7 @@ impl StateReader {
         catalog: Arc<Catalog>,
         limits: Limits,
         readiness: watch::Receiver<Readiness>,
+        telemetry: Arc<RequestTelemetry>,
     ) -> Self {
         Self {
             short_lane: ShortLane::new(raft.clone(), environment.clone()),
@@ -85,6 +91,7 @@ impl StateReader {
             readiness,
             first_visible: Arc::default(),
             stats: ReadStats::default(),
+            telemetry,
             nonce: OnceLock::new(),
         }
     }
@@ -139,11 +146,13 @@ impl StateReader {
         deadline: Instant,
         job: impl Fn(&dyn Snapshot, &Boundary) -> Result<T, Fault> + Send + Sync + 'static,
     ) -> Result<(T, v1::ReadState), ApiError> {
-        let began = Instant::now();
+        let (slow, began) = (&self.telemetry.slow_reads, Instant::now());
+        let mut timed = TimedRead { slow, boundary: name, began, searched: None, result: "failed" };
         self.fresh_enough(level, deadline).await?;
         if let ReadLevel::AtLeast(position) = level {
             self.await_tick(name, position, deadline).await?;
         }
+        timed.searched = Some(Instant::now());
         let job = Arc::new(job);
         let mut view = self.view(lane, name, Arc::clone(&job)).await?;
         if view.found.is_err() && level != ReadLevel::Local {
@@ -154,7 +163,9 @@ impl StateReader {
         }
         self.stats.read(level, began.elapsed());
         let state = self.read_state(&view);
-        Ok((view.found?, state))
+        let found = view.found?;
+        timed.result = "read";
+        Ok((found, state))
     }
 
     async fn view<T: Send + 'static>(

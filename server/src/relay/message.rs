@@ -4,7 +4,7 @@ use std::{fmt, str::FromStr};
 
 use async_nats::HeaderMap;
 use bytes::Bytes;
-use tidemark_proto::v1;
+use tidemark_proto::{TRACEPARENT_KEY, TRACESTATE_KEY, v1};
 use tidemark_state_machine::seeded;
 use tidemark_storage::{EventId, Position};
 
@@ -149,18 +149,21 @@ enum Part {
     Data,
     Attributes,
     Metadata,
+    Trace,
 }
 
 impl Part {
     /// The most wanted first.
-    const ALL: [Self; 4] = [Self::Labels, Self::Data, Self::Attributes, Self::Metadata];
+    const ALL: [Self; 5] = [Self::Labels, Self::Data, Self::Attributes, Self::Metadata, Self::Trace];
 
-    fn name(self) -> &'static str {
+    /// The trace is not listed as omitted: no consumer should read the event again for it.
+    fn name(self) -> Option<&'static str> {
         match self {
-            Self::Labels => "labels",
-            Self::Data => "data",
-            Self::Attributes => "attributes",
-            Self::Metadata => "metadata",
+            Self::Labels => Some("labels"),
+            Self::Data => Some("data"),
+            Self::Attributes => Some("attributes"),
+            Self::Metadata => Some("metadata"),
+            Self::Trace => None,
         }
     }
 }
@@ -175,7 +178,7 @@ impl Messages {
             (bytes <= HEADER_BYTES_MAX && bytes + payload.len() <= self.bytes_max)
                 .then_some((headers, payload))
         };
-        without(&[]).or_else(|| {
+        without(&[]).or_else(|| without(&[Part::Trace])).or_else(|| {
             let mut omitted = Part::ALL.to_vec();
             for part in Part::ALL {
                 let fewer: Vec<_> = omitted.iter().copied().filter(|other| *other != part).collect();
@@ -219,8 +222,14 @@ fn add_parts(headers: &mut HeaderMap, event: &v1::Event, omitted: &[Part]) -> By
     if !event.attributes.is_empty() && !omitted.contains(&Part::Attributes) {
         headers.insert("Tidemark-Attributes", attributes(&event.attributes));
     }
-    if !omitted.is_empty() {
-        headers.insert(OMITTED, omitted.iter().map(|part| part.name()).collect::<Vec<_>>().join(","));
+    for (name, value) in [(TRACEPARENT_KEY, &event.traceparent), (TRACESTATE_KEY, &event.tracestate)] {
+        if !value.is_empty() && !omitted.contains(&Part::Trace) {
+            headers.insert(name, value.as_str());
+        }
+    }
+    let names = Vec::from_iter(omitted.iter().filter_map(|part| part.name()));
+    if !names.is_empty() {
+        headers.insert(OMITTED, names.join(","));
     }
     if omitted.contains(&Part::Data) { Bytes::new() } else { event.data.clone() }
 }
@@ -246,6 +255,21 @@ fn attributes(attributes: &[v1::Attribute]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_trace_displaces_nothing_of_its_event() {
+        let (publisher, end) =
+            (Publisher { node_id: 1, epoch: EventId::ZERO }, End { sequence: 0, position: Position::START });
+        let of = |event: &v1::Event, bytes_max| {
+            Messages { publisher, incarnation: EventId::ZERO, bytes_max }
+                .of(event, Position::START, end)
+                .unwrap()
+        };
+        let plain = v1::Event { data: "{}".into(), metadata: "{}".into(), ..Default::default() };
+        let (whole, traced) = (of(&plain, usize::MAX), v1::Event { traceparent: "t".into(), ..plain });
+        assert_eq!(of(&traced, header_bytes(&whole.0) + whole.1.len()), whole);
+        assert!(of(&traced, usize::MAX).0.get(TRACEPARENT_KEY).is_some());
+    }
 
     #[test]
     fn an_event_type_is_one_token_of_its_subject() {

@@ -27,6 +27,7 @@ use self::{
     lanes::{Lanes, ScanLimit},
 };
 use super::{
+    SaveTrace,
     request::{SubmitError, WriteAnswer, WriteRequest},
     sequencer::{AttemptResult, Sequencer, append_size},
 };
@@ -73,6 +74,7 @@ impl HistoryChecker {
     pub(super) async fn save(
         &self,
         mut request: Arc<AppendRequest>,
+        trace: Option<&SaveTrace<'_>>,
         deadline: Instant,
     ) -> Result<WriteAnswer, SubmitError> {
         // A repeat must not overtake this attempt, also if the caller goes away meanwhile.
@@ -96,7 +98,7 @@ impl HistoryChecker {
                 self.lanes.check(Arc::clone(&request), attempt);
             }
             let told;
-            (told, turn) = waiting.answer().await;
+            (told, turn) = waiting.answer(trace).await;
             let (found, (limit, maximum)) = match told {
                 // Looking at the new part of the history makes the tail short again.
                 AttemptResult::Answered(Err(SubmitError::TailTooLong)) => {

@@ -12,6 +12,7 @@ mod level_gate;
 mod quotas;
 mod request;
 mod router;
+mod save_trace;
 mod sequencer;
 
 pub use clock::ClockOptions;
@@ -24,6 +25,7 @@ pub(crate) use quotas::{RateLimiter, rate_limiter};
 pub use request::{SubmitError, WriteAnswer, WriteRequest};
 pub use router::Router;
 pub(crate) use router::api_error;
+pub(crate) use save_trace::SaveTrace;
 pub(crate) use sequencer::feature_levels;
 pub use sequencer::{Options as SequencerOptions, Sequencer, SequencerStats, UnstampedCommand};
 
@@ -38,6 +40,7 @@ use self::{
     quotas::Quotas,
     sequencer::size,
 };
+use crate::telemetry::RequestTelemetry;
 
 /// A cheap, cloneable handle: the way into the sequencer for saves with and without a context.
 #[derive(Clone)]
@@ -50,6 +53,7 @@ struct Inner {
     sequencer: Sequencer,
     history: HistoryChecker,
     quotas: Quotas,
+    telemetry: Arc<RequestTelemetry>,
 }
 
 impl WritePath {
@@ -60,8 +64,23 @@ impl WritePath {
         sequencer: Sequencer,
         options: HistoryCheckOptions,
     ) -> Self {
+        Self::with_telemetry(raft, environment, sequencer, options, Arc::default())
+    }
+
+    pub(crate) fn with_telemetry(
+        raft: Handle,
+        environment: &Environment,
+        sequencer: Sequencer,
+        options: HistoryCheckOptions,
+        telemetry: Arc<RequestTelemetry>,
+    ) -> Self {
         let history = HistoryChecker::start(raft.clone(), environment, sequencer.clone(), options);
-        Self { inner: Arc::new(Inner { raft, sequencer, history, quotas: Quotas::new(environment.clone()) }) }
+        let quotas = Quotas::new(environment.clone());
+        Self { inner: Arc::new(Inner { raft, sequencer, history, quotas, telemetry }) }
+    }
+
+    pub(crate) fn telemetry(&self) -> &Arc<RequestTelemetry> {
+        &self.inner.telemetry
     }
 
     /// Counters of the sequencer since the start.
@@ -100,6 +119,18 @@ impl WritePath {
     ///
     /// [`SubmitError`]; anything but `Unknown` means that nothing was written.
     pub async fn submit(&self, work: WriteRequest, deadline: Instant) -> Result<WriteAnswer, SubmitError> {
+        self.submit_traced(work, None, deadline).await
+    }
+
+    async fn submit_traced(
+        &self,
+        work: WriteRequest,
+        trace: Option<&SaveTrace<'_>>,
+        deadline: Instant,
+    ) -> Result<WriteAnswer, SubmitError> {
+        if let (WriteRequest::Append(request), Some(trace)) = (&work, trace) {
+            trace.enter(request.context.is_some());
+        }
         if let WriteRequest::Append(request) = &work
             && self.inner.quotas.limit(request)
             && let Err(over) = Box::pin(self.inner.quotas.admit(&self.inner.raft, request)).await
@@ -116,10 +147,10 @@ impl WritePath {
         };
         match work {
             WriteRequest::Append(request) if request.context.is_some() => {
-                self.inner.history.save(request, deadline).await
+                self.inner.history.save(request, trace, deadline).await
             }
             WriteRequest::Append(_) | WriteRequest::Single(_) => {
-                self.inner.sequencer.submit(work, deadline).await
+                self.inner.sequencer.submit_traced(work, trace, deadline).await
             }
         }
     }

@@ -7,7 +7,7 @@ use tidemark_raft::{Handle, Leadership, environment::Environment};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
-    WritePath,
+    SaveTrace, WritePath,
     forwarding::Forwarder,
     level_gate,
     request::{SubmitError, WriteAnswer, WriteRequest},
@@ -47,6 +47,15 @@ impl Router {
     ///
     /// [`ApiError`]; only `OutcomeUnknown` means that something may have been written.
     pub async fn submit(&self, request: WriteRequest, deadline: Instant) -> Result<WriteAnswer, ApiError> {
+        self.submit_traced(request, None, deadline).await
+    }
+
+    pub(crate) async fn submit_traced(
+        &self,
+        request: WriteRequest,
+        trace: Option<&SaveTrace<'_>>,
+        deadline: Instant,
+    ) -> Result<WriteAnswer, ApiError> {
         if let Some(level) = level_gate::ahead(&self.raft, &request) {
             Box::pin(self.await_level(level, deadline)).await?;
         }
@@ -57,11 +66,11 @@ impl Router {
                 _ if self.raft.is_withdrawn() => return Err(ApiError::NotLeader { leader: None }),
                 Leadership::Ready { .. } => tokio::select! {
                     biased;
-                    submitted = self.write_path.submit(request.clone(), deadline) => submitted,
+                    submitted = self.write_path.submit_traced(request.clone(), trace, deadline) => submitted,
                     () = self.raft.withdrawn() => Err(SubmitError::Unknown(UnknownCause::LeadershipLost)),
                 },
                 Leadership::Following { leader } => {
-                    Box::pin(self.forwarder.submit(leader, request.clone(), deadline)).await
+                    Box::pin(self.forwarder.submit(leader, request.clone(), trace, deadline)).await
                 }
                 Leadership::Preparing | Leadership::Unknown => Err(SubmitError::NotLeader),
             };

@@ -34,6 +34,7 @@ use self::{
     run::{SequencerTask, Shared},
 };
 use super::{
+    SaveTrace,
     clock::{ActiveLeadership, ClockOptions, monitor},
     request::{SubmitError, WriteAnswer, WriteRequest},
 };
@@ -222,13 +223,22 @@ impl Sequencer {
     ///
     /// [`SubmitError`]; anything but `Unknown` means that nothing was written.
     pub async fn submit(&self, work: WriteRequest, deadline: Instant) -> Result<WriteAnswer, SubmitError> {
+        self.submit_traced(work, None, deadline).await
+    }
+
+    pub(super) async fn submit_traced(
+        &self,
+        work: WriteRequest,
+        trace: Option<&SaveTrace<'_>>,
+        deadline: Instant,
+    ) -> Result<WriteAnswer, SubmitError> {
         let mut turn = match &work {
             WriteRequest::Append(request) => self.turn_of(request, deadline).await?,
             WriteRequest::Single(_) => None,
         };
         let (attempt, waiting) = self.attempt(size(&work), None, &mut turn, deadline).await?;
         self.send(work, attempt);
-        match waiting.answer().await.0 {
+        match waiting.answer(trace).await.0 {
             AttemptResult::Answered(answer) => answer,
             AttemptResult::Checked(_) => unreachable!("the history check never had this attempt"),
         }
@@ -269,8 +279,9 @@ impl Sequencer {
 
     /// Queues a request. The context of a save must have been checked.
     pub(super) fn send(&self, work: WriteRequest, attempt: Attempt) {
-        attempt.queued();
-        let queued_at = attempt.place.unwrap_or_else(Instant::now);
+        let now = Instant::now();
+        attempt.moments.lock().queued = Some(now);
+        let queued_at = attempt.place.unwrap_or(now);
         if let Err(unsent) = self.queue.send(Submission { work, queued_at, attempt }) {
             unsent.0.answer(Err(SubmitError::Stopping));
         }

@@ -3,6 +3,7 @@
 use std::{borrow::Borrow, num::NonZeroU64};
 
 use bytes::Bytes;
+use prost::Message;
 use tidemark_proto::record;
 use tidemark_storage::{BoundaryHash, EventId, tables::KEY_HASH_LENGTH};
 
@@ -147,7 +148,10 @@ pub(super) fn check_batch<R: Borrow<AppendRequest>>(
 impl AppendRequest {
     /// The feature level that a replica must support to apply this request.
     pub fn feature_level(&self) -> u32 {
-        if self.writes_to_catalog(crate::erasure::is_about_erasure) {
+        // All events of a save have its trace, or none.
+        if self.events.first().is_some_and(|event| crate::stored_event::is_traced(&event.stored)) {
+            super::FEATURE_LEVEL_TRACES
+        } else if self.writes_to_catalog(crate::erasure::is_about_erasure) {
             super::FEATURE_LEVEL_ERASURE
         } else if self.writes_to_catalog(crate::scrub::is_about_scrub) {
             super::FEATURE_LEVEL_SCRUB
@@ -171,6 +175,17 @@ impl AppendRequest {
             FEATURE_LEVEL_CONTEXTS
         } else {
             FEATURE_LEVEL_FIRST
+        }
+    }
+
+    /// Adds an encoded trace context to each event, unless the request would then have more than `bytes_max`.
+    pub fn add_trace(&mut self, trace: Bytes, bytes_max: u64) {
+        let field = record::StoredEvent { trace, ..Default::default() }.encode_to_vec();
+        // The two lengths before an event can grow by a byte each.
+        if (self.to_record().encoded_len() + self.events.len() * (field.len() + 2)) as u64 <= bytes_max {
+            for event in &mut self.events {
+                event.stored = [&event.stored[..], &field].concat().into();
+            }
         }
     }
 

@@ -5,8 +5,8 @@ use tidemark_proto::record;
 use tidemark_storage::{BoundaryHash, EventId, tables};
 
 use super::{
-    FEATURE_LEVEL_AGREED, FEATURE_LEVEL_ERASURE, FEATURE_LEVEL_NAMES, FEATURE_LEVEL_RETENTION, checked_id,
-    checked_time,
+    FEATURE_LEVEL_AGREED, FEATURE_LEVEL_ERASURE, FEATURE_LEVEL_NAMES, FEATURE_LEVEL_RETENTION,
+    FEATURE_LEVEL_TRACES, checked_id, checked_time,
 };
 use crate::{consumer_group, fault::Malformed, stored_event, write_contexts};
 
@@ -43,11 +43,12 @@ impl ImportRows {
             Some(tables::CONSUMER_GROUPS) => consumer_group::is_revised(key, value),
             _ => false,
         };
-        if self
-            .rows
-            .iter()
-            .any(|(key, value)| key.first() == Some(&tables::EVENTS) && stored_event::is_erased(value))
-        {
+        let has_event = |is_meant: fn(&[u8]) -> bool| {
+            self.rows.iter().any(|(key, value)| key.first() == Some(&tables::EVENTS) && is_meant(value))
+        };
+        if has_event(stored_event::is_traced) {
+            FEATURE_LEVEL_TRACES
+        } else if has_event(stored_event::is_erased) {
             FEATURE_LEVEL_ERASURE
         } else if self.rows.iter().any(is_of_retention) {
             FEATURE_LEVEL_RETENTION

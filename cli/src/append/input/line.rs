@@ -132,6 +132,10 @@ struct Line<'a> {
     _expires_at: Option<IgnoredAny>,
     #[serde(rename = "erasure")]
     _erasure: Option<IgnoredAny>,
+    #[serde(rename = "traceparent")]
+    _traceparent: Option<IgnoredAny>,
+    #[serde(rename = "tracestate")]
+    _tracestate: Option<IgnoredAny>,
     #[serde(rename = "handle")]
     _handle: Option<IgnoredAny>,
     #[serde(rename = "position")]

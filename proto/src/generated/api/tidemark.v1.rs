@@ -589,6 +589,12 @@ pub struct SaveEventsRequest {
     /// The source position that produced these events; stored atomically with them.
     #[prost(message, optional, tag = "5")]
     pub tracking: ::core::option::Option<Tracking>,
+    /// The caller's span, as in W3C Trace Context. A unary call may use the headers of these names instead. A value that is not valid
+    /// is ignored, and so is a `tracestate` above 512 bytes.
+    #[prost(string, tag = "6")]
+    pub traceparent: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub tracestate: ::prost::alloc::string::String,
 }
 /// A position in an external log (a source). A save that carries it commits only if it moves the source forward.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -677,6 +683,11 @@ pub struct Event {
     /// The id of the latest erasure that removed fields from the event; empty if none did.
     #[prost(string, tag = "13")]
     pub erasure: ::prost::alloc::string::String,
+    /// The span that saved the event, as in W3C Trace Context; empty unless it was sampled.
+    #[prost(string, tag = "14")]
+    pub traceparent: ::prost::alloc::string::String,
+    #[prost(string, tag = "15")]
+    pub tracestate: ::prost::alloc::string::String,
 }
 /// The condition of an event that has not happened yet.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -306,6 +306,9 @@ pub struct ForwardRequest {
     /// The caller's id for logs and traces.
     #[prost(string, tag = "15")]
     pub correlation_id: ::prost::alloc::string::String,
+    /// The span of a sampled save, as in `tidemark.record.StoredEvent`.
+    #[prost(bytes = "bytes", tag = "31")]
+    pub trace: ::prost::bytes::Bytes,
     #[prost(
         oneof = "forward_request::Kind",
         tags = "3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 17, 18, 19, 30"

@@ -31,6 +31,10 @@ pub struct StoredEvent {
     /// The id of the latest erasure that changed the event.
     #[prost(string, tag = "12")]
     pub erasure: ::prost::alloc::string::String,
+    /// The sampled span that saved the event: 16 bytes of trace id, 8 of span id, 1 of flags, then the W3C `tracestate`.
+    /// Feature level 17.
+    #[prost(bytes = "bytes", tag = "13")]
+    pub trace: ::prost::bytes::Bytes,
     /// Replicated time of the entry that appended the event.
     #[prost(fixed64, tag = "16")]
     pub appended_at_ms: u64,

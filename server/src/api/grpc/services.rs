@@ -2,7 +2,7 @@
 
 use futures::{future::BoxFuture, stream::BoxStream};
 use tidemark_proto::{
-    ApiError, INCARNATION_KEY, PREVIOUS_EPOCH_KEY,
+    ApiError, INCARNATION_KEY, PREVIOUS_EPOCH_KEY, TRACEPARENT_KEY, TRACESTATE_KEY,
     peer::administer_request::Call,
     v1::{
         self, access_server::Access, backups_server::Backups, boundaries_server::Boundaries,
@@ -24,11 +24,11 @@ pub(super) type Answers<T> = BoxStream<'static, Result<T, Status>>;
 type Unary<'a, T> = BoxFuture<'a, Result<Response<T>, Status>>;
 
 /// Implements a service. Its unary calls are admitted here, and see the names in the first brackets; the items after them stand
-/// as they are.
+/// as they are. A function after the type of a request may first complete it from the metadata.
 macro_rules! service {
     (
         $service:ident [$api:ident, $request:ident, $pass:ident, $deadline:ident]
-        { $($method:ident($in:ident) -> $out:ident = $call:expr;)* }
+        { $($method:ident($in:ident $(, $prepare:ident)?) -> $out:ident = $call:expr;)* }
         $($item:tt)*
     ) => {
         #[tonic::async_trait]
@@ -37,6 +37,7 @@ macro_rules! service {
             // of `Api` is `Send`. The inner function has no bounds, so the proof is cached.
             $(fn $method<'s: 'f, 'f>(&'s self, request: Request<v1::$in>) -> Unary<'f, v1::$out> where Self: 'f {
                 fn serve(services: &Services, request: Request<v1::$in>) -> Unary<'_, v1::$out> {
+                    $(let request = $prepare(request);)?
                     Box::pin(async move {
                         let Admitted { api: $api, request: $request, pass: $pass, deadline: $deadline, .. } =
                             services.admit(request).await?;
@@ -52,9 +53,23 @@ macro_rules! service {
     };
 }
 
+/// The fields of the message go before the headers.
+fn with_trace_headers(mut request: Request<v1::SaveEventsRequest>) -> Request<v1::SaveEventsRequest> {
+    if request.get_ref().traceparent.is_empty() {
+        // A header may be split into several lines (RFC 9110, section 5.3).
+        let [traceparent, tracestate] = [TRACEPARENT_KEY, TRACESTATE_KEY].map(|key| {
+            Vec::from_iter(request.metadata().get_all(key).iter().filter_map(|line| line.to_str().ok()))
+                .join(",")
+        });
+        let message = request.get_mut();
+        (message.traceparent, message.tracestate) = (traceparent, tracestate);
+    }
+    request
+}
+
 service! {
     EventStore [api, request, pass, deadline] {
-        save_events(SaveEventsRequest) -> WriteResult = api.save_events(request, deadline);
+        save_events(SaveEventsRequest, with_trace_headers) -> WriteResult = api.save_events(request, deadline);
         get_events(GetEventsRequest) -> GetEventsResponse = api.get_events(request, deadline);
         count_events(CountEventsRequest) -> CountEventsResponse = api.count_events(request, deadline);
         get_latest_by_criteria(GetLatestByCriteriaRequest) -> GetLatestByCriteriaResponse =

@@ -226,6 +226,7 @@ impl Dispatcher {
             self.delivered += 1;
             self.redelivered += u64::from(attempt > 1);
             let delivery_tag = consumer.tags.tag(position);
+            self.start_span(position, &event, attempt);
             let delivery = v1::Delivery { event: Some(event), delivery_tag, attempt };
             batches.entry(id).or_default().push(delivery);
         }

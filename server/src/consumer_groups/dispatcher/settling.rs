@@ -102,6 +102,9 @@ impl Dispatcher {
                 self.queue.push_back(Queued { settlement, decides, asked_by });
             }
         }
+        if matches!(claims.said, ConsumerVerdict::Release) {
+            self.end_released_spans();
+        }
         if missing == 0 {
             // The consumer may have gone away, here and below.
             let _ = claims.reply.send(results);
@@ -139,6 +142,7 @@ impl Dispatcher {
             let Settlement { position, verdict } = &queued.settlement;
             self.shared.stats.settled(verdict, outcome);
             if queued.decides {
+                self.end_span(*position, verdict);
                 self.tracker.settled(*position, verdict, outcome, now_ms);
             } else {
                 self.tracker.asked(*position, verdict, outcome, now_ms);

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 use futures::StreamExt;
 use parking_lot::Mutex;
 use tidemark_proto::{
-    UnknownCause,
+    TraceContext, UnknownCause,
     peer::{ForwardRequest, ForwardResponse},
 };
 use tidemark_raft::{Handle, Leadership, environment::Environment, peer::Peer, types::NodeId};
@@ -16,7 +16,10 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::codec::{decode_answer, encode_request};
-use crate::write_path::request::{SubmitError, WriteAnswer, WriteRequest};
+use crate::write_path::{
+    SaveTrace,
+    request::{SubmitError, WriteAnswer, WriteRequest},
+};
 
 type Reply = oneshot::Sender<Result<WriteAnswer, SubmitError>>;
 
@@ -53,16 +56,20 @@ impl Forwarder {
         &self,
         leader: NodeId,
         work: WriteRequest,
+        trace: Option<&SaveTrace<'_>>,
         deadline: Instant,
     ) -> Result<WriteAnswer, SubmitError> {
         let outgoing = self.link(leader).ok_or(SubmitError::NotLeader)?;
         let timeout = deadline.saturating_duration_since(Instant::now());
         let kind = encode_request(work).ok_or(SubmitError::NotLeader)?;
+        let mut span = trace.and_then(|trace| trace.forward(leader));
+        let context = span.as_mut().map(|span| &span.record().context).or(trace.and_then(SaveTrace::context));
         let request = ForwardRequest {
             request_id: 0,
             timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX),
             kind: Some(kind),
             correlation_id: String::new(),
+            trace: context.map(TraceContext::encode).unwrap_or_default(),
         };
         let (reply, answer) = oneshot::channel();
         match tokio::time::timeout_at(deadline, outgoing.send(Outgoing { request, reply })).await {

@@ -8,7 +8,7 @@ use tidemark_raft::peer::{PeerError, Stream};
 use tokio::time::Instant;
 
 use super::codec::{decode_request, encode_answer};
-use crate::write_path::{WritePath, router::api_error};
+use crate::write_path::{SaveTrace, WritePath, WriteRequest, router::api_error};
 
 /// Forwarded requests of one stream that are in the sequencer at once.
 const IN_FLIGHT: usize = 8_192;
@@ -26,9 +26,14 @@ pub fn accept(
 }
 
 async fn answer(write_path: &WritePath, request: ForwardRequest) -> ForwardResponse {
-    let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.into());
+    let arrived = Instant::now();
+    let deadline = arrived + Duration::from_millis(request.timeout_ms.into());
     let result = match decode_request(request.kind) {
-        Ok(work) => write_path.submit(work, deadline).await.map_err(api_error),
+        Ok(work) => {
+            let trace = matches!(work, WriteRequest::Append(_))
+                .then(|| SaveTrace::of_member(write_path.telemetry(), &request.trace, arrived));
+            write_path.submit_traced(work, trace.as_ref(), deadline).await.map_err(api_error)
+        }
         Err(error) => Err(error),
     };
     ForwardResponse { request_id: request.request_id, result: Some(encode_answer(result)) }

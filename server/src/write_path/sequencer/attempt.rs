@@ -1,10 +1,8 @@
 //! One attempt at a request, on its way through the history check and the sequencer.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
-};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tidemark_proto::UnknownCause;
 use tidemark_state_machine::read::HistoryCheck;
 use tokio::{
@@ -13,7 +11,10 @@ use tokio::{
 };
 
 use super::{QUEUE_ANSWERS_WITHIN, repeats::Turn};
-use crate::write_path::request::{SubmitError, WriteAnswer};
+use crate::write_path::{
+    request::{SubmitError, WriteAnswer},
+    save_trace::{Moments, SaveTrace},
+};
 
 /// The outcome of an attempt.
 pub(in crate::write_path) enum AttemptResult {
@@ -39,7 +40,8 @@ pub(in crate::write_path) struct Attempt {
     /// When a save that is checked again first arrived. It goes ahead of the later saves of its boundary.
     pub(super) place: Option<Instant>,
     told: oneshot::Sender<(AttemptResult, Option<Turn>)>,
-    is_queued: Arc<AtomicBool>,
+    /// Once it is queued, only the sequencer knows its outcome.
+    pub(super) moments: Arc<Mutex<Moments>>,
     /// Comes back with the answer, and goes on to the next attempt if the caller has gone away.
     turn: Option<Turn>,
 }
@@ -53,14 +55,9 @@ impl Attempt {
         deadline: Instant,
     ) -> (Self, Waiting) {
         let (told, answer) = oneshot::channel();
-        let is_queued = Arc::new(AtomicBool::new(false));
-        let waiting = Waiting { deadline, answer, is_queued: Arc::clone(&is_queued) };
-        (Self { room, deadline, place, told, is_queued, turn }, waiting)
-    }
-
-    /// The request is about to be queued: from now on only the sequencer knows its outcome.
-    pub(super) fn queued(&self) {
-        self.is_queued.store(true, Ordering::Release);
+        let moments = Arc::default();
+        let waiting = Waiting { deadline, answer, moments: Arc::clone(&moments) };
+        (Self { room, deadline, place, told, moments, turn }, waiting)
     }
 
     /// Whether the caller has stopped waiting.
@@ -78,14 +75,18 @@ impl Attempt {
 pub(in crate::write_path) struct Waiting {
     deadline: Instant,
     answer: oneshot::Receiver<(AttemptResult, Option<Turn>)>,
-    is_queued: Arc<AtomicBool>,
+    moments: Arc<Mutex<Moments>>,
 }
 
 impl Waiting {
-    pub(in crate::write_path) async fn answer(self) -> (AttemptResult, Option<Turn>) {
+    pub(in crate::write_path) async fn answer(
+        self,
+        trace: Option<&SaveTrace<'_>>,
+    ) -> (AttemptResult, Option<Turn>) {
+        trace.inspect(|trace| trace.follow(&self.moments));
         // The queue answers at the deadline; an entry in flight answers late or never.
         let answered = tokio::time::timeout_at(self.deadline + QUEUE_ANSWERS_WITHIN, self.answer).await;
-        let error = match (answered, self.is_queued.load(Ordering::Acquire)) {
+        let error = match (answered, self.moments.lock().queued.is_some()) {
             (Ok(Ok(told)), _) => return told,
             (Ok(Err(_)), true) => SubmitError::Unknown(UnknownCause::Stopping),
             (Ok(Err(_)), false) => SubmitError::Stopping,

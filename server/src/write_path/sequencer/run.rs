@@ -40,6 +40,7 @@ use crate::write_path::{
     clock::{ActiveLeadership, LeaderClock, monitor},
     level_gate,
     request::{SubmitError, WriteRequest},
+    save_trace::Moments,
 };
 
 /// Longest sleep of an idle sequencer.
@@ -95,6 +96,12 @@ impl EntryInFlight {
         match self {
             Self::Appends(submissions) => submissions.len(),
             Self::Command(_) | Self::Tick => 0,
+        }
+    }
+
+    fn note(&self, reached: impl Fn(&mut Moments)) {
+        if let Self::Appends(submissions) = self {
+            submissions.iter().for_each(|submission| reached(&mut submission.attempt.moments.lock()));
         }
     }
 }

@@ -35,18 +35,22 @@ class EventToSave(_message.Message):
     def __init__(self, event_id: _Optional[str] = ..., event_type: _Optional[str] = ..., data: _Optional[bytes] = ..., metadata: _Optional[bytes] = ..., content_type: _Optional[str] = ..., attributes: _Optional[_Iterable[_Union[_types_pb2.Attribute, _Mapping]]] = ..., deliver_at_ms: _Optional[int] = ..., delay_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., fire_if: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ...) -> None: ...
 
 class SaveEventsRequest(_message.Message):
-    __slots__ = ("boundary", "events", "consistency", "idempotency_key", "tracking")
+    __slots__ = ("boundary", "events", "consistency", "idempotency_key", "tracking", "traceparent", "tracestate")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     IDEMPOTENCY_KEY_FIELD_NUMBER: _ClassVar[int]
     TRACKING_FIELD_NUMBER: _ClassVar[int]
+    TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
+    TRACESTATE_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     events: _containers.RepeatedCompositeFieldContainer[EventToSave]
     consistency: _containers.RepeatedCompositeFieldContainer[_types_pb2.Observation]
     idempotency_key: str
     tracking: Tracking
-    def __init__(self, boundary: _Optional[str] = ..., events: _Optional[_Iterable[_Union[EventToSave, _Mapping]]] = ..., consistency: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ..., idempotency_key: _Optional[str] = ..., tracking: _Optional[_Union[Tracking, _Mapping]] = ...) -> None: ...
+    traceparent: str
+    tracestate: str
+    def __init__(self, boundary: _Optional[str] = ..., events: _Optional[_Iterable[_Union[EventToSave, _Mapping]]] = ..., consistency: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ..., idempotency_key: _Optional[str] = ..., tracking: _Optional[_Union[Tracking, _Mapping]] = ..., traceparent: _Optional[str] = ..., tracestate: _Optional[str] = ...) -> None: ...
 
 class Tracking(_message.Message):
     __slots__ = ("source", "position")
@@ -89,7 +93,7 @@ class SaveEventsStreamResponse(_message.Message):
     def __init__(self, request_id: _Optional[int] = ..., written: _Optional[_Union[WriteResult, _Mapping]] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ...) -> None: ...
 
 class Event(_message.Message):
-    __slots__ = ("position", "event_id", "event_type", "data", "metadata", "content_type", "attributes", "write_id", "date_created", "date_appended", "expires_at", "condition", "erasure")
+    __slots__ = ("position", "event_id", "event_type", "data", "metadata", "content_type", "attributes", "write_id", "date_created", "date_appended", "expires_at", "condition", "erasure", "traceparent", "tracestate")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     EVENT_ID_FIELD_NUMBER: _ClassVar[int]
     EVENT_TYPE_FIELD_NUMBER: _ClassVar[int]
@@ -103,6 +107,8 @@ class Event(_message.Message):
     EXPIRES_AT_FIELD_NUMBER: _ClassVar[int]
     CONDITION_FIELD_NUMBER: _ClassVar[int]
     ERASURE_FIELD_NUMBER: _ClassVar[int]
+    TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
+    TRACESTATE_FIELD_NUMBER: _ClassVar[int]
     position: _types_pb2.Position
     event_id: str
     event_type: str
@@ -116,7 +122,9 @@ class Event(_message.Message):
     expires_at: _timestamp_pb2.Timestamp
     condition: Condition
     erasure: str
-    def __init__(self, position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., event_id: _Optional[str] = ..., event_type: _Optional[str] = ..., data: _Optional[bytes] = ..., metadata: _Optional[bytes] = ..., content_type: _Optional[str] = ..., attributes: _Optional[_Iterable[_Union[_types_pb2.Attribute, _Mapping]]] = ..., write_id: _Optional[str] = ..., date_created: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., date_appended: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., expires_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., condition: _Optional[_Union[Condition, _Mapping]] = ..., erasure: _Optional[str] = ...) -> None: ...
+    traceparent: str
+    tracestate: str
+    def __init__(self, position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., event_id: _Optional[str] = ..., event_type: _Optional[str] = ..., data: _Optional[bytes] = ..., metadata: _Optional[bytes] = ..., content_type: _Optional[str] = ..., attributes: _Optional[_Iterable[_Union[_types_pb2.Attribute, _Mapping]]] = ..., write_id: _Optional[str] = ..., date_created: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., date_appended: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., expires_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., condition: _Optional[_Union[Condition, _Mapping]] = ..., erasure: _Optional[str] = ..., traceparent: _Optional[str] = ..., tracestate: _Optional[str] = ...) -> None: ...
 
 class Condition(_message.Message):
     __slots__ = ("handle", "fire_if", "next_index")

@@ -467,7 +467,7 @@ proptest! {
         idempotency_key in any::<String>(),
     ) {
         let count = events.len();
-        let request = v1::SaveEventsRequest { boundary, events, consistency: vec![], idempotency_key, tracking: None };
+        let request = v1::SaveEventsRequest { boundary, events, idempotency_key, ..Default::default() };
         if let Ok(valid) = try_save(request) {
             prop_assert_eq!((valid.events, valid.bytes), (count, valid.request.encoded_len()));
         }

@@ -221,11 +221,13 @@ impl SequencerTask {
             self.refuse(in_entry, &SubmitError::TooLarge { limit: "max_entry_bytes", maximum, actual });
             return;
         }
+        let (proposed_at, saves) = (Instant::now(), in_entry.saves());
+        in_entry.note(|moments| (moments.proposed, moments.entry_saves) = (Some(proposed_at), saves));
         match self.raft.propose(encoded, term).await {
             Ok(proposal) => {
                 let (limit, stats) = (self.options.flush_timeout, Arc::clone(&self.stats));
-                let (proposed_at, alone) = (Instant::now(), self.quorum.missing());
-                self.saves_in_flight += in_entry.saves();
+                let (alone, raft) = (self.quorum.missing(), self.raft.clone());
+                self.saves_in_flight += saves;
                 self.in_flight.push(Box::pin(async move {
                     let result = tokio::select! {
                         biased;
@@ -234,9 +236,11 @@ impl SequencerTask {
                         }
                         () = alone => Err(ProposeError::Unknown),
                     };
-                    drop(batch);
-                    if result.is_ok() {
-                        stats.entry_seconds.observe(proposed_at.elapsed().as_secs_f64());
+                    let commit = batch.and_then(|batch| raft.commit_of(&batch));
+                    let applied = result.as_ref().ok().map(|(log_id, _)| (Instant::now(), log_id.index));
+                    in_entry.note(|moments| (moments.commit, moments.applied) = (commit, applied));
+                    if let Some((at, _)) = applied {
+                        stats.entry_seconds.observe((at - proposed_at).as_secs_f64());
                     }
                     CompletedEntry { term, in_entry, result }
                 }));
