@@ -34,6 +34,7 @@ from tidemark_client._projection import AsyncProjection, AsyncStore, Batch, Proj
 from tidemark_client._query import Criterion, Key, Query, any_of, event_type, every_event, field, tag, write_id
 from tidemark_client._reader import AsyncReader
 from tidemark_client._selection import Selection, select
+from tidemark_client._spans import process_span
 from tidemark_client._subscription import AsyncSubscription, CaughtUp
 from tidemark_client._typed import Events, new_event, stored_as
 from tidemark_client._version import __version__
@@ -103,6 +104,7 @@ __all__ = [
     "field",
     "latest",
     "new_event",
+    "process_span",
     "select",
     "stored_as",
     "tag",

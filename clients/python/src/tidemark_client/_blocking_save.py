@@ -7,7 +7,7 @@ wrong, the caller's thread makes the first attempt. `Saver` makes all others.
 import math
 import threading
 from time import monotonic
-from typing import TypeAlias
+from typing import TYPE_CHECKING, TypeAlias
 
 from tidemark_client import v1
 from tidemark_client._blocking_link import IDLE_MAX, BlockingLink
@@ -20,6 +20,10 @@ from tidemark_client._loop import LoopThread
 from tidemark_client._node import Node
 from tidemark_client._room import BlockingRoom
 from tidemark_client._save import UNCHECKED_BYTES_MAX, Saver
+from tidemark_client._spans import attempt_span, save_span
+
+if TYPE_CHECKING:
+    from opentelemetry.trace import Span
 
 _LinkKey: TypeAlias = tuple[Node, bool]
 """The main thread shares its link with no other: signals interrupt it, and gRPC's locks do not survive that."""
@@ -40,15 +44,19 @@ class BlockingSaver:
     def save(self, save: v1.SaveEventsRequest, timeout: float | None) -> Written:
         self._loop.check_caller()
         deadline = self._cluster.deadline_after(timeout)
+        with save_span(save.boundary) as span:
+            return self._send(save, span, deadline)
+
+    def _send(self, save: v1.SaveEventsRequest, span: "Span | None", deadline: float) -> Written:
         self._room.enter(deadline)
         try:
             node = self._cluster.topology.preferred
             try:
-                answer = self._attempt(node, save.SerializeToString(), deadline)
+                answer = self._attempt(node, save.SerializeToString(), span, deadline)
             except Failure as failure:
-                return self._go_on(save, deadline, node, failure)
+                return self._go_on(save, span, deadline, node, failure)
             if answer is None:
-                return self._loop.run(self._saver.save(save, deadline))
+                return self._loop.run(self._saver.send(save, span, deadline))
             node.succeeded()
             return written_of(v1.WriteResult.FromString(answer))
         finally:
@@ -63,7 +71,7 @@ class BlockingSaver:
         for link, _ in self._links.values():
             link.close()
 
-    def _attempt(self, node: Node, encoded: bytes, deadline: float) -> bytes | None:
+    def _attempt(self, node: Node, encoded: bytes, span: "Span | None", deadline: float) -> bytes | None:
         """`None` if it is left to the event loop: to connect, to log in, or to ask for the limits."""
         authorizer = self._cluster.connector.authorizer
         metadata = () if authorizer is None else authorizer.fresh()
@@ -79,11 +87,16 @@ class BlockingSaver:
             return None
         if beside is not current:
             link.retire()
-        return link.save(encoded, metadata, timeout)
+        if not link._is_ready:
+            return None
+        with attempt_span(span, node.address) as context:
+            return link.save(encoded + context, metadata, timeout)
 
-    def _go_on(self, save: v1.SaveEventsRequest, deadline: float, node: Node, failure: Failure) -> Written:
+    def _go_on(
+        self, save: v1.SaveEventsRequest, span: "Span | None", deadline: float, node: Node, failure: Failure
+    ) -> Written:
         try:
-            return self._loop.run(self._saver.save(save, deadline, (node, failure)))
+            return self._loop.run(self._saver.send(save, span, deadline, (node, failure)))
         except ClosedError as error:
             # It may have ended before it has learned of that attempt.
             if failure.rule().may_be_written:

@@ -125,6 +125,9 @@ class Event:
     expires_at: datetime | None = None
     erasure: str = ""
     """The id of the latest erasure that has removed fields from it."""
+    traceparent: str = ""
+    """The span that has saved it, as in W3C Trace Context; empty unless that was sampled."""
+    tracestate: str = ""
 
     def json(self) -> Any:
         """The data, decoded."""
@@ -198,6 +201,8 @@ def event_of(message: v1.Event) -> Event:
         appended_at=_time(message.date_appended),
         expires_at=_time(message.expires_at) if message.HasField("expires_at") else None,
         erasure=message.erasure,
+        traceparent=message.traceparent,
+        tracestate=message.tracestate,
     )
 
 

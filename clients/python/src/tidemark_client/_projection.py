@@ -16,6 +16,7 @@ from tidemark_client._errors import ApiError, ProjectionError, UnavailableError
 from tidemark_client._events import Event
 from tidemark_client._position import START, Position
 from tidemark_client._selection import Selection
+from tidemark_client._spans import process_span
 from tidemark_client._subscription import AsyncSubscription
 from tidemark_client._tasks import logger
 
@@ -126,7 +127,11 @@ class _Runner:
                     "restore: reset the projection"
                 )
             new, batch = f"{position} {max(known, origin)}", [(self.events.decode(event), event) for event in events]
-            is_ours = await self.load() == new if new == checkpoint else await self.advance(checkpoint, new, batch)
+            if new == checkpoint:
+                is_ours = await self.load() == new
+            else:
+                with process_span(events):
+                    is_ours = await self.advance(checkpoint, new, batch)
             if not is_ours:
                 return
             checkpoint, is_done = new, target is not None and position >= target

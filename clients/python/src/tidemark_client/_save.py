@@ -3,6 +3,7 @@
 import os
 import time
 from collections.abc import Iterable
+from typing import TYPE_CHECKING
 
 import grpc
 
@@ -14,8 +15,12 @@ from tidemark_client._failure import Failure, Outcome
 from tidemark_client._identity import SERVER_INFO, Pin, other_cluster
 from tidemark_client._node import Node
 from tidemark_client._room import Room
+from tidemark_client._spans import attempt_span, save_span
 from tidemark_client._topology import is_about_caller
 from tidemark_client._typed import Events, new_events
+
+if TYPE_CHECKING:
+    from opentelemetry.trace import Span
 
 SAVE = "/tidemark.v1.EventStore/SaveEvents"
 # Up to this size a node's refusal costs no more than asking for its limits.
@@ -30,9 +35,16 @@ class Saver:
         self._room = Room(cluster.options.max_in_flight)
 
     async def save(
+        self, save: v1.SaveEventsRequest, deadline: float | None = None, sent_to: Pin | None = None
+    ) -> Written:
+        with save_span(save.boundary) as span:
+            return await self.send(save, span, deadline, sent_to=sent_to)
+
+    async def send(
         self,
         save: v1.SaveEventsRequest,
-        deadline: float | None = None,
+        span: "Span | None",
+        deadline: float | None,
         failed: tuple[Node, Failure] | None = None,
         sent_to: Pin | None = None,
     ) -> Written:
@@ -51,11 +63,12 @@ class Saver:
             while True:
                 node, deadline = self._cluster.topology.preferred, attempts.next_deadline()
                 try:
-                    if sent_to is not None and sent_to is not node.pin:
-                        await _check_cluster(node, sent_to, deadline)
-                    if len(encoded) > UNCHECKED_BYTES_MAX:
-                        await _check_limits(node, save, deadline)
-                    written = await node.unary(SAVE, v1.WriteResult, encoded, deadline)
+                    with attempt_span(span, node.address) as context:
+                        if sent_to is not None and sent_to is not node.pin:
+                            await _check_cluster(node, sent_to, deadline)
+                        if len(encoded) > UNCHECKED_BYTES_MAX:
+                            await _check_limits(node, save, deadline)
+                        written = await node.unary(SAVE, v1.WriteResult, encoded + context, deadline)
                 except Failure as failure:
                     if failure.rule().may_be_written:
                         sent_to, is_retry = node.pin, False

@@ -16,6 +16,7 @@ from tidemark_client._events import event_of
 from tidemark_client._failure import Failure, Outcome
 from tidemark_client._node import Node
 from tidemark_client._position import Position, position_of
+from tidemark_client._spans import process_span
 from tidemark_client._stream import Stream
 from tidemark_client._tasks import logger, may_be_abandoned
 from tidemark_client._work import Park, RetryAfter, Summary, Work
@@ -203,7 +204,8 @@ class Run:
     async def _handle(self, key: _Key, work: Work) -> None:
         error: BaseException | None = None
         try:
-            await self._handler(work)
+            with process_span(work.event):
+                await self._handler(work)
         # A handler may also be cancelled by something that it waits for.
         except (Exception, asyncio.CancelledError) as raised:
             error = raised
