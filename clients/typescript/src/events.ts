@@ -94,6 +94,9 @@ export class Event {
   readonly expiresAt: Date | undefined;
   /** The id of the latest erasure that has removed fields from it. */
   readonly erasure?: string | undefined;
+  /** The span that has saved it, as in W3C Trace Context; absent unless that was sampled. */
+  readonly traceparent?: string | undefined;
+  readonly tracestate?: string | undefined;
 
   /** Makes an event for a test of a deciding function or a handler. */
   constructor(type: string, data: Payload, fields: Partial<Omit<Event, "type" | "data" | "json" | "text">> = {}) {
@@ -109,6 +112,8 @@ export class Event {
     this.appendedAt = fields.appendedAt ?? this.createdAt;
     this.expiresAt = fields.expiresAt;
     this.erasure = fields.erasure;
+    this.traceparent = fields.traceparent;
+    this.tracestate = fields.tracestate;
   }
 
   /** The data as a text in UTF-8. */
@@ -195,6 +200,8 @@ export function eventOf(message: v1.Event): Event {
     appendedAt: message.dateAppended && timestampDate(message.dateAppended),
     expiresAt: message.expiresAt && timestampDate(message.expiresAt),
     erasure: message.erasure || undefined,
+    traceparent: message.traceparent || undefined,
+    tracestate: message.tracestate || undefined,
   });
 }
 

@@ -42,6 +42,7 @@ export { anyOf, eventType, everyEvent, field, not, tag, writeId } from "./query.
 export type { Reader, ReadOptions } from "./reader.js";
 export type { SaveOptions, SaveRequest } from "./save.js";
 export type { Decoded, Fields, Path, Selection } from "./selection.js";
+export { withProcessSpan } from "./spans.js";
 export type { SqliteDatabase } from "./sqlite.js";
 export { sqliteStore } from "./sqlite.js";
 export type { SubscribeOptions, Subscription } from "./subscription.js";

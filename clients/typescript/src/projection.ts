@@ -7,6 +7,7 @@ import { ApiError, ProjectionError, UnavailableError } from "./errors.js";
 import type { CallOptions, Cancellable } from "./options.js";
 import { Position, START } from "./position.js";
 import type { Decoded, Selection } from "./selection.js";
+import { withProcessSpan } from "./spans.js";
 import type { Subscription } from "./subscription.js";
 import { backoff, now, sleep, within } from "./waiting.js";
 
@@ -124,10 +125,9 @@ export class Projection<E extends { data: object }, Db> {
       }
       const next = `${position} ${known.startsWith(origin) ? known : origin}`;
       const batch = await events.decodeAll(taken.events);
+      const advance = () => store.advance(name, checkpoint, next, (db) => batch.length > 0 && apply(db, batch));
       const isOurs =
-        next === checkpoint
-          ? (await store.checkpoint(name)) === next
-          : await store.advance(name, checkpoint, next, (db) => batch.length > 0 && apply(db, batch));
+        next === checkpoint ? (await store.checkpoint(name)) === next : await withProcessSpan(taken.events, advance);
       if (!isOurs) return;
       checkpoint = next;
       isDone = target !== undefined && position.compare(target) >= 0;

@@ -19,6 +19,7 @@ import { Bond } from "./identity.js";
 import { checkLimits, UNCHECKED_BYTES_MAX } from "./limits.js";
 import type { CallOptions } from "./options.js";
 import { checkNames } from "./slips.js";
+import { type TraceAttempt, withSaveSpan } from "./spans.js";
 import * as v1 from "./v1/index.js";
 import { now, within } from "./waiting.js";
 
@@ -83,7 +84,11 @@ export class Saver {
     return this.send(save, options, true);
   }
 
-  private async send(save: Prepared, options: CallOptions, isRetry = false): Promise<Written> {
+  private send(save: Prepared, options: CallOptions, isRetry = false): Promise<Written> {
+    return withSaveSpan(save.message.boundary, (trace) => this.deliver(save, options, isRetry, trace));
+  }
+
+  private async deliver(save: Prepared, options: CallOptions, isRetry: boolean, trace: TraceAttempt): Promise<Written> {
     const { message, encoded, bond } = save;
     let attempts: Attempts | undefined;
     let hasRoom = false;
@@ -92,11 +97,13 @@ export class Saver {
       if (this.inFlight < this.cluster.settings.maxInFlight) this.inFlight++;
       else await this.waitForRoom(attempts.deadline, options.signal);
       hasRoom = true;
-      const written = await attempts.repeat(async (node, attempt) => {
-        if (attempts?.mayBeWritten) bond.fix();
-        if (encoded.length > UNCHECKED_BYTES_MAX) await checkLimits(node, message, encoded.length, attempt);
-        return node.save(encoded, attempt);
-      });
+      const written = await attempts.repeat((node, attempt) =>
+        trace(node.address, encoded, async (traced) => {
+          if (attempts?.mayBeWritten) bond.fix();
+          if (encoded.length > UNCHECKED_BYTES_MAX) await checkLimits(node, message, encoded.length, attempt);
+          return node.save(traced, attempt);
+        }),
+      );
       return writtenOf(written);
     } catch (error) {
       const isElsewhere = error instanceof ApiError && error.reason === "OTHER_CLUSTER";

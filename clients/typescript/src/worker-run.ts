@@ -6,6 +6,7 @@ import { ACK, EXTEND, Session, type Verdict, verdictOf } from "./consume.js";
 import { UnavailableError } from "./errors.js";
 import { eventOf } from "./events.js";
 import { Failure, failureOf } from "./failure.js";
+import { withProcessSpan } from "./spans.js";
 import { encode, type Node } from "./transport/node.js";
 import * as v1 from "./v1/index.js";
 import { now, onAbort, within } from "./waiting.js";
@@ -190,7 +191,7 @@ export class Run {
     const { handler } = this;
     let failed: { error: unknown } | undefined;
     try {
-      await handler(work);
+      await withProcessSpan(work.event, () => handler(work));
     } catch (error) {
       failed = { error };
     }

@@ -53,7 +53,7 @@ export class SaveStream {
     this.call.halfClose();
   }
 
-  /** `save` is an encoded `SaveEventsRequest`, the same for all attempts. */
+  /** `save` is an encoded `SaveEventsRequest`. */
   save(save: Uint8Array, deadline: number, signal?: AbortSignal): Promise<v1.WriteResult> {
     const id = ++this.lastId;
     const timeoutMs = Math.max(Math.ceil(deadline - now()), 1);
