@@ -2,7 +2,7 @@
 # Measures the sections of docs/benchmarks.md, with their sizes: `measure-all.sh PROGRAM BASELINE [SECTION…]`.
 # That page says what to build first. A command that fails or misses a limit does not stop the others.
 set -euo pipefail
-sections=(builds delivery operations counts peers conditions growth backups retention subscriptions schedules console clients projections soak)
+sections=(builds delivery operations counts traces peers conditions growth backups retention subscriptions schedules console clients projections soak)
 usage() {
     printf '%s\n' "$1" "usage: $0 PROGRAM BASELINE [SECTION…]" "sections: ${sections[*]}" >&2
     exit 2
@@ -40,6 +40,7 @@ section_operations() {
     long operations --against "$baseline" --events 3e5 --only join
 }
 section_counts() { short counts --work read save conditional update; }
+section_traces() { run scripts/measure.py --tidemark "$program" --runs 15 --seconds 1 traces; }
 section_peers() {
     run scripts/bench-peers.sh --tidemark "$program" --runs 3 --seconds 1 peers
     # Without their load generator, the other stores are left out.

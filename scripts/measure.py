@@ -22,6 +22,7 @@ from benchmarks import (
     peers,
     retention,
     soak,
+    traces,
 )
 from benchmarks.figures import Settings
 
@@ -33,7 +34,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=int, default=3, help="of each run, after one second of warm-up")
     parser.add_argument("--directory", type=Path, help="on the disk to measure [default: the temporary directory]")
     tables = parser.add_subparsers(required=True)
-    for table in (peers, builds, conditions, counts, growth, operations, retention, console, soak):
+    for table in (peers, builds, conditions, counts, growth, operations, retention, console, traces, soak):
         own = tables.add_parser(table.__name__.split(".")[-1], help=table.__doc__, description=table.__doc__)
         own.add_argument("--engine", choices=["rocksdb", "sqlite"], default="rocksdb")
         table.add_arguments(own)
