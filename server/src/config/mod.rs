@@ -23,10 +23,12 @@ pub use relay::{MissingStream, RelayMode};
 
 pub use error::ConfigError;
 pub use reference::reference;
+#[cfg(feature = "traces")]
+pub(crate) use settings::TracesConfig;
 pub use settings::{
     AccessConfig, ClusterConfig, Config, ConsoleConfig, HttpConfig, KEYS, Key, LimitsConfig, LogConfig,
     OidcConfig, PeerTlsConfig, RaftConfig, SECTIONS, Section, SequencerConfig, ServerConfig, StorageConfig,
-    TlsConfig, TracesConfig,
+    TlsConfig,
 };
 pub use value::{Address, AddressError, Engine, LogFormat, UnknownEngine, parse_size};
 
