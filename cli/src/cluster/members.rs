@@ -106,18 +106,18 @@ pub(super) async fn promote(api: &dyn Api, args: PromoteArgs, output: Output) ->
 
 pub(super) async fn remove(api: &dyn Api, args: &RemoveArgs, output: Output) -> Result<(), CliError> {
     let node_id = args.node_id;
-    member(api, node_id).await?;
+    let advice = disposal(api, node_id).await?;
     api.change_members(Change::Remove(RemoveMember { node_id })).await?;
-    gone(node_id, None, output)
+    gone(node_id, None, &advice, output)
 }
 
 pub(super) async fn replace(api: &dyn Api, args: &ReplaceArgs, output: Output) -> Result<(), CliError> {
     let ReplaceArgs { node_id, successor_id, wait } = *args;
-    member(api, node_id).await?;
+    let advice = disposal(api, node_id).await?;
     let has_caught_up = |member: &MemberInfo| member.reachable && member.lag_entries <= LAG_ENTRIES;
     until(api, successor_id, wait, has_caught_up).await?;
     api.change_members(Change::Replace(ReplaceMember { node_id, successor_id })).await?;
-    gone(node_id, Some(successor_id), output)
+    gone(node_id, Some(successor_id), &advice, output)
 }
 
 pub(super) async fn transfer(api: &dyn Api, args: &TransferArgs, output: Output) -> Result<(), CliError> {
@@ -129,20 +129,32 @@ pub(super) async fn transfer(api: &dyn Api, args: &TransferArgs, output: Output)
     }
 }
 
-fn gone(node_id: u64, successor_id: Option<u64>, output: Output) -> Result<(), CliError> {
+fn gone(node_id: u64, successor_id: Option<u64>, advice: &str, output: Output) -> Result<(), CliError> {
     if output.form() == Form::Json {
         return output.json(&json!({ "removed": node_id, "successor_id": successor_id }));
     }
     let instead = successor_id.map(|successor| format!(", and node {successor} has its place"));
-    output.line(format!(
-        "node {node_id} is no member any more{}; stop it and delete its data directory",
-        instead.unwrap_or_default()
-    ))
+    output.line(format!("node {node_id} is no member any more{}; {advice}", instead.unwrap_or_default()))
+}
+
+/// What to do with the machine of a member that leaves. After a rejoin, its data directory belongs to another member.
+async fn disposal(api: &dyn Api, node_id: u64) -> Result<String, CliError> {
+    let members = members_known_to(async || api.cluster_info().await).await?;
+    let address = &find(&members, node_id)?.peer_address;
+    Ok(match members.iter().find(|other| other.node_id != node_id && other.peer_address == *address) {
+        Some(other) => {
+            format!("node {} has the same address, so keep the data directory there", other.node_id)
+        }
+        None => "stop it and delete its data directory".to_owned(),
+    })
 }
 
 async fn member(api: &dyn Api, node_id: u64) -> Result<MemberInfo, CliError> {
-    let members = members_known_to(async || api.cluster_info().await).await?;
-    let found = members.into_iter().find(|member| member.node_id == node_id);
+    find(&members_known_to(async || api.cluster_info().await).await?, node_id).cloned()
+}
+
+fn find(members: &[MemberInfo], node_id: u64) -> Result<&MemberInfo, CliError> {
+    let found = members.iter().find(|member| member.node_id == node_id);
     found.ok_or_else(|| CliError::Client(ApiError::NotFound { what: format!("node {node_id}") }.into()))
 }
 

@@ -28,7 +28,8 @@ async fn a_founder_with_an_empty_directory_joins_again() {
         run("tidemark cluster status || true").await.contains("cluster replace 2 4")
     })
     .await;
-    run("tidemark cluster replace 2 4").await;
+    let replaced = run("tidemark cluster replace 2 4").await;
+    assert!(replaced.contains("node 4 has the same address, so keep the data directory"), "{replaced}");
     cluster.stop_node(1).await;
     cluster.start_node(1).await;
 
