@@ -158,7 +158,9 @@ pub(crate) fn is_traced(stored: &[u8]) -> bool {
 }
 
 fn has_field(mut stored: &[u8], wanted: u32) -> bool {
-    std::iter::from_fn(|| next_field(&mut stored).ok()).any(|(tag, ..)| tag == wanted)
+    // Reading beyond the end would allocate an error for every save.
+    let next = || if stored.is_empty() { None } else { next_field(&mut stored).ok() };
+    std::iter::from_fn(next).any(|(tag, ..)| tag == wanted)
 }
 
 /// One event as it is stored, with its place.
