@@ -46,13 +46,13 @@ section_peers() {
     # Without their load generator, the other stores are left out.
     short peers --engine sqlite --generator none
 }
-section_conditions() { short conditions; }
+section_conditions() { short conditions --events 1e6; }
 section_growth() {
-    short growth
+    short growth 1e5 1e6 1e7 1e7/1000
     short growth --engine sqlite 1e5 1e7
 }
 section_backups() { short operations --events 1e6 --only backup restore verify; }
-section_retention() { for engine in rocksdb sqlite; do short retention --engine $engine --saves 3e6 --keep 3e5; done; }
+section_retention() { for engine in rocksdb sqlite; do short retention --engine $engine --saves 1.5e6 --keep 1.5e5; done; }
 section_subscriptions() {
     for engine in rocksdb sqlite; do chaos "$program" $engine subscriptions --seconds 10 --stall 20 --kills 5; done
     servers=$(scripts/nats-servers.sh)
@@ -62,7 +62,10 @@ section_schedules() {
     chaos "$program" rocksdb schedules --part lateness --part flood --part far --part expiry
     chaos "$program" rocksdb groups --part throughput
 }
-section_console() { for engine in rocksdb sqlite; do short console --engine $engine; done; }
+section_console() {
+    short console
+    short console --engine sqlite --events 1e6
+}
 section_clients() {
     run scripts/measure-clients.py "$program" python rust typescript --seconds 10
     run scripts/measure-rush.py "$program" rust python typescript
