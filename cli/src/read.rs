@@ -12,6 +12,7 @@ use tidemark_proto::v1::{
     CatchUpSubscribeToEventsRequest, Direction, Event, ExplainQueryRequest, GetLatestByCriteriaRequest,
     GetLatestByCriteriaResponse, Position,
 };
+use tidemark_server::convert::position_to_message;
 
 use crate::{
     arguments::{
@@ -108,8 +109,10 @@ pub async fn run(client: &Client, mut args: ReadArgs, output: Output) -> Result<
 
 /// A read that does not end: `--from` is included, so it begins right before.
 async fn follow(client: &Client, args: ReadArgs, output: Output) -> Result<(), CliError> {
-    let from = args.from.map_or_else(Position::default, Position::from);
-    let after = Position { prepare_position: (from.prepare_position - 1).max(0), ..from };
+    let Position { commit_position, prepare_position } =
+        args.from.map_or_else(Position::default, Position::from);
+    let after =
+        position_to_message(tidemark_storage::Position { commit_position, prepare_position }.just_before());
     let request = CatchUpSubscribeToEventsRequest {
         boundary: args.boundary,
         query: args.query.map(|QueryText(query)| query),

@@ -120,9 +120,11 @@ impl Position {
         Self { commit_position: bucket.position_part(), prepare_position: event_id.position_part() }
     }
 
-    /// The last position before this one in the same bucket: a read after it starts at `self`. Event ids begin
-    /// at 1, so the id stops at 0 and the bucket never changes.
+    /// The last position before this one: a read after it starts at `self`. Only an imported event can have the id 0.
     pub fn just_before(self) -> Self {
+        if self.prepare_position == 0 && self.commit_position > 0 {
+            return Self { commit_position: self.commit_position - 1, prepare_position: i64::MAX };
+        }
         Self { prepare_position: self.prepare_position.saturating_sub(1).max(0), ..self }
     }
 

@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, fs::File, io::BufReader, path::Path};
 
 use serde_json::{Value, json};
 use tidemark_raft::backup::{Damage, Header, ReadError, Reader};
-use tidemark_state_machine::{Boundary, BoundaryState, StateDigest, read};
-use tidemark_storage::{BoundaryHash, Bucket, EventKey, Overlay, tables};
+use tidemark_state_machine::{Boundary, BoundaryState, StateDigest, read, stored_event::EncodedEvent};
+use tidemark_storage::{BoundaryHash, Overlay, tables};
 
 use crate::{
     arguments::time::moment,
@@ -33,9 +33,9 @@ pub struct Contents {
 #[derive(Clone, Copy, Default)]
 struct Events {
     count: u64,
-    /// `first` and `last` have no meaning if there are no events.
-    first: Bucket,
-    last: Bucket,
+    /// These have no meaning if there are no events.
+    first_ms: u64,
+    last_ms: u64,
 }
 
 /// Opens a backup.
@@ -57,8 +57,10 @@ impl Contents {
                 match key.first() {
                     Some(&tables::BOUNDARIES) => catalog.put(key, value),
                     Some(&tables::EVENTS) => {
-                        let event = tables::parse_event_key(&key);
-                        count(&mut events, event.map_err(|_| undecodable(offset))?);
+                        let key = tables::parse_event_key(&key).map_err(|_| undecodable(offset))?;
+                        let event =
+                            EncodedEvent::decode_from(&key, value).map_err(|_| undecodable(offset))?;
+                        count(events.entry(key.boundary).or_default(), event.happened_at_ms);
                     }
                     _ => {}
                 }
@@ -87,10 +89,10 @@ impl Contents {
     /// For programs.
     pub fn json(&self) -> Value {
         let boundaries = self.boundaries.iter().map(|(boundary, events)| {
-            let at = |bucket| (events.count > 0).then(|| moment(boundary.due_ms(bucket)));
+            let at = |time_ms| (events.count > 0).then(|| moment(time_ms));
             json!({
                 "name": boundary.definition.name, "state": state(boundary), "events": events.count,
-                "first_event_at": at(events.first), "last_event_at": at(events.last),
+                "first_event_at": at(events.first_ms), "last_event_at": at(events.last_ms),
             })
         });
         let header = &self.header;
@@ -108,28 +110,27 @@ impl Contents {
     pub fn table(&self, output: &Output) -> Result<(), CliError> {
         let mut table = Table::new(["boundary", "state", "events", "first", "last"]).numeric([2]);
         for (boundary, events) in &self.boundaries {
-            let at = |bucket| {
-                if events.count > 0 { moment(boundary.due_ms(bucket)) } else { "-".to_owned() }
+            let at = |time_ms| {
+                if events.count > 0 { moment(time_ms) } else { "-".to_owned() }
             };
             table.row([
                 boundary.definition.name.clone(),
                 state(boundary).to_owned(),
                 grouped(events.count),
-                at(events.first),
-                at(events.last),
+                at(events.first_ms),
+                at(events.last_ms),
             ]);
         }
         table.print(output)
     }
 }
 
-fn count(events: &mut BTreeMap<BoundaryHash, Events>, event: EventKey) {
-    let events = events.entry(event.boundary).or_default();
+fn count(events: &mut Events, happened_at_ms: u64) {
     if events.count == 0 {
-        events.first = event.bucket;
+        events.first_ms = happened_at_ms;
     }
     // Rows come in the order of their keys.
-    events.last = event.bucket;
+    events.last_ms = happened_at_ms;
     events.count += 1;
 }
 

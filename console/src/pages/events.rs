@@ -7,10 +7,7 @@ use tidemark_proto::{
     query_text::{QueryTextError, name_text, observed_text, parse_redundant_query, query_text},
     text::figures::counted,
     text::times,
-    v1::{
-        self, Direction, Position, Tag, boundaries_client::BoundariesClient,
-        event_store_client::EventStoreClient,
-    },
+    v1::{self, Direction, Position, Tag, event_store_client::EventStoreClient},
 };
 
 use super::{ROWS, matches};
@@ -65,7 +62,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
             return Ok(page.with_status(axum::http::StatusCode::BAD_REQUEST).into());
         }
     };
-    let request = search.request(query.clone()).await?;
+    let request = search.request(query.clone());
     let same = same(&request);
     let orders_by_time = query.as_ref().is_some_and(times::orders_by_time);
     let table = EventTable::new(visit.boundary(), query.as_ref());
@@ -112,7 +109,7 @@ impl Search<'_> {
         self.direction == Direction::Descending && self.at_ms.is_none() && self.from.or(self.back).is_none()
     }
 
-    async fn request(&self, query: Option<v1::Query>) -> Result<v1::GetEventsRequest, ApiError> {
+    fn request(&self, query: Option<v1::Query>) -> v1::GetEventsRequest {
         let mut request = v1::GetEventsRequest {
             boundary: self.visit.boundary().to_owned(),
             query,
@@ -121,11 +118,11 @@ impl Search<'_> {
             direction: if self.back.is_some() { opposite(self.direction) } else { self.direction }.into(),
             consistency: self.visit.consistency(),
         };
-        let Some(at_ms) = self.at_ms else { return Ok(request) };
+        let Some(at_ms) = self.at_ms else { return request };
         // The form has whole seconds, and the whole second counts.
-        let (operator, at_ms, event_id) = match self.direction {
-            Direction::Descending => ("lte", at_ms / 1_000 * 1_000 + 999, i64::MAX),
-            Direction::Ascending | Direction::Unspecified => ("gte", at_ms, 0),
+        let (operator, at_ms) = match self.direction {
+            Direction::Descending => ("lte", at_ms / 1_000 * 1_000 + 999),
+            Direction::Ascending | Direction::Unspecified => ("gte", at_ms),
         };
         let bound = Tag::new("__dateCreated", operator, times::timestamp(&time::timestamp(at_ms)));
         let criteria =
@@ -133,19 +130,7 @@ impl Search<'_> {
         let bounded =
             |criterion: v1::Criterion| v1::Criterion { tags: [criterion.tags, vec![bound.clone()]].concat() };
         request.query = Some(criteria.into_iter().map(bounded).collect());
-        if request.from_position.is_none() {
-            // A comparison of times only filters. The position spares the search all events on the way there.
-            let asked =
-                v1::GetBoundaryRequest { name: request.boundary.clone(), consistency: request.consistency };
-            let boundary = call!(self.visit, BoundariesClient.get_boundary, asked).await?.boundary;
-            let width_ms =
-                boundary.and_then(|boundary| boundary.definition).unwrap_or_default().time_bucket_ms;
-            request.from_position = Some(Position {
-                commit_position: (at_ms / width_ms.max(1)) as i64,
-                prepare_position: event_id,
-            });
-        }
-        Ok(request)
+        request
     }
 
     /// This search, with `more` in the place of what it has under those names.

@@ -328,17 +328,19 @@ fn describe(
     let Some(boundary) = found.filter(|found| found.state != BoundaryState::Deleted) else { return Ok(None) };
     let hash = boundary.hash();
     let Counters { events, bytes, scheduled, .. } = counters(&*snapshot, hash)?;
-    let ends = match boundary.state {
-        BoundaryState::Active => beginnings.ends(&*snapshot, &boundary)?,
-        _ => None,
+    let (first, last) = match boundary.state {
+        BoundaryState::Active => beginnings.ends(&*snapshot, &boundary)?.unzip(),
+        // Earlier events may still arrive, so the first one must not be remembered.
+        BoundaryState::Importing => (None, read::last(&*snapshot, &boundary)?),
+        _ => (None, None),
     };
     let groups = consumer_group::groups(&*snapshot, hash, "", GROUPS_MAX)?.groups;
     let groups = groups.iter().filter(|group| !group.is_deleted).count();
     let statistics = v1::BoundaryStatistics {
         events,
         bytes,
-        first_position: ends.map(|(first, _)| position_to_message(first)),
-        last_position: ends.map(|(_, last)| position_to_message(last)),
+        first_position: first.map(position_to_message),
+        last_position: last.map(position_to_message),
         groups: groups as u64,
         scheduled,
     };

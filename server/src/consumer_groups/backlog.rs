@@ -69,7 +69,7 @@ pub(crate) fn describe(
     let first = found.open.first().copied().or((backlog > 0).then_some(found.cursor));
     let oldest = [first, retry].into_iter().flatten().min();
     let now_ms = clock.wall_ms().max(read::clock_ms(source)?);
-    let since_ms = oldest.map(|position| boundary.due_ms(position.parts().0));
+    let since_ms = oldest.map(|position| read::happened_at_ms(source, boundary, position)).transpose()?;
     let oldest_unsettled_ms = since_ms.map_or(0, |since_ms| now_ms.saturating_sub(since_ms).max(1));
     Ok(Some(Described {
         progress: found.progress,

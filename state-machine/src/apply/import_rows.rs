@@ -5,7 +5,7 @@
 //! for again.
 
 use bytes::Bytes;
-use tidemark_storage::{BoundaryHash, EventId, EventKey, tables};
+use tidemark_storage::{BoundaryHash, EventId, EventKey, Position, tables};
 
 use crate::{
     boundary::{Boundary, BoundaryState},
@@ -86,7 +86,8 @@ impl Row {
             tables::EVENTS => {
                 let event = Event::decode(tables::parse_event_key(key).ok()?, value.clone()).ok()?;
                 let is_own = event.stored.boundary == boundary.definition.name;
-                let has_id = (1..=IMPORTED_ID_MAX).contains(&event.key.event_id.get());
+                let has_id =
+                    event.key.position() > Position::START && event.key.event_id.get() <= IMPORTED_ID_MAX;
                 return (is_own && has_id && event.write_id().is_ok()).then_some(Self::Event(event.key));
             }
             tables::WRITE_CONTEXTS => {

@@ -5,8 +5,8 @@ use tidemark_proto::record;
 use tidemark_storage::{BoundaryHash, EventId, tables};
 
 use super::{
-    FEATURE_LEVEL_AGREED, FEATURE_LEVEL_ERASURE, FEATURE_LEVEL_NAMES, FEATURE_LEVEL_RETENTION,
-    FEATURE_LEVEL_TRACES, checked_id, checked_time,
+    FEATURE_LEVEL_AGREED, FEATURE_LEVEL_ERASURE, FEATURE_LEVEL_EVENT_ID_ZERO, FEATURE_LEVEL_NAMES,
+    FEATURE_LEVEL_RETENTION, FEATURE_LEVEL_TRACES, checked_id, checked_time,
 };
 use crate::{consumer_group, fault::Malformed, stored_event, write_contexts};
 
@@ -46,7 +46,13 @@ impl ImportRows {
         let has_event = |is_meant: fn(&[u8]) -> bool| {
             self.rows.iter().any(|(key, value)| key.first() == Some(&tables::EVENTS) && is_meant(value))
         };
-        if has_event(stored_event::is_traced) {
+        let has_id_zero = |(key, _): &(Bytes, Bytes)| {
+            key.first() == Some(&tables::EVENTS)
+                && tables::parse_event_key(key).is_ok_and(|key| key.event_id == EventId::ZERO)
+        };
+        if self.rows.iter().any(has_id_zero) {
+            FEATURE_LEVEL_EVENT_ID_ZERO
+        } else if has_event(stored_event::is_traced) {
             FEATURE_LEVEL_TRACES
         } else if has_event(stored_event::is_erased) {
             FEATURE_LEVEL_ERASURE

@@ -99,8 +99,11 @@ pub const FEATURE_LEVEL_ERASURE: u32 = 16;
 /// The feature level of events with a trace context, which earlier releases would drop when they encode an event again.
 pub const FEATURE_LEVEL_TRACES: u32 = 17;
 
+/// The feature level of imported events with the id 0.
+pub const FEATURE_LEVEL_EVENT_ID_ZERO: u32 = 18;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_TRACES;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_EVENT_ID_ZERO;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.

@@ -13,7 +13,7 @@ use super::{
     definition::Ordering,
     ranges::Ranges,
     read::page,
-    rows::{Group, GroupProgress, Parked, Retry, SettledRange, before, places_from},
+    rows::{Group, GroupProgress, Parked, Retry, SettledRange, places_from},
 };
 use crate::{apply::some_keys, fault::Fault, seeded};
 
@@ -194,7 +194,7 @@ impl<'o, 'b> GroupPlaces<'o, 'b> {
         let Some(range) = self.ranges.with(self.overlay, position)? else { return Ok(()) };
         self.remove_range(range);
         let parts =
-            [SettledRange { to: before(position), ..range }, SettledRange { after: position, ..range }];
+            [SettledRange { to: position.just_before(), ..range }, SettledRange { after: position, ..range }];
         parts.into_iter().filter(|part| part.after < part.to).for_each(|part| self.put_range(part));
         Ok(())
     }

@@ -11,7 +11,7 @@ use tidemark_storage::{
 
 use super::{
     read::page,
-    rows::{SettledRange, before, places_from},
+    rows::{SettledRange, places_from},
 };
 use crate::fault::Fault;
 
@@ -54,8 +54,8 @@ impl Ranges {
         let mut joined = SettledRange::of(position);
         let mut more = 1;
         // Ids of one moment side by side: nothing can ever lie between them.
-        if let Some(left) = self.first_from(overlay, before(position))?
-            && left.to == before(position)
+        if let Some(left) = self.first_from(overlay, position.just_before())?
+            && left.to == position.just_before()
         {
             joined.after = left.after;
             self.remove(left);

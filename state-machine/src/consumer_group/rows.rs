@@ -112,17 +112,12 @@ pub struct SettledRange {
 impl SettledRange {
     /// The range of one event.
     pub(super) fn of(position: Position) -> Self {
-        Self { after: before(position), to: position }
+        Self { after: position.just_before(), to: position }
     }
 
     pub(super) fn decode(physical: &[u8], value: &[u8]) -> Result<Self, Fault> {
         Ok(Self { after: tables::decode_position(value)?, to: tables::parse_group_place(physical)? })
     }
-}
-
-/// The last place before an event.
-pub(super) fn before(position: Position) -> Position {
-    Position { prepare_position: position.prepare_position - 1, ..position }
 }
 
 /// An event that waits for another delivery.

@@ -1,15 +1,12 @@
-//! The span of time that all matches of a query lie in. An event's bucket follows from its time, so a search begins and
-//! ends there.
-
-use tidemark_storage::{Bucket, EventId, Position, key};
+//! The span of time that all matches of a query lie in. A search begins and ends there.
 
 use crate::query::{Comparison, Criterion, Query, date, fields::StoreField};
 
 /// Milliseconds since 1970; both ends are included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Times {
-    first_ms: u64,
-    last_ms: u64,
+    pub(crate) first_ms: u64,
+    pub(crate) last_ms: u64,
 }
 
 impl Times {
@@ -26,15 +23,6 @@ impl Times {
             first_ms: first_ms.unwrap_or(0),
             last_ms: end_ms.map_or(u64::MAX, |end| end.saturating_sub(1)),
         }
-    }
-
-    /// The first and the last position that an event of these times can have.
-    pub(crate) fn positions(self, time_bucket_ms: u64) -> (Position, Position) {
-        let bucket = |time_ms: u64| -> Bucket { key::bucket_now(time_ms, time_bucket_ms) };
-        (
-            Position::new(bucket(self.first_ms), EventId::ZERO),
-            Position::new(bucket(self.last_ms), EventId::MAX),
-        )
     }
 }
 

@@ -103,7 +103,8 @@ fn search(
     }
     let shown = if seeded!(ShowsAhead) { boundary.clock_bucket(clock_ms + 1_000) } else { clock_bucket };
     let (hash, wanted) = (boundary.hash(), request.positions());
-    let (first, last) = asked.map_or((boundary.removed_to, LAST), |asked| asked.positions(boundary));
+    let (first, last) =
+        asked.map_or(Ok((boundary.removed_to, LAST)), |asked| asked.positions(source, boundary))?;
     let range = KeyRange::new(
         key::position_lower(hash, first.max(*wanted.start())),
         key::position_upper(hash, last.min(*wanted.end())).min(key::due_upper(hash, shown)),

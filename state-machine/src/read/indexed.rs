@@ -63,7 +63,7 @@ impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
             && plans.iter().zip(&asked.query().criteria).all(|(plan, criterion)| plan.is_exact(criterion));
         let Some(search) = Search::open(source, plans, direction, budget)? else { return Ok(None) };
         let newest = Position::new(boundary.clock_bucket(clock_ms), EventId::MAX);
-        let (first, last) = asked.positions(boundary);
+        let (first, last) = asked.positions(source, boundary)?;
         let positions = first.max(*positions.start())..=last.min(newest).min(*positions.end());
         let next = Some(match direction {
             Direction::Ascending => *positions.start(),

@@ -91,9 +91,14 @@ impl PreparedQuery {
     }
 
     /// The first and the last position that a match can have in `boundary`.
-    pub(super) fn positions(&self, boundary: &Boundary) -> (Position, Position) {
-        let (first, last) = self.times.positions(boundary.definition.time_bucket_ms);
-        (first.max(boundary.removed_to), self.until.map_or(last, |until| until.min(last)))
+    pub(super) fn positions(
+        &self,
+        source: &(impl Read + ?Sized),
+        boundary: &Boundary,
+    ) -> Result<(Position, Position), Fault> {
+        let first = super::first_since(source, boundary, self.times.first_ms)?;
+        let last = Position::new(boundary.clock_bucket(self.times.last_ms), tidemark_storage::EventId::MAX);
+        Ok((first.max(boundary.removed_to), self.until.map_or(last, |until| until.min(last))))
     }
 }
 
@@ -178,7 +183,7 @@ pub(crate) fn latest_planned(
         return Ok(found);
     }
     let hash = boundary.hash();
-    let (first, last) = asked.positions(boundary);
+    let (first, last) = asked.positions(source, boundary)?;
     let range = KeyRange::new(
         key::position_upper(hash, after).max(key::position_lower(hash, first)),
         key::due_upper(hash, boundary.clock_bucket(clock_ms)).min(key::position_upper(hash, last)),

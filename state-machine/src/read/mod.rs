@@ -11,6 +11,7 @@ mod first_visible;
 mod history_check;
 mod indexed;
 pub(crate) mod latest;
+mod times;
 mod unchanged;
 mod unseen;
 
@@ -40,6 +41,7 @@ pub use explain::{AccessPath, CriterionExplanation, explain, explain_with_filter
 pub use first_visible::FirstVisiblePositions;
 pub use history_check::{HistoryCheck, HistoryView, check_history};
 pub use latest::{Latest, PreparedQuery, fields_to_index, latest_match, latest_matches};
+pub use times::{first_since, happened_at_ms};
 pub use unseen::{UnseenNames, unseen_names};
 
 #[doc(hidden)]
@@ -153,14 +155,23 @@ fn end(
     let (hash, now) = (boundary.hash(), boundary.clock_bucket(clock_ms(source)?));
     let range =
         KeyRange::new(key::position_lower(hash, from.max(boundary.removed_to)), key::due_upper(hash, now));
-    let mut found = Ok(None);
+    let found = first_row(source, &range, direction)?;
+    Ok(found.map(|(physical, _)| tables::parse_event_key(&physical)).transpose()?.map(|key| key.position()))
+}
+
+fn first_row(
+    source: &(impl Read + ?Sized),
+    range: &KeyRange,
+    direction: Direction,
+) -> Result<Option<(Bytes, Bytes)>, Fault> {
+    let mut found = None;
     if !range.is_empty() {
-        source.scan(&range, direction, &mut |physical, _| {
-            found = tables::parse_event_key(physical).map(|key| Some(key.position()));
+        source.scan(range, direction, &mut |physical, value| {
+            found = Some((Bytes::copy_from_slice(physical), Bytes::copy_from_slice(value)));
             ControlFlow::Break(())
         })?;
     }
-    Ok(found?)
+    Ok(found)
 }
 
 /// The save that was accepted under an idempotency key of `boundary`, unless the key has expired.

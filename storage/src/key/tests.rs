@@ -172,7 +172,9 @@ proptest! {
 }
 
 #[test]
-fn the_position_just_before_another_stays_in_its_bucket() {
+fn only_the_position_just_before_the_id_zero_is_in_another_bucket() {
     let at = |prepare_position| Position { commit_position: 5, prepare_position };
-    assert_eq!([7, 1, 0, i64::MIN].map(|id| at(id).just_before()), [6, 0, 0, 0].map(at));
+    assert_eq!([7, 1, i64::MIN].map(|id| at(id).just_before()), [6, 0, 0].map(at));
+    assert_eq!(at(0).just_before(), Position { commit_position: 4, prepare_position: i64::MAX });
+    assert_eq!(Position::START.just_before(), Position::START);
 }

@@ -65,9 +65,8 @@ impl Api {
             let found =
                 self.reads.read(boundary, ReadLevel::Linearizable, deadline, move |snapshot, known| {
                     let group = consumer_groups::find(snapshot, known.hash(), &asked)?;
-                    Ok(group.map(|(group, _)| {
-                        (group, known.incarnation, target.map(|target| target.position(known)))
-                    }))
+                    let rewind_to = target.map(|target| target.position(snapshot, known)).transpose()?;
+                    Ok(group.map(|(group, _)| (group, known.incarnation, rewind_to)))
                 });
             let (group, incarnation, rewind_to) = found.await?.0.ok_or_else(|| unknown(name))?;
             let definition = settings(group.definition.clone());

@@ -68,8 +68,8 @@ impl Lags {
         let events = next.map_or(Ok(counted), |next| upper_bound(source, &boundary, counted, next))?;
         // The replicated clock stands still while nothing is written.
         let now_ms = self.clock.wall_ms().max(read::clock_ms(source)?);
-        let age_ms =
-            if events == 0 { 0 } else { now_ms.saturating_sub(boundary.due_ms(oldest.parts().0)).max(1) };
+        let since_ms = read::happened_at_ms(source, &boundary, oldest)?;
+        let age_ms = if events == 0 { 0 } else { now_ms.saturating_sub(since_ms).max(1) };
         Ok(Lag { events, age_ms, is_exact: next.is_none() })
     }
 }

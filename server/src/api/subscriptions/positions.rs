@@ -63,9 +63,15 @@ impl Api {
         let name = &request.subscriber_name;
         validate::group_of(&request.boundary, "subscriber_name", name, &self.limits)?;
         let target = RewindTarget::new(request.after_position, request.since)?;
-        let boundary = self.current_boundary(&request.boundary, deadline).await?;
+        let found = self.reads.read(
+            &request.boundary,
+            ReadLevel::Linearizable,
+            deadline,
+            move |snapshot, boundary| Ok((boundary.clone(), target.position(snapshot, boundary)?)),
+        );
+        let ((boundary, position), _) = found.await?;
         let _name = self.subscriptions.reserve_name(&boundary, name, deadline).await?;
-        let (reader, position) = (PositionReader::Subscriber(name.clone()), target.position(&boundary));
+        let reader = PositionReader::Subscriber(name.clone());
         let stored =
             self.change_position(&boundary, reader, PositionAction::Rewind, position, deadline).await?;
         if stored != position {

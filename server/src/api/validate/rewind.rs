@@ -2,8 +2,8 @@
 
 use prost_types::Timestamp;
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::{Boundary, command::TIME_MS_MAX};
-use tidemark_storage::{EventId, Position};
+use tidemark_state_machine::{Boundary, Fault, command::TIME_MS_MAX, read};
+use tidemark_storage::{Position, Snapshot};
 
 use super::read::place;
 
@@ -26,10 +26,10 @@ impl RewindTarget {
     }
 
     /// The position after which events are delivered again.
-    pub(crate) fn position(self, boundary: &Boundary) -> Position {
+    pub(crate) fn position(self, snapshot: &dyn Snapshot, boundary: &Boundary) -> Result<Position, Fault> {
         match self {
-            Self::After(position) => position,
-            Self::Since { time_ms } => Position::new(boundary.clock_bucket(time_ms), EventId::ZERO),
+            Self::After(position) => Ok(position),
+            Self::Since { time_ms } => read::first_since(snapshot, boundary, time_ms),
         }
     }
 }

@@ -93,6 +93,7 @@ fn a_repeated_row_does_no_harm_and_one_that_cannot_be_is_refused_with_all_others
     for (wrong, why) in [
         (another, ImportRejection::Conflict),
         (row("payments", 400, 9, None), ImportRejection::Malformed),
+        (row("orders", 0, 0, None), ImportRejection::Malformed),
         ((new.0.clone(), Bytes::from_static(&[0xff])), ImportRejection::Malformed),
         ((tables::boundary_key(BoundaryHash::of("orders")), Bytes::new()), ImportRejection::Malformed),
         (schedule, ImportRejection::Malformed),
@@ -129,4 +130,13 @@ fn no_schedule_or_expiry_row_is_put_before_the_clock() {
     run.change(&CatalogEvent::Activated(orders)).expect("it is provisioned");
     let counted = counters(&*run.replica.snapshot(), BoundaryHash::of("orders")).expect("readable");
     assert_eq!((counted.events, counted.scheduled), (2, 0));
+}
+
+#[test]
+fn an_event_with_the_id_zero_needs_its_feature_level() {
+    let level = |number| {
+        let (boundary, rows) = (BoundaryHash::of("orders"), vec![row("orders", 2, number, None)]);
+        ImportRows { time_ms: 0, boundary, incarnation: id(1), last_event_id: id(1), rows }.feature_level()
+    };
+    assert_eq!((level(0), level(1)), (18, 9));
 }
