@@ -65,7 +65,7 @@ clients: ## Plays the scenarios that every client must pass (ENGINE=sqlite or ro
 fix: ## Formats the code and writes the generated files
 	@scripts/system-packages.sh base
 	cargo fmt --all
-	cargo run --locked -p tidemark-proto-generator --features generator -- proto/src/generated
+	cargo run --locked -p tidemark-proto-generator --features generator -- proto/src/generated orisun/src/generated
 	$(call build,program,sqlite)
 	$(target_dir)/debug/tidemark server --config-reference > docs/configuration.md.new
 	mv docs/configuration.md.new docs/configuration.md

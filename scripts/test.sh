@@ -129,8 +129,9 @@ finish_linting() {
 
 up_to_date() { diff -ru "$1" "$2" || { echo "$1 is out of date: run make fix" >&2; return 1; }; }
 generated() {
-    cargo run --locked -p tidemark-proto-generator --features generator -- "$built/generated" &&
+    cargo run --locked -p tidemark-proto-generator --features generator -- "$built/generated" "$built/orisun" &&
         up_to_date proto/src/generated "$built/generated" &&
+        up_to_date orisun/src/generated "$built/orisun" &&
         up_to_date docs/configuration.md <("$built/tidemark" server --config-reference)
 }
 rust_tests() {

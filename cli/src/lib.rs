@@ -225,6 +225,13 @@ enum Command {
         #[command(flatten)]
         args: transfer::import::ImportArgs,
     },
+    #[cfg(feature = "orisun")]
+    ImportOrisun {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(flatten)]
+        args: transfer::orisun::ImportOrisunArgs,
+    },
     Verify(verify::VerifyArgs),
     Restore(Box<restore::RestoreArgs>),
     Doctor(doctor::DoctorArgs),
@@ -351,6 +358,10 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
         }
         Command::Import { connection, args } => {
             transfer::import::run(&connection.client().await?, args, output).await
+        }
+        #[cfg(feature = "orisun")]
+        Command::ImportOrisun { connection, args } => {
+            transfer::orisun::run(&connection.client().await?, args, output).await
         }
         Command::Restore(args) => restore::one_boundary(*args, output).await,
         Command::Bench { connection, args } => bench::run(&connection, args, output).await,

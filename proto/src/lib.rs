@@ -16,6 +16,9 @@ mod event_batch;
 mod history_removed;
 #[cfg(feature = "grpc")]
 mod in_process;
+#[cfg(feature = "outbound")]
+#[doc(hidden)]
+pub mod outbound;
 #[cfg(feature = "grpc")]
 mod queries;
 #[cfg(feature = "grpc")]

@@ -85,10 +85,23 @@ struct Exported {
 async fn export(client: &Client, args: &ExportArgs) -> Result<Exported, CliError> {
     let consistency = args.local.then_some(ReadConsistency { level: Some(Level::Local(Local {})) });
     let request = TakeBackupRequest { consistency, boundary: args.boundary.clone(), ..Default::default() };
+    let (boundary, to) = (args.boundary.clone(), args.to.clone());
+    read_backup(client, request, move |backup| write(backup, &boundary, to.as_deref())).await
+}
+
+/// Takes a backup, and lets `read` go through it on a thread of its own.
+pub(super) async fn read_backup<T: Send + 'static>(
+    client: &Client,
+    request: TakeBackupRequest,
+    read: impl FnOnce(Reader<ChannelReader>) -> Result<T, CliError> + Send + 'static,
+) -> Result<T, CliError> {
+    let boundary = request.boundary.clone();
     let mut messages = client.take_backup(request).await?;
     let (sender, received) = mpsc::channel(READ_AHEAD);
-    let (boundary, to) = (args.boundary.clone(), args.to.clone());
-    let writing = tokio::task::spawn_blocking(move || write(received, &boundary, to.as_deref()));
+    let writing = tokio::task::spawn_blocking(move || {
+        let backup = Reader::open(ChannelReader { received, rest: Bytes::new() });
+        read(backup.map_err(|error| CliError::Export { boundary, source: error.into() })?)
+    });
     let bar = progress(Some(0), "events");
     let mut broken = None;
     while let Some(message) = messages.next().await {
@@ -117,10 +130,8 @@ async fn export(client: &Client, args: &ExportArgs) -> Result<Exported, CliError
 }
 
 /// Writes what arrives. Without the end of the boundary nothing is left at `to`.
-fn write(received: mpsc::Receiver<Bytes>, boundary: &str, to: Option<&Path>) -> Result<Exported, CliError> {
+fn write(backup: Reader<ChannelReader>, boundary: &str, to: Option<&Path>) -> Result<Exported, CliError> {
     let unusable = |source| CliError::Export { boundary: boundary.to_owned(), source };
-    let backup = Reader::open(ChannelReader { received, rest: Bytes::new() })
-        .map_err(|error| unusable(error.into()))?;
     let mut target = Target::open(to)?;
     let (mut exported, mut failed) = (None, None);
     let visited = parts::visit(backup, boundary, |part, _| {
@@ -139,7 +150,7 @@ fn write(received: mpsc::Receiver<Bytes>, boundary: &str, to: Option<&Path>) -> 
 }
 
 /// Reads bytes from a channel until the sender is dropped. The backup reader detects an early end.
-struct ChannelReader {
+pub(super) struct ChannelReader {
     received: mpsc::Receiver<Bytes>,
     rest: Bytes,
 }

@@ -19,7 +19,6 @@ use tidemark_proto::{
 use tidemark_storage::{BoundaryHash, tables};
 use tokio::{
     sync::mpsc,
-    task::JoinSet,
     time::{Instant, sleep},
 };
 
@@ -27,6 +26,7 @@ use super::{
     Head, Part,
     line::{Decoder, LINE_BYTES_MAX},
     parts,
+    upload::Upload,
 };
 use crate::{
     append::Source,
@@ -35,9 +35,6 @@ use crate::{
     output::{Form, Output, counted, grouped, progress, waiting},
     signals,
 };
-
-/// Batches on their way at once; the log has room for as many.
-const IN_FLIGHT: usize = 4;
 
 /// Parts that are read ahead.
 const READ_AHEAD: usize = 8;
@@ -198,7 +195,7 @@ async fn fill(
         rows: Vec::new(),
     };
     let bar = progress(None, "events and rows");
-    let (mut in_flight, mut indexes, mut end) = (JoinSet::new(), Vec::new(), None);
+    let (mut upload, mut indexes, mut end) = (Upload::new(client, request, &bar), Vec::new(), None);
     while let Some(part) = parts.recv().await.transpose()? {
         match part {
             Part::Head(_) => {
@@ -207,22 +204,13 @@ async fn fill(
             Part::Index(index) => indexes.push(index),
             Part::End { digest, left_out } => end = Some((digest.rows, left_out)),
             Part::Rows(rows) => {
-                let count = rows.len() as u64;
-                let rows = rows.into_iter().map(|row| imported_row(row, renamed.as_deref()));
-                let request = v1::ImportRowsRequest { rows: rows.collect(), ..request.clone() };
-                if in_flight.len() >= IN_FLIGHT
-                    && let Some(done) = in_flight.join_next().await
-                {
-                    bar.inc(done.expect("a request does not panic")?);
-                }
-                let client = client.clone();
-                in_flight.spawn(async move { client.import_rows(request).await.map(|()| count) });
+                upload
+                    .send(rows.into_iter().map(|row| imported_row(row, renamed.as_deref())).collect())
+                    .await?;
             }
         }
     }
-    while let Some(done) = in_flight.join_next().await {
-        bar.inc(done.expect("a request does not panic")?);
-    }
+    upload.finish().await?;
     bar.finish_and_clear();
     // Its reader has seen that nothing is missing.
     let (rows, left_out) =
@@ -236,7 +224,7 @@ async fn fill(
 }
 
 /// An import needs a free name, whatever definition the boundary of that name has.
-fn not_begun(error: Error) -> CliError {
+pub(super) fn not_begun(error: Error) -> CliError {
     let Error::Api(ApiError::BoundaryExists { boundary }) = error else { return error.into() };
     let why =
         format!("{boundary} exists already; choose another name with --as, or delete that boundary first");
@@ -244,7 +232,7 @@ fn not_begun(error: Error) -> CliError {
 }
 
 /// The row for a boundary of another name.
-fn imported_row((key, value): (Bytes, Bytes), renamed: Option<&str>) -> v1::ImportedRow {
+pub(super) fn imported_row((key, value): (Bytes, Bytes), renamed: Option<&str>) -> v1::ImportedRow {
     let Some(name) = renamed else { return v1::ImportedRow { key, value } };
     let own_key = [&BoundaryHash::of(name).0.to_be_bytes()[..], &key[9..]].concat();
     let value = match StoredEvent::decode(value.clone()) {
@@ -257,7 +245,7 @@ fn imported_row((key, value): (Bytes, Bytes), renamed: Option<&str>) -> v1::Impo
 }
 
 /// Waits until the boundary takes requests.
-async fn finish(client: &Client, head: &Head, incarnation: u64) -> Result<(), CliError> {
+pub(super) async fn finish(client: &Client, head: &Head, incarnation: u64) -> Result<(), CliError> {
     let name = head.definition.name.clone();
     let request = v1::FinishImportRequest {
         boundary: name.clone(),

@@ -4,6 +4,7 @@
 //! running node ══ backup of the boundary ══► parts ──► lines ──► file      tidemark export
 //! file ──► lines ──► parts ══► running cluster                             tidemark import
 //! backup ──► parts ══► running cluster                                     tidemark restore --boundary
+//! Orisun ══► parts ══► running cluster                                     tidemark import-orisun
 //! ```
 //!
 //! **Invariant**: rows travel as they are stored, so positions, ids, write ids, contexts and groups are the same on the other
@@ -12,7 +13,10 @@
 pub mod export;
 pub mod import;
 mod line;
+#[cfg(feature = "orisun")]
+pub(crate) mod orisun;
 mod parts;
+mod upload;
 
 pub use self::{line::LineError, parts::Error as PartsError};
 

@@ -9,6 +9,8 @@ mod groups;
 mod identity;
 mod membership;
 mod no_seeded_faults;
+#[cfg(feature = "orisun")]
+mod orisun;
 mod queries;
 mod retention;
 mod schedules;

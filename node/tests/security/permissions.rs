@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use bytes::{Buf, BufMut, Bytes};
 use futures::future::join_all;
 use prost::Message;
+use tidemark_orisun::pb;
 use tidemark_proto::{
     FILE_DESCRIPTOR_SET,
     v1::{self, consume_request::Item, save_events_stream_response::Result as Saved},
@@ -66,7 +67,9 @@ pub async fn call(channel: Channel, rpc: &str, token: Option<&str>, message: Vec
         None => Request::new(messages),
     };
     grpc.ready().await.expect("a lazy channel is ready");
-    let path = format!("/tidemark.v1.{}", rpc.replace('.', "/")).parse().expect("a path");
+    let (service, method) = rpc.rsplit_once('.').expect("a service and a method");
+    let package = if service.contains('.') { "" } else { "tidemark.v1." };
+    let path = format!("/{package}{service}/{method}").parse().expect("a path");
     let answer = grpc.streaming(request, path, Raw).await?.into_inner().message().await?.unwrap_or_default();
     // Both streams have an error in the same field.
     match v1::SaveEventsStreamResponse::decode(answer).map(|answer| answer.result) {
@@ -99,6 +102,7 @@ fn request(line: &str) -> Vec<u8> {
     });
     let (rpc, variant) = line.split_once(' ').unwrap_or((line, ""));
     match (rpc.split_once('.').expect("a service and a method"), variant) {
+        (("orisun", method), _) => orisun_request(method, variant).unwrap_or(in_boundary),
         ((_, "SaveEvents"), _) => save.encode_to_vec(),
         ((_, "SaveEventsStream"), _) => {
             v1::SaveEventsStreamRequest { save: Some(save), ..Default::default() }.encode_to_vec()
@@ -129,6 +133,38 @@ fn request(line: &str) -> Vec<u8> {
         (("Access" | "Cluster", _) | (_, "TakeBackup" | "GetServerInfo"), _) => Vec::new(),
         _ => in_boundary,
     }
+}
+
+/// Nothing if it has only the boundary.
+fn orisun_request(method: &str, variant: &str) -> Option<Vec<u8>> {
+    let boundary = if variant == "of orisun_admin" { "orisun_admin" } else { TARGET }.to_owned();
+    let query = pb::Query { criteria: vec![pb::Criterion::default(); usize::from(!variant.is_empty())] };
+    Some(match method {
+        "EventStore.SaveEvents" => {
+            let query = Some(pb::SaveQuery { expected_position: None, subset_query: Some(query) });
+            pb::SaveEventsRequest { boundary, query, events: Vec::new() }.encode_to_vec()
+        }
+        "EventStore.SaveEventsV2" => {
+            let consistency = vec![pb::ConsistencyObservation::default(); query.criteria.len()];
+            pb::SaveEventsV2Request { boundary, consistency, events: Vec::new() }.encode_to_vec()
+        }
+        "EventStore.GetEvents" => {
+            pb::GetEventsRequest { boundary, count: 1, ..Default::default() }.encode_to_vec()
+        }
+        "EventStore.CatchUpSubscribeToEvents" => {
+            let subscriber_name = if variant.is_empty() { "" } else { NAME }.to_owned();
+            pb::CatchUpSubscribeToEventStoreRequest { boundary, subscriber_name, ..Default::default() }
+                .encode_to_vec()
+        }
+        "Admin.CreateBoundary" => {
+            let placement =
+                Some(pb::BoundaryPlacementInput { backend: NAME.to_owned(), namespace: NAME.to_owned() });
+            let description = "too long".repeat(1_000);
+            pb::CreateBoundaryRequest { name: boundary, description, placement, ..Default::default() }
+                .encode_to_vec()
+        }
+        _ => return None,
+    })
 }
 
 /// A kind of caller.
@@ -197,6 +233,7 @@ fn expected(words: &[&str], caller: &Caller, mode: AccessMode) -> &'static str {
 
 fn table() -> Vec<(&'static str, Vec<&'static str>)> {
     let lines = include_str!("permissions.txt").lines().filter(|line| !line.starts_with('#'));
+    let lines = lines.filter(|line| cfg!(feature = "orisun") || !line.starts_with("orisun."));
     lines
         .map(|line| line.split_once(": ").expect("a colon"))
         .map(|(line, words)| (line, words.split(' ').collect()))
@@ -205,11 +242,17 @@ fn table() -> Vec<(&'static str, Vec<&'static str>)> {
 
 #[test]
 fn the_table_has_every_rpc() {
-    let files = prost_types::FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).unwrap().file;
-    let services = files.iter().flat_map(|file| &file.service);
+    let of_orisun = if cfg!(feature = "orisun") { tidemark_orisun::FILE_DESCRIPTOR_SET } else { &[] };
+    let files =
+        prost_types::FileDescriptorSet::decode(&*[FILE_DESCRIPTOR_SET, of_orisun].concat()).unwrap().file;
+    let services = files.iter().flat_map(|file| file.service.iter().map(|service| (file.package(), service)));
     let rpcs: BTreeSet<_> = services
-        .flat_map(|service| {
-            service.method.iter().map(|method| format!("{}.{}", service.name(), method.name()))
+        .flat_map(|(package, service)| {
+            let rpcs = service
+                .method
+                .iter()
+                .map(move |method| format!("{package}.{}.{}", service.name(), method.name()));
+            rpcs.map(|rpc| rpc.trim_start_matches("tidemark.v1.").to_owned())
         })
         .collect();
     assert_eq!(rpcs, table().iter().map(|(line, _)| line.split(' ').next().unwrap().to_owned()).collect());
@@ -240,6 +283,11 @@ async fn exactly_those_pass_whom_the_table_names() {
                     }
                     Err(ApiError::Unauthenticated { .. }) => "unauthenticated",
                     Err(ApiError::PermissionDenied { .. }) => "denied",
+                    Err(ApiError::Transport { code: tonic::Code::NotFound, .. })
+                        if rpc == "orisun.Admin.GetBoundary" =>
+                    {
+                        "passes"
+                    }
                     Err(error @ (ApiError::Transport { .. } | ApiError::Internal { .. })) => {
                         panic!("{line}, {}: {error}", caller.name)
                     }

@@ -1,5 +1,5 @@
-//! Generates the messages and services from `proto/proto`, without `protoc`, into the directory that its argument names.
-//! `make fix` writes them to `proto/src/generated`, so that no other build compiles a protobuf compiler.
+//! Generates the messages and services from the `.proto` files, without `protoc`, into the directories that its arguments name.
+//! `make fix` writes them to `proto/src/generated` and `orisun/src/generated`, so that no other build compiles a protobuf compiler.
 //!
 //! Stored and peer messages are generated without services, so that they are there without the feature `grpc`;
 //! the peer service refers to those same types.
@@ -58,8 +58,12 @@ const LATER_METHODS: [&str; 15] = [
 const LATER_PEER_METHODS: [&str; 2] = ["administer", "probe"];
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let out = PathBuf::from(env::args_os().nth(1).ok_or("usage: tidemark-proto-generator DIRECTORY")?);
-    let files = compile()?;
+    let mut directories = env::args_os().skip(1).map(PathBuf::from);
+    let out = directories.next().ok_or("usage: tidemark-proto-generator DIRECTORY [DIRECTORY_FOR_ORISUN]")?;
+    if let Some(out) = directories.next() {
+        orisun(&out)?;
+    }
+    let files = compile("proto", [RECORD, PEER].iter().chain(&API))?;
 
     let record = directory(&out, "record")?;
     with_json(messages(&record)).compile_fds(select(&files, &[RECORD]))?;
@@ -71,11 +75,31 @@ fn main() -> Result<(), Box<dyn Error>> {
     services(&out, &files)
 }
 
-fn compile() -> Result<FileDescriptorSet, Box<dyn Error>> {
-    let mut compiler = protox::Compiler::new([concat!(env!("CARGO_MANIFEST_DIR"), "/../proto")])?;
-    compiler.include_imports(true).include_source_info(true);
-    compiler.open_files([RECORD, PEER])?.open_files(API)?;
+fn compile(
+    folder: &str,
+    files: impl IntoIterator<Item = impl AsRef<Path>>,
+) -> Result<FileDescriptorSet, Box<dyn Error>> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let mut compiler = protox::Compiler::new([root.join(folder).join("proto")])?;
+    compiler.include_imports(true).include_source_info(true).open_files(files)?;
     Ok(compiler.file_descriptor_set())
+}
+
+fn orisun(out: &Path) -> Result<(), Box<dyn Error>> {
+    let files = compile("orisun", ["orisun/eventstore.proto", "orisun/admin.proto"])?;
+    tonic_prost_build::configure()
+        .generate_default_stubs(true)
+        .out_dir(directory(out, "")?)
+        .compile_fds(files.clone())?;
+    write_descriptors(out, files)
+}
+
+/// Comments would make the set that reflection serves several times larger.
+fn write_descriptors(out: &Path, mut files: FileDescriptorSet) -> Result<(), Box<dyn Error>> {
+    for file in &mut files.file {
+        file.source_code_info = None;
+    }
+    Ok(fs::write(out.join("descriptors.bin"), prost::Message::encode_to_vec(&files))?)
 }
 
 fn select(files: &FileDescriptorSet, names: &[&str]) -> FileDescriptorSet {
@@ -148,13 +172,7 @@ fn services(out: &Path, files: &FileDescriptorSet) -> Result<(), Box<dyn Error>>
         .compile_fds(select(files, &api))?;
     default_later_methods(&out.join("api/tidemark.v1.rs"), &LATER_METHODS)?;
     default_later_methods(&out.join("peer_service/tidemark.peer.v1.rs"), &LATER_PEER_METHODS)?;
-    // Comments would make the set that reflection serves several times larger.
-    let mut published = select(files, &api);
-    for file in &mut published.file {
-        file.source_code_info = None;
-    }
-    fs::write(out.join("descriptors.bin"), prost::Message::encode_to_vec(&published))?;
-    Ok(())
+    write_descriptors(out, select(files, &api))
 }
 
 /// Gives these methods of the server traits a body that answers `UNIMPLEMENTED`, so that programs which implement a trait still

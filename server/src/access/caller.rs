@@ -14,6 +14,7 @@ pub(super) enum Shown {
     Nothing,
     Token(Arc<TokenRow>),
     AdminToken,
+    Password,
     Jwt(Arc<Claims>),
     Certificate,
 }
@@ -52,6 +53,7 @@ impl Caller {
                 format!("{} {:x}", if token.session { "session" } else { "token" }, token.id)
             }
             Shown::AdminToken => "admin.token".to_owned(),
+            Shown::Password => "password".to_owned(),
             Shown::Jwt(_) => "JWT".to_owned(),
             Shown::Certificate => "certificate".to_owned(),
         }

@@ -37,7 +37,7 @@ pub(crate) struct Connections(Mutex<Numbered<Weak<Connection>>>);
 /// It is listed until it is dropped. It holds no part of the node, which it may outlive.
 pub(crate) struct Connection {
     all: Arc<Connections>,
-    id: u64,
+    pub(super) id: u64,
     address: Option<SocketAddr>,
     is_encrypted: bool,
     accepted: Instant,

@@ -16,7 +16,7 @@ use tidemark_storage::{Read, tables::AccessKind};
 
 use super::{AccessControl, jwt::Claims};
 
-const TOKEN_PREFIX: &str = "tmk_";
+pub(super) const TOKEN_PREFIX: &str = "tmk_";
 const ADMIN_PREFIX: &str = "tma_";
 
 /// What a call has shown, as far as that can be checked without the state.
@@ -27,6 +27,8 @@ pub(super) enum Credential {
     /// Its id, and the hash of its secret.
     Token(u64, Hash),
     AdminToken,
+    /// A user whose password was right, and the hash of its verifier at that time.
+    Password(Arc<str>, Hash),
     Jwt(Arc<Claims>),
     Certificate(Arc<ClientCertificate>),
 }
@@ -42,7 +44,11 @@ pub(super) enum Bearer<'h> {
 impl<'h> Bearer<'h> {
     pub(super) fn parse(header: &'h [u8]) -> Option<Self> {
         let (scheme, text) = str::from_utf8(header).ok()?.trim().split_once(' ')?;
-        let text = scheme.eq_ignore_ascii_case("bearer").then(|| text.trim_start())?;
+        Self::of(scheme.eq_ignore_ascii_case("bearer").then(|| text.trim_start())?)
+    }
+
+    /// What follows the scheme.
+    pub(super) fn of(text: &'h str) -> Option<Self> {
         if let Some(secret) = text.strip_prefix(ADMIN_PREFIX) {
             return Some(Self::AdminToken(blake3::hash(secret.as_bytes())));
         }

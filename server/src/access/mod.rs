@@ -8,6 +8,7 @@
 
 mod audit;
 mod authorization;
+mod basic;
 mod caller;
 mod connections;
 pub(crate) mod credentials;
@@ -41,8 +42,8 @@ use tokio::{
 };
 
 use self::{
-    audit::Audit, connections::Connections, expiry::ClientCertificates, jwt::Issuer, passwords::Passwords,
-    refresh::Freshness, refusals::Refusals,
+    audit::Audit, basic::CheckedPasswords, connections::Connections, expiry::ClientCertificates, jwt::Issuer,
+    passwords::Passwords, refresh::Freshness, refusals::Refusals,
 };
 use crate::{catalog::Catalog, reads::StateReader, telemetry::durations::Label, write_path::Router};
 
@@ -52,6 +53,8 @@ pub(crate) use gate::{Admitted, Gate};
 pub(crate) use permissions::MetricsRequest;
 pub(crate) use requirement::{Guarded, Need};
 pub(crate) use state::{AccessState, Unknown};
+#[cfg(feature = "orisun")]
+pub(crate) use {basic::Basic, gate::Identified};
 
 const REFUSAL_REASONS: [&str; 3] = ["unauthenticated", "permission_denied", "let_through"];
 const LOGIN_RESULTS: [&str; 3] = ["succeeded", "failed", "throttled"];
@@ -115,6 +118,7 @@ pub(crate) struct AccessControl {
     barrier: Mutex<Option<Instant>>,
     issuer: Option<Arc<Issuer>>,
     passwords: Arc<Passwords>,
+    checked_passwords: CheckedPasswords,
     refusals: Refusals,
     client_certificates: ClientCertificates,
     audit: Audit,
@@ -142,6 +146,7 @@ impl AccessControl {
             reads,
             issuer: options.oidc.clone().map(|oidc| Issuer::start(oidc, audience_claim, environment.clone())),
             passwords: Arc::new(Passwords::new(environment.clone())),
+            checked_passwords: CheckedPasswords::new(),
             environment,
             options,
             state: RwLock::default(),

@@ -181,10 +181,11 @@ fn subjects_after(snapshot: &dyn Snapshot, after: Position) -> Result<BTreeSet<O
 
 fn account(snapshot: &dyn Snapshot, mut user: UserRow) -> Result<Account, Fault> {
     // A backup without credentials has the user and not the hash.
-    user.has_password = credentials::password_hash(snapshot, &user.name)?.is_some();
+    let password = credentials::password_hash(snapshot, &user.name)?.map(|stored| blake3::hash(&stored.0));
+    user.has_password = password.is_some();
     let tokens = rows::tokens(snapshot, &user.name)?.into_iter().map(|token| {
         let hash = credentials::token_hash(snapshot, &user.name, token.id)?;
         Ok::<_, Fault>((token.id, (Arc::new(token), hash)))
     });
-    Ok(Account { tokens: tokens.collect::<Result<_, _>>()?, user: Arc::new(user) })
+    Ok(Account { tokens: tokens.collect::<Result<_, _>>()?, user: Arc::new(user), password })
 }

@@ -42,6 +42,8 @@ impl From<Unknown> for ApiError {
 pub(super) struct Account {
     pub(super) user: Arc<UserRow>,
     pub(super) tokens: BTreeMap<u64, (Arc<TokenRow>, Option<Hash>)>,
+    /// The hash of its password's verifier, which each new password changes.
+    pub(super) password: Option<Hash>,
 }
 
 /// The rows of access up to one event of the catalog.
@@ -118,6 +120,10 @@ impl AccessState {
                     expires_at_ms: token.expires_at_ms,
                     ..self.of_user(Shown::Token(Arc::clone(token)), account)?
                 }
+            }
+            Credential::Password(user, checked) => {
+                let account = self.users.get(&**user).filter(|account| account.password == Some(*checked));
+                self.of_user(Shown::Password, account.ok_or(Unknown::Invalid)?)?
             }
             Credential::Jwt(claims) => {
                 let shown = Shown::Jwt(Arc::clone(claims));

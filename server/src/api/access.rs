@@ -8,7 +8,7 @@ mod users;
 use prost::Message;
 
 /// A message of the API as its row, or the other way round: the two have the same fields under the same numbers.
-fn transcode<To: Message + Default>(from: &impl Message) -> To {
+pub(super) fn transcode<To: Message + Default>(from: &impl Message) -> To {
     To::decode(&*from.encode_to_vec()).expect("both have the same fields")
 }
 

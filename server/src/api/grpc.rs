@@ -5,6 +5,8 @@
 mod bounded_body;
 mod bounds;
 mod multiplexed;
+#[cfg(feature = "orisun")]
+mod orisun;
 mod read_stream;
 mod save_stream;
 mod services;
@@ -25,6 +27,13 @@ use crate::access::{Admitted, Gate, Guarded};
 /// A caller with a deadline is answered this much earlier, or a fifth of its timeout: at the deadline itself its own
 /// library gives up, and the typed error that gives the outcome of the request would never be read.
 const ANSWER_BEFORE: Duration = Duration::from_millis(400);
+
+/// The descriptors of the services on the port of clients.
+pub(crate) const DESCRIPTOR_SETS: &[&[u8]] = &[
+    tidemark_proto::FILE_DESCRIPTOR_SET,
+    #[cfg(feature = "orisun")]
+    tidemark_orisun::FILE_DESCRIPTOR_SET,
+];
 
 /// The services, over one [`Api`].
 #[derive(Clone)]

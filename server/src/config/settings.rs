@@ -222,6 +222,15 @@ settings! {
         enabled: bool as Flag = true;
     }
 
+    /// The gRPC API of Orisun; `docs/orisun.md` is the manual.
+    orisun: OrisunConfig {
+        /// Serves `orisun.EventStore` and `orisun.Admin` on `listen`, if the program was built with them.
+        enabled: bool as Flag = true;
+        /// The key that means the event's type in these services' queries and indexes, as it did before Orisun 0.12.
+        /// Set it to `""` on all nodes if events have a field of their own with this name.
+        event_type_key: String as Text = "eventType".to_owned();
+    }
+
     /// The way in that always works. Users, roles and the mode are no settings: the cluster stores them.
     access: AccessConfig {
         /// Writes a new `admin.token` into the data directory at each start. Whoever can read it administers the cluster

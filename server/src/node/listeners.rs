@@ -7,7 +7,6 @@ use prost::Message;
 use prost_types::FileDescriptorSet;
 use tidemark_http::Handler;
 use tidemark_proto::{
-    FILE_DESCRIPTOR_SET,
     peer::admission_server::AdmissionServer,
     v1::{
         access_server::AccessServer, backups_server::BackupsServer, boundaries_server::BoundariesServer,
@@ -39,7 +38,7 @@ use super::{health::Health, http_layer, security::Port};
 use crate::{
     api::{
         Api,
-        grpc::{RequestBounds, Services},
+        grpc::{DESCRIPTOR_SETS, RequestBounds, Services},
         join::Admissions,
     },
     config::Config,
@@ -134,8 +133,12 @@ pub(super) async fn serve_clients(
     let request_bytes = usize::try_from(api.limits().request_bytes()).unwrap_or(usize::MAX);
     let bounds = Arc::new(RequestBounds::new(*api.limits()));
     let (reporter, health_service) = tonic_health::server::health_reporter();
+    let served = if config.orisun.enabled { DESCRIPTOR_SETS } else { &DESCRIPTOR_SETS[..1] };
+    let descriptors =
+        FileDescriptorSet::decode(&*served.concat()).expect("they were compiled with this binary");
+    let names = health_names(&descriptors);
     let reflection = tonic_reflection::server::Builder::configure()
-        .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
+        .register_file_descriptor_set(descriptors)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .build_v1()
         .expect("the descriptors were compiled with this binary");
@@ -151,9 +154,20 @@ pub(super) async fn serve_clients(
             .add_service(SchedulesServer::new(services.clone()))
             .add_service(SubscriptionsServer::new(services.clone()))
             .add_service(AccessServer::new(services.clone()))
-            .add_service(ClusterServer::new(services))
+            .add_service(ClusterServer::new(services.clone()))
             .add_service(health_service)
             .add_service(reflection);
+    #[cfg(feature = "orisun")]
+    let routes = if config.orisun.enabled {
+        use tidemark_orisun::pb::{admin_server::AdminServer, event_store_server::EventStoreServer};
+
+        let services = tidemark_orisun::Services::new(services, &config.orisun.event_type_key);
+        routes
+            .add_service(EventStoreServer::new(services.clone()).max_decoding_message_size(request_bytes))
+            .add_service(AdminServer::new(services))
+    } else {
+        routes
+    };
     let routes = admissions.into_iter().fold(routes, Routes::add_service).prepare();
     let grpc = routes.map_request(move |request| bounds.apply(request));
     let server = tonic::transport::Server::builder()
@@ -189,7 +203,7 @@ pub(super) async fn serve_clients(
     };
     let served = tokio::select! {
         biased;
-        never = report_health(reporter, health) => match never {},
+        never = report_health(reporter, names, health) => match never {},
         served = served => served,
     };
     report(served, "clients", &stop, &ended);
@@ -209,10 +223,9 @@ fn report(
 }
 
 /// What the health protocol tells apart: every service of the API, and the whole node under the empty name.
-fn health_names() -> Vec<String> {
-    let files =
-        FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).expect("it was compiled with this binary").file;
-    let names = files
+fn health_names(descriptors: &FileDescriptorSet) -> Vec<String> {
+    let names = descriptors
+        .file
         .iter()
         .flat_map(|file| file.service.iter().map(|service| format!("{}.{}", file.package(), service.name())));
     names.chain([String::new()]).collect()
@@ -220,6 +233,7 @@ fn health_names() -> Vec<String> {
 
 async fn report_health(
     reporter: tonic_health::server::HealthReporter,
+    names: Vec<String>,
     mut health: Health,
 ) -> std::convert::Infallible {
     let mut reported = None;
@@ -227,7 +241,7 @@ async fn report_health(
         let is_serving = health.problem().is_none();
         if reported.replace(is_serving) != Some(is_serving) {
             let status = if is_serving { ServingStatus::Serving } else { ServingStatus::NotServing };
-            for service in health_names() {
+            for service in &names {
                 reporter.set_service_status(service, status).await;
             }
         }

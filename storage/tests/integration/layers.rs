@@ -36,6 +36,7 @@ const STATE_MACHINE: &str = "tidemark-state-machine";
 const PROTO: &str = "tidemark-proto";
 const HTTP: &str = "tidemark-http";
 const CONSOLE: &str = "tidemark-console";
+const ORISUN: &str = "tidemark-orisun";
 const RAFT: &str = "tidemark-raft";
 const SERVER: &str = "tidemark-server";
 const LOCAL_CLUSTER: &str = "tidemark-local-cluster";
@@ -107,6 +108,13 @@ const LAYERS: &[Layer] = &[
         not_named: &[],
     },
     Layer {
+        member: ORISUN,
+        feature_sets: &[""],
+        members: &[PROTO],
+        out_of_reach: &[RAFT, STORAGE, STATE_MACHINE],
+        not_named: &[],
+    },
+    Layer {
         member: RAFT,
         feature_sets: &[""],
         members: &[STORAGE, STATE_MACHINE, PROTO],
@@ -115,8 +123,8 @@ const LAYERS: &[Layer] = &[
     },
     Layer {
         member: SERVER,
-        feature_sets: &["sqlite", "rocksdb", ENGINES, "console,sqlite"],
-        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, CONSOLE, RAFT],
+        feature_sets: &["sqlite", "rocksdb", ENGINES, "console,orisun,sqlite"],
+        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, CONSOLE, ORISUN, RAFT],
         out_of_reach: &["clap"],
         not_named: &["openraft", "rocksdb", "rusqlite"],
     },
@@ -130,14 +138,26 @@ const LAYERS: &[Layer] = &[
     Layer {
         member: CLI,
         feature_sets: &["sqlite", "rocksdb", ENGINES],
-        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, CONSOLE, RAFT, SERVER, CLIENT, LOCAL_CLUSTER],
+        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, CONSOLE, ORISUN, RAFT, SERVER, CLIENT, LOCAL_CLUSTER],
         out_of_reach: &[],
         not_named: &["openraft", "rocksdb", "rusqlite"],
     },
     Layer {
         member: NODE,
         feature_sets: &["sqlite", "rocksdb", ENGINES],
-        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, CONSOLE, RAFT, SERVER, CLIENT, LOCAL_CLUSTER, CLI],
+        members: &[
+            STORAGE,
+            STATE_MACHINE,
+            PROTO,
+            HTTP,
+            CONSOLE,
+            ORISUN,
+            RAFT,
+            SERVER,
+            CLIENT,
+            LOCAL_CLUSTER,
+            CLI,
+        ],
         out_of_reach: &[],
         not_named: &["openraft", "rocksdb", "rusqlite"],
     },
@@ -165,6 +185,7 @@ const LAYERS: &[Layer] = &[
             PROTO,
             HTTP,
             CONSOLE,
+            ORISUN,
             RAFT,
             SERVER,
             CLIENT,

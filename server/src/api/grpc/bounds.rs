@@ -10,10 +10,13 @@ use prost::{
     encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field},
 };
 use prost_types::{FileDescriptorSet, field_descriptor_proto::Label};
-use tidemark_proto::{ApiError, FILE_DESCRIPTOR_SET};
+use tidemark_proto::ApiError;
 use tonic::{body::Body, codegen::http::Request};
 
-use super::bounded_body::{BoundedBody, Refusals};
+use super::{
+    DESCRIPTOR_SETS,
+    bounded_body::{BoundedBody, Refusals},
+};
 use crate::config::limits::{GRPC_MESSAGE_BYTES, Limits};
 
 /// No valid item of a list takes fewer bytes on the wire: an attribute of one letter and one digit.
@@ -54,9 +57,12 @@ type Counts = [u64; Item::Other as usize + 1];
 
 impl RequestBounds {
     pub(crate) fn new(limits: Limits) -> Self {
-        let files = FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).expect("it was compiled with this binary");
+        let files = FileDescriptorSet::decode(&*DESCRIPTOR_SETS.concat())
+            .expect("they were compiled with this binary");
         let mut methods = HashMap::new();
-        for service in files.file.iter().flat_map(|file| &file.service) {
+        for (file, service) in
+            files.file.iter().flat_map(|file| file.service.iter().map(move |service| (file, service)))
+        {
             for method in &service.method {
                 let bounds = Bounds {
                     limits,
@@ -65,8 +71,10 @@ impl RequestBounds {
                     takes_one_message: !method.client_streaming(),
                     fields: fields_of(&files, method.input_type()),
                 };
-                methods
-                    .insert(format!("/tidemark.v1.{}/{}", service.name(), method.name()), Arc::new(bounds));
+                methods.insert(
+                    format!("/{}.{}/{}", file.package(), service.name(), method.name()),
+                    Arc::new(bounds),
+                );
             }
         }
         Self { methods }
@@ -112,21 +120,26 @@ impl Bounds {
 
 /// No request contains its own type, so this ends.
 fn fields_of(files: &FileDescriptorSet, type_name: &str) -> Vec<Field> {
-    let name = type_name.strip_prefix(".tidemark.v1.");
-    let messages = files.file.iter().flat_map(|file| &file.message_type);
-    let fields = messages.filter(|message| Some(message.name()) == name).flat_map(|message| &message.field);
+    let (package, name) = package_and_name(type_name);
+    let messages =
+        files.file.iter().filter(|file| file.package() == package).flat_map(|file| &file.message_type);
+    let fields = messages.filter(|message| message.name() == name).flat_map(|message| &message.field);
     let fields = fields.map(|field| Field {
         number: field.number().unsigned_abs(),
-        item: (field.label() == Label::Repeated).then(|| match field.type_name() {
-            ".tidemark.v1.EventToSave" => Item::Event,
-            ".tidemark.v1.Observation" => Item::Observation,
-            ".tidemark.v1.Criterion" => Item::Criterion,
-            ".tidemark.v1.Tag" => Item::Tag,
+        item: (field.label() == Label::Repeated).then(|| match package_and_name(field.type_name()).1 {
+            "EventToSave" => Item::Event,
+            "Observation" | "ConsistencyObservation" => Item::Observation,
+            "Criterion" => Item::Criterion,
+            "Tag" => Item::Tag,
             _ => Item::Other,
         }),
         fields: fields_of(files, field.type_name()),
     });
     fields.filter(|field| field.item.is_some() || !field.fields.is_empty()).collect()
+}
+
+fn package_and_name(type_name: &str) -> (&str, &str) {
+    type_name.trim_start_matches('.').rsplit_once('.').unwrap_or_default()
 }
 
 /// Counts up to where the message is malformed, if it is. The decoder says what is wrong there.

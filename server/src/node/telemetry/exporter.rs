@@ -2,13 +2,10 @@
 
 use std::{
     collections::BTreeMap,
-    error::Error,
-    io,
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
 
-use hyper_util::{client::legacy::connect::HttpConnector, rt::TokioIo};
 use opentelemetry_proto::tonic::{
     collector::trace::v1::{ExportTraceServiceRequest, trace_service_client::TraceServiceClient},
     common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value},
@@ -17,22 +14,14 @@ use opentelemetry_proto::tonic::{
 };
 use percent_encoding::percent_decode_str;
 use prometheus_client::metrics::counter::Counter;
-use tidemark_proto::{tls::Verifier, with_causes};
+use tidemark_proto::{outbound, with_causes};
 use tidemark_raft::{environment::SystemRandom, error::StartError as GroupError};
 use tokio::{
     sync::mpsc,
     time::{Instant, timeout, timeout_at},
 };
-use tokio_rustls::{
-    TlsConnector,
-    rustls::{
-        ClientConfig, crypto,
-        pki_types::{CertificateDer, ServerName, pem::PemObject},
-    },
-};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
-use tonic::transport::{Channel, Endpoint, Uri};
-use tower::{ServiceExt, service_fn};
+use tonic::transport::Channel;
 
 use super::{LastExport, StartError};
 use crate::{
@@ -58,8 +47,8 @@ struct Exporter {
 /// Nothing without an endpoint. A collector that is down does not hold the start up.
 pub(super) fn start(config: &TracesConfig, node_id: u64) -> Result<Option<(Tracer, LastExport)>, StartError> {
     let Some(endpoint) = config.endpoint.clone() else { return Ok(None) };
-    let channel =
-        channel(&endpoint, config).map_err(|why| GroupError::Configuration(format!("[traces]: {why}")))?;
+    let channel = outbound::channel(&endpoint, config.ca.as_deref(), EXPORT_TIMEOUT)
+        .map_err(|why| GroupError::Configuration(format!("[traces]: {why}")))?;
     let (tracer, spans) = Tracer::new(Arc::new(SystemRandom), config.sample_ratio);
     let exporter = Exporter {
         endpoint,
@@ -135,44 +124,6 @@ async fn gather(spans: &mut mpsc::Receiver<SpanRecord>, batch: &mut Vec<SpanReco
     while let room @ 1.. = BATCH_SPANS - batch.len()
         && let Ok(1..) = timeout_at(until, spans.recv_many(batch, room)).await
     {}
-}
-
-fn channel(endpoint: &str, config: &TracesConfig) -> Result<Channel, Box<dyn Error>> {
-    let endpoint = Endpoint::from_shared(endpoint.to_owned())?.connect_timeout(EXPORT_TIMEOUT);
-    let target = endpoint.uri().clone();
-    if target.scheme_str() == Some("http") {
-        return Ok(endpoint.connect_lazy());
-    }
-    let name = ServerName::try_from(target.host().unwrap_or_default().trim_matches(['[', ']']).to_owned())?;
-    let (tls, mut tcp) = (TlsConnector::from(Arc::new(tls(config)?)), HttpConnector::new());
-    tcp.enforce_http(false);
-    tcp.set_nodelay(true);
-    // If an embedding program turns on tonic's own TLS, that refuses an `https` address which it has no settings for.
-    let endpoint =
-        Endpoint::from_static("http://collector").origin(target.clone()).connect_timeout(EXPORT_TIMEOUT);
-    Ok(endpoint.connect_with_connector_lazy(service_fn(move |_: Uri| {
-        let (connected, tls, name) = (tcp.clone().oneshot(target.clone()), tls.clone(), name.clone());
-        async move {
-            tls.connect(name, connected.await.map_err(io::Error::other)?.into_inner()).await.map(TokioIo::new)
-        }
-    })))
-}
-
-fn tls(config: &TracesConfig) -> Result<ClientConfig, Box<dyn Error>> {
-    let authorities = match &config.ca {
-        Some(path) => CertificateDer::pem_file_iter(path)
-            .and_then(Iterator::collect)
-            .map_err(|error| format!("read the ca {}: {error}", path.display()))?,
-        None => rustls_native_certs::load_native_certs().certs,
-    };
-    #[expect(deprecated, reason = "the alternative needs another library in C")]
-    let provider = Arc::new(crypto::ring::default_provider());
-    let verifier = Verifier::new(authorities, &[], Arc::clone(&provider))
-        .map_err(|_| "there is no certificate of an authority: set ca to a file in PEM")?;
-    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-    let mut tls = builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
-    tls.alpn_protocols = vec![b"h2".to_vec()];
-    Ok(tls)
 }
 
 fn resource(config: &TracesConfig, node_id: u64) -> Resource {
