@@ -85,14 +85,21 @@ impl<S: Store> Call<S> {
         boundary: &str,
         events: Vec<v1::Event>,
     ) -> Result<Vec<pb::Event>, ApiError> {
-        let mut time_bucket_ms = 1;
-        // Wide buckets give positions that are as small as those of Orisun.
-        if events.iter().any(|event| event::is_copied(event, time_bucket_ms)) {
-            let request =
-                self.request(v1::GetBoundaryRequest { name: boundary.to_owned(), consistency: None });
-            time_bucket_ms = self.services.store.time_bucket_ms(request).await?;
-        }
+        let time_bucket_ms = self.time_bucket_ms(boundary, events.iter()).await?;
         Ok(events.into_iter().map(|stored| event::stored(stored, time_bucket_ms)).collect())
+    }
+
+    /// Wide buckets give positions that are as small as those of Orisun. For other events the width does not matter.
+    async fn time_bucket_ms(
+        &self,
+        boundary: &str,
+        mut events: impl Iterator<Item = &v1::Event>,
+    ) -> Result<u64, ApiError> {
+        if !events.any(|event| event::is_copied(event, 1)) {
+            return Ok(1);
+        }
+        let request = self.request(v1::GetBoundaryRequest { name: boundary.to_owned(), consistency: None });
+        self.services.store.time_bucket_ms(request).await
     }
 
     pub(crate) async fn get_latest_by_criteria(
@@ -136,8 +143,10 @@ impl<S: Store> Call<S> {
         let (mut found, mut size) = (Vec::new(), Size::default());
         loop {
             let page = ask!(self, get_latest_by_criteria(request.clone()))?;
-            for result in page.results {
-                let event = self.events(boundary, result.event.into_iter().collect()).await?.pop();
+            let matches = Vec::from_iter(page.results.into_iter().map(|result| result.event));
+            let time_bucket_ms = self.time_bucket_ms(boundary, matches.iter().flatten()).await?;
+            for stored in matches {
+                let event = stored.map(|stored| event::stored(stored, time_bucket_ms));
                 event.iter().try_for_each(|event| size.add(event))?;
                 found.push(event);
             }

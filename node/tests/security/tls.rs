@@ -119,6 +119,36 @@ async fn curl_gets_json_over_both_versions_of_http_and_its_certificate_counts() 
     }
 }
 
+/// The node is its own source, because it serves Orisun's API. Buckets of an hour keep the positions small.
+#[cfg(feature = "orisun")]
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_from_orisun_verifies_the_certificate_of_its_source() {
+    let files = Files::new();
+    let cluster = Cluster::start(1, |config| files.for_clients(config)).await;
+    let (shell, address, directory) =
+        (support::shell::Shell::new(), cluster.address(0), files.directory.path().display());
+    let prefix = format!("cd {directory}; export TIDEMARK_URL=https://{address} TIDEMARK_CA=ca.pem");
+    let old = tidemark_proto::v1::BoundaryDefinition {
+        name: "old".to_owned(),
+        time_bucket_ms: 3_600_000,
+        ..Default::default()
+    };
+    files.admin(&cluster).create_boundary(old).await.unwrap();
+    files
+        .admin(&cluster)
+        .save(SaveRequest::new("old").event(EventToSave::new("Placed", "{}")))
+        .await
+        .unwrap();
+    let copy = |authority: &str| {
+        format!(
+            "{prefix}; echo changeit | tidemark import-orisun --from https://{address} --from-ca {authority} \
+             --password-file - --boundary old --as new"
+        )
+    };
+    shell.fails(&copy("clients.pem"), "invalid peer certificate").await;
+    assert!(shell.ok(&copy("ca.pem")).await.contains("has the 1 event of Orisun"));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_certificate_stands_for_the_one_user_that_it_is_bound_to() {
     let files = Files::new();

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::{
     AccessControl, Pass,
-    credentials::{Bearer, Credential, TOKEN_PREFIX},
+    credentials::{Bearer, Credential, TOKEN_PREFIX, after_scheme},
 };
 
 /// Pairs of a connection and a password whose check is remembered.
@@ -43,9 +43,7 @@ pub(super) struct UserAndPassword {
 
 impl UserAndPassword {
     pub(super) fn parse(header: &[u8]) -> Option<Self> {
-        let (scheme, encoded) = str::from_utf8(header).ok()?.trim().split_once(' ')?;
-        let encoded = scheme.eq_ignore_ascii_case("basic").then(|| encoded.trim_start())?;
-        let text = String::from_utf8(BASE64_STANDARD.decode(encoded).ok()?).ok()?;
+        let text = String::from_utf8(BASE64_STANDARD.decode(after_scheme(header, "basic")?).ok()?).ok()?;
         let (user, password) = text.split_once(':')?;
         Some(Self { user: user.to_owned(), password: password.into() })
     }

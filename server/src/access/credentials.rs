@@ -41,10 +41,15 @@ pub(super) enum Bearer<'h> {
     Other(&'h str),
 }
 
+/// The credentials in an `authorization` header, if it has this scheme.
+pub(super) fn after_scheme<'h>(header: &'h [u8], scheme: &str) -> Option<&'h str> {
+    let (named, text) = str::from_utf8(header).ok()?.trim().split_once(' ')?;
+    named.eq_ignore_ascii_case(scheme).then(|| text.trim_start())
+}
+
 impl<'h> Bearer<'h> {
     pub(super) fn parse(header: &'h [u8]) -> Option<Self> {
-        let (scheme, text) = str::from_utf8(header).ok()?.trim().split_once(' ')?;
-        Self::of(scheme.eq_ignore_ascii_case("bearer").then(|| text.trim_start())?)
+        Self::of(after_scheme(header, "bearer")?)
     }
 
     /// What follows the scheme.

@@ -17,6 +17,8 @@ pub(crate) use bounds::RequestBounds;
 
 use std::{sync::Arc, time::Duration};
 
+use prost::Message;
+use prost_types::FileDescriptorSet;
 use tidemark_proto::{ApiError, grpc_timeout};
 use tokio::time::Instant;
 use tonic::{Request, metadata::MetadataMap};
@@ -29,11 +31,19 @@ use crate::access::{Admitted, Gate, Guarded};
 const ANSWER_BEFORE: Duration = Duration::from_millis(400);
 
 /// The descriptors of the services on the port of clients.
-pub(crate) const DESCRIPTOR_SETS: &[&[u8]] = &[
-    tidemark_proto::FILE_DESCRIPTOR_SET,
-    #[cfg(feature = "orisun")]
-    tidemark_orisun::FILE_DESCRIPTOR_SET,
-];
+#[cfg_attr(not(feature = "orisun"), expect(unused_variables, reason = "its services are not compiled"))]
+pub(crate) fn descriptors(with_orisun: bool) -> FileDescriptorSet {
+    let sets = [
+        (tidemark_proto::FILE_DESCRIPTOR_SET, true),
+        #[cfg(feature = "orisun")]
+        (tidemark_orisun::FILE_DESCRIPTOR_SET, with_orisun),
+    ];
+    let mut files = FileDescriptorSet::default();
+    for (set, _) in sets.into_iter().filter(|(_, is_served)| *is_served) {
+        files.merge(set).expect("they were compiled with this binary");
+    }
+    files
+}
 
 /// The services, over one [`Api`].
 #[derive(Clone)]

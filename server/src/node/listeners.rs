@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt, TryStreamExt, stream};
-use prost::Message;
 use prost_types::FileDescriptorSet;
 use tidemark_http::Handler;
 use tidemark_proto::{
@@ -38,7 +37,7 @@ use super::{health::Health, http_layer, security::Port};
 use crate::{
     api::{
         Api,
-        grpc::{DESCRIPTOR_SETS, RequestBounds, Services},
+        grpc::{RequestBounds, Services, descriptors},
         join::Admissions,
     },
     config::Config,
@@ -133,9 +132,7 @@ pub(super) async fn serve_clients(
     let request_bytes = usize::try_from(api.limits().request_bytes()).unwrap_or(usize::MAX);
     let bounds = Arc::new(RequestBounds::new(*api.limits()));
     let (reporter, health_service) = tonic_health::server::health_reporter();
-    let served = if config.orisun.enabled { DESCRIPTOR_SETS } else { &DESCRIPTOR_SETS[..1] };
-    let descriptors =
-        FileDescriptorSet::decode(&*served.concat()).expect("they were compiled with this binary");
+    let descriptors = descriptors(config.orisun.enabled);
     let names = health_names(&descriptors);
     let reflection = tonic_reflection::server::Builder::configure()
         .register_file_descriptor_set(descriptors)

@@ -101,7 +101,7 @@ impl Import<'_> {
             ..Default::default()
         };
         // A wrong address, password or name must not leave a boundary behind.
-        self.source.pages(&self.boundary.name, None, pb::Direction::Desc).next().await?;
+        self.source.probe(&self.boundary.name).await?;
         let incarnation = match self.client.begin_import(definition.clone()).await {
             Ok(boundary) => boundary.incarnation,
             Err(error @ Error::Api(ApiError::BoundaryExists { .. })) => {

@@ -91,6 +91,13 @@ impl Source {
         Ok(vec![all.into_iter().find(|one| one.name == name).unwrap_or_else(unlisted)])
     }
 
+    /// Fails if the boundary cannot be read.
+    pub(super) async fn probe(&self, boundary: &str) -> Result<(), CliError> {
+        let mut pages = self.pages(boundary, None, pb::Direction::Desc);
+        pages.request.count = PAGE_EVENTS_MIN;
+        pages.next().await.map(drop)
+    }
+
     /// For the progress bar only.
     pub(super) async fn count(&self, boundary: &str) -> Option<u64> {
         let request = self.request(pb::GetEventCountRequest { boundary: boundary.to_owned() });

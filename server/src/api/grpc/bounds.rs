@@ -5,17 +5,14 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use prost::{
-    Message,
-    encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field},
-};
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use prost_types::{FileDescriptorSet, field_descriptor_proto::Label};
 use tidemark_proto::ApiError;
 use tonic::{body::Body, codegen::http::Request};
 
 use super::{
-    DESCRIPTOR_SETS,
     bounded_body::{BoundedBody, Refusals},
+    descriptors,
 };
 use crate::config::limits::{GRPC_MESSAGE_BYTES, Limits};
 
@@ -57,8 +54,7 @@ type Counts = [u64; Item::Other as usize + 1];
 
 impl RequestBounds {
     pub(crate) fn new(limits: Limits) -> Self {
-        let files = FileDescriptorSet::decode(&*DESCRIPTOR_SETS.concat())
-            .expect("they were compiled with this binary");
+        let files = descriptors(true);
         let mut methods = HashMap::new();
         for (file, service) in
             files.file.iter().flat_map(|file| file.service.iter().map(move |service| (file, service)))
