@@ -97,7 +97,9 @@ nemeses worst-nemeses:
 	@scripts/system-packages.sh network
 	$(call build,release,$(engine))
 	for nemesis in $(NEMESES); do \
-	  $(target_dir)/release/chaos run --nemesis $$nemesis --time $(TIME) --engine $(engine) $(ARGS) --report $(REPORTS)/$(engine)/$$nemesis || exit 1; done
+	  report=$(REPORTS)/$(engine)/$$nemesis; \
+	  $(target_dir)/release/chaos run --nemesis $$nemesis --time $(TIME) --engine $(engine) $(ARGS) --report $$report || exit 1; \
+	  if command -v go >/dev/null; then scripts/porcupine.sh $$report || exit 1; else echo "SKIPPED Porcupine: it needs Go"; fi; done
 	scripts/nemeses-summary.py $(REPORTS) > $(REPORTS)/summary.md
 
 kill-loop: N ?= 50

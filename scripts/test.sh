@@ -173,7 +173,19 @@ sync_fault() { finds_problems syscalls --short --engine sqlite --only "Load Sync
 kills() { "$built/chaos" kill-loop --rounds 3 --engine "$1" --time-limits report; }
 power_cuts() { "$built/chaos" power --rounds 3 --engine "$1"; }
 failed_calls() { "$built/chaos" syscalls --short --engine "$1"; }
-workloads() { "$built/chaos" run --nemesis "$2" --time 1 --engine "$1" --time-limits report "${@:3}"; }
+workloads() { "$built/chaos" run --nemesis "$2" --time 1 --engine "$1" --time-limits report --report "$built/histories/$2" "${@:3}"; }
+linearizable() {
+    local report
+    for report in "$built"/histories/*; do scripts/porcupine.sh "$report" || return; done
+}
+porcupine_tests() (cd chaos-tests/porcupine && [ -z "$(gofmt -l . | tee /dev/stderr)" ] && go vet && go test)
+porcupine_fault() { # fault nemesis
+    local found=0
+    finds_problems run --workload decisions,ledger,registration --nemesis "$2" --time 1 --engine sqlite --time-limits report \
+        --fault "$1" --report "$built/$1" >/dev/null || return
+    scripts/porcupine.sh "$built/$1" || found=$?
+    [ "$found" = 1 ]
+}
 races() { "$built/chaos" racers --rounds 10 --kills 2 --engine "$1"; }
 relays() { "$built/chaos" relay --part interruptions --rounds 1 --engine "$1" --nats "$2"; }
 subscribers() { "$built/chaos" subscriptions --part failover --kills 2 --engine "$1"; }
@@ -199,6 +211,14 @@ tier_test-faults() {
         step "workloads on RocksDB, network partitioned" workloads rocksdb halves
     else
         skip "network partitions need root"
+    fi
+    if command -v go >/dev/null; then
+        step "Porcupine: its lints and tests" porcupine_tests
+        step "Porcupine accepts those histories" linearizable
+        step "seeded faults: Porcupine rejects a stale read and a skipped check" \
+            side_by_side porcupine_fault stale-read pause -- porcupine_fault no-tail-check none
+    else
+        skip "Porcupine needs Go"
     fi
     step "racers" on_both_engines races
     step "relays on SQLite, to the first NATS, and on RocksDB, to the last one" \

@@ -182,6 +182,11 @@ fn a_cursor_that_is_one_event_ahead_leaves_that_event_out() {
 }
 
 #[test]
+fn a_read_without_a_barrier_misses_acknowledged_saves() {
+    caught(0, &["stale-read"], &["linearizable_reads"]);
+}
+
+#[test]
 fn a_subscription_without_a_barrier_calls_itself_caught_up_too_early() {
     caught(21, &["subscribes-without-barrier"], &["caught_up_is_fresh"]);
 }

@@ -192,11 +192,13 @@ mod planted {
         MajorityFounds,
         /// An empty node takes its old id although the members founded the cluster with another directory.
         AnyDirectoryFounds,
+        /// A linearizable read shows whatever its node has.
+        StaleRead,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 78] = [
+        pub const ALL: [(&'static str, Self); 79] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -275,6 +277,7 @@ mod planted {
             ("one-plan-only", Self::OnePlanOnly),
             ("majority-founds", Self::MajorityFounds),
             ("any-directory-founds", Self::AnyDirectoryFounds),
+            ("stale-read", Self::StaleRead),
         ];
 
         /// The fault of this name.

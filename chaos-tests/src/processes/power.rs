@@ -39,20 +39,8 @@ pub struct Args {
     /// Chooses moments, and what survives of unsynced writes; drawn if not given.
     #[arg(long)]
     seed: Option<u64>,
-    /// A rule that the servers break, by its name.
-    #[cfg(feature = "seeded-faults")]
-    #[arg(long, value_name = "NAME")]
-    fault: Option<String>,
-}
-
-impl Args {
-    fn arguments(&self) -> Vec<&str> {
-        #[cfg(feature = "seeded-faults")]
-        let fault = self.fault.iter().flat_map(|name| ["--fault", name.as_str()]);
-        #[cfg(not(feature = "seeded-faults"))]
-        let fault = [];
-        SMALL.into_iter().chain(fault).collect()
-    }
+    #[command(flatten)]
+    fault: servers::SeededFault,
 }
 
 /// Runs all rounds, reports, and gives the exit code.
@@ -65,7 +53,8 @@ pub fn main(args: Args) -> ExitCode {
 
 async fn run(args: Args, seed: u64) -> Result<Vec<String>, Error> {
     let mut random = SmallRng::seed_from_u64(seed);
-    let (mut cluster, _scratch) = args.servers.prepare(args.nodes, &args.arguments())?;
+    let arguments = [SMALL.as_slice(), &args.fault.arguments()].concat();
+    let (mut cluster, _scratch) = args.servers.prepare(args.nodes, &arguments)?;
     let mut disks = Disks::mount(&cluster, args.nodes, &mut random)?;
     let problems = cut_power(&args, random, &mut cluster, &mut disks).await;
     cluster.kill_all().await?;

@@ -1,6 +1,7 @@
 //! `chaos run`: runs workloads on real processes under faults. Each round injects faults, repairs them, waits for the
 //! clients, and checks their history with the invariants of the simulation.
 
+mod export;
 mod fault_injector;
 mod hosts;
 mod members;
@@ -84,6 +85,8 @@ pub struct Args {
     /// Writes `index.html`, `report.json` and `history.ndjson` into this directory, and the logs of all nodes if the run fails.
     #[arg(long, value_name = "DIRECTORY")]
     report: Option<PathBuf>,
+    #[command(flatten)]
+    fault: servers::SeededFault,
 }
 
 /// Runs all rounds, reports, and gives the exit code.
@@ -105,6 +108,7 @@ async fn run(mut args: Args, seed: u64) -> Result<Vec<String>, Error> {
     let mut arguments = if needs_hosts || args.secure { vec!["--insecure"] } else { Vec::new() };
     let needs_disks = args.nemesis.iter().any(|nemesis| nemesis.needs_disks());
     arguments.extend(SMALL.iter().filter(|_| needs_disks));
+    arguments.extend(args.fault.arguments());
     let certificates = Scratch::new(None, "certificates", Keep::Remove)?;
     let securing = security::arguments(certificates.path());
     arguments.extend(securing.iter().map(String::as_str).filter(|_| args.secure));

@@ -61,6 +61,21 @@ impl Servers {
     }
 }
 
+/// A fault that the servers plant in themselves.
+#[derive(clap::Args, Debug, Clone)]
+pub(super) struct SeededFault {
+    /// A rule that the servers break, by its name.
+    #[cfg_attr(feature = "seeded-faults", arg(long, value_name = "NAME"))]
+    #[cfg_attr(not(feature = "seeded-faults"), arg(skip))]
+    fault: Option<String>,
+}
+
+impl SeededFault {
+    pub(super) fn arguments(&self) -> Vec<&str> {
+        self.fault.iter().flat_map(|name| ["--fault", name]).collect()
+    }
+}
+
 /// Starts all nodes and creates boundaries.
 pub(super) async fn start(cluster: &mut Cluster, boundaries: &[&str]) -> Result<(), Error> {
     cluster.start_all(PATIENCE).await?;

@@ -37,10 +37,8 @@ pub struct Args {
     /// Chooses what survives of unsynced writes.
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// A rule that the servers break, by its name.
-    #[cfg(feature = "seeded-faults")]
-    #[arg(long, value_name = "NAME")]
-    fault: Option<String>,
+    #[command(flatten)]
+    fault: servers::SeededFault,
 }
 
 /// What the server does when the call fails.

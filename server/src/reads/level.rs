@@ -1,6 +1,7 @@
 //! How fresh a read must be, and what it waits for.
 
 use tidemark_proto::ApiError;
+use tidemark_state_machine::seeded;
 use tidemark_storage::Position;
 use tokio::time::Instant;
 
@@ -22,6 +23,7 @@ impl StateReader {
     /// Waits until this replica has applied what `level` asks for.
     pub(crate) async fn fresh_enough(&self, level: ReadLevel, deadline: Instant) -> Result<(), ApiError> {
         match level {
+            ReadLevel::Linearizable if seeded!(StaleRead) => self.serving(deadline).await,
             ReadLevel::Linearizable => {
                 self.serving(deadline).await?;
                 self.raft.read_barrier(deadline).await.map_err(errors::barrier)

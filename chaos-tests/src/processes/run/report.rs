@@ -10,16 +10,10 @@ use std::{
 };
 
 use serde::Serialize;
-use serde_json::json;
 
-use super::{
-    Args, Workload,
-    nemesis::{Fault, Nemesis},
-    page,
-    round::Round,
-};
+use super::{Args, Workload, export, nemesis::Nemesis, page, round::Round};
 use crate::{
-    history::{Append, Handled, Outcome, Said},
+    history::Outcome,
     processes::measure::times::{Times, millis},
 };
 
@@ -131,7 +125,7 @@ impl Report {
         fs::write(directory.join("report.json"), serde_json::to_vec_pretty(&self.summary)?)?;
         let mut history = BufWriter::new(File::create(directory.join("history.ndjson"))?);
         for (number, round) in (1..).zip(&self.rounds) {
-            for line in lines(number, round) {
+            for line in export::lines(number, round) {
                 writeln!(history, "{line}")?;
             }
         }
@@ -149,73 +143,4 @@ pub(super) fn keep_logs(from: &Path, directory: &Path) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-/// What happened in a round, one operation or fault each.
-fn lines(round: usize, seen: &Round) -> impl Iterator<Item = serde_json::Value> {
-    let fault = move |fault: &Fault| {
-        json!({
-            "round": round, "kind": "fault", "nemesis": fault.nemesis, "what": fault.what,
-            "began_us": micros(fault.began), "ended_us": micros(fault.ended),
-        })
-    };
-    let append = move |boundary: &'static str| {
-        move |append: &Append| {
-            let (outcome, detail) = outcome(&append.outcome);
-            json!({
-                "round": round, "kind": "append", "boundary": boundary, "client": append.client,
-                "began_us": micros(append.began), "ended_us": micros(append.ended), "events": append.event_ids,
-                "key": append.idempotency_key, "outcome": outcome, "detail": detail,
-            })
-        }
-    };
-    let read = move |read: &crate::history::Read| {
-        json!({
-            "round": round, "kind": "read", "client": read.client, "node": read.node, "level": format!("{:?}", read.level),
-            "began_us": micros(read.began), "ended_us": micros(read.ended), "events": read.events.len(),
-            "last": read.events.last().map(|event| event.position.to_string()),
-        })
-    };
-    let consumed = move |(group, step): (&str, &Handled)| {
-        let (stream, at, what) = match step {
-            Handled::Delivered(of) => {
-                let what = format!("{} delivered, attempt {}", of.event.event_id, of.attempt);
-                (of.stream, of.at, what)
-            }
-            Handled::Said(said) => {
-                let Said { event_id, attempt, word, answer, .. } = said;
-                (said.stream, said.at, format!("{event_id}, attempt {attempt}: {word:?}, answer {answer:?}"))
-            }
-            Handled::Left { stream, at } => (*stream, *at, "left".to_owned()),
-        };
-        json!({
-            "round": round, "kind": "consumer", "group": group, "stream": stream, "began_us": micros(at), "what": what,
-        })
-    };
-    let steps = seen.history.consumed.iter();
-    let steps = steps.flat_map(|of| of.steps.iter().map(|step| (of.group.as_str(), step))).map(consumed);
-    let decided = seen.history.appends.iter().map(append("decided"));
-    let steady = seen.steady.iter().map(append("steady"));
-    seen.faults
-        .iter()
-        .map(fault)
-        .chain(decided)
-        .chain(steady)
-        .chain(seen.history.reads.iter().map(read))
-        .chain(steps)
-}
-
-fn outcome(outcome: &Outcome) -> (&'static str, String) {
-    match outcome {
-        Outcome::Acknowledged { position } => ("acknowledged", position.to_string()),
-        Outcome::Rejected { why } => ("rejected", why.clone()),
-        Outcome::Conflict { observation, actual, .. } => {
-            ("conflict", format!("{observation} is at {actual}"))
-        }
-        Outcome::Unknown => ("unknown", String::new()),
-    }
-}
-
-fn micros(time: std::time::Duration) -> u64 {
-    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }

@@ -58,8 +58,7 @@ pub(super) async fn run(args: &Args, case: &Case) -> Result<Outcome, Error> {
     if case.phase == Phase::Backup {
         arguments.push("--raft-snapshot-bytes-per-second=1 KiB");
     }
-    #[cfg(feature = "seeded-faults")]
-    arguments.extend(args.fault.iter().flat_map(|name| ["--fault", name.as_str()]));
+    arguments.extend(args.fault.arguments());
     let (mut cluster, _scratch) = args.servers.prepare(1, &arguments)?;
     let node = if case.phase == Phase::Join { cluster.add(Host::default())? } else { 1 };
     let path = cluster.data_dir(node);
