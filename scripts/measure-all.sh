@@ -13,6 +13,7 @@ program=$(realpath "$1") baseline=$(realpath "$2")
 shift 2
 cd "$(dirname "$0")/.."
 
+mapfile -t languages < <(echo rust && scripts/clients.sh usable)
 failed=()
 run() {
     printf '\n$ %s\n\n' "$*"
@@ -67,11 +68,11 @@ section_console() {
     short console --engine sqlite --events 1e6
 }
 section_clients() {
-    run scripts/measure-clients.py "$program" python rust typescript --seconds 10
-    run scripts/measure-rush.py "$program" rust python typescript
+    run scripts/measure-clients.py "$program" "${languages[@]}" --seconds 10
+    run scripts/measure-rush.py "$program" "${languages[@]}"
 }
 section_projections() {
-    RUST_EXAMPLES="${CARGO_TARGET_DIR:-$PWD/target}/release/examples" run scripts/check-projections.py "$program" rust python typescript --measure 200000
+    RUST_EXAMPLES="${CARGO_TARGET_DIR:-$PWD/target}/release/examples" run scripts/check-projections.py "$program" "${languages[@]}" --measure 200000
 }
 section_soak() { short soak --minutes 24; }
 

@@ -1,0 +1,78 @@
+package tidemark_test
+
+import (
+	"errors"
+	"testing"
+
+	"tidemark"
+	"tidemark/internal/testkit"
+	"tidemark/tidemarktest"
+)
+
+var errTaken = errors.New("taken")
+
+// claim saves a number once. It calls meanwhile between its read and its save.
+func claim(n int, meanwhile func()) tidemark.Command {
+	return tidemark.Map(tidemark.Select(counted{}).Where("n", n).Latest(), func(last *tidemark.Decoded[counted]) ([]tidemark.NewEvent, error) {
+		if last != nil {
+			return nil, errTaken
+		}
+		meanwhile()
+		return tidemark.Events(counted{n}), nil
+	})
+}
+
+func TestOneOfManyRivalsWinsAndTheClientWarnsOnceOfTheScan(t *testing.T) {
+	t.Parallel()
+	var log testkit.Log
+	f := tidemarktest.New(t)
+	client := connect(t, tidemark.Options{Logger: log.Logger()}, f.Address)
+	var rivals []func() (tidemark.Decided, error)
+	for range 20 {
+		rivals = append(rivals, testkit.Start(func() (tidemark.Decided, error) { return client.Execute(t.Context(), f.Boundary, claim(1, func() {})) }))
+	}
+	outcomes := map[error]int{}
+	for _, wait := range rivals {
+		outcomes[testkit.ErrorOf(wait())]++
+	}
+	testkit.Equal(t, outcomes, map[error]int{nil: 1, errTaken: 19})
+	testkit.Equal(t, numbers(read(t, f, tidemark.Query{})), []int{1})
+	testkit.Equal(t, log.Count("call EnsureIndexes"), 1)
+}
+
+func TestACommandGuardsExactlyItsModelsAndTakesEffectOnceForAKey(t *testing.T) {
+	t.Parallel()
+	f := tidemarktest.New(t)
+	testkit.Must(f.Client.EnsureIndexes(t.Context(), f.Boundary, claim(0, nil).Query()))
+	unrelated := claim(1, func() { f.Given(counted{2}) })
+	first := testkit.Must(f.Client.Execute(t.Context(), f.Boundary, unrelated, tidemark.IdempotencyKey("k")))
+	again := testkit.Must(f.Client.Execute(t.Context(), f.Boundary, unrelated, tidemark.IdempotencyKey("k")))
+	testkit.Equal(t, []any{first.Attempts, again.Written.AlreadyApplied, again.Written.Position}, []any{1, true, first.Written.Position})
+	f.When(claim(3, func() { f.Given(counted{3}) })).ThenFails(errTaken)
+	testkit.Equal(t, numbers(read(t, f, tidemark.Query{})), []int{2, 1, 3})
+}
+
+func TestAnEventThatDoesNotFitStopsACommand(t *testing.T) {
+	t.Parallel()
+	f := tidemarktest.New(t).Given(tidemark.NewEvent{Type: "Held", Data: "{}"})
+	command := tidemark.Map(values(tidemark.Select(held[int]{})), func([]int) ([]tidemark.NewEvent, error) { return nil, nil })
+	testkit.ErrorAs[*tidemark.DecodeError](t, testkit.ErrorOf(f.Client.Execute(t.Context(), f.Boundary, command)))
+}
+
+func TestIndexesAreCreatedOnceAndNamedAsInTheOtherLanguages(t *testing.T) {
+	t.Parallel()
+	f := tidemarktest.New(t)
+	vectors := testkit.Vectors[struct {
+		Indexes []struct {
+			Query string
+			Names []string
+		}
+	}](t, "typed.json").Indexes
+	testkit.Equal(t, len(vectors) > 0, true)
+	for _, vector := range vectors {
+		for _, want := range [][]string{vector.Names, {}} {
+			names := testkit.Must(f.Client.EnsureIndexes(t.Context(), f.Boundary, tidemark.QueryText(vector.Query)))
+			testkit.Equal(t, append([]string{}, names...), want)
+		}
+	}
+}

@@ -1,0 +1,107 @@
+// Projector is the program that scripts/check-projections.py kills and measures: projector MODE FILE.
+package main
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"log"
+	"os"
+	"testing"
+	"time"
+
+	_ "github.com/mattn/go-sqlite3"
+
+	"tidemark"
+	"tidemark/sqlstore"
+	"tidemark/tidemarktest"
+)
+
+type paid struct {
+	Account string `json:"account"`
+	Amount  int64  `json:"amount"`
+}
+
+func (paid) EventType() string { return "Paid" }
+
+func main() {
+	if err := run(context.Background(), os.Args[1], os.Args[2]); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(ctx context.Context, mode, file string) error {
+	client, err := tidemark.Connect(ctx, tidemark.FromEnvironment())
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	// As durable as in the other languages, whatever this driver's default is.
+	db, err := sql.Open("sqlite3", file+"?_busy_timeout=60000&_synchronous=FULL")
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	store, err := sqlstore.New(ctx, db)
+	if err != nil {
+		return err
+	}
+	totals := &tidemark.Projection[paid, sqlstore.Tx]{
+		Client: client, Boundary: "payments", Name: "go", Events: tidemark.Select(paid{}), Store: store, Apply: apply,
+	}
+
+	began := time.Now()
+	switch mode {
+	case "run":
+		err = totals.Run(ctx)
+	case "read":
+		for _, err = range client.Read(ctx, "payments", tidemark.Query{}) {
+		}
+	case "rebuild":
+		if err = totals.Reset(ctx, deleteTotals); err == nil {
+			err = totals.CatchUp(ctx)
+		}
+	case "session":
+		useFixtures(1)
+	case "tests":
+		useFixtures(100)
+	default:
+		err = fmt.Errorf("there is no mode %s", mode)
+	}
+	fmt.Println(time.Since(began).Seconds())
+	return err
+}
+
+func apply(ctx context.Context, tx sqlstore.Tx, batch []tidemark.Decoded[paid]) error {
+	add, err := tx.PrepareContext(ctx, `INSERT INTO totals VALUES ($1, 1, $2, $2) ON CONFLICT DO UPDATE
+		SET events = events + 1, total = total + excluded.total, digest = (digest * 31 + excluded.total) % 1000000007`)
+	if err != nil {
+		return err
+	}
+	defer add.Close()
+	for _, event := range batch {
+		if _, err := add.Exec(event.Data.Account, event.Data.Amount); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func deleteTotals(ctx context.Context, tx sqlstore.Tx) error {
+	_, err := tx.ExecContext(ctx, "DELETE FROM totals")
+	return err
+}
+
+// noTest has what a fixture needs of a test.
+type noTest struct{ testing.TB }
+
+func (noTest) Helper()                           {}
+func (noTest) Cleanup(func())                    {}
+func (noTest) Context() context.Context          { return context.Background() }
+func (noTest) Fatalf(format string, args ...any) { log.Fatalf(format, args...) }
+
+func useFixtures(count int) {
+	for range count {
+		tidemarktest.New(noTest{}).Client.Close()
+	}
+}
