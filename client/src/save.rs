@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use prost::Message;
-use tidemark_proto::v1;
+use tidemark_proto::{ApiError, v1};
 use tokio::time::Instant;
 use tracing::Span;
 
@@ -146,8 +146,7 @@ impl Client {
                 topology.learn_from(&node, &failure);
             }
             match attempts.pause_after(failure).await {
-                // A caller that is refused now cannot learn what became of an earlier attempt.
-                Err(error) if error.is_about_caller() && attempts.may_have_been_done() => break,
+                Err(error) if attempts.may_have_been_done() && !settles_earlier_attempts(&error) => break,
                 paused => paused.map_err(Error::Api).inspect_err(|_| spans::mark_failed(&span))?,
             }
             if attempts.may_have_been_done() {
@@ -162,6 +161,11 @@ impl Client {
             None => attempts.out_of_time().into(),
         })
     }
+}
+
+/// A node looks for the key only after it has accepted the caller. A refusal without a reason may come from a proxy.
+fn settles_earlier_attempts(refusal: &ApiError) -> bool {
+    !refusal.is_about_caller() && refusal.reason() != v1::Reason::Unspecified
 }
 
 /// A UUID of version 7: nodes find the keys of one time faster than others. Its random part comes from the thread's generator,

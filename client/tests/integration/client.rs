@@ -123,6 +123,20 @@ async fn definite_errors_come_back_typed_after_one_attempt() {
 }
 
 #[tokio::test]
+async fn a_refusal_by_a_proxy_leaves_an_earlier_attempt_unknown() {
+    let node = node();
+    let forbidden = ApiError::Transport { code: tonic::Code::PermissionDenied, message: "403".to_owned() };
+    node.on_save(move |attempt, _| match attempt {
+        0 => Reply::WriteAndBreak,
+        _ => Reply::Refuse(forbidden.clone()),
+    });
+    let client = client(&node);
+    let saved = client.save(save().idempotency_key("mine")).await;
+    assert_eq!(saved, Err(Error::OutcomeUnknown { idempotency_key: "mine".to_owned() }));
+    assert!(matches!(client.save(save()).await, Err(Error::Api(ApiError::Transport { .. }))));
+}
+
+#[tokio::test]
 async fn a_conflict_says_so() {
     assert!(Error::Api(conflict()).is_conflict());
     assert!(!Error::Api(ApiError::NoQuorum).is_conflict());

@@ -70,7 +70,7 @@ async def test_all_attempts_of_a_save_have_one_key_and_full_disks_do_not_hide_an
     assert mock.headers["SaveEvents"][0]["user-agent"].startswith(f"tidemark-python/{tm.__version__}")
 
 
-@pytest.mark.parametrize("later", [NO_QUORUM, UNKNOWN_CALLER])
+@pytest.mark.parametrize("later", [NO_QUORUM, UNKNOWN_CALLER, grpc.StatusCode.PERMISSION_DENIED])
 async def test_a_save_stays_unknown_after_a_later_attempt_was_refused(mock, later):
     mock.script["SaveEvents"] += [LOST, later]
     async with mock.client() as client:

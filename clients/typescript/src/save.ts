@@ -107,10 +107,10 @@ export class Saver {
       return writtenOf(written);
     } catch (error) {
       const isElsewhere = error instanceof ApiError && error.reason === "OTHER_CLUSTER";
-      // A caller that is refused now cannot learn what became of an earlier attempt.
+      // A refusal of the caller, or one by a proxy, says nothing about an earlier attempt.
       const isOpen =
         error instanceof ApiError
-          ? isAboutCaller(error)
+          ? isAboutCaller(error) || error.reason === "REASON_UNSPECIFIED"
           : error instanceof UnavailableError || error instanceof ClosedError;
       const isUnknown = attempts?.mayBeWritten ? isOpen || isElsewhere : isRetry && isOpen;
       if (!isUnknown) throw error;

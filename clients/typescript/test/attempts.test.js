@@ -72,7 +72,7 @@ test("all attempts of a save have one key, and full disks do not hide an earlier
   assert.ok(node.headers.SaveEventsStream[0]["user-agent"].startsWith(`tidemark-typescript/${tm.VERSION}`));
 });
 
-for (const later of [refusal("NO_QUORUM"), UNKNOWN_CALLER]) {
+for (const later of [refusal("NO_QUORUM"), UNKNOWN_CALLER, refusal("REASON_UNSPECIFIED", { code: 7 })]) {
   test(`a save stays unknown after a later attempt got ${v1.Reason[later.reason]}`, async (t) => {
     const node = await mockNode(t, { SaveEventsStream: [LOST, later] });
     const error = await thrownBy(node.client().save("b", PAID, { timeoutMs: 2000 }));

@@ -94,8 +94,10 @@ class Saver:
 
 
 def _is_final(error: Exception, is_retry: bool) -> bool:
-    """A caller that is refused now cannot learn what became of an earlier attempt, nor can one at another cluster."""
-    return isinstance(error, ApiError) and not is_about_caller(error) and (is_retry or error.reason != "OTHER_CLUSTER")
+    """A refusal of the caller, by a proxy or by another cluster says nothing about an earlier attempt."""
+    if not isinstance(error, ApiError) or is_about_caller(error) or error.reason == "REASON_UNSPECIFIED":
+        return False
+    return is_retry or error.reason != "OTHER_CLUSTER"
 
 
 async def _check_cluster(node: Node, wanted: Pin, deadline: float) -> None:
