@@ -75,7 +75,8 @@ def check(tidemark: Path, language: str, install: list[str], directory: Path) ->
             finally:
                 watchdog.cancel()
                 program.kill()
-        if program.returncode != 0:
+        # A JVM reports the signal even after its shutdown hooks have ended in order.
+        if program.returncode not in (0, 128 + signal.SIGINT):
             sys.exit(f"{language}: the program has ended with {program.returncode}, after {seats}")
         seats[SENT].sort()
         events = nodes.program.output("read", "flights").splitlines()

@@ -1,0 +1,50 @@
+package tidemark.client;
+
+import io.grpc.MethodDescriptor;
+import java.io.ByteArrayInputStream;
+import java.util.Map;
+import tidemark.v1.EraseRequest;
+import tidemark.v1.Reason;
+
+/** Makes unary calls with all their attempts, and waits for them. */
+record Calls(Cluster cluster, long timeoutMs) {
+  /** What is missing after an attempt without a response has been removed by that attempt. */
+  private static final Map<String, Reason> MISSING_AFTER =
+      Map.of(
+          "CancelScheduled", Reason.NOT_FOUND,
+          "DeleteBoundary", Reason.BOUNDARY_UNKNOWN,
+          "DeleteGroup", Reason.NOT_FOUND,
+          "DeleteRole", Reason.NOT_FOUND,
+          "DeleteUser", Reason.NOT_FOUND,
+          "DropIndex", Reason.NOT_FOUND,
+          "RevokeToken", Reason.NOT_FOUND);
+
+  Loop loop() {
+    return cluster.loop;
+  }
+
+  <Q, R> R unary(MethodDescriptor<Q, R> method, Q request) {
+    return unary(method, request, new Bond(), Map.of());
+  }
+
+  <Q, R> R unary(MethodDescriptor<Q, R> method, Q request, Bond bond, Map<String, String> headers) {
+    Futures.checkInterrupt();
+    var attempts = new Attempts(this, bond);
+    attempts.isLong = request instanceof EraseRequest;
+    try {
+      return Futures.await(
+          loop()
+              .submit(
+                  result ->
+                      attempts.repeat(
+                          result,
+                          headers,
+                          (node, attempt) -> node.unary(method, request, attempt))));
+    } catch (ApiException e) {
+      if (attempts.mayBeWritten && e.reason() == MISSING_AFTER.get(method.getBareMethodName())) {
+        return method.parseResponse(new ByteArrayInputStream(new byte[0]));
+      }
+      throw e;
+    }
+  }
+}

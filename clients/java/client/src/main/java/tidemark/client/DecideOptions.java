@@ -1,0 +1,43 @@
+package tidemark.client;
+
+/** The key and the limits of one decision. */
+public final class DecideOptions {
+  final SaveOptions save = new SaveOptions();
+
+  /** 0 for no limit. */
+  int attemptsMax;
+
+  int eventsMax = 100_000;
+
+  DecideOptions() {}
+
+  /**
+   * Names the request, so that it takes effect once. If a save with this key has committed, the
+   * function is not called, and the result is that of the first time.
+   */
+  public DecideOptions key(String key) {
+    save.key(key);
+    return this;
+  }
+
+  /** Stores how far another log has been read, as {@link SaveOptions#tracking} does. */
+  public DecideOptions tracking(String source, long position) {
+    save.tracking(source, position);
+    return this;
+  }
+
+  /**
+   * Limits how often to decide while other saves change the facts. By default the request timeout
+   * does.
+   */
+  public DecideOptions attemptsMax(int attempts) {
+    attemptsMax = Options.positive("attemptsMax", attempts);
+    return this;
+  }
+
+  /** Limits the events that one attempt may read into memory. Default 100,000. */
+  public DecideOptions eventsMax(int events) {
+    eventsMax = Options.positive("eventsMax", events);
+    return this;
+  }
+}

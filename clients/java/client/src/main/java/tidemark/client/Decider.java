@@ -1,0 +1,133 @@
+package tidemark.client;
+
+import static java.util.Objects.requireNonNull;
+import static tidemark.client.Time.now;
+
+import io.grpc.Status;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.ThreadLocalRandom;
+import tidemark.v1.EventStoreGrpc;
+import tidemark.v1.GetWriteResultRequest;
+import tidemark.v1.GetWriteResultResponse;
+import tidemark.v1.Reason;
+
+/**
+ * Reads, decides, and saves if the facts still hold. If they do not, it reads and decides again.
+ */
+record Decider<X extends Exception>(
+    Calls calls, String boundary, List<Facts> facts, Decision<X> decision, DecideOptions options) {
+  /** A pause lasts up to this many times as long as the attempt before it. */
+  private static final int PAUSE_FACTOR_MAX = 32;
+
+  private static final int PAUSE_MAX_MS = 500;
+
+  /** A conflict is returned, so that one that the function throws is not taken for it. */
+  private record Outcome(Optional<Written> written, ConflictException conflict) {}
+
+  Decider {
+    if (facts.isEmpty()) {
+      throw new IllegalArgumentException(
+          "a decision needs facts: give at least one query, or use save()");
+    }
+  }
+
+  Decided run() throws X {
+    Turns turns = calls.cluster().turns;
+    List<?> queryKeys =
+        facts.stream().map(each -> List.of(boundary, Latest.queryOf(each).toMessage())).toList();
+    Turns.Turn turn = turns.join(queryKeys, now() + calls.timeoutMs());
+    long giveUpAt = 0;
+    int pauseFactor = 1;
+    try {
+      for (int attempt = 1; ; attempt++) {
+        long began = now();
+        Outcome outcome = attempt(attempt);
+        ConflictException conflict = outcome.conflict;
+        if (conflict == null) {
+          return new Decided(outcome.written, attempt);
+        }
+        if (attempt == 1 || options.attemptsMax > 0) {
+          giveUpAt = now() + calls.timeoutMs();
+        }
+        if (attempt == options.attemptsMax || now() >= giveUpAt) {
+          throw new ContendedException(attempt, conflict);
+        }
+        if (turn != null && !turn.isOver()) {
+          // The rival is in another client.
+          pauseFactor = Math.min(pauseFactor * 2, PAUSE_FACTOR_MAX);
+          calls
+              .loop()
+              .pause(
+                  ThreadLocalRandom.current()
+                      .nextLong(Math.min((now() - began + 1) * pauseFactor, PAUSE_MAX_MS)));
+        } else {
+          // The event finds rivals whose queries differ.
+          turn =
+              turns.joinOrOpen(
+                  List.of(
+                      queryKeys.get(conflict.observation()), List.of(boundary, conflict.actual())),
+                  giveUpAt);
+        }
+      }
+    } finally {
+      if (turn != null) {
+        turn.end();
+      }
+    }
+  }
+
+  private Outcome attempt(int attempt) throws X {
+    var bond = new Bond();
+    List<Found> found = new FactReader(calls, boundary, bond).read(facts, options.eventsMax);
+    // After the facts, so that the function never sees the events of its own earlier run.
+    Optional<Written> earlier = lookUp(bond);
+    if (earlier.isPresent()) {
+      return new Outcome(earlier, null);
+    }
+    List<NewEvent> events =
+        requireNonNull(
+            decision.decide(new DecisionContext(found, attempt)),
+            "a decision must return events, or List.of()");
+    if (events.isEmpty()) {
+      return new Outcome(Optional.empty(), null);
+    }
+    var save = new SaveOptions();
+    save.request.mergeFrom(options.save.request.build());
+    for (int index = 0; index < facts.size(); index++) {
+      save.observe(Observation.at(Latest.queryOf(facts.get(index)), found.get(index).position()));
+    }
+    try {
+      return new Outcome(Optional.of(Save.of(boundary, events, save, bond).send(calls)), null);
+    } catch (ConflictException conflict) {
+      return new Outcome(Optional.empty(), conflict);
+    } catch (ApiException e) {
+      Optional<Written> meanwhile =
+          e.reason() == Reason.IDEMPOTENCY_KEY_REUSED ? lookUp(bond) : Optional.empty();
+      return new Outcome(Optional.of(meanwhile.orElseThrow(() -> e)), null);
+    }
+  }
+
+  private Optional<Written> lookUp(Bond bond) {
+    String key = options.save.request.getIdempotencyKey();
+    if (key.isEmpty()) {
+      return Optional.empty();
+    }
+    var request =
+        GetWriteResultRequest.newBuilder().setBoundary(boundary).setIdempotencyKey(key).build();
+    try {
+      GetWriteResultResponse result =
+          calls.unary(EventStoreGrpc.getGetWriteResultMethod(), request, bond, Map.of());
+      return result.hasWritten()
+          ? Optional.of(Written.of(result.getWritten().toBuilder().setAlreadyApplied(true).build()))
+          : Optional.empty();
+    } catch (ApiException e) {
+      // An older node. The key of the save still lets the decision take effect only once.
+      if (e.code() == Status.Code.UNIMPLEMENTED) {
+        return Optional.empty();
+      }
+      throw e;
+    }
+  }
+}

@@ -1,0 +1,116 @@
+package tidemark.client;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.fasterxml.jackson.core.JsonGenerator;
+import com.fasterxml.jackson.core.JsonParser;
+import com.fasterxml.jackson.core.JsonProcessingException;
+import com.fasterxml.jackson.databind.DeserializationContext;
+import com.fasterxml.jackson.databind.DeserializationFeature;
+import com.fasterxml.jackson.databind.JsonDeserializer;
+import com.fasterxml.jackson.databind.JsonSerializer;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.SerializationFeature;
+import com.fasterxml.jackson.databind.SerializerProvider;
+import com.fasterxml.jackson.databind.cfg.JsonNodeFeature;
+import com.fasterxml.jackson.databind.json.JsonMapper;
+import com.fasterxml.jackson.databind.module.SimpleModule;
+import java.io.IOException;
+import java.time.DateTimeException;
+import java.time.Instant;
+import java.time.LocalDate;
+import java.time.OffsetDateTime;
+import java.time.ZonedDateTime;
+import java.time.temporal.TemporalAccessor;
+import java.util.List;
+import java.util.function.Function;
+
+/** JSON whose numbers keep all their digits, and whose times sort as strings (ADR 038). */
+final class Jackson {
+  private static final ObjectMapper UNTYPED = builder().build();
+
+  private Jackson() {}
+
+  static JsonMapper.Builder builder() {
+    var forms = new SimpleModule("tidemark");
+    for (Class<? extends Number> type :
+        List.of(Double.class, double.class, Float.class, float.class)) {
+      forms.addSerializer(type, new NumberWriter());
+    }
+    addTime(forms, Instant.class, text -> OffsetDateTime.parse(text).toInstant());
+    addTime(forms, OffsetDateTime.class, OffsetDateTime::parse);
+    addTime(forms, ZonedDateTime.class, ZonedDateTime::parse);
+    addTime(forms, LocalDate.class, LocalDate::parse);
+    return JsonMapper.builder()
+        .findAndAddModules()
+        .addModule(forms)
+        .enable(
+            DeserializationFeature.USE_BIG_DECIMAL_FOR_FLOATS,
+            DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES)
+        .disable(
+            DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES,
+            DeserializationFeature.ACCEPT_FLOAT_AS_INT)
+        .disable(SerializationFeature.WRITE_DATES_AS_TIMESTAMPS)
+        .disable(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES);
+  }
+
+  static byte[] writeUntyped(Object value) {
+    return write(UNTYPED, value);
+  }
+
+  static <T> T readUntyped(Event event, Class<T> type) {
+    try {
+      return UNTYPED.readValue(event.data(), type);
+    } catch (IOException e) {
+      throw new DecodeException(event, problemOf(e), e);
+    }
+  }
+
+  static byte[] write(ObjectMapper mapper, Object value) {
+    try {
+      // By way of a string, which keeps characters outside the basic plane unescaped.
+      return mapper.writeValueAsString(value).getBytes(UTF_8);
+    } catch (JsonProcessingException e) {
+      throw new IllegalArgumentException(
+          "cannot write the " + value.getClass().getSimpleName() + " as JSON: " + e.getMessage(),
+          e);
+    }
+  }
+
+  static String problemOf(Exception e) {
+    return e instanceof JsonProcessingException json ? json.getOriginalMessage() : e.toString();
+  }
+
+  private static <T extends TemporalAccessor> void addTime(
+      SimpleModule module, Class<T> type, Function<String, T> parse) {
+    module.addSerializer(
+        type,
+        new JsonSerializer<T>() {
+          @Override
+          public void serialize(T value, JsonGenerator json, SerializerProvider provider)
+              throws IOException {
+            json.writeString(Values.text("", value));
+          }
+        });
+    module.addDeserializer(
+        type,
+        new JsonDeserializer<T>() {
+          @Override
+          public T deserialize(JsonParser json, DeserializationContext context) throws IOException {
+            try {
+              return parse.apply(json.getText());
+            } catch (DateTimeException e) {
+              throw context.weirdStringException(json.getText(), type, e.getMessage());
+            }
+          }
+        });
+  }
+
+  private static final class NumberWriter extends JsonSerializer<Number> {
+    @Override
+    public void serialize(Number value, JsonGenerator json, SerializerProvider provider)
+        throws IOException {
+      json.writeNumber(Values.text("", value));
+    }
+  }
+}

@@ -1,0 +1,97 @@
+package tidemark.client;
+
+import static java.util.Objects.requireNonNull;
+
+import java.util.Collection;
+import java.util.function.BiFunction;
+import tidemark.v1.Tag;
+
+/**
+ * A field to compare; {@link Query#tag} makes one.
+ *
+ * <p>A value is a string, a boolean, a finite number, an enum, a {@code UUID}, a {@code LocalDate},
+ * or a time with a zone such as an {@code Instant}. Numbers are compared as exact decimals, and
+ * strings by their bytes. If a field has several values, one match is enough.
+ */
+public final class Key {
+  private static final String STORE_PREFIX = "__";
+
+  private final String name;
+  private final boolean isNegated;
+  private final BiFunction<String, Object, String> writer;
+
+  /** {@code writer} gets the operator and the value. */
+  Key(String name, boolean isNegated, BiFunction<String, Object, String> writer) {
+    this.name = requireNonNull(name);
+    this.isNegated = isNegated;
+    this.writer = writer;
+  }
+
+  /** Negates the comparison: {@code tag("a").not().eq(1)} also matches events without {@code a}. */
+  public Key not() {
+    return new Key(name, !isNegated, writer);
+  }
+
+  /** The value is equal. */
+  public Criteria eq(Object value) {
+    // The Rust client spells it so, and a save that is repeated with its key must have the same
+    // bytes.
+    return compared("", value);
+  }
+
+  /** The value equals one of these. A node refuses a query that has no alternative at all. */
+  public Criteria in(Collection<?> values) {
+    return isNegated
+        ? Query.not(not().in(values))
+        : Query.anyOf(values.stream().map(this::eq).toList());
+  }
+
+  /** The field has a value, and none is equal. */
+  public Criteria ne(Object value) {
+    return compared("ne", value);
+  }
+
+  /** The value is greater. */
+  public Criteria gt(Object value) {
+    return compared("gt", value);
+  }
+
+  /** The value is greater or equal. */
+  public Criteria gte(Object value) {
+    return compared("gte", value);
+  }
+
+  /** The value is less. */
+  public Criteria lt(Object value) {
+    return compared("lt", value);
+  }
+
+  /** The value is less or equal. */
+  public Criteria lte(Object value) {
+    return compared("lte", value);
+  }
+
+  /** The value is a string with this prefix. */
+  public Criteria startsWith(String prefix) {
+    return compared("prefix", prefix);
+  }
+
+  /** There is a string, a number or a boolean at the name or below it. */
+  public Criteria exists() {
+    return compared("exists", "");
+  }
+
+  private Criteria compared(String operator, Object value) {
+    Tag.Builder tag =
+        name.startsWith(STORE_PREFIX)
+            ? Tag.newBuilder().setKey(name)
+            : Tag.newBuilder().setField(name);
+    try {
+      tag.setOperator(operator).setValue(writer.apply(operator, value));
+    } catch (IllegalArgumentException e) {
+      throw new IllegalArgumentException(
+          "cannot compare " + name + " with " + value + ": " + e.getMessage(), e);
+    }
+    return isNegated ? Criteria.opposite(tag.build()) : Criteria.of(tag.build());
+  }
+}

@@ -1,0 +1,179 @@
+package tidemark.client;
+
+import static tidemark.client.Log.LOG;
+import static tidemark.client.Time.now;
+
+import io.grpc.MethodDescriptor;
+import java.lang.System.Logger.Level;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.BiFunction;
+import java.util.function.Predicate;
+import tidemark.v1.ClusterGrpc;
+import tidemark.v1.GetCallerRequest;
+import tidemark.v1.GetClusterInfoRequest;
+import tidemark.v1.GetClusterInfoResponse;
+import tidemark.v1.Limits;
+import tidemark.v1.LogInRequest;
+import tidemark.v1.Reason;
+import tidemark.v1.SaveEventsRequest;
+import tidemark.v1.WriteResult;
+
+/**
+ * One node as a client sees it. Each call makes one attempt, which fails with a {@link Failure}.
+ */
+final class Node {
+  /**
+   * After a failure a node is left alone for this long, and twice as long after each further one.
+   */
+  private static final long AVOID_FIRST_MS = 250;
+
+  private static final long AVOID_MAX_MS = 10_000;
+
+  /** Sends a call with these headers. */
+  interface Sender<T> extends BiFunction<Link, Map<String, String>, CompletableFuture<T>> {}
+
+  final String address;
+  final Pool pool;
+
+  /** All 0 until the node has told them. */
+  Limits limits = Limits.getDefaultInstance();
+
+  private final Endpoint endpoint;
+  private final Connector connector;
+  private SaveStream saves;
+  private String foreignCluster;
+  private int failures;
+  private long avoidedUntil;
+
+  Node(Endpoint endpoint, Connector connector) {
+    this.endpoint = endpoint;
+    this.connector = connector;
+    address = endpoint.address();
+    pool = new Pool(endpoint, connector);
+  }
+
+  <Q, R> CompletableFuture<R> unary(MethodDescriptor<Q, R> method, Q request, Attempt attempt) {
+    Sender<R> sender = (link, headers) -> link.unary(method, request, headers, attempt);
+    if (request instanceof LogInRequest) {
+      endpoint.checkPrivate();
+      return send(need("", Link::hasRoom, true), attempt, sender);
+    }
+    return authorized(attempt, Link::hasRoom, request instanceof GetCallerRequest, sender);
+  }
+
+  <T> CompletableFuture<T> stream(Attempt attempt, Sender<T> sender) {
+    return authorized(attempt, Link::hasRoom, false, sender);
+  }
+
+  CompletableFuture<WriteResult> save(SaveEventsRequest save, Attempt attempt) {
+    Predicate<Link> hasStream =
+        link ->
+            saves != null
+                && saves.serves(link, save, connector.headers(connector.authorizer.latest()));
+    return authorized(
+        attempt,
+        link -> link.hasRoom() || hasStream.test(link),
+        false,
+        (link, headers) -> {
+          if (saves == null || !saves.serves(link, save, headers)) {
+            if (saves != null) {
+              saves.retire();
+            }
+            saves = new SaveStream(link, headers, connector.loop);
+          }
+          return saves.save(save, attempt.remainingMs());
+        });
+  }
+
+  CompletableFuture<GetClusterInfoResponse> clusterInfo(long deadline) {
+    return connector.identity.verify(
+        endpoint,
+        () ->
+            unary(
+                ClusterGrpc.getGetClusterInfoMethod(),
+                GetClusterInfoRequest.getDefaultInstance(),
+                Attempt.until(deadline)),
+        Node::identityIn);
+  }
+
+  static String identityIn(GetClusterInfoResponse info) {
+    return Identity.reported(info.getClusterIdentity(), info.getClusterId());
+  }
+
+  /** Takes note of what the failure says about the caller, or about the node's cluster. */
+  void learnFrom(Failure failure) {
+    if (failure.reason() == Reason.UNAUTHENTICATED) {
+      connector.credentialsRefused();
+    }
+    String reported = failure.foreignIdentity();
+    String pinned = connector.identity.text();
+    if (reported == null || reported.startsWith(pinned)) {
+      return;
+    }
+    // A new connection may lead to the right cluster again.
+    pool.retire();
+    if (!reported.equals(foreignCluster)) {
+      foreignCluster = reported;
+      LOG.log(
+          Level.WARNING,
+          "{0} is not used: it belongs to the cluster {1}, not to {2}",
+          address,
+          reported,
+          pinned);
+    }
+  }
+
+  void succeeded() {
+    failures = 0;
+    avoidedUntil = 0;
+  }
+
+  /**
+   * Thousands of calls fail together when a connection breaks. While the node is avoided, that
+   * counts once.
+   */
+  void failed() {
+    if (!isAvoided()) {
+      avoidedUntil = now() + Time.backoff(++failures, AVOID_FIRST_MS, AVOID_MAX_MS);
+    }
+  }
+
+  boolean isAvoided() {
+    return now() < avoidedUntil;
+  }
+
+  private <T> CompletableFuture<T> authorized(
+      Attempt attempt, Predicate<Link> hasRoom, boolean isForAnybody, Sender<T> sender) {
+    return connector
+        .authorizer
+        .header(this, attempt.deadline())
+        .thenCompose(
+            authorization -> send(need(authorization, hasRoom, isForAnybody), attempt, sender));
+  }
+
+  private Pool.Need need(String authorization, Predicate<Link> hasRoom, boolean isForAnybody) {
+    return new Pool.Need(
+        authorization, hasRoom, isForAnybody, connector.settings.connectTimeoutMs());
+  }
+
+  private <T> CompletableFuture<T> send(Pool.Need need, Attempt attempt, Sender<T> sender) {
+    return pool.use(
+        need,
+        attempt.deadline(),
+        link -> {
+          if (attempt.call().isDone()) {
+            throw new CancellationException("the call was given up");
+          }
+          attempt.bond().check(connector.identity.pin);
+          Map<String, String> headers = connector.headers(need.authorization());
+          if (!attempt.headers().isEmpty()) {
+            headers = new HashMap<>(headers);
+            headers.putAll(attempt.headers());
+          }
+          return sender.apply(link, headers);
+        });
+  }
+}

@@ -1,0 +1,29 @@
+package tidemark.client;
+
+/**
+ * A database with the tables of a projection and its checkpoint, which is an opaque string. Several
+ * threads may call it.
+ *
+ * @param <T> a transaction, such as a JDBC connection
+ */
+public interface Store<T> {
+  /**
+   * Changes the tables of a projection. It must not end the transaction.
+   *
+   * @param <T> the transaction
+   */
+  @FunctionalInterface
+  interface Change<T> {
+    /** If it throws, the transaction is rolled back. */
+    void apply(T transaction) throws Exception;
+  }
+
+  /** The committed checkpoint of the projection {@code name}; the empty string at first. */
+  String checkpoint(String name) throws Exception;
+
+  /**
+   * In one transaction, applies {@code change} and replaces the checkpoint {@code expected} by
+   * {@code next}. If another checkpoint is stored, it changes nothing and returns false.
+   */
+  boolean advance(String name, String expected, String next, Change<T> change) throws Exception;
+}

@@ -1,0 +1,134 @@
+package tidemark.client;
+
+import java.util.List;
+import java.util.Map;
+import tidemark.v1.CatchUpSubscribeToEventsRequest;
+import tidemark.v1.CatchUpSubscribeToEventsResponse;
+import tidemark.v1.CommitPositionRequest;
+import tidemark.v1.Reason;
+import tidemark.v1.SubscriptionsGrpc;
+
+/**
+ * The stream of one subscription. After a break it goes on behind the last position that has
+ * arrived.
+ */
+final class SubscriptionFeed
+    extends Feed<
+        CatchUpSubscribeToEventsRequest, CatchUpSubscribeToEventsResponse, SubscriptionFeed.Batch> {
+  private static final String INCARNATION = "tidemark-incarnation";
+  private static final String PREVIOUS_EPOCH = "tidemark-previous-epoch";
+  private static final int HEARTBEAT_MS = 5000;
+
+  /**
+   * What one message has brought.
+   *
+   * @param position all matches up to here have arrived; null before the first
+   * @param origin names the log, as {@code INCARNATION@CLUSTER}
+   */
+  record Batch(List<? extends Subscription.Item> items, Position position, String origin) {}
+
+  private final CatchUpSubscribeToEventsRequest request;
+  private Position position;
+
+  /** Of the latest call that has started; null before the first. */
+  private Identity.Pin pin;
+
+  private long epoch;
+
+  /** Ends the subscription if the boundary is deleted and created again during a break. */
+  private volatile String incarnation = "";
+
+  SubscriptionFeed(Calls calls, CatchUpSubscribeToEventsRequest.Builder request) {
+    super(
+        "subscription",
+        calls,
+        new Bond(),
+        SubscriptionsGrpc.getCatchUpSubscribeToEventsMethod(),
+        3L * HEARTBEAT_MS);
+    this.request = request.setHeartbeatMs(HEARTBEAT_MS).build();
+  }
+
+  static Position commit(
+      Calls calls, String boundary, String name, Position position, Map<String, String> headers) {
+    var commit =
+        CommitPositionRequest.newBuilder()
+            .setBoundary(boundary)
+            .setSubscriberName(name)
+            .setPosition(position.toMessage());
+    return Position.of(
+        calls
+            .unary(SubscriptionsGrpc.getCommitPositionMethod(), commit.build(), new Bond(), headers)
+            .getPosition());
+  }
+
+  Position commit(Position handled) {
+    return commit(
+        calls,
+        request.getBoundary(),
+        request.getSubscriberName(),
+        handled,
+        Map.of(INCARNATION, incarnation));
+  }
+
+  @Override
+  CatchUpSubscribeToEventsRequest opening() {
+    return position == null
+        ? request
+        : request.toBuilder().setAfterPosition(position.toMessage()).setResume(false).build();
+  }
+
+  @Override
+  Map<String, String> headers() {
+    // In another cluster, that epoch may be another subscriber's.
+    return Map.of(
+        INCARNATION,
+        incarnation,
+        PREVIOUS_EPOCH,
+        pin == currentPin() ? Long.toUnsignedString(epoch) : "");
+  }
+
+  @Override
+  Failure broke(Failure failure) {
+    // After a break, the name is free when the lease of the former node has expired.
+    return pin != null && isAboutName(failure.reason()) ? failure.asLost() : failure;
+  }
+
+  static boolean isAboutName(Reason reason) {
+    return reason == Reason.SUBSCRIBER_BUSY || reason == Reason.LEASE_LOST;
+  }
+
+  @Override
+  Batch batchOf(
+      CatchUpSubscribeToEventsResponse response,
+      Call<CatchUpSubscribeToEventsRequest, CatchUpSubscribeToEventsResponse> call) {
+    List<? extends Subscription.Item> items = List.of();
+    if (response.hasStarted()) {
+      pin = currentPin();
+      epoch = response.getStarted().getEpoch();
+      if (incarnation.isEmpty()) {
+        incarnation = call.header(INCARNATION);
+      }
+      // The start holds, even if the stored position or the latest event changes before a break.
+      if (position == null && response.getStarted().hasAfterPosition()) {
+        position = Position.of(response.getStarted().getAfterPosition());
+      }
+    } else {
+      madeProgress();
+    }
+    if (response.hasEvents()) {
+      items = response.getEvents().getEventsList().stream().map(Event::of).toList();
+    } else if (response.hasCaughtUp()) {
+      items = List.of(new Subscription.CaughtUp(Position.of(response.getCaughtUp().getPosition())));
+    } else if (response.getHeartbeat().hasPosition()) {
+      position = Position.of(response.getHeartbeat().getPosition());
+    }
+    if (!items.isEmpty()) {
+      position = items.get(items.size() - 1).position();
+    }
+    return new Batch(items, position, incarnation + "@" + (pin == null ? "" : pin.text));
+  }
+
+  private Identity.Pin currentPin() {
+    return calls.cluster().connector.identity.pin;
+  }
+}

@@ -1,0 +1,98 @@
+package tidemark.client;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Future;
+import java.util.function.Consumer;
+import org.junit.jupiter.api.Test;
+import tidemark.v1.GetGroupRequest;
+import tidemark.v1.GroupsGrpc;
+
+class WorkerTest extends Support {
+  private final Client client = plainClient();
+  private final String boundary = newBoundary(client);
+
+  @Test
+  void handlersRunSideBySideAndCloseWaitsForThem() throws Exception {
+    client.save(boundary, PAID, PAID, PAID, PAID);
+    var running = new CountDownLatch(3);
+    var release = new CountDownLatch(1);
+    Worker worker = worker(options -> options.concurrency(3).grace(PATIENCE));
+    Future<Worker.Summary> summary =
+        inBackground(
+            () ->
+                worker.run(
+                    work -> {
+                      running.countDown();
+                      release.await();
+                    }));
+    running.await();
+    assertThrows(IllegalStateException.class, () -> worker.run(work -> {}));
+    worker.stop();
+    release.countDown();
+    worker.close();
+    var request = GetGroupRequest.newBuilder().setBoundary(boundary).setName("g").build();
+    assertEquals(1, client.call(GroupsGrpc.getGetGroupMethod(), request).getGroup().getBacklog());
+    assertEquals(new Worker.Summary(3, 0, 0, 0, 0), summary.get());
+  }
+
+  @Test
+  void anInterruptStopsAWorkerInOrder() {
+    client.save(boundary, PAID);
+    Thread runner = Thread.currentThread();
+    assertEquals(1, worker(options -> {}).run(work -> runner.interrupt()).acked());
+    assertTrue(Thread.interrupted());
+  }
+
+  @Test
+  void aWorkerThatWasStoppedBeforeItRunsHandlesNothing() {
+    client.save(boundary, PAID);
+    Worker worker = worker(options -> {});
+    worker.close();
+    assertEquals(new Worker.Summary(0, 0, 0, 0, 0), worker.run(work -> {}));
+  }
+
+  @Test
+  void failuresAreParkedWithTheirReasonsAndCanBeReplayed() throws Exception {
+    client.save(boundary, NewEvent.json("Park", "{}"), NewEvent.json("Error", "{}"));
+    Worker worker = worker(options -> {});
+    Future<Worker.Summary> summary =
+        inBackground(
+            () ->
+                worker.run(
+                    work -> {
+                      if (work.event().type().equals("Park")) {
+                        throw new ParkException("a" + "é".repeat(600));
+                      }
+                      if (work.attempt() == 1) {
+                        throw new RetryAfterException(Duration.ZERO, "busy");
+                      }
+                      throw new StackOverflowError();
+                    }));
+    ParkedEvents parked = client.parked(boundary, "g");
+    until(() -> !warnings.isEmpty() && parked.list().count() == 2);
+    worker.stop();
+    assertEquals(new Worker.Summary(0, 1, 2, 0, 0), summary.get());
+    assertEquals(
+        List.of("a" + "é".repeat(255), "java.lang.StackOverflowError"),
+        parked.list().map(ParkedEvents.Parked::reason).toList());
+    assertEquals(1, warnings.size());
+    Position first = parked.list().findFirst().orElseThrow().position();
+    assertEquals(new ParkedEvents.Replayed(1, Optional.empty()), parked.replay(first, first));
+    assertEquals(1, parked.purge());
+  }
+
+  private Worker worker(Consumer<WorkerOptions> more) {
+    return client.worker(
+        boundary,
+        "g",
+        more.andThen(
+            options -> options.create(group -> group.after(Position.START).maxAttempts(2))));
+  }
+}
