@@ -76,7 +76,7 @@ def check(tidemark: Path, language: str, install: list[str], directory: Path) ->
                 watchdog.cancel()
                 program.kill()
         # A JVM reports the signal even after its shutdown hooks have ended in order.
-        if program.returncode not in (0, 128 + signal.SIGINT):
+        if program.returncode != (128 + signal.SIGINT if language == "java" else 0):
             sys.exit(f"{language}: the program has ended with {program.returncode}, after {seats}")
         seats[SENT].sort()
         events = nodes.program.output("read", "flights").splitlines()

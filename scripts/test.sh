@@ -162,11 +162,12 @@ tier_test-rust() {
 }
 
 # A run that finds problems ends with 1, one that could not work with something else.
-finds_problems() {
+ends_with_1() {
     local found=0
-    "$built/chaos" "$@" || found=$?
+    "$@" || found=$?
     [ "$found" = 1 ]
 }
+finds_problems() { ends_with_1 "$built/chaos" "$@"; }
 power_fault() { finds_problems power --rounds 20 --seed 1 --engine sqlite --fault counts-unsynced; }
 sync_fault() { finds_problems syscalls --short --engine sqlite --only "Load Sync" --fault failed-sync-ignored; }
 # Times are enforced by `make kill-loop`, on a machine that does nothing else.
@@ -179,11 +180,8 @@ linearizable() {
     for report in "$built"/histories/*; do scripts/porcupine.sh "$report" || return; done
 }
 porcupine_fault() { # fault nemesis
-    local found=0
     finds_problems run --workload decisions,ledger,registration --nemesis "$2" --time 1 --engine sqlite --time-limits report \
-        --fault "$1" --report "$built/$1" >/dev/null || return
-    scripts/porcupine.sh "$built/$1" || found=$?
-    [ "$found" = 1 ]
+        --fault "$1" --report "$built/$1" >/dev/null && ends_with_1 scripts/porcupine.sh "$built/$1"
 }
 races() { "$built/chaos" racers --rounds 10 --kills 2 --engine "$1"; }
 relays() { "$built/chaos" relay --part interruptions --rounds 1 --engine "$1" --nats "$2"; }
@@ -230,12 +228,10 @@ tier_test-faults() {
 
 suite() { RUST_DRIVER=$built/driver "$built/chaos" clients --engine "$@"; }
 client_faults() {
-    local fault found
+    local fault
     for fault in repeats-event:subscription_before_first_event omits-event:subscribe_from_start new-key:answer_lost \
         unknown-is-unavailable:no_quorum; do
-        found=0
-        suite sqlite --language rust --fault "${fault%:*}" --only "${fault#*:}" || found=$?
-        [ "$found" = 1 ] || return 1
+        ends_with_1 suite sqlite --language rust --fault "${fault%:*}" --only "${fault#*:}" || return 1
     done
 }
 # Only CI installs the packages, because that asks the registries each time.
