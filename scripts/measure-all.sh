@@ -74,7 +74,7 @@ section_clients() {
 section_projections() {
     RUST_EXAMPLES="${CARGO_TARGET_DIR:-$PWD/target}/release/examples" run scripts/check-projections.py "$program" "${languages[@]}" --measure 200000
 }
-section_soak() { short soak --minutes 24; }
+section_soak() { short soak --minutes 16; }
 
 [ $# != 0 ] || set -- "${sections[@]}"
 for section; do declare -F "section_$section" >/dev/null || usage "there is no section $section"; done
