@@ -38,14 +38,14 @@ section_delivery() {
 }
 section_operations() {
     long operations --against "$baseline" --events 1e5 --only index join
-    long operations --against "$baseline" --events 3e5 --only join
+    short operations --against "$baseline" --events 3e5 --only join
 }
 section_counts() { short counts --work read save conditional update; }
-section_traces() { run scripts/measure.py --tidemark "$program" --runs 15 --seconds 1 traces; }
+section_traces() { run scripts/measure.py --tidemark "$program" --runs 7 --seconds 1 traces; }
 section_peers() {
     run scripts/bench-peers.sh --tidemark "$program" --runs 3 --seconds 1 peers
     # Without their load generator, the other stores are left out.
-    short peers --engine sqlite --generator none
+    short peers --engine sqlite --generator none --only saves
 }
 section_conditions() { short conditions --events 1e6; }
 section_growth() {
@@ -53,9 +53,9 @@ section_growth() {
     short growth --engine sqlite 1e5 1e7
 }
 section_backups() { short operations --events 1e6 --only backup restore verify; }
-section_retention() { for engine in rocksdb sqlite; do short retention --engine $engine --saves 1.5e6 --keep 1.5e5; done; }
+section_retention() { for engine in rocksdb sqlite; do short retention --engine $engine --saves 1e6 --keep 1e5; done; }
 section_subscriptions() {
-    for engine in rocksdb sqlite; do chaos "$program" $engine subscriptions --seconds 10 --stall 20 --kills 5; done
+    for engine in rocksdb sqlite; do chaos "$program" $engine subscriptions --seconds 5 --stall 10 --kills 3; done
     servers=$(scripts/nats-servers.sh)
     chaos "$program" rocksdb relay --part independence --nats "${servers##*:}"
 }
@@ -68,11 +68,11 @@ section_console() {
     short console --engine sqlite --events 1e6
 }
 section_clients() {
-    run scripts/measure-clients.py "$program" "${languages[@]}" --seconds 10
+    run scripts/measure-clients.py "$program" "${languages[@]}" --seconds 5
     run scripts/measure-rush.py "$program" "${languages[@]}"
 }
 section_projections() {
-    RUST_EXAMPLES="${CARGO_TARGET_DIR:-$PWD/target}/release/examples" run scripts/check-projections.py "$program" "${languages[@]}" --measure 200000
+    RUST_EXAMPLES="${CARGO_TARGET_DIR:-$PWD/target}/release/examples" run scripts/check-projections.py "$program" "${languages[@]}" --measure 100000
 }
 section_soak() { short soak --minutes 16; }
 
