@@ -6,7 +6,7 @@
 
 use std::{fmt, path::PathBuf, process::ExitCode};
 
-use futures::future::join_all;
+use futures::{TryStreamExt, future::join_all};
 use tidemark_client::{
     ApiError, Client, Error as ClientError, EventToSave, NOTHING, Options, Query, SaveRequest, event_type,
     tag, v1,
@@ -210,10 +210,10 @@ async fn race(clients: &[Client], kind: Kind, round: u64, tally: &mut Tally) -> 
     let request = v1::GetEventsRequest {
         boundary: BOUNDARY.to_owned(),
         query: Some(Query::from(tag("race").eq(name)).into()),
-        count: 1_000,
         ..Default::default()
     };
-    let found = clients[0].get_events(request).await?.events.len();
+    // No index serves this query, so on a slow machine a page may end before the winner's event.
+    let found = clients[0].read_all(request).try_collect::<Vec<_>>().await?.len();
     if found != winners {
         tally.problems.push(format!("round {round}: {found} events are there, not {winners}"));
     }
