@@ -3,11 +3,12 @@
 # docs/adr/027-rust-source-compatibility.md has the rules.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-baseline=${1:-8900afc}
+baseline=${1:-2d6b887}
 commit=$(git rev-parse --verify --quiet "$baseline^{commit}") ||
     { echo "this clone has no commit $baseline: fetch its whole history first (git fetch --unshallow --tags)" >&2; exit 2; }
 # cargo-semver-checks does not follow the re-exports of `node`, so the crates behind it are listed too.
 crates=(client proto node server cli local-cluster)
+! git cat-file -e "$commit:eventsourcing/Cargo.toml" 2>/dev/null || crates+=(eventsourcing)
 work=$(realpath -m "${CARGO_TARGET_DIR:-target}/compatibility")
 old=$work/$commit
 programs=$work/programs

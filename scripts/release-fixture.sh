@@ -7,17 +7,20 @@
 #   sqlite.json, rocksdb.json            what commands print about them, by command line
 #   backup.tidemark, export.ndjson.gz    of the first engine, if the program makes them
 #   ENGINE-USER.token                    the valid token of shop and the revoked one of kiosk, if it has users
+#   erasures.ndjson, unerased.tidemark   the record of an erasure and a backup from before it, if it erases
 #   metrics.txt                          names and kinds of metrics, if it has any
 #
-# `interfaces.txt` is written by the test of that name, in a checkout of the release.
+# `interfaces.txt` is written by the test of that name, in a checkout of the release. The import from Orisun needs a `python3`
+# with grpcio-tools.
 set -euo pipefail
 [ $# -eq 2 ] || { echo "usage: scripts/release-fixture.sh PROGRAM NAME" >&2; exit 2; }
 program=$(realpath "$1")
-out=$(cd "$(dirname "$0")/.." && pwd)/node/tests/fixtures/releases/$2
+scripts=$(cd "$(dirname "$0")" && pwd)
+out=$scripts/../node/tests/fixtures/releases/$2
 mkdir -p "$out"
 work=$(mktemp -d)
 server=
-trap '[ -z "$server" ] || kill -9 "$server" || true; rm -rf "$work"' EXIT
+trap 'kill -9 $(jobs -p) 2>/dev/null || true; rm -rf "$work"' EXIT
 export TIDEMARK_URL=127.0.0.1:17400
 metrics=127.0.0.1:17401
 
@@ -71,6 +74,56 @@ fill_cart() { # cart
     "$program" put carts Filled "cart=$1" 'items:=[{"sku":"a","count":2},{"sku":"b","count":5}]' \
         --expect "$seen: cart=$1" --expect "after $seen: items.sku in (a, b) and not @type=Opened"
 } >/dev/null
+until_count_is() { # boundary, count
+    for _ in $(seq 200); do
+        [ "$("$program" count "$1")" != "$2" ] || return 0
+        sleep 0.05
+    done
+    return 1
+}
+# A cut that a subscriber holds, a queue, and an age limit.
+retain() {
+    "$program" boundary create clicks --partial-history
+    events Clicked 30 | append clicks first
+    "$program" subscribe clicks --name stats --resume --all --limit 15
+    "$program" boundary change clicks --keep-events 10 --yes
+    until_count_is clicks 15
+    "$program" boundary create jobs --until-settled
+    "$program" group create jobs workers --all
+    events Queued 8 | append jobs first
+    "$program" consume jobs --group workers --limit 3
+    until_count_is jobs 5
+    "$program" boundary create visits --keep 36500d
+    events Visited 5 | append visits first
+}
+erase() { # engine
+    local name record=()
+    "$program" boundary create people
+    for name in ann bob; do
+        "$program" put people Registered "customer=$name" "email=$name@example.org" --expect "none: email=$name@example.org"
+    done
+    if [ "$1" = sqlite ]; then
+        rm -f "$out/erasures.ndjson" "$out/unerased.tidemark"
+        "$program" backup --to "$out/unerased.tidemark"
+        record=(--record "$out/erasures.ndjson")
+    fi
+    "$program" erase people customer=ann --fields email --release email --reference T-1 "${record[@]}" --yes
+}
+trace() {
+    "$program" boundary create traced
+    curl -sf "http://$TIDEMARK_URL/tidemark.v1.EventStore/SaveEvents" -H 'Content-Type: application/json' \
+        -H "Authorization: Bearer $(cat "$TIDEMARK_TOKEN_FILE")" -H 'tracestate: shop=7' \
+        -H 'traceparent: 00-0123456789abcdef0123456789abcdef-0123456789abcdef-01' \
+        -d '{"boundary": "traced", "events": [{"eventType": "Paid", "data": {"order": "o-1"}}]}'
+}
+import_orisun() {
+    coproc orisun { exec "$scripts/orisun-source.py" 127.0.0.1:17403; }
+    read -r <&"${orisun[0]}"
+    "$program" import-orisun --from 127.0.0.1:17403 --boundary legacy --password-file - <<<unchecked
+    kill $!
+    wait $! || true
+    "$program" put legacy Shipped order=o-0
+}
 print() { # a command line whose output later programs must repeat
     printf '%s"%s":[%s]' "$comma" "$*" "$("$program" "$@" | paste -sd,)"
     comma=,
@@ -129,6 +182,12 @@ for engine in sqlite rocksdb; do
         "$program" token revoke "$(cut -d_ -f2 "$out/$engine-kiosk.token")" >/dev/null
         credentials=(--with-credentials)
     fi
+    if can import-orisun; then
+        retain
+        erase "$engine"
+        trace
+        import_orisun
+    fi >/dev/null
     if [ "$engine" = sqlite ] && can backup; then
         "$program" backup "${credentials[@]}" --to "$out/backup.tidemark" >/dev/null
         "$program" export --boundary orders --to "$out/export.ndjson.gz" >/dev/null
@@ -150,6 +209,12 @@ for engine in sqlite rocksdb; do
             print user list --json
             print role list --json
             print token list shop --json
+        fi
+        if can import-orisun; then
+            for boundary in clicks jobs visits people traced legacy; do print read "$boundary"; done
+            for boundary in clicks jobs; do print boundary show "$boundary" --json; done
+            for write in $("$program" read people | jq -r .write_id); do print context people "$write" --json; done
+            print read legacy --since 2024-01-01T00:00:09Z
         fi
         echo '}'
     } >>"$out/$engine.json"

@@ -11,7 +11,7 @@ target=${CARGO_TARGET_DIR:-target}
 everything=(--locked --workspace --features "full,seeded-faults")
 # Most tests of nodes wait half of their time.
 threads=$((2 * $(nproc)))
-last_release=8900afc
+baselines=(8900afc 2d6b887)
 # Flags from outside would replace those of .cargo/config.toml and compile everything anew.
 unset RUSTFLAGS RUSTDOCFLAGS
 export CARGO_TERM_PROGRESS_WHEN=never PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1} PATH=$PATH:/usr/sbin
@@ -287,9 +287,12 @@ installation() {
 }
 
 tier_release-check() {
+    local baseline
     scripts/system-packages.sh base
-    step "source compatibility with $last_release" scripts/check-compatibility.sh "$last_release"
-    step "rolling upgrade from $last_release" make upgrade FROM="$last_release"
+    for baseline in "${baselines[@]}"; do
+        step "source compatibility with $baseline" scripts/check-compatibility.sh "$baseline"
+        step "rolling upgrade from $baseline" make upgrade FROM="$baseline"
+    done
     step "tests compile with SQLite alone" one_engine sqlite --all-targets
     step "tests compile with RocksDB alone" one_engine rocksdb --all-targets
     step "cargo install gives a program that runs the demo" installation

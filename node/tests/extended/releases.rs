@@ -19,7 +19,8 @@ use crate::support::{PATIENCE, own_host};
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// Programs that wrote fixtures, and whether they had groups, backups, metrics and the like.
-const RELEASES: [(&str, bool); 3] = [("5b369be", false), ("50a98eb", true), ("8900afc", true)];
+const RELEASES: [(&str, bool); 4] =
+    [("5b369be", false), ("50a98eb", true), ("8900afc", true), ("2d6b887", true)];
 
 fn fixtures(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/releases").join(release)
@@ -108,6 +109,23 @@ impl Node {
 
     fn has_users(&self) -> bool {
         !["5b369be", "50a98eb"].contains(&self.release)
+    }
+
+    fn has_retention(&self) -> bool {
+        self.has_users() && self.release != "8900afc"
+    }
+
+    fn continues_retention_and_the_imported_log(&self) {
+        assert_refused(&self.run("read clicks --from 1/1"), "are removed up to");
+        self.print("subscribe clicks --name stats --resume --until-caught-up");
+        self.print("consume jobs --group workers --limit 5");
+        let give_up = Instant::now() + PATIENCE;
+        while self.print("count clicks") != [10] || self.print("count jobs") != [0] {
+            assert!(Instant::now() < give_up, "retention does not go on");
+            sleep(PAUSE);
+        }
+        assert_eq!(self.print("erasure list --json")[0][0]["reference"], "T-1");
+        assert_refused(&self.run("put legacy Placed --expect none:order=o-3"), "5/3");
     }
 
     fn enforces_the_stored_credentials(&self) {
@@ -257,6 +275,9 @@ fn a_directory_opens(engine: &'static str) {
         for boundary in ["orders", "wide", "empty"] {
             assert_eq!(node.last(boundary), "new", "{release}");
         }
+        if node.has_retention() {
+            node.continues_retention_and_the_imported_log();
+        }
         let is_gone = || {
             !has(&Value::Array(node.print("boundary list --json")), &serde_json::json!([[{"name": "gone"}]]))
         };
@@ -303,4 +324,22 @@ fn backups_and_exports_are_restored() {
         assert!(copy.len() > 100);
         assert_eq!(positions(&copy), positions(&original));
     }
+}
+
+#[test]
+fn a_recorded_erasure_is_replayed() {
+    let mut node = Node::new("2d6b887", "sqlite");
+    let file = |name| fixtures("2d6b887").join(name).display().to_string();
+    let (backup, record) = (file("unerased.tidemark"), file("erasures.ndjson"));
+    assert!(
+        node.run(&format!("restore {backup} --engine sqlite --data-dir {}", node.data_dir()))
+            .status
+            .success()
+    );
+    node.start();
+    let emails =
+        || Vec::from_iter(node.print("read people").iter().map(|event| event["data"]["email"].clone()));
+    assert_eq!(emails(), ["ann@example.org", "bob@example.org"]);
+    node.print(&format!("erase --replay {record} --yes --json"));
+    assert_eq!(emails(), [Value::Null, "bob@example.org".into()]);
 }
