@@ -102,8 +102,11 @@ pub const FEATURE_LEVEL_TRACES: u32 = 17;
 /// The feature level of imported events with the id 0.
 pub const FEATURE_LEVEL_EVENT_ID_ZERO: u32 = 18;
 
+/// The feature level at which retention and erasure remove only what they announce.
+pub const FEATURE_LEVEL_PREVIEWS: u32 = 19;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_EVENT_ID_ZERO;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_PREVIEWS;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.
