@@ -8,6 +8,7 @@
 mod causes;
 #[cfg(feature = "grpc")]
 mod cluster_identity;
+mod disk_space;
 #[cfg(feature = "grpc")]
 mod error;
 #[cfg(feature = "grpc")]

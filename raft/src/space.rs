@@ -86,7 +86,7 @@ impl Space {
 
     /// Whether this member's disk has less free than it must keep.
     pub(crate) fn is_low(&self) -> bool {
-        self.own().is_some_and(is_low)
+        self.own().is_some_and(DiskSpace::is_low)
     }
 
     /// What this member's disk has free beyond its minimum.
@@ -118,7 +118,7 @@ impl Space {
     pub async fn admit(&self, bytes: u64, deadline: Instant) -> Result<Admission<'_>, Refusal> {
         while !self.take(bytes)? {
             if Instant::now() + MEASURE_EVERY >= deadline {
-                let low = self.budget.lock().disk.filter(|disk| is_low(*disk));
+                let low = self.budget.lock().disk.filter(|disk| disk.is_low());
                 return Err(low.map_or(Refusal::Expired, Refusal::Full));
             }
             tokio::time::sleep(MEASURE_EVERY).await;
@@ -130,7 +130,7 @@ impl Space {
         let mut budget = self.budget.lock();
         match budget.disk {
             Some(disk) if may_get_room(disk) => Ok(false),
-            Some(disk) if is_low(disk) => Err(Refusal::Full(disk)),
+            Some(disk) if disk.is_low() => Err(Refusal::Full(disk)),
             Some(disk) if budget.admitted_bytes - budget.measured_bytes > room_for_saves(disk) => Ok(false),
             Some(_) | None => {
                 budget.admitted_bytes += bytes;
@@ -140,43 +140,20 @@ impl Space {
     }
 }
 
-fn is_low(disk: DiskSpace) -> bool {
-    disk.free_bytes < disk.min_free_bytes
-}
-
 /// Whether the cut of the log that is under way can bring the disk above its minimum. The member estimates the bytes from the
 /// average segment, which is at least half of a full one.
 fn may_get_room(disk: DiskSpace) -> bool {
-    is_low(disk) && disk.min_free_bytes - disk.free_bytes <= disk.reclaimable_bytes.saturating_mul(2)
+    disk.is_low() && disk.min_free_bytes - disk.free_bytes <= disk.reclaimable_bytes.saturating_mul(2)
 }
 
-/// Bytes of saves that may be unmeasured. They may take an eighth of the minimum: otherwise saves would become ever slower near
-/// the limit, and never be refused.
+/// Bytes of saves that may be unmeasured.
 fn room_for_saves(disk: DiskSpace) -> u64 {
-    (disk.free_bytes.saturating_sub(disk.min_free_bytes) + disk.min_free_bytes / 8) / AMPLIFICATION
+    disk.usable_bytes() / AMPLIFICATION
 }
 
 /// Whether a leader takes saves, given the disks of those of the `voters` that answer.
 pub fn has_room(answering: &[Option<DiskSpace>], voters: usize) -> bool {
-    !deciding_disk(answering, voters).is_some_and(is_low)
-}
-
-/// The emptiest disk without room that the cluster cannot spare, or else the fullest one with room.
-///
-/// Equal disks reach their limits one after the other, because logs and journals differ. To give the first one up would gain
-/// nothing: so a member is spared only if a majority has clearly more. A voter that does not say counts as such a one.
-fn deciding_disk(answering: &[Option<DiskSpace>], voters: usize) -> Option<DiskSpace> {
-    let (low, roomy): (Vec<DiskSpace>, Vec<DiskSpace>) =
-        answering.iter().flatten().partition(|disk| is_low(**disk));
-    let is_needed = |low: &DiskSpace| {
-        let has_more = |other: DiskSpace| {
-            let margin = low.free_bytes.min(other.min_free_bytes) + low.reclaimable_bytes;
-            other.free_bytes >= other.min_free_bytes.saturating_add(margin)
-        };
-        answering.iter().filter(|other| other.is_none_or(has_more)).count() <= voters / 2
-    };
-    let needed = low.into_iter().filter(is_needed).max_by_key(|disk| disk.free_bytes);
-    needed.or_else(|| roomy.into_iter().min_by_key(|disk| room_for_saves(*disk)))
+    !DiskSpace::deciding(answering, voters).is_some_and(DiskSpace::is_low)
 }
 
 #[cfg(test)]
@@ -189,11 +166,11 @@ mod tests {
 
     #[test]
     fn saves_need_a_majority_that_answers_and_has_room() {
-        assert_eq!(deciding_disk(&[free(1), free(900), free(5_000)], 3), free(900));
-        assert_eq!(deciding_disk(&[free(1), free(799), free(5_000)], 3), free(799));
-        assert_eq!(deciding_disk(&[free(1), free(5_000)], 3), free(1), "the third one is down");
-        assert_eq!(deciding_disk(&[free(1), None, None], 3), None, "older releases");
-        assert_eq!(deciding_disk(&[free(1)], 1), free(1));
+        assert_eq!(DiskSpace::deciding(&[free(1), free(900), free(5_000)], 3), free(900));
+        assert_eq!(DiskSpace::deciding(&[free(1), free(799), free(5_000)], 3), free(799));
+        assert_eq!(DiskSpace::deciding(&[free(1), free(5_000)], 3), free(1), "the third one is down");
+        assert_eq!(DiskSpace::deciding(&[free(1), None, None], 3), None, "older releases");
+        assert_eq!(DiskSpace::deciding(&[free(1)], 1), free(1));
     }
 
     /// Two members once cut their logs a moment before the third one, and saves went on until that one ended.

@@ -11,7 +11,10 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use tidemark_client::Client;
-use tidemark_proto::text::scrub::progress;
+use tidemark_proto::text::{
+    health::{self, Problem, Severity},
+    scrub::progress,
+};
 use tidemark_proto::v1::{
     CompareReplicasResponse, CostlyCondition, GetClusterInfoResponse, MemberInfo, Role,
 };
@@ -82,10 +85,7 @@ pub async fn run(api: &Client, command: ClusterCommand, output: Output) -> Resul
 
 async fn status(client: &Client, output: Output) -> Result<(), CliError> {
     let info = &client.cluster_info().await?;
-    // Each member has an address for the others, or is the one that answers.
-    if !info.members.is_empty()
-        && info.members.iter().all(|member| !member.reachable && member.peer_address.is_empty())
-    {
+    if health::lacks_permission(info) {
         let what = "seeing the state of the members without the right OBSERVE".to_owned();
         return Err(CliError::Client(tidemark_proto::ApiError::PermissionDenied { what }.into()));
     }
@@ -109,25 +109,21 @@ async fn status(client: &Client, output: Output) -> Result<(), CliError> {
         Form::Human => {
             status_table(info).print(&output)?;
             output.line(format!("cluster identity: {}", identity(info)))?;
+            let found = verdict::problems(info);
+            for problem in &found {
+                let tone = if problem.severity == Severity::Outage { Tone::Bad } else { Tone::Warning };
+                output.line(output.paint(tone, &problem.what))?;
+                output.line(format!("  {}", next_step(problem)))?;
+            }
+            for text in progress(info).into_iter().chain(problems) {
+                output.line(output.paint(Tone::Warning, &text))?;
+            }
             let tone = match verdict.health {
                 Health::Good => Tone::Good,
                 Health::Degraded => Tone::Warning,
                 Health::Down => Tone::Bad,
             };
-            output.line(output.paint(tone, &verdict.text))?;
-            for member in info.members.iter().filter(|member| !member.nats_problem.is_empty()) {
-                let text = format!(
-                    "node {} cannot reach NATS for its relays: {}",
-                    member.node_id, member.nats_problem
-                );
-                output.line(output.paint(Tone::Warning, &text))?;
-            }
-            for costly in info.members.iter().flat_map(|member| &member.costly_conditions) {
-                output.line(output.paint(Tone::Warning, &costly_text(costly)))?;
-            }
-            for text in upgrade_to_finish(info).into_iter().chain(progress(info)).chain(problems) {
-                output.line(output.paint(Tone::Warning, &text))?;
-            }
+            output.line(output.paint(tone, &health::summary(info, &found)))?;
         }
     }
     match verdict.health {
@@ -140,25 +136,11 @@ fn identity(info: &GetClusterInfoResponse) -> String {
     tidemark_proto::ClusterIdentity::reported(&info.cluster_identity, &info.cluster_id).to_string()
 }
 
-fn costly_text(CostlyCondition { boundary, fields, budget_percent }: &CostlyCondition) -> String {
-    let advice = if fields.is_empty() {
-        "narrow it with a comparison that an index finds".to_owned()
-    } else {
-        format!("run: {}", create_command(boundary, fields))
-    };
-    format!(
-        "a condition in {boundary} used {budget_percent} % of its scan budget and will be refused at 100 %; {advice}"
-    )
-}
-
-/// Which members keep the others from using what is new in their release.
-fn upgrade_to_finish(info: &GetClusterInfoResponse) -> Option<String> {
-    let newest = info.members.iter().map(|member| member.feature_level).max()?;
-    let outdated = info.members.iter().filter(|member| member.reachable && member.feature_level < newest);
-    let outdated: Vec<_> = outdated.map(|member| member.node_id.to_string()).collect();
-    (!outdated.is_empty()).then(|| {
-        format!("what is new in feature level {newest} waits for the upgrade of node {}", outdated.join(", "))
-    })
+fn next_step(problem: &Problem) -> String {
+    match &problem.needs_index {
+        Some(costly) => format!("{} Run: {}", problem.next, create_command(&costly.boundary, &costly.fields)),
+        None => problem.next.clone(),
+    }
 }
 
 fn status_table(info: &GetClusterInfoResponse) -> Table {
@@ -246,11 +228,15 @@ pub fn status_json(info: &GetClusterInfoResponse, verdict: &Verdict) -> serde_js
             "costly_conditions": member.costly_conditions.iter().map(costly).collect::<Vec<_>>(),
         })
     });
+    let problems = verdict::problems(info).into_iter().map(|problem| {
+        let severity = format!("{:?}", problem.severity).to_lowercase();
+        json!({"severity": severity, "what": problem.what, "next": next_step(&problem)})
+    });
     json!({
         "cluster_id": hex(&info.cluster_id), "cluster_identity": identity(info),
         "answered_by": info.node_id, "leader_id": info.leader_id,
         "max_clock_offset_ms": info.max_clock_offset_ms, "term": info.term, "feature_level": info.feature_level,
-        "health": verdict.health.name(), "verdict": verdict.text,
+        "health": verdict.health.name(), "verdict": verdict.text, "problems": problems.collect::<Vec<_>>(),
         "members": members.collect::<Vec<_>>(),
     })
 }

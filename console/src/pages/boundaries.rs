@@ -5,7 +5,10 @@ use maud::{Markup, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
-    text::figures::{bytes, grouped},
+    text::{
+        figures::{bytes, grouped},
+        health,
+    },
     v1::{
         self, BoundaryState, boundaries_client::BoundariesClient, cluster_client::ClusterClient,
         groups_client::GroupsClient, leases_client::LeasesClient,
@@ -118,7 +121,7 @@ async fn health(visit: &Visit) -> Markup {
         unchecked(
             "The members",
             &cluster,
-            |cluster| !problems::lacks_permission(cluster),
+            |cluster| !health::lacks_permission(cluster),
             "that needs the right OBSERVE",
         ),
         unchecked("Scheduled events", &node, |_| true, ""),

@@ -6,7 +6,7 @@ use tidemark_proto::{
     ApiError,
     text::{
         figures::{bytes, grouped},
-        scrub,
+        health, scrub,
     },
     v1::{self, MemberInfo, Role, change_members_request, cluster_client::ClusterClient},
 };
@@ -48,7 +48,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
     let body = html! {
         div #members data-refresh {
             p { (summary(visit, &cluster)) }
-            @if let Some(progress) = scrub::progress(&cluster).filter(|_| problems::has_figures(&cluster)) { p.notice { "The " (progress) "." } }
+            @if let Some(progress) = scrub::progress(&cluster).filter(|_| !health::lacks_permission(&cluster)) { p.notice { "The " (progress) "." } }
             (problems::list(problems::of_cluster(&cluster, visit.node.wall_clock_ms)))
             (MEMBERS.of(cluster.members.iter().map(|member| row(visit, &cluster, member)), "This node knows no members yet."))
         }
@@ -91,7 +91,7 @@ fn summary(visit: &Visit, cluster: &v1::GetClusterInfoResponse) -> String {
         id if id > 0 && visit.has_leader() => format!("node {id} leads in term {}", cluster.term),
         _ => "no leader".to_owned(),
     };
-    if problems::lacks_permission(cluster) {
+    if health::lacks_permission(cluster) {
         return format!("{leader} · figures need the right OBSERVE");
     }
     let mut versions: Vec<_> =
@@ -119,7 +119,7 @@ fn row(visit: &Visit, cluster: &v1::GetClusterInfoResponse, member: &MemberInfo)
     let node = form::hidden("node", &member.node_id.to_string());
     cells![
         { "node " (member.node_id) " " span.position { (member.client_address) } },
-        { (role) @if !member.reachable && problems::has_figures(cluster) { span.badge.bad { "does not answer" } } },
+        { (role) @if !member.reachable && !health::lacks_permission(cluster) { span.badge.bad { "does not answer" } } },
         { (known(format!("{} entries", grouped(member.lag_entries)))) },
         { (known(format!("{:.1} ms", member.fsync_p99_us as f64 / 1e3))) },
         { (known(bytes(member.log_bytes))) },
@@ -143,9 +143,9 @@ fn row(visit: &Visit, cluster: &v1::GetClusterInfoResponse, member: &MemberInfo)
 
 fn disk(member: &MemberInfo) -> Markup {
     let Some(free) = member.free_bytes else { return html! {} };
-    let share = problems::free_percent(member).map(|percent| format!(" · {percent} %")).unwrap_or_default();
+    let share = health::free_percent(member).map(|percent| format!(" · {percent} %")).unwrap_or_default();
     html! {
-        @if free < member.min_free_bytes { span.badge.bad { "full" } " " } @else if problems::is_filling(member) { span.badge.warn { "low" } " " }
+        @if free < member.min_free_bytes { span.badge.bad { "full" } " " } @else if health::is_filling(member) { span.badge.warn { "low" } " " }
         (bytes(free)) (share)
     }
 }

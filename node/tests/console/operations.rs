@@ -138,7 +138,7 @@ async fn without_a_leader_every_page_shows_what_the_node_had_and_no_button_write
         .get("/console/")
         .await
         .says(200, "Only 1 of 3 voters can be reached")
-        .says(200, "Node 3 does not answer");
+        .says(200, "Node 3 is unreachable");
     assert_eq!(admin.get("/console/b/shop").await.rows().len(), 4);
 }
 

@@ -25,7 +25,7 @@ async fn a_founder_with_an_empty_directory_joins_again() {
     wipe(&mut cluster, 1).await;
     cluster.start_node(1).await;
     wait_until("the status says what to do", async || {
-        run("tidemark cluster status || true").await.contains("cluster replace 2 4")
+        run("tidemark cluster status || true").await.contains("node 4 runs at its address")
     })
     .await;
     let replaced = run("tidemark cluster replace 2 4").await;

@@ -10,7 +10,7 @@ use std::{
 use tidemark_proto::peer::DiskSpace;
 use tokio::time::Instant;
 
-use super::{MEASURE_EVERY, Reserve, deciding_disk, is_low, room_for_saves};
+use super::{MEASURE_EVERY, Reserve, room_for_saves};
 use crate::{Handle, environment::Environment, log::Stats};
 
 /// Saves wait this long for a member to cut its log. Then they are refused.
@@ -96,7 +96,7 @@ impl Monitor {
 
     fn announce(&self, before: Option<DiskSpace>, disk: DiskSpace) {
         let DiskSpace { free_bytes, min_free_bytes, .. } = disk;
-        match (before.is_some_and(is_low), is_low(disk)) {
+        match (before.is_some_and(DiskSpace::is_low), disk.is_low()) {
             (false, true) => tracing::warn!(
                 free_bytes,
                 min_free_bytes,
@@ -137,7 +137,7 @@ impl Monitor {
 
         self.finished.push_back((Instant::now(), space.finished_bytes.load(Relaxed)));
         let mut budget = space.budget.lock();
-        budget.disk = deciding_disk(&answering, voters.len());
+        budget.disk = DiskSpace::deciding(&answering, voters.len());
         // A follower hears of a commit with one heartbeat, measures, and answers the next one.
         let delay = 2 * self.options.heartbeat + MEASURE_EVERY;
         while let Some((_, bytes)) = self.finished.pop_front_if(|(at, _)| at.elapsed() >= delay) {

@@ -6,14 +6,13 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tidemark_proto::record::TokenRow;
+use tidemark_proto::{record::TokenRow, text::health::CERTIFICATE_NOTICE_MS};
 use tidemark_raft::network::tls::ClientCertificate;
 use tokio::sync::Notify;
 
 use super::AccessControl;
 
 const DAY_MS: u64 = 86_400_000;
-const CERTIFICATE_NOTICE_MS: u64 = 30 * DAY_MS;
 const CREDENTIAL_NOTICE_MS: u64 = 7 * DAY_MS;
 const CHECK_EVERY: Duration = Duration::from_secs(60);
 const CLIENT_NAMES_MAX: usize = 10_000;

@@ -1,0 +1,322 @@
+//! Judges the health of a cluster, for `tidemark cluster status` and the console alike.
+
+#[cfg(test)]
+mod tests;
+
+use super::figures::{bytes, duration_ms, grouped};
+use crate::{
+    peer::DiskSpace,
+    v1::{CostlyCondition, GetClusterInfoResponse, MemberInfo, Role},
+};
+
+/// A healthy follower may lag by this many entries: those in flight under full load.
+pub const LAG_ENTRIES: u64 = 64;
+
+/// The end of a certificate is announced this long before.
+pub const CERTIFICATE_NOTICE_MS: u64 = 30 * 86_400_000;
+
+/// A disk with a smaller share free is filling up.
+const FREE_PERCENT_MIN: u64 = 10;
+
+/// A disk this much slower than the leader's is worth naming as the reason of a lag.
+const SLOW_DISK_FACTOR: u64 = 3;
+
+/// A sync faster than this is never named as the reason.
+const SLOW_DISK_US: u64 = 5_000;
+
+/// How bad a problem is. The worst sorts first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Severity {
+    /// The cluster has no leader with a quorum.
+    Outage,
+    /// Something has stopped, or does not keep up.
+    Problem,
+    /// Something will stop, or needs a decision.
+    Warning,
+}
+
+/// Something that is wrong right now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Problem {
+    /// How bad it is.
+    pub severity: Severity,
+    /// A clause without a capital or a full stop.
+    pub what: String,
+    /// The next step, in sentences. Commands and settings stand in backticks.
+    pub next: String,
+    /// The condition for which an index should be created. The reader gets a command or a link for that after `next`.
+    pub needs_index: Option<CostlyCondition>,
+}
+
+impl Problem {
+    /// A problem that no index solves.
+    pub fn new(severity: Severity, what: impl Into<String>, next: impl Into<String>) -> Self {
+        Self { severity, what: what.into(), next: next.into(), needs_index: None }
+    }
+}
+
+/// Whether the caller lacked the permission `OBSERVE`, and so got neither figures nor peer addresses.
+pub fn lacks_permission(cluster: &GetClusterInfoResponse) -> bool {
+    // Each member has an address for the others, or is the one that responds.
+    let is_blank = |member: &MemberInfo| !member.reachable && member.peer_address.is_empty();
+    !cluster.members.is_empty() && cluster.members.iter().all(is_blank)
+}
+
+/// What is wrong with the members at `now_ms`, the worst first. Nothing if the caller [lacks the permission](lacks_permission).
+pub fn problems(cluster: &GetClusterInfoResponse, now_ms: u64) -> Vec<Problem> {
+    if lacks_permission(cluster) {
+        return Vec::new();
+    }
+    let mut problems = Vec::from_iter(outage(cluster));
+    for member in &cluster.members {
+        if member.reachable {
+            problems.extend(
+                [replica(member, cluster), disk(member), clock(member, cluster)].into_iter().flatten(),
+            );
+            problems.extend(nats(member).into_iter().chain(certificates(member, now_ms)));
+            problems.extend(member.costly_conditions.iter().map(costly));
+        } else {
+            problems.push(absence(member, cluster));
+        }
+    }
+    problems.extend(replicated_clock(cluster).into_iter().chain(unfinished_upgrade(cluster)));
+    problems.sort_by_key(|problem| problem.severity);
+    problems
+}
+
+/// What the [`problems`] mean for writes, in one clause.
+pub fn summary(cluster: &GetClusterInfoResponse, problems: &[Problem]) -> String {
+    let (voters, responding) = voters(cluster);
+    let disks = Vec::from_iter(responding.iter().map(|member| space(member)));
+    let full = disks.iter().flatten().filter(|disk| disk.is_low()).count();
+    let (leader, term) = (cluster.leader_id, cluster.term);
+    match problems.iter().map(|problem| problem.severity).min() {
+        Some(Severity::Outage) => "no writes".to_owned(),
+        Some(Severity::Problem) if DiskSpace::deciding(&disks, voters).is_some_and(DiskSpace::is_low) => {
+            "saves are refused until you free space or delete a boundary".to_owned()
+        }
+        Some(Severity::Problem) if responding.len() == voters / 2 + 1 + full && voters > 1 => {
+            "writes go on, but no further node may fail".to_owned()
+        }
+        Some(Severity::Problem) => "writes go on".to_owned(),
+        Some(Severity::Warning) | None => {
+            match cluster.members.iter().filter(|member| member.reachable).count() {
+                1 => format!("the only node is up to date and leads in term {term}"),
+                count => format!("all {count} nodes are up to date; node {leader} leads in term {term}"),
+            }
+        }
+    }
+}
+
+/// The share of a member's disk that is free, if it is known.
+pub fn free_percent(member: &MemberInfo) -> Option<u64> {
+    member.free_bytes?.saturating_mul(100).checked_div(member.disk_bytes)
+}
+
+/// Whether a member's disk is full, or soon will be.
+pub fn is_filling(member: &MemberInfo) -> bool {
+    let is_near = member.free_bytes.is_some_and(|free| free / 2 < member.min_free_bytes);
+    is_near || free_percent(member).is_some_and(|percent| percent < FREE_PERCENT_MIN)
+}
+
+/// The number of voters, and those that respond.
+fn voters(cluster: &GetClusterInfoResponse) -> (usize, Vec<&MemberInfo>) {
+    let voters = cluster.members.iter().filter(|member| member.voter);
+    (voters.clone().count(), voters.filter(|member| member.reachable).collect())
+}
+
+fn leader(cluster: &GetClusterInfoResponse) -> Option<&MemberInfo> {
+    cluster.members.iter().find(|member| member.node_id == cluster.leader_id)
+}
+
+fn space(member: &MemberInfo) -> Option<DiskSpace> {
+    Some(DiskSpace {
+        free_bytes: member.free_bytes?,
+        min_free_bytes: member.min_free_bytes,
+        reclaimable_bytes: 0,
+    })
+}
+
+fn outage(cluster: &GetClusterInfoResponse) -> Option<Problem> {
+    let (voters, responding) = voters(cluster);
+    let (what, next) = if cluster.members.is_empty() {
+        (
+            format!("node {} knows no members yet", cluster.node_id),
+            "It waits for a leader to call. If this lasts, check that the others reach its peer address.",
+        )
+    } else if responding.len() <= voters / 2 {
+        (
+            format!(
+                "only {} of {voters} voters can be reached, and a leader needs {}",
+                responding.len(),
+                voters / 2 + 1
+            ),
+            "Start the others, or repair the network. If they are lost for good, see `tidemark cluster force-new --help`.",
+        )
+    } else if leader(cluster).is_none() {
+        (
+            format!("no leader: an election is under way in term {}", cluster.term),
+            "It takes a few seconds. If it lasts, check the network between the voters.",
+        )
+    } else {
+        return None;
+    };
+    Some(Problem::new(Severity::Outage, what, next))
+}
+
+fn absence(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> Problem {
+    let (id, address) = (member.node_id, &member.peer_address);
+    // An id that is only reserved has no store, and has lost nothing.
+    let had_store = member.voter || !member.store_id.is_empty();
+    let is_successor = |other: &&MemberInfo| had_store && other.reachable && other.peer_address == *address;
+    let Some(successor) = cluster.members.iter().find(is_successor) else {
+        let why = if member.problem.is_empty() { String::new() } else { format!(" ({})", member.problem) };
+        let next = format!("Start it, or check the network to {address}.");
+        return Problem::new(Severity::Problem, format!("node {id} is unreachable{why}"), next);
+    };
+    let (new, state) =
+        (successor.node_id, if member.voter { "still counts as a voter" } else { "has no vote" });
+    let what = format!("node {id} {state}, and node {new} runs at its address");
+    if !member.voter {
+        let next = format!(
+            "If its data directory is gone for good, run `tidemark cluster remove {id}`. Scrubs and new feature levels wait for that."
+        );
+        Problem::new(Severity::Warning, what, next)
+    } else if successor.becomes_voter {
+        Problem::new(
+            Severity::Problem,
+            what,
+            format!("Node {new} takes over the vote once it has caught up."),
+        )
+    } else {
+        Problem::new(Severity::Problem, what, format!("Run `tidemark cluster replace {id} {new}`."))
+    }
+}
+
+/// The first reason for which a member that responds does not do its part.
+fn replica(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> Option<Problem> {
+    let id = member.node_id;
+    let problem = |what: String, next: &str| Some(Problem::new(Severity::Problem, what, next));
+    if !member.disk_problem.is_empty() {
+        let what = format!("the disk of node {id} is unhealthy: {}", member.disk_problem);
+        return problem(what, "Check its volume. The node catches up by itself once the disk recovers.");
+    }
+    if member.draining {
+        let next = format!("Restart it, or run `tidemark cluster drain {id} --undo`.");
+        return problem(format!("node {id} is drained"), &next);
+    }
+    let (leader, unapplied) = (leader(cluster)?, member.committed_index.saturating_sub(member.applied_index));
+    let catches_up =
+        "It catches up by itself. If the lag grows, check its disk, its processor and its network.";
+    if leader.first_log_index > member.last_log_index + 1 {
+        let what = format!("node {id} is behind the leader's log and needs a snapshot");
+        problem(what, "The leader sends one by itself.")
+    } else if unapplied > LAG_ENTRIES {
+        let what = format!("node {id} applies slowly: {} entries are not applied", grouped(unapplied));
+        problem(what, catches_up)
+    } else if member.lag_entries > LAG_ENTRIES {
+        let (lag, why) = (grouped(member.lag_entries), reason_of_lag(member, leader));
+        problem(format!("node {id} lags by {lag} entries because {why}"), catches_up)
+    } else if member.role() == Role::Candidate {
+        let next = format!("Check the network from node {} to {}.", leader.node_id, member.peer_address);
+        problem(format!("node {id} stands for election: it does not hear the leader"), &next)
+    } else {
+        None
+    }
+}
+
+fn reason_of_lag(member: &MemberInfo, leader: &MemberInfo) -> String {
+    if member.fsync_p50_us >= SLOW_DISK_US.max(SLOW_DISK_FACTOR.saturating_mul(leader.fsync_p50_us)) {
+        let [own, leaders] = [member, leader].map(|member| member.fsync_p50_us as f64 / 1000.0);
+        format!("its disk is slow: a sync takes {own:.1} ms against the leader's {leaders:.1} ms")
+    } else if member.uptime_ms < leader.uptime_ms / 2 {
+        "it was restarted".to_owned()
+    } else {
+        "entries reach it slowly".to_owned()
+    }
+}
+
+fn disk(member: &MemberInfo) -> Option<Problem> {
+    let space = space(member).filter(|_| is_filling(member))?;
+    let (severity, state) =
+        if space.is_low() { (Severity::Problem, "full") } else { (Severity::Warning, "filling up") };
+    let (free, needed) = (bytes(space.free_bytes), bytes(space.min_free_bytes));
+    Some(Problem::new(
+        severity,
+        format!("the disk of node {} is {state}: {free} are free", member.node_id),
+        format!("Enlarge the disk, or delete a boundary. Saves stop unless most voters have {needed} free."),
+    ))
+}
+
+/// Such as `3.0s behind`, if that is more than the cluster was told to expect.
+fn offset(ahead_ms: Option<i64>, cluster: &GetClusterInfoResponse) -> Option<String> {
+    let ahead_ms = ahead_ms.filter(|ahead_ms| ahead_ms.unsigned_abs() > cluster.max_clock_offset_ms)?;
+    let far = match ahead_ms.unsigned_abs() {
+        far_ms @ 0..60_000 => format!("{:.1}s", far_ms as f64 / 1000.0),
+        far_ms => duration_ms(far_ms),
+    };
+    Some(format!("{far} {}", if ahead_ms < 0 { "behind" } else { "ahead of" }))
+}
+
+fn clock(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> Option<Problem> {
+    let what = format!(
+        "the clock of node {} is {} the others",
+        member.node_id,
+        offset(member.clock_offset_ms, cluster)?
+    );
+    Some(Problem::new(Severity::Problem, what, "Check NTP on its machine."))
+}
+
+fn replicated_clock(cluster: &GetClusterInfoResponse) -> Option<Problem> {
+    let what = format!(
+        "the replicated clock is {} the voters' clocks",
+        offset(leader(cluster)?.stamp_offset_ms, cluster)?
+    );
+    Some(Problem::new(Severity::Problem, what, "The leader corrects it by itself."))
+}
+
+fn nats(member: &MemberInfo) -> Option<Problem> {
+    let what = format!("node {} cannot reach NATS for its relays: {}", member.node_id, member.nats_problem);
+    (!member.nats_problem.is_empty())
+        .then(|| Problem::new(Severity::Warning, what, "Check NATS and the node's `nats` settings."))
+}
+
+fn certificates(member: &MemberInfo, now_ms: u64) -> impl Iterator<Item = Problem> {
+    let both = [
+        ("server", "tls", member.certificate_expires_at_ms),
+        ("peer", "peer_tls", member.peer_certificate_expires_at_ms),
+    ];
+    both.into_iter().filter_map(move |(kind, section, ends_ms)| {
+        let ends_ms = ends_ms.filter(|ends_ms| *ends_ms < now_ms.saturating_add(CERTIFICATE_NOTICE_MS))?;
+        let (severity, state) = match ends_ms.checked_sub(now_ms) {
+            Some(left_ms) => (Severity::Warning, format!("expires in {}", duration_ms(left_ms))),
+            None => (Severity::Problem, format!("expired {} ago", duration_ms(now_ms - ends_ms))),
+        };
+        Some(Problem::new(
+            severity,
+            format!("node {}'s {kind} certificate {state}", member.node_id),
+            format!("Replace the files that `{section}` names; the node reloads them. `tidemark cert` makes new ones."),
+        ))
+    })
+}
+
+fn costly(condition: &CostlyCondition) -> Problem {
+    let what = format!(
+        "a condition in {} uses {} % of the scan budget",
+        condition.boundary, condition.budget_percent
+    );
+    let needs_index = (!condition.fields.is_empty()).then(|| condition.clone());
+    let advice = if needs_index.is_some() { "" } else { " Compare a field with = in its query." };
+    let next = format!("It will be refused as the boundary grows.{advice}");
+    Problem { needs_index, ..Problem::new(Severity::Warning, what, next) }
+}
+
+fn unfinished_upgrade(cluster: &GetClusterInfoResponse) -> Option<Problem> {
+    let newest = cluster.members.iter().map(|member| member.feature_level).max()?;
+    let outdated = cluster.members.iter().filter(|member| member.reachable && member.feature_level < newest);
+    let outdated = Vec::from_iter(outdated.map(|member| member.node_id.to_string())).join(", ");
+    let what = format!("what is new in feature level {newest} waits for the upgrade of node {outdated}");
+    (!outdated.is_empty()).then(|| Problem::new(Severity::Warning, what, "Upgrade one node at a time."))
+}

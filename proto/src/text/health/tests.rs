@@ -1,0 +1,165 @@
+//! Each trouble is named once, with its severity and what follows for writes.
+
+use super::*;
+
+const NOW_MS: u64 = 1_000_000_000_000;
+const HEALTHY: &str = "all 3 nodes are up to date; node 1 leads in term 7";
+
+/// Every figure is just within its limit.
+fn member(node_id: u64) -> MemberInfo {
+    MemberInfo {
+        node_id,
+        peer_address: format!("db{node_id}:7401"),
+        store_id: vec![1; 16].into(),
+        voter: true,
+        reachable: true,
+        first_log_index: 1,
+        last_log_index: 5_000,
+        committed_index: 5_000,
+        applied_index: 5_000 - LAG_ENTRIES,
+        lag_entries: LAG_ENTRIES,
+        fsync_p50_us: 1_000,
+        uptime_ms: 100_000,
+        disk_bytes: 100 << 30,
+        free_bytes: Some(10 << 30),
+        min_free_bytes: 1 << 30,
+        clock_offset_ms: Some(-500),
+        certificate_expires_at_ms: Some(NOW_MS + CERTIFICATE_NOTICE_MS),
+        ..MemberInfo::default()
+    }
+}
+
+fn three(change: impl FnOnce(&mut GetClusterInfoResponse)) -> GetClusterInfoResponse {
+    let mut cluster = GetClusterInfoResponse {
+        node_id: 1,
+        leader_id: 1,
+        term: 7,
+        max_clock_offset_ms: 500,
+        members: (1..=3).map(member).collect(),
+        ..GetClusterInfoResponse::default()
+    };
+    change(&mut cluster);
+    cluster
+}
+
+/// The problems, and then the summary.
+fn said(change: impl FnOnce(&mut GetClusterInfoResponse)) -> Vec<String> {
+    let cluster = three(change);
+    let found = problems(&cluster, NOW_MS);
+    let lines = found.iter().map(|problem| format!("{:?}: {}", problem.severity, problem.what));
+    lines.chain([summary(&cluster, &found)]).collect()
+}
+
+#[test]
+fn a_healthy_cluster_names_its_leader() {
+    assert_eq!(said(|_| ()), [HEALTHY]);
+    assert_eq!(
+        said(|cluster| cluster.members.truncate(1)),
+        ["the only node is up to date and leads in term 7"]
+    );
+}
+
+#[test]
+fn each_trouble_of_a_member_is_named() {
+    let check = |change: fn(&mut MemberInfo), expected: &str| {
+        let said = said(|cluster| change(&mut cluster.members[1]));
+        assert!(said.len() == 2 && said[0].starts_with(expected), "{said:?}");
+        assert_eq!(said[1] == HEALTHY, expected.starts_with("Warning"), "{said:?}");
+    };
+    check(
+        |node| (node.reachable, node.problem) = (false, "refused".into()),
+        "Problem: node 2 is unreachable (refused)",
+    );
+    check(|node| node.draining = true, "Problem: node 2 is drained");
+    check(|node| node.disk_problem = "stalled".into(), "Problem: the disk of node 2 is unhealthy: stalled");
+    check(
+        |node| node.lag_entries = 1_234,
+        "Problem: node 2 lags by 1,234 entries because entries reach it slowly",
+    );
+    check(
+        |node| (node.lag_entries, node.uptime_ms) = (65, 1),
+        "Problem: node 2 lags by 65 entries because it was",
+    );
+    check(
+        |node| (node.lag_entries, node.fsync_p50_us) = (65, 12_000),
+        "Problem: node 2 lags by 65 entries because its disk is slow: a sync takes 12.0 ms against the leader's 1.0 ms",
+    );
+    check(
+        |node| (node.lag_entries, node.applied_index) = (4_000, 1_000),
+        "Problem: node 2 applies slowly: 4,000",
+    );
+    check(|node| node.role = Role::Candidate.into(), "Problem: node 2 stands for election");
+    check(
+        |node| node.free_bytes = Some(8 << 30),
+        "Warning: the disk of node 2 is filling up: 8.0 GiB are free",
+    );
+    check(|node| node.free_bytes = Some(1 << 20), "Problem: the disk of node 2 is full: 1.0 MiB are free");
+    check(
+        |node| node.clock_offset_ms = Some(-3_000),
+        "Problem: the clock of node 2 is 3.0s behind the others",
+    );
+    check(
+        |node| node.clock_offset_ms = Some(600_000),
+        "Problem: the clock of node 2 is 10m 0s ahead of the others",
+    );
+    check(|node| node.nats_problem = "refused".into(), "Warning: node 2 cannot reach NATS");
+    check(
+        |node| node.feature_level = 3,
+        "Warning: what is new in feature level 3 waits for the upgrade of node 1, 3",
+    );
+    check(
+        |node| node.certificate_expires_at_ms = Some(NOW_MS + 86_400_000),
+        "Warning: node 2's server certificate expires in 1d 0h",
+    );
+    check(
+        |node| node.peer_certificate_expires_at_ms = Some(NOW_MS - 1_000),
+        "Problem: node 2's peer certificate expired 1s ago",
+    );
+}
+
+#[test]
+fn what_depends_on_the_leader_is_named() {
+    let purged =
+        said(|cluster| (cluster.members[0].first_log_index, cluster.members[2].last_log_index) = (4_000, 9));
+    assert_eq!(purged, ["Problem: node 3 is behind the leader's log and needs a snapshot", "writes go on"]);
+    let stamps = said(|cluster| cluster.members[0].stamp_offset_ms = Some(-501));
+    assert_eq!(stamps[0], "Problem: the replicated clock is 0.5s behind the voters' clocks");
+}
+
+#[test]
+fn the_summary_says_what_follows_for_writes() {
+    let last = |count: usize, change: fn(&mut MemberInfo)| {
+        said(|cluster| cluster.members[3 - count..].iter_mut().for_each(change)).pop().unwrap()
+    };
+    assert_eq!(last(1, |node| node.reachable = false), "writes go on, but no further node may fail");
+    assert_eq!(last(2, |node| node.reachable = false), "no writes");
+    assert_eq!(last(1, |node| node.free_bytes = Some(10)), "writes go on, but no further node may fail");
+    assert!(last(2, |node| node.free_bytes = Some(10)).starts_with("saves are refused until you free space"));
+    let election = said(|cluster| cluster.leader_id = 0);
+    assert_eq!(election, ["Outage: no leader: an election is under way in term 7", "no writes"]);
+}
+
+#[test]
+fn a_member_that_has_lost_its_directory_is_a_problem_only_while_it_votes() {
+    let rejoined = |old_votes: bool, becomes_voter: bool| {
+        let cluster = three(|cluster| {
+            cluster.members.push(MemberInfo { node_id: 4, voter: !old_votes, becomes_voter, ..member(3) });
+            (cluster.members[2].reachable, cluster.members[2].voter) = (false, old_votes);
+        });
+        let found = problems(&cluster, NOW_MS);
+        format!("{} {}", found[0].next, summary(&cluster, &found))
+    };
+    assert!(rejoined(true, true).starts_with("Node 4 takes over the vote"));
+    assert!(rejoined(true, false).contains("cluster replace 3 4"));
+    assert!(rejoined(false, false).contains("cluster remove 3") && rejoined(false, false).ends_with(HEALTHY));
+}
+
+/// The console once said that `OBSERVE` was missing whenever no member responded.
+#[test]
+fn a_node_that_is_joining_is_told_from_a_missing_permission() {
+    assert_eq!(said(|cluster| cluster.members.clear())[0], "Outage: node 1 knows no members yet");
+    let mut cluster = three(|cluster| cluster.members.iter_mut().for_each(|member| member.reachable = false));
+    assert!(!lacks_permission(&cluster), "it knows only members that it cannot reach");
+    cluster.members.iter_mut().for_each(|member| member.peer_address.clear());
+    assert!(lacks_permission(&cluster) && problems(&cluster, NOW_MS).is_empty());
+}
