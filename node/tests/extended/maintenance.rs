@@ -63,7 +63,7 @@ async fn leadership_duties_and_clients_leave_a_drained_node_without_an_error() {
 
     let health = "curl -s --noproxy '*' -o /dev/null -w '%{http_code}' $HOST:7400/healthz";
     prints(&shell, health, "503").await;
-    shell.fails("tidemark backup --to file --timeout 2", "stopping").await;
+    shell.ok("tidemark backup --to drained").await;
     shell.fails("tidemark cluster transfer 1", "node 1 is drained").await;
     shell.fails("tidemark cluster drain 2", "only 1 of 3 voters").await;
     shell.fails("tidemark cluster drain 9", "node 9").await;

@@ -15,8 +15,9 @@ use super::{
     refresh::Freshness,
 };
 
-/// What a drained node still serves, so that clients find the other members, and operators reach this one.
-const DESPITE_DRAIN: [&str; 4] = ["Cluster.", "Access.", "EventStore.GetServerInfo", "GET /metrics"];
+/// What a drained node still serves, so that clients find the other members, and operators reach and copy this one.
+const DESPITE_DRAIN: [&str; 5] =
+    ["Cluster.", "Access.", "Backups.TakeBackup", "EventStore.GetServerInfo", "GET /metrics"];
 
 /// Holds an `A`, and gives it only to requests that are admitted.
 pub(crate) struct Gate<A> {

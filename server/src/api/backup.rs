@@ -108,7 +108,7 @@ impl Api {
             };
             let written = tokio::select! {
                 written = write => written,
-                () = self.reads.stopping() => Err(ApiError::Stopping),
+                () = self.reads.shutting_down() => Err(ApiError::Stopping),
             };
             drop(permit);
             if let Err(error) = written {

@@ -28,13 +28,18 @@ impl StateReader {
 
     /// Waits until the node stops or drains.
     pub(crate) async fn stopping(&self) {
-        let mut readiness = self.readiness.clone();
-        // An error means that the node is gone.
         tokio::select! {
             biased;
-            _ = readiness.wait_for(|readiness| *readiness == Readiness::Stopping) => {}
+            () = self.shutting_down() => {}
             () = self.raft().drain().wait_for(true) => {}
         }
+    }
+
+    /// Waits until the node stops.
+    pub(crate) async fn shutting_down(&self) {
+        let mut readiness = self.readiness.clone();
+        // An error means that the node is gone.
+        let _ = readiness.wait_for(|readiness| *readiness == Readiness::Stopping).await;
     }
 
     /// Waits until the node serves, at most until the caller's deadline.
