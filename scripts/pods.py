@@ -60,5 +60,5 @@ class Pod:
         ports = {port["name"]: port["containerPort"] for port in self.container["ports"]}
         probes = (self.container[f"{kind}Probe"]["httpGet"] for kind in ("startup", "liveness", "readiness"))
         urls = [f"{probe['scheme']}://127.0.0.2:{ports[probe['port']]}{probe['path']}" for probe in probes]
-        command = [*self._network, "curl", "--insecure", "--fail", "--fail-early", "--max-time", "1", *urls]
+        command = [*self._network, "curl", "--insecure", "--fail", "--fail-early", "--max-time", "3", *urls]
         return subprocess.run(command, env=VARIABLES, capture_output=True, check=False).returncode == 0

@@ -42,6 +42,38 @@ spec:
             - { name: ca, secret: { secretName: tidemark-tls, items: [{ key: ca.crt, path: ca.crt }] } }
             - { name: token, secret: { secretName: tidemark-backup } }
 ---
+# Scale it to 1 to copy backups out of their claim.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: tidemark-backups
+spec:
+  replicas: 0
+  selector:
+    matchLabels: { app.kubernetes.io/name: tidemark-backups }
+  template:
+    metadata:
+      labels: { app.kubernetes.io/name: tidemark-backups }
+    spec:
+      terminationGracePeriodSeconds: 1
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: reader
+          image: tidemark
+          command: [sleep, infinity]
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: backups, mountPath: /backups, readOnly: true }
+      volumes:
+        - { name: backups, persistentVolumeClaim: { claimName: tidemark-backups } }
+---
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -8,7 +8,8 @@ spec:
   ordinals: { start: 1 }
   # The founders wait for each other.
   podManagementPolicy: Parallel
-  minReadySeconds: 10
+  # Kubernetes' own rolling update stops a pod although another one is down. restart-pods.sh asks the disruption budget.
+  updateStrategy: { type: OnDelete, rollingUpdate: null }
   persistentVolumeClaimRetentionPolicy: { whenDeleted: Retain, whenScaled: Retain }
   selector:
     matchLabels: { app.kubernetes.io/name: tidemark }
@@ -65,7 +66,9 @@ spec:
             httpGet: { scheme: HTTPS, port: metrics, path: /livez }
             timeoutSeconds: 5
           readinessProbe:
-            httpGet: { scheme: HTTPS, port: metrics, path: /readyz }
+            httpGet: { scheme: HTTPS, port: metrics, path: "/readyz?quorum" }
+            # The leader may reach a new pod while the other members still have its old address, which DNS caches for 30 s.
+            initialDelaySeconds: 30
             periodSeconds: 5
             timeoutSeconds: 5
           resources:

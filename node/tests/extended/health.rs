@@ -19,6 +19,7 @@ first & one=$!
 tidemark server $members --node-id 2 --data-dir n2 --listen 127.0.0.1:7402 >log 2>&1 & two=$!
 until grep -q 'recovered; serving' log; do sleep 0.1; done
 await 7409/readyz 200
+await '7409/readyz?quorum' 200
 await 7409/metrics 401
 await 7400/healthz 200
 tidemark health --timeout 50
@@ -37,6 +38,8 @@ kill -KILL $!; wait
 
 first --raft-election-max-ms 1100 &
 await 7409/readyz 200
+[ "$(get '7409/readyz?quorum')" = 503 ]
+grep 'no leader with a quorum' body
 await 7400/healthz 200
 tidemark health --json --timeout 50 | grep '"ready":true'
 "#;

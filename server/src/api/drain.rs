@@ -1,10 +1,32 @@
 //! Takes this node out of service, so that stopping it disturbs nobody.
 
+use std::time::Duration;
+
 use tidemark_proto::{ApiError, v1};
+use tidemark_raft::MemberStatus;
+use tokio::time::Instant;
 
 use super::Api;
 
+/// A member that takes longer to apply what is committed would hold up saves if another one stopped.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+
 impl Api {
+    /// Why the cluster cannot count on this node, so that no other one should be stopped.
+    pub(crate) async fn absence(&self) -> Option<&'static str> {
+        if self.raft.read_barrier(Instant::now() + CATCH_UP_TIMEOUT).await.is_err() {
+            return Some("not up to date with a leader");
+        }
+        let (own_id, members) = (self.raft.identity().node_id, self.raft.status().members);
+        let is_settled = |own: &MemberStatus| {
+            let has_rival = |other: &MemberStatus| {
+                other.voter && other.node_id != own_id && other.peer_address == own.peer_address
+            };
+            own.node_id == own_id && !own.becomes_voter && !members.iter().any(has_rival)
+        };
+        (!members.iter().any(is_settled)).then_some("waiting for its vote")
+    }
+
     pub(super) async fn drain_here(&self, request: v1::DrainRequest) -> Result<v1::DrainResponse, ApiError> {
         if request.undo {
             self.raft.drain().set(false);

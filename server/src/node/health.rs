@@ -46,8 +46,7 @@ impl Health {
         self.report.borrow().at.elapsed() <= SILENCE_MAX
     }
 
-    /// Why the node is not ready. A missing quorum is no reason: it would take all nodes out of a load balancer, and block the
-    /// rolling update that repairs the cluster.
+    /// Why the node is not ready. A missing quorum is no reason: it would take all nodes out of a load balancer.
     pub(super) fn problem(&self) -> Option<&'static str> {
         let (readiness, report) = (*self.readiness.borrow(), self.report.borrow());
         match readiness {
@@ -56,6 +55,12 @@ impl Health {
             Readiness::Recovering if !report.waits_for_quorum => Some("recovering"),
             Readiness::Recovering | Readiness::Serving => None,
         }
+    }
+
+    /// The same, if a missing quorum counts. A node may reach a leader that cannot call it, so only the leader's calls count.
+    pub(super) fn problem_with_quorum(&self) -> Option<&'static str> {
+        self.problem()
+            .or_else(|| self.report.borrow().waits_for_quorum.then_some("no leader with a quorum calls"))
     }
 
     /// Returns when the answers may have changed.

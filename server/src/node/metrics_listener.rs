@@ -4,7 +4,7 @@ use std::{io, sync::Weak, time::Duration};
 
 use axum::{
     extract::{ConnectInfo, connect_info::Connected},
-    http::{HeaderMap, StatusCode, header::CONTENT_TYPE},
+    http::{HeaderMap, StatusCode, Uri, header::CONTENT_TYPE},
     routing::get,
     serve::IncomingStream,
 };
@@ -36,6 +36,17 @@ pub(super) async fn serve_metrics(
     port: Port,
     stop: CancellationToken,
 ) {
+    let (ready_health, ready_api) = (health.clone(), api.clone());
+    let ready = async move |uri: Uri| {
+        if !uri.query().is_some_and(|query| query.split('&').any(|key| key == "quorum")) {
+            return probed(ready_health.problem());
+        }
+        match (ready_health.problem_with_quorum(), ready_api.upgrade()) {
+            (None, Some(api)) => probed(api.absence().await),
+            (problem, _) => probed(problem.or(Some("stopping"))),
+        }
+    };
+    let live = async move || probed((!health.is_live()).then_some("the threads of consensus do not respond"));
     let page = async move |ConnectInfo(Peer(caller)), headers: HeaderMap| {
         let (metrics, api) =
             metrics.upgrade().zip(api.upgrade()).ok_or_else(|| refusal(ApiError::Stopping))?;
@@ -48,24 +59,21 @@ pub(super) async fn serve_metrics(
         let text = metrics.text().await.map_err(|_| (StatusCode::INTERNAL_SERVER_ERROR, String::new()))?;
         Ok::<_, (StatusCode, String)>(([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text))
     };
-    let probe = |problem: fn(&Health) -> Option<&'static str>| {
-        let health = health.clone();
-        get(async move || match problem(&health) {
-            None => (StatusCode::OK, "ok\n".to_owned()),
-            Some(problem) => (StatusCode::SERVICE_UNAVAILABLE, format!("{problem}\n")),
-        })
-    };
     let router = axum::Router::new()
         .route("/metrics", get(page))
-        .route(
-            "/livez",
-            probe(|health| (!health.is_live()).then_some("the threads of consensus do not respond")),
-        )
-        .route("/readyz", probe(Health::problem));
+        .route("/livez", get(live))
+        .route("/readyz", get(ready));
     let connections = Connections(port.entrance.accept(listener.incoming(), port.certificate).boxed());
     let served = axum::serve(connections, router.into_make_service_with_connect_info::<Peer>());
     // It ends only when it is told to.
     let _ = served.with_graceful_shutdown(stop.cancelled_owned()).await;
+}
+
+fn probed(problem: Option<&str>) -> (StatusCode, String) {
+    match problem {
+        None => (StatusCode::OK, "ok\n".to_owned()),
+        Some(problem) => (StatusCode::SERVICE_UNAVAILABLE, format!("{problem}\n")),
+    }
 }
 
 fn refusal(error: ApiError) -> (StatusCode, String) {
