@@ -237,13 +237,22 @@ pub enum ChangeError {
     /// The node is stopping.
     #[error("the node is stopping")]
     Stopped,
+    /// The member that is said to have moved still runs where it was.
+    #[error(
+        "node {0} still responds at its old address: stop it there, or correct `node_id` and `moved_members`"
+    )]
+    NotMoved(NodeId),
 }
 
 impl ChangeError {
     /// Whether it may be over in a moment, because a member has yet to answer.
     pub(crate) fn may_pass(&self) -> bool {
         match self {
-            Self::NoMajority { .. } | Self::Behind { .. } | Self::Unapplied { .. } | Self::Silent(_) => true,
+            Self::NoMajority { .. }
+            | Self::Behind { .. }
+            | Self::Unapplied { .. }
+            | Self::Silent(_)
+            | Self::NotMoved(_) => true,
             Self::NotLeader { .. }
             | Self::UnknownMember(_)
             | Self::IdTaken(_)

@@ -32,6 +32,7 @@ pub struct Newcomer<'d> {
     vfs: &'d dyn Vfs,
     dir: &'d Path,
     ticket: StoreId,
+    origin: Bytes,
 }
 
 impl<'d> Newcomer<'d> {
@@ -41,7 +42,18 @@ impl<'d> Newcomer<'d> {
     ///
     /// [`StartError`] when the directory cannot be read or written.
     pub fn open(vfs: &'d dyn Vfs, random: &dyn Random, dir: &'d Path) -> Result<Self, StartError> {
-        Ok(Self { vfs, dir, ticket: Identity::joining_store(vfs, random, dir)? })
+        Ok(Self { vfs, dir, ticket: Identity::joining_store(vfs, random, dir)?, origin: Bytes::new() })
+    }
+
+    /// Restricts it to the cluster that was founded with this [`cluster_id`](crate::cluster_id).
+    #[must_use]
+    pub fn of_origin(self, origin: [u8; 16]) -> Self {
+        Self { origin: origin.to_vec().into(), ..self }
+    }
+
+    /// Whether the response comes from a node of another cluster, which counts as no response.
+    pub fn is_foreign(&self, response: &ProbeResponse) -> bool {
+        differ(&self.origin, &response.origin)
     }
 
     /// Also its store id if it joins.
@@ -51,7 +63,11 @@ impl<'d> Newcomer<'d> {
 
     /// Its response to the probes of others.
     pub fn response(&self) -> ProbeResponse {
-        ProbeResponse { ticket: self.ticket.to_vec().into(), founders: Vec::new() }
+        ProbeResponse {
+            ticket: self.ticket.to_vec().into(),
+            founders: Vec::new(),
+            origin: self.origin.clone(),
+        }
     }
 
     /// Decides on one round of probes of all `others` among the founders, of which the silent ones have `None`.
@@ -64,7 +80,12 @@ impl<'d> Newcomer<'d> {
         is_founder: bool,
         others: &BTreeMap<NodeId, Option<ProbeResponse>>,
     ) -> Result<Step, StartError> {
-        let responses = others.iter().filter_map(|(id, response)| Some((*id, response.as_ref()?)));
+        let others = BTreeMap::from_iter(
+            others
+                .iter()
+                .map(|(id, response)| (*id, response.as_ref().filter(|known| !self.is_foreign(known)))),
+        );
+        let responses = others.iter().filter_map(|(id, response)| Some((*id, (*response)?)));
         let (members, empty): (BTreeMap<_, _>, BTreeMap<_, _>) =
             responses.partition(|(_, response)| response.ticket.is_empty());
         let is_expected = |ticket: &Bytes| {
@@ -86,15 +107,21 @@ impl<'d> Newcomer<'d> {
     }
 }
 
+/// Whether two origins are both known, and not the same.
+pub fn differ(origin: &[u8], other: &[u8]) -> bool {
+    !origin.is_empty() && !other.is_empty() && origin != other && !seeded!(RejoinsAnyCluster)
+}
+
 /// The response to probes of the member whose directory is `dir`.
 ///
 /// # Errors
 ///
 /// [`StartError`] when the directory cannot be read.
 pub fn response_of_member(vfs: &dyn Vfs, dir: &Path) -> Result<ProbeResponse, StartError> {
-    let has_joined = Identity::read(vfs, dir)?.map_or(Ok(false), |identity| identity.has_joined(vfs, dir))?;
+    let Some(identity) = Identity::read(vfs, dir)? else { return Ok(ProbeResponse::default()) };
+    let has_joined = identity.has_joined(vfs, dir)?;
     // A node can have written the file, and then have joined after a crash.
     let tickets = files::read(vfs, &dir.join(FOUNDERS))?.filter(|_| !has_joined).unwrap_or_default();
     let founders = tickets.chunks(size_of::<StoreId>()).map(Bytes::copy_from_slice).collect();
-    Ok(ProbeResponse { ticket: Bytes::new(), founders })
+    Ok(ProbeResponse { ticket: Bytes::new(), founders, origin: identity.origin(vfs, dir)?.to_vec().into() })
 }

@@ -18,6 +18,8 @@ use crate::{
 const FILE: &str = "identity";
 /// Holds the store id of a node that has asked to join. It stays: such a node never begins a cluster by itself.
 const JOINING: &str = "joining";
+/// Holds the id under which the cluster was founded, if a restore or `force-new` has given it another one since.
+const ORIGIN: &str = "origin";
 const FORMAT: &str = "1";
 const RESTORING: &str = "a restore into this directory is not finished\n";
 
@@ -101,12 +103,11 @@ impl Identity {
         files::create_directory(vfs, dir)?;
         let path = dir.join(JOINING);
         if let Some(content) = files::read(vfs, &path)? {
-            let store = std::str::from_utf8(&content).ok().and_then(|text| unhex(text.strip_suffix('\n')?));
             let why = "it does not name a store".to_owned();
-            return store.ok_or(StartError::Damaged { path, why });
+            return id_in(&content).ok_or(StartError::Damaged { path, why });
         }
         let store = random_id(random);
-        files::replace(vfs, &path, &joining(&store))?;
+        files::replace(vfs, &path, &id_line(&store))?;
         Ok(store)
     }
 
@@ -117,7 +118,25 @@ impl Identity {
     /// [`StartError`] when the directory cannot be read.
     pub fn has_joined(&self, vfs: &dyn Vfs, dir: &Path) -> Result<bool, StartError> {
         let asked_as = files::read(vfs, &dir.join(JOINING))?;
-        Ok(asked_as.is_some_and(|store| store == joining(&self.store_id)))
+        Ok(asked_as.is_some_and(|store| store == id_line(&self.store_id)))
+    }
+
+    /// The [`cluster_id`] of the configuration from which the cluster of `dir` descends.
+    pub(crate) fn origin(&self, vfs: &dyn Vfs, dir: &Path) -> Result<[u8; 16], StartError> {
+        // Damage can only make an empty node wait.
+        Ok(files::read(vfs, &dir.join(ORIGIN))?.as_deref().and_then(id_in).unwrap_or(self.cluster_id))
+    }
+
+    /// Records the [`cluster_id`] of the configuration from which the cluster of `dir` descends.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError`] when the directory cannot be read or written.
+    pub fn keep_origin(&self, vfs: &dyn Vfs, dir: &Path, origin: [u8; 16]) -> Result<(), StartError> {
+        if self.origin(vfs, dir)? == origin {
+            return Ok(());
+        }
+        files::replace(vfs, &dir.join(ORIGIN), &id_line(&origin))
     }
 
     /// The identity of a member that begins with a restored state. `cluster` is as in [`Identity::load_or_create`],
@@ -166,6 +185,7 @@ impl Identity {
             identity.write(vfs, dir)?;
             return Ok(identity);
         };
+        let origin = cluster;
         let cluster = match (cluster, restored_from) {
             (Some(cluster), Some(state)) => Some(restored_cluster_id(cluster, state)),
             (cluster, _) => cluster,
@@ -178,6 +198,7 @@ impl Identity {
                 wanted: wanted.describe(),
             });
         }
+        origin.into_iter().try_for_each(|origin| found.keep_origin(vfs, dir, origin))?;
         Ok(found)
     }
 
@@ -283,6 +304,9 @@ impl Unfinished {
     }
 
     pub(crate) fn begin(vfs: &dyn Vfs, dir: &Path, identity: Identity) -> Result<Self, StartError> {
+        if let Some(old) = Identity::read(vfs, dir)? {
+            identity.keep_origin(vfs, dir, old.origin(vfs, dir)?)?;
+        }
         Self { identity, is_applied: false }.write(vfs, dir)
     }
 
@@ -304,9 +328,13 @@ impl Unfinished {
     }
 }
 
-/// The content of the file `joining`.
-fn joining(store_id: &StoreId) -> Vec<u8> {
-    format!("{}\n", hex(store_id)).into_bytes()
+/// The content of the files `joining` and `origin`.
+fn id_line(id: &[u8; 16]) -> Vec<u8> {
+    format!("{}\n", hex(id)).into_bytes()
+}
+
+fn id_in(line: &[u8]) -> Option<[u8; 16]> {
+    unhex(std::str::from_utf8(line).ok()?.strip_suffix('\n')?)
 }
 
 fn hex(id: &[u8; 16]) -> String {

@@ -34,4 +34,11 @@ pub enum MemberChange {
         /// Who votes instead.
         successor: NodeId,
     },
+    /// The voter at the address of a member has moved, and cannot say so because it has lost its data directory.
+    Move {
+        /// The member; nothing happens if it is none.
+        node_id: NodeId,
+        /// The new address.
+        address: String,
+    },
 }

@@ -192,13 +192,19 @@ mod planted {
         MajorityFounds,
         /// An empty node takes its old id although the members founded the cluster with another directory.
         AnyDirectoryFounds,
+        /// A node that has lost its volume votes beside its old id.
+        RejoinAddsVoter,
+        /// An empty node joins whichever cluster responds at a founder's address.
+        RejoinsAnyCluster,
+        /// A leader with a slow disk hands over although the other disks are as slow.
+        AnySlowDiskHandsOver,
         /// A linearizable read shows whatever its node has.
         StaleRead,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 79] = [
+        pub const ALL: [(&'static str, Self); 82] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -277,6 +283,9 @@ mod planted {
             ("one-plan-only", Self::OnePlanOnly),
             ("majority-founds", Self::MajorityFounds),
             ("any-directory-founds", Self::AnyDirectoryFounds),
+            ("rejoin-adds-voter", Self::RejoinAddsVoter),
+            ("rejoins-any-cluster", Self::RejoinsAnyCluster),
+            ("any-slow-disk-hands-over", Self::AnySlowDiskHandsOver),
             ("stale-read", Self::StaleRead),
         ];
 

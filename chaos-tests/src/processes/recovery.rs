@@ -1,5 +1,5 @@
-//! `chaos recovery`: measures how a cluster recovers when a node needs a snapshot, is replaced or has a full disk, and
-//! when it is restored from a backup.
+//! `chaos recovery`: measures how a cluster recovers when a node needs a snapshot, is replaced, loses its volume or has a full
+//! disk, and when it is restored from a backup.
 
 mod backup;
 mod disk_full;
@@ -7,6 +7,7 @@ mod installs;
 mod replace;
 mod small_disk;
 mod snapshot;
+mod volumes;
 
 use std::{process::ExitCode, time::Duration};
 
@@ -71,6 +72,8 @@ enum Part {
     Installs,
     /// Each node is replaced by a new one while clients save and read.
     Replace,
+    /// One node loses its volume five times while clients save, and nobody helps.
+    Volumes,
     /// The disk of a node is full, while it follows and while it leads; needs root.
     DiskFull,
     /// A backup that is taken while clients save begins a new cluster.
@@ -78,7 +81,8 @@ enum Part {
 }
 
 impl Part {
-    const ALL: [Self; 5] = [Self::Snapshot, Self::Installs, Self::Replace, Self::DiskFull, Self::Backup];
+    const ALL: [Self; 6] =
+        [Self::Snapshot, Self::Installs, Self::Replace, Self::Volumes, Self::DiskFull, Self::Backup];
 }
 
 /// Runs the parts, prints what they find, and gives the exit code.
@@ -94,6 +98,7 @@ async fn run(args: &Args) -> Result<Vec<String>, Error> {
             Part::Snapshot => snapshot::measure(args).await?,
             Part::Installs => installs::measure(args).await?,
             Part::Replace => replace::measure(args).await?,
+            Part::Volumes => volumes::measure(args).await?,
             Part::DiskFull => disk_full::measure(args).await?,
             Part::Backup => backup::measure(args).await?,
         });

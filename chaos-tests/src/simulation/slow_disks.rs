@@ -136,6 +136,14 @@ fn equally_slow_disks_cause_no_election() {
 }
 
 #[test]
+#[cfg(feature = "seeded-faults")]
+#[should_panic(expected = "200 ms")]
+fn a_leader_that_does_not_compare_its_disk_is_caught() {
+    let _planted = tidemark_state_machine::seeded_faults::SeededFault::AnySlowDiskHandsOver.plant();
+    equally_slow_disks_cause_no_election();
+}
+
+#[test]
 fn a_steady_stream_of_commands_and_one_of_saves_do_not_starve_each_other() {
     const SYNC: Duration = Duration::from_millis(200);
     each_seed(async |cluster, leader| {

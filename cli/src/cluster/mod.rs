@@ -225,6 +225,7 @@ pub fn status_json(info: &GetClusterInfoResponse, verdict: &Verdict) -> serde_js
             "clock_offset_ms": member.clock_offset_ms, "stamp_offset_ms": member.stamp_offset_ms,
             "feature_level": member.feature_level, "free_bytes": member.free_bytes,
             "min_free_bytes": member.min_free_bytes, "disk_problem": member.disk_problem, "draining": member.draining,
+            "removal_waits_for_clock": member.removal_waits_for_clock,
             "costly_conditions": member.costly_conditions.iter().map(costly).collect::<Vec<_>>(),
         })
     });

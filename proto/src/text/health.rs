@@ -81,7 +81,9 @@ pub fn problems(cluster: &GetClusterInfoResponse, now_ms: u64) -> Vec<Problem> {
             problems.push(absence(member, cluster));
         }
     }
-    problems.extend(replicated_clock(cluster).into_iter().chain(unfinished_upgrade(cluster)));
+    problems.extend(
+        [replicated_clock(cluster), held_removal(cluster), unfinished_upgrade(cluster)].into_iter().flatten(),
+    );
     problems.sort_by_key(|problem| problem.severity);
     problems
 }
@@ -275,6 +277,20 @@ fn replicated_clock(cluster: &GetClusterInfoResponse) -> Option<Problem> {
         offset(leader(cluster)?.stamp_offset_ms, cluster)?
     );
     Some(Problem::new(Severity::Problem, what, "The leader corrects it by itself."))
+}
+
+fn held_removal(cluster: &GetClusterInfoResponse) -> Option<Problem> {
+    let id = leader(cluster).filter(|leader| leader.removal_waits_for_clock)?.node_id;
+    Some(if voters(cluster).0 == 1 {
+        let what = "the node started more than seven days after its last entry, so expiry waits, and with it limits in events \
+                    or bytes and scrubs";
+        Problem::new(Severity::Warning, what, "If its clock is right, restart it.")
+    } else {
+        let what = format!(
+            "node {id} leads with a time that no majority has confirmed, so expiry, retention and scrubs wait"
+        );
+        Problem::new(Severity::Warning, what, "Check the clocks of the members.")
+    })
 }
 
 fn nats(member: &MemberInfo) -> Option<Problem> {

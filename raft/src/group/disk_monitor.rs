@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use openraft::{AsyncRuntime, ServerState, async_runtime::watch::WatchReceiver};
+use tidemark_state_machine::seeded;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Raft, Timing};
@@ -103,6 +104,7 @@ impl<RT: AsyncRuntime> DiskMonitor<RT> {
         let majority = known.majority_ms.filter(|(at, _)| at.elapsed() < valid_for);
         let is_slower =
             own >= SLOW_SYNC && majority.is_some_and(|(_, ms)| own / SLOWER >= Duration::from_millis(ms));
+        let is_slower = is_slower || (seeded!(AnySlowDiskHandsOver) && own >= SLOW_SYNC / 2);
         *findings = if is_slower || (was_outlier && is_stalled) { CHECKS.min(*findings + 1) } else { 0 };
 
         let problem = if is_stalled {
@@ -140,7 +142,9 @@ impl<RT: AsyncRuntime> DiskMonitor<RT> {
     /// The other voters, the best first. Nothing unless this leader itself knows of a faster majority.
     fn successors(&self, membership: &Membership) -> Option<Vec<NodeId>> {
         let known = self.contacts.disks.known.lock();
-        let majority_ms = known.announced_ms.filter(|latency| *latency < known.own_latency_ms)?;
+        let majority_ms = known
+            .announced_ms
+            .filter(|latency| *latency < known.own_latency_ms || seeded!(AnySlowDiskHandsOver))?;
         // A successor refuses a transfer unless it syncs its log within this time. A slow leader is better than none. A hung
         // one is not, and the others, who get nothing to write, may still report a sync that was slow by chance.
         let can_take_over = majority_ms < self.raft.config().election_timeout_min;

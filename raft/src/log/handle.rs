@@ -114,6 +114,15 @@ impl LogHandle {
         self.shared().entry_bytes_max
     }
 
+    /// The size of these entries on disk, as far as they are written. `u64::MAX` if one was purged.
+    pub(crate) fn entry_bytes(&self, indexes: std::ops::RangeInclusive<u64>) -> u64 {
+        let state = self.shared().state.lock();
+        if !indexes.is_empty() && *indexes.start() < state.first() {
+            return u64::MAX;
+        }
+        indexes.filter_map(|index| state.index.locate(index)).map(|(_, place)| u64::from(place.bytes)).sum()
+    }
+
     /// Reads entries, for tools and checks that compare the logs of members.
     pub fn reader(&self) -> LogReader {
         LogReader::new(Arc::clone(&self.writer_guard))

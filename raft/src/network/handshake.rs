@@ -94,8 +94,7 @@ pub(super) fn check(metadata: &MetadataMap, own: &PeerIdentity, stores: &Stores)
     for (name, own) in checks {
         let theirs = header(name).unwrap_or("nothing");
         if theirs != own {
-            let replace =
-                format!("; if node {own} has taken its place, run `tidemark cluster replace {theirs} {own}`");
+            let replace = format!(", unless node {own} has taken the place of node {theirs}");
             return Err(Status::failed_precondition(format!(
                 "the call from node {} says {name} {theirs}, but this node has {own}: check `initial_members` and \
                  `id_token` on both{}",

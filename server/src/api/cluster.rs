@@ -44,6 +44,8 @@ impl Api {
                 on_disk.await
             };
         let stamp_offset_ms = self.stamp_offset_ms(&self.raft.clocks());
+        let removal_waits_for_clock =
+            self.write_path().leading().borrow().as_ref().is_some_and(|leading| !leading.may_remove);
         peer::DescribeResponse {
             node_id: self.raft.identity().node_id,
             client_address: self.client_address.clone(),
@@ -76,6 +78,7 @@ impl Api {
             certificate_expires_at_ms: self.access.certificate_expires_at_ms(),
             peer_certificate_expires_at_ms: self.access.peer_certificate_expires_at_ms(),
             draining: self.raft.drain().is_on(),
+            removal_waits_for_clock,
         }
     }
 
@@ -242,6 +245,7 @@ impl Api {
                 costly_conditions: described.costly_conditions.into_iter().map(costly_condition).collect(),
                 disk_problem: described.disk_problem,
                 draining: described.draining,
+                removal_waits_for_clock: described.removal_waits_for_clock,
                 scrubbed: described.scrubbed,
                 scrub_activity: described.scrub_activity,
                 disk_bytes: described.disk_bytes,

@@ -7,6 +7,7 @@ use tidemark_proto::{
     peer::{self, admission_server::Admission},
     v1::{AddMember, ChangeMembersRequest, change_members_request::Change},
 };
+use tidemark_raft::founding;
 use tidemark_state_machine::command::FEATURE_LEVEL_COMMON;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
@@ -49,6 +50,10 @@ impl Admission for Admissions {
         if self.is_for_clients {
             api.access.admit_joining(deadline).await?;
         }
+        if founding::differ(&request.get_ref().origin, &self.probed.origin) {
+            let why = "this is another cluster: check `initial_members` and `id_token`".to_owned();
+            return Err(ApiError::MembersUnchanged { why }.into());
+        }
         Ok(Response::new(api.join(request.into_inner(), deadline).await?))
     }
 
@@ -85,6 +90,7 @@ impl Api {
             peer_address: request.peer_address,
             store_id: request.store_id,
             stays_learner: request.stays_learner,
+            moved_id: request.moved_id,
         };
         let added =
             self.change_members(ChangeMembersRequest { change: Some(Change::Add(add)) }, deadline).await?;

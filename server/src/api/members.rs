@@ -194,6 +194,10 @@ impl Api {
         let _turn = tokio::time::timeout_at(deadline, self.joining.lock())
             .await
             .map_err(|_| ApiError::DeadlineExceeded)?;
+        if add.moved_id != 0 {
+            let moved = MemberChange::Move { node_id: add.moved_id, address: add.peer_address.clone() };
+            self.raft.change_members(&moved, deadline).await.map_err(api_error)?;
+        }
         let members = self.raft.status().members;
         let is_same = |member: &&MemberStatus| store_id.is_some() && member.store_id == store_id;
         // An id that was kept for the node at this address, or an earlier request to keep one.
@@ -260,6 +264,7 @@ fn api_error(error: ChangeError) -> ApiError {
         | ChangeError::Behind { .. }
         | ChangeError::Unapplied { .. }
         | ChangeError::Silent(_)
+        | ChangeError::NotMoved(_)
         | ChangeError::NotVoter(_) => ApiError::MembersUnchanged { why: error.to_string() },
     }
 }

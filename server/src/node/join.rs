@@ -45,9 +45,8 @@ pub(super) async fn join(
     }
     let store_id = Identity::joining_store(vfs, random, data_dir)?;
     loop {
-        if let Some(identity) =
-            attempt(config, config.peer_address(), address, certificates, store_id).await?
-        {
+        let request = request(config, config.peer_address(), store_id);
+        if let Some(identity) = attempt(request, address, certificates, store_id).await? {
             identity.write(vfs, data_dir)?;
             return Ok(identity);
         }
@@ -61,21 +60,24 @@ pub(super) fn contacts(config: &Config) -> Vec<Address> {
     founders.chain(config.cluster.join.clone()).collect()
 }
 
-/// Asks the member at `address` once to admit the node at `own_address`. Nothing if that may succeed later.
+/// The request to admit the node at `own_address`.
+pub(super) fn request(config: &Config, own_address: Option<&Address>, store_id: StoreId) -> JoinRequest {
+    JoinRequest {
+        store_id: store_id.to_vec().into(),
+        peer_address: own_address.map(ToString::to_string).unwrap_or_default(),
+        stays_learner: config.cluster.learner,
+        feature_level: config.feature_level(),
+        ..JoinRequest::default()
+    }
+}
+
+/// Asks the member at `address` once to admit the node. Nothing if that may succeed later.
 pub(super) async fn attempt(
-    config: &Config,
-    own_address: Option<&Address>,
+    request: JoinRequest,
     address: &Address,
     certificates: Option<&Certificates>,
     store_id: StoreId,
 ) -> Result<Option<Identity>, StartError> {
-    let request = JoinRequest {
-        store_id: store_id.to_vec().into(),
-        peer_address: own_address.map(ToString::to_string).unwrap_or_default(),
-        stays_learner: config.cluster.learner,
-        joined: None,
-        feature_level: config.feature_level(),
-    };
     let answer = match ask(address, certificates, request, JOIN_TIMEOUT).await {
         Ok(answer) => answer,
         Err(source) if is_final(&source) => {

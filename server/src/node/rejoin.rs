@@ -1,11 +1,11 @@
-//! With `cluster.rejoin`, a node with an empty data directory probes the founders before it takes an id (ADR 040).
+//! With `cluster.rejoin`, a node with an empty data directory probes the founders before it takes an id (ADRs 040 and 043).
 
 use std::{collections::BTreeMap, io, path::Path, sync::Weak, time::Duration};
 
 use futures::future::join_all;
 use tidemark_proto::{
     ApiError,
-    peer::{ProbeRequest, ProbeResponse, admission_server::AdmissionServer},
+    peer::{JoinRequest, ProbeRequest, ProbeResponse, admission_server::AdmissionServer},
 };
 use tidemark_raft::{
     Identity,
@@ -22,8 +22,10 @@ use super::{
     StartError,
     addresses::{bind, expose},
     descriptors::Descriptors,
+    founders::Founders,
     join,
     listeners::serve_members,
+    removal,
 };
 use crate::{
     api::join::Admissions,
@@ -32,6 +34,8 @@ use crate::{
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const LOG_EVERY: Duration = Duration::from_secs(10);
+const FOREIGN: &str =
+    "it belongs to another cluster: check `initial_members` and `id_token`, or start this node with `--join`";
 
 /// The initial members beside this node, at their current addresses.
 pub(super) fn other_founders(config: &Config) -> BTreeMap<u64, Address> {
@@ -45,25 +49,29 @@ pub(super) async fn joined(
     certificates: Option<&Certificates>,
     data_dir: &Path,
 ) -> Result<Option<Identity>, StartError> {
-    let Some(address) = config.peer_address().filter(|_| config.cluster.rejoin) else { return Ok(None) };
+    let origin = Founders::of(config, config.node_id()).cluster_id.filter(|_| config.cluster.rejoin);
+    let Some((address, origin)) = config.peer_address().zip(origin) else { return Ok(None) };
     if let Some(known) = Identity::load(&RealVfs, data_dir)? {
         return Ok(known.has_joined(&RealVfs, data_dir)?.then_some(known));
     }
     let mut listener = bind(address, Descriptors::of(config).peers).await?;
     expose(&mut listener, address, &join::contacts(config)).await?;
-    let newcomer = Newcomer::open(&RealVfs, &SystemRandom, data_dir)?;
+    let newcomer = Newcomer::open(&RealVfs, &SystemRandom, data_dir)?.of_origin(origin);
     let server = Server::builder()
         .add_service(AdmissionServer::new(Admissions::for_peers(Weak::new(), newcomer.response())));
     let never = CancellationToken::new();
     // Dropping the server closes its listener, and shuts its connections down.
     let joined = tokio::select! {
-        entered = enter(config, certificates, &newcomer) => entered?,
+        entered = enter(config, certificates, &newcomer, origin) => entered?,
         served = serve_members(server, certificates.cloned(), listener, &never) => {
             let source = served.map_or_else(io::Error::other, |()| io::Error::other("the listener ended"));
             return Err(StartError::Listen { address: address.clone(), source });
         }
     };
-    joined.iter().try_for_each(|identity| identity.write(&RealVfs, data_dir))?;
+    if let Some(identity) = joined {
+        identity.keep_origin(&RealVfs, data_dir, origin)?;
+        identity.write(&RealVfs, data_dir)?;
+    }
     Ok(joined)
 }
 
@@ -71,12 +79,22 @@ async fn enter(
     config: &Config,
     certificates: Option<&Certificates>,
     newcomer: &Newcomer<'_>,
+    origin: [u8; 16],
 ) -> Result<Option<Identity>, StartError> {
     let (founders, is_founder) =
         (other_founders(config), config.cluster.initial_members.contains_key(&config.node_id()));
     let (own_address, mut log_at) = (config.member_address().or(config.peer_address()), Instant::now());
+    let has_moved = is_founder && config.cluster.moved_members.contains_key(&config.node_id());
+    let request = JoinRequest {
+        origin: origin.to_vec().into(),
+        moved_id: if has_moved { config.node_id() } else { 0 },
+        ..join::request(config, own_address, newcomer.ticket())
+    };
+    let nobody = Identity { cluster_id: origin, node_id: 0, store_id: newcomer.ticket() };
     loop {
-        let probed = join_all(founders.values().map(|address| probe(address, certificates))).await;
+        let probes =
+            founders.values().map(|address| probe(address, certificates, nobody, config.feature_level()));
+        let probed = join_all(probes).await;
         let probed = BTreeMap::from_iter(founders.keys().copied().zip(probed));
         let responses = probed.iter().map(|(id, response)| (*id, response.clone().ok())).collect();
         match newcomer.next_step(is_founder, &responses)? {
@@ -84,7 +102,7 @@ async fn enter(
             Step::Join(members) => {
                 for id in members {
                     let joined =
-                        join::attempt(config, own_address, &founders[&id], certificates, newcomer.ticket())
+                        join::attempt(request.clone(), &founders[&id], certificates, newcomer.ticket())
                             .await?;
                     if joined.is_some() {
                         return Ok(joined);
@@ -94,9 +112,11 @@ async fn enter(
             Step::Wait(needed) if log_at <= Instant::now() => {
                 log_at = Instant::now() + LOG_EVERY;
                 for id in needed {
-                    let why = probed[&id]
-                        .as_ref()
-                        .map_or_else(ToString::to_string, |_| "it is empty too".to_owned());
+                    let why = match &probed[&id] {
+                        Ok(response) if newcomer.is_foreign(response) => FOREIGN.to_owned(),
+                        Ok(_) => "it is empty too".to_owned(),
+                        Err(error) => error.to_string(),
+                    };
                     tracing::warn!(
                         "the data directory is empty; waiting for the founder at {}: {why}",
                         founders[&id]
@@ -109,7 +129,13 @@ async fn enter(
     }
 }
 
-async fn probe(address: &Address, certificates: Option<&Certificates>) -> Result<ProbeResponse, ApiError> {
+/// `nobody` has the cluster id of the configuration, this node's ticket, and the id of no member.
+async fn probe(
+    address: &Address,
+    certificates: Option<&Certificates>,
+    nobody: Identity,
+    feature_level: u32,
+) -> Result<ProbeResponse, ApiError> {
     let probed = async {
         match join::connect(address, certificates).await?.probe(ProbeRequest {}).await {
             // An earlier release listens only once it is a member.
@@ -117,5 +143,17 @@ async fn probe(address: &Address, certificates: Option<&Certificates>) -> Result
             response => response.map(Response::into_inner).map_err(ApiError::from),
         }
     };
-    timeout(PROBE_TIMEOUT, probed).await.unwrap_or(Err(ApiError::DeadlineExceeded))
+    let response = timeout(PROBE_TIMEOUT, probed).await.unwrap_or(Err(ApiError::DeadlineExceeded))?;
+    let expects_this_node = response.founders.iter().any(|ticket| ticket[..] == nobody.store_id);
+    if !response.origin.is_empty() || !response.ticket.is_empty() || expects_this_node {
+        return Ok(response);
+    }
+    // A member of an earlier release names no origin. But it compares the cluster's id before it says that a node is no member.
+    match join::confirm(address, certificates, nobody, feature_level).await {
+        Err(ApiError::MembersUnchanged { why }) if why.contains("another cluster") => {
+            Err(ApiError::MembersUnchanged { why: FOREIGN.to_owned() })
+        }
+        Err(error) if !removal::says_removed(&error) => Err(error),
+        Ok(_) | Err(_) => Ok(response),
+    }
 }

@@ -6398,6 +6398,10 @@ pub struct AddMember {
     /// Do not promote the node to voter automatically.
     #[prost(bool, tag = "3")]
     pub stays_learner: bool,
+    /// The member that has lost its data directory while it moved to this address. The new member takes over its vote, as it does
+    /// that of a member with the same address. 0: none.
+    #[prost(uint64, tag = "4")]
+    pub moved_id: u64,
 }
 /// Makes a learner a voter as soon as its log has caught up.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6581,6 +6585,9 @@ pub struct MemberInfo {
     /// The member was told to drain.
     #[prost(bool, tag = "39")]
     pub draining: bool,
+    /// The member leads with a time that nothing has confirmed, so it removes nothing by age.
+    #[prost(bool, tag = "40")]
+    pub removal_waits_for_clock: bool,
 }
 /// Checks of one boundary's conditions that used more than a tenth of the scan budget. As the boundary grows, such
 /// conditions will be refused.

@@ -9,6 +9,10 @@ pub struct ProbeResponse {
     /// The tickets of the directories with which this member founded its cluster.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub founders: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// The cluster id that `id_token` and `initial_members` gave when the cluster was founded, before any restore or `force-new`.
+    /// Empty: an earlier release.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub origin: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JoinRequest {
@@ -27,6 +31,12 @@ pub struct JoinRequest {
     /// As in `AppendEntriesResponse`.
     #[prost(uint32, tag = "5")]
     pub feature_level: u32,
+    /// As in `ProbeResponse`. If it is set, any other cluster refuses the node.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub origin: ::prost::bytes::Bytes,
+    /// As in `tidemark.v1.AddMember`.
+    #[prost(uint64, tag = "7")]
+    pub moved_id: u64,
 }
 /// Nested message and enum types in `JoinRequest`.
 pub mod join_request {
@@ -770,6 +780,9 @@ pub struct DescribeResponse {
     pub scrub_activity: ::prost::alloc::string::String,
     #[prost(bool, tag = "32")]
     pub draining: bool,
+    /// As in `tidemark.v1.MemberInfo`.
+    #[prost(bool, tag = "33")]
+    pub removal_waits_for_clock: bool,
 }
 /// As `tidemark.v1.CostlyCondition`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -122,6 +122,11 @@ fn what_depends_on_the_leader_is_named() {
     let purged =
         said(|cluster| (cluster.members[0].first_log_index, cluster.members[2].last_log_index) = (4_000, 9));
     assert_eq!(purged, ["Problem: node 3 is behind the leader's log and needs a snapshot", "writes go on"]);
+    let held = said(|cluster| cluster.members[0].removal_waits_for_clock = true);
+    assert!(
+        held[0].starts_with("Warning: node 1 leads with a time that no majority has confirmed"),
+        "{held:?}"
+    );
     let stamps = said(|cluster| cluster.members[0].stamp_offset_ms = Some(-501));
     assert_eq!(stamps[0], "Problem: the replicated clock is 0.5s behind the voters' clocks");
 }

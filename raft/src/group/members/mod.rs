@@ -8,7 +8,11 @@
 
 mod plan;
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use openraft::{
     AsyncRuntime, ChangeMembers, Instant as _, ServerState,
@@ -25,7 +29,7 @@ use tokio::{
     time::Instant,
 };
 
-use self::plan::{Situation, Step};
+use self::plan::{CAUGHT_UP_ENTRIES, Situation, Step};
 use super::Raft;
 use crate::{
     error::ChangeError,
@@ -238,13 +242,26 @@ impl<RT: AsyncRuntime> Members<RT> {
             .filter(|(_, at)| at.as_ref().is_some_and(|at| at.elapsed() < self.patience))
             .map(|(node_id, _)| *node_id)
             .chain([self.own_id]);
-        let matched =
-            replication.iter().filter_map(|(node_id, log_id)| Some((*node_id, log_id.as_ref()?.index)));
+        let matched: BTreeMap<NodeId, u64> = replication
+            .iter()
+            .filter_map(|(node_id, log_id)| Some((*node_id, log_id.as_ref()?.index)))
+            .collect();
+        let applied = metrics.last_applied.as_ref().map_or(0, |log_id| log_id.index);
+        let lacking_bytes = stored.membership().non_write_voter_ids().map(|node_id| {
+            let next = matched.get(&node_id).map_or(0, |index| index + 1);
+            // With more entries it is behind anyway.
+            (node_id, self.replica.log.entry_bytes(next..=applied.min(next + CAUGHT_UP_ENTRIES)))
+        });
+        let moved = stored.membership().nodes().filter_map(|(node_id, _)| {
+            Some((*node_id, self.replica.environment.transport.moved_to(*node_id)?))
+        });
         let situation = Situation {
             own_id: self.own_id,
             membership: stored.membership().clone(),
             last_index: metrics.last_log_index.unwrap_or(0),
-            matched: matched.collect(),
+            lacking_bytes: lacking_bytes.collect(),
+            moved: moved.collect(),
+            matched,
             unapplied: replication
                 .keys()
                 .map(|node_id| (*node_id, self.contacts.unapplied(*node_id)))

@@ -1,10 +1,14 @@
 //! Plans the next single step of a membership change. Pure, so that every case can be tested.
 //!
 //! **Invariant**: a step never leaves the cluster without voters, nor with voters of which no majority answers.
+//!
+//! **Invariant**: the leader gives no address a second vote unasked. Only one node can run there (ADR 043).
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use openraft::ChangeMembers;
+use tidemark_state_machine::seeded;
 
 use crate::{
     error::ChangeError,
@@ -14,6 +18,12 @@ use crate::{
 
 /// Entries that a member may lack and still count as caught up: what is on its way under full load.
 pub(super) const CAUGHT_UP_ENTRIES: u64 = 64;
+
+/// Bytes of committed entries that a learner may lack and still count as caught up. A commit may have to wait for them.
+const CAUGHT_UP_BYTES: u64 = 4 << 20;
+
+/// The store of a member that was displaced before a leader had heard it. No directory has it, so none can take the id.
+const LOST_STORE: Bytes = Bytes::from_static(&[0; 16]);
 
 /// Entries that a member may have yet to apply and still count as caught up. A new leader applies them before it takes writes.
 pub(super) const UNAPPLIED_ENTRIES: u64 = 1_024;
@@ -30,6 +40,10 @@ pub(super) struct Situation {
     pub(super) last_index: u64,
     /// Index of the last entry that each member is known to have.
     pub(super) matched: BTreeMap<NodeId, u64>,
+    /// Bytes of the committed entries that each learner lacks.
+    pub(super) lacking_bytes: BTreeMap<NodeId, u64>,
+    /// Addresses from the leader's configuration, which the membership may not have yet.
+    pub(super) moved: BTreeMap<NodeId, String>,
     /// Committed entries that each member has yet to apply.
     pub(super) unapplied: BTreeMap<NodeId, u64>,
     /// Members that have answered just now.
@@ -66,11 +80,12 @@ impl Situation {
                 }
                 self.remove(*node_id)
             }
+            MemberChange::Move { node_id, address } => self.follow_move(*node_id, address),
         }
     }
 
     /// The step that the leader takes unasked: end an unfinished joint membership, record what it has `heard` of
-    /// members, or promote a learner that has caught up.
+    /// members, or give a vote to the member that should have it.
     pub(super) fn duty(&self, known: impl Fn(NodeId, &Member) -> Option<Member>) -> Option<Step> {
         if let Some(step) = self.out_of_joint() {
             return Some(step);
@@ -83,11 +98,60 @@ impl Situation {
         if !noted.is_empty() {
             return Some(ChangeMembers::SetNodes(noted));
         }
-        let ready = |node_id: NodeId| !self.is_voter(node_id) && self.check_caught_up(node_id).is_ok();
-        let (node_id, member) =
-            self.membership.nodes().find(|(node_id, member)| member.becomes_voter && ready(**node_id))?;
-        let joined = Member { becomes_voter: false, ..member.clone() };
-        Some(ChangeMembers::Batch(vec![set(*node_id, joined), ChangeMembers::AddVoterIds([*node_id].into())]))
+        self.membership.nodes().find_map(|(node_id, member)| self.seat(*node_id, member))
+    }
+
+    /// Promotes a learner that has caught up, and in the same change demotes the voters whose address it has taken. An earlier
+    /// release has promoted such a learner beside them, so a voter displaces them too.
+    fn seat(&self, node_id: NodeId, member: &Member) -> Option<Step> {
+        let address = self.address(node_id);
+        let is_displaced = |other: &NodeId| *other != node_id && !seeded!(RejoinAddsVoter);
+        let displaced: BTreeSet<NodeId> = self.voters_at(address).filter(is_displaced).collect();
+        let is_due = if self.is_voter(node_id) {
+            !displaced.is_empty() && self.heard.contains(&node_id)
+        } else {
+            member.becomes_voter && self.check_caught_up(node_id).is_ok()
+        };
+        // Both count as heard for a moment after a quick restart, and the vote would go back and forth.
+        if !is_due || !displaced.is_disjoint(&self.heard) {
+            return None;
+        }
+        let seated = Member { becomes_voter: false, ..member.clone() };
+        let mut steps = vec![set(node_id, seated), ChangeMembers::AddVoterIds([node_id].into())];
+        for old_id in displaced {
+            let known = self.membership.get_node(&old_id)?.store_id.clone();
+            let store_id = if known.is_empty() { LOST_STORE } else { known };
+            // If its volume had only failed to mount, it gets the vote back in the same way.
+            let old = Member { address: address.to_owned(), store_id, becomes_voter: true };
+            steps.extend([set(old_id, old), ChangeMembers::RemoveVoters([old_id].into())]);
+        }
+        Some(ChangeMembers::Batch(steps))
+    }
+
+    fn follow_move(&self, node_id: NodeId, address: &str) -> Result<Option<Step>, ChangeError> {
+        let is_recorded = |id| self.member(id).is_ok_and(|voter| voter.address == address);
+        if self.voters_at(address).next().is_some() || self.membership.voter_ids().any(is_recorded) {
+            return Ok(None);
+        }
+        match self.voters_at(self.address(node_id)).next() {
+            None => Ok(None),
+            Some(voter) if self.heard.contains(&voter) => Err(ChangeError::NotMoved(voter)),
+            Some(voter) => {
+                Ok(Some(set(voter, Member { address: address.to_owned(), ..self.member(voter)?.clone() })))
+            }
+        }
+    }
+
+    /// Where the leader calls a member; empty if it is none.
+    fn address(&self, node_id: NodeId) -> &str {
+        let recorded = self.membership.get_node(&node_id).map(|member| &member.address);
+        self.moved.get(&node_id).or(recorded).map_or("", String::as_str)
+    }
+
+    fn voters_at(&self, address: &str) -> impl Iterator<Item = NodeId> {
+        self.membership
+            .voter_ids()
+            .filter(move |voter| !address.is_empty() && self.address(*voter) == address)
     }
 
     /// Checks that `node_id` can take leadership over: while it is handed over, no node takes writes.
@@ -104,7 +168,8 @@ impl Situation {
             return Err(ChangeError::Silent(node_id));
         }
         let entries = self.last_index.saturating_sub(self.matched.get(&node_id).copied().unwrap_or(0));
-        if entries > CAUGHT_UP_ENTRIES {
+        let bytes = self.lacking_bytes.get(&node_id).copied().unwrap_or(0);
+        if entries > CAUGHT_UP_ENTRIES || bytes > CAUGHT_UP_BYTES {
             return Err(ChangeError::Behind { node_id, entries });
         }
         let entries = self.unapplied.get(&node_id).copied().unwrap_or(0);
@@ -119,7 +184,12 @@ impl Situation {
 
     fn add(&self, node_id: NodeId, member: &Member) -> Result<Option<Step>, ChangeError> {
         match self.membership.get_node(&node_id) {
-            None => Ok(Some(ChangeMembers::AddNodes([(node_id, member.clone())].into()))),
+            None => {
+                let is_learner_again = !member.store_id.is_empty() && self.has_only_learners(&member.address);
+                let member =
+                    Member { becomes_voter: member.becomes_voter && !is_learner_again, ..member.clone() };
+                Ok(Some(ChangeMembers::AddNodes([(node_id, member)].into())))
+            }
             Some(known) if member.store_id.is_empty() || known.store_id == member.store_id => Ok(None),
             // The id was reserved for a node whose store was not yet known.
             Some(known) if known.store_id.is_empty() && !self.is_voter(node_id) => {
@@ -127,6 +197,12 @@ impl Situation {
             }
             Some(_) => Err(ChangeError::IdTaken(node_id)),
         }
+    }
+
+    /// Whether the members at `address` were meant to have no vote. A lost volume must not give them one.
+    fn has_only_learners(&self, address: &str) -> bool {
+        let mut there = self.membership.nodes().filter(|(id, _)| self.address(**id) == address).peekable();
+        there.peek().is_some() && there.all(|(id, member)| !self.is_voter(*id) && !member.becomes_voter)
     }
 
     fn remove(&self, node_id: NodeId) -> Result<Option<Step>, ChangeError> {
@@ -177,8 +253,6 @@ fn set(node_id: NodeId, member: Member) -> Step {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-
     use super::*;
 
     fn member(node_id: NodeId) -> Member {
@@ -198,8 +272,8 @@ mod tests {
             membership: Membership::new(configs, nodes).expect("every voter is a member"),
             last_index: 1_000,
             matched: members.iter().map(|id| (*id, 1_000)).collect(),
-            unapplied: BTreeMap::new(),
             heard: members.iter().copied().collect(),
+            ..Situation::default()
         }
     }
 
@@ -253,6 +327,9 @@ mod tests {
         learner.matched.insert(2, 1_000 - CAUGHT_UP_ENTRIES - 1);
         assert_eq!(learner.duty(|_, _| None), None);
         learner.matched.insert(2, 1_000 - CAUGHT_UP_ENTRIES);
+        learner.lacking_bytes.insert(2, CAUGHT_UP_BYTES + 1);
+        assert_eq!(learner.duty(|_, _| None), None, "the entries are few, but large");
+        learner.lacking_bytes.insert(2, CAUGHT_UP_BYTES);
         learner.unapplied.insert(2, UNAPPLIED_ENTRIES + 1);
         assert_eq!(learner.duty(|_, _| None), None, "it could lead next, and would keep all waiting");
         learner.unapplied.insert(2, UNAPPLIED_ENTRIES);
@@ -278,6 +355,70 @@ mod tests {
         let swapped = situation(&[&[1, 2, 4]], &[1, 2, 3, 4]);
         assert_eq!(swapped.towards(&replace), Ok(Some(ChangeMembers::RemoveNodes([3].into()))));
         assert_eq!(situation(&[&[1, 2, 4]], &[1, 2, 4]).towards(&replace), Ok(None));
+    }
+
+    impl Situation {
+        fn edit(&mut self, node_id: NodeId, edit: impl FnOnce(&mut Member)) {
+            let mut nodes: BTreeMap<_, _> =
+                self.membership.nodes().map(|(id, node)| (*id, node.clone())).collect();
+            edit(nodes.get_mut(&node_id).unwrap());
+            self.membership = Membership::new(self.membership.get_joint_config().clone(), nodes).unwrap();
+        }
+    }
+
+    /// Node 4 has the address of node 3, which is silent.
+    fn rejoined(voters: &[NodeId]) -> Situation {
+        let mut rejoined = situation(&[voters], &[1, 2, 3, 4]);
+        rejoined.edit(4, |new| (new.address, new.becomes_voter) = (member(3).address, !voters.contains(&4)));
+        rejoined.heard.remove(&3);
+        rejoined
+    }
+
+    fn swap(store_id: Bytes) -> Option<Step> {
+        Some(ChangeMembers::Batch(vec![
+            set(4, Member { address: member(3).address, ..member(4) }),
+            ChangeMembers::AddVoterIds([4].into()),
+            set(3, Member { store_id, becomes_voter: true, ..member(3) }),
+            ChangeMembers::RemoveVoters([3].into()),
+        ]))
+    }
+
+    #[test]
+    fn a_member_at_the_address_of_a_silent_voter_takes_its_vote_in_one_step() {
+        for voters in [&[1, 2, 3][..], &[1, 2, 3, 4]] {
+            let mut rejoined = rejoined(voters);
+            assert_eq!(rejoined.duty(|_, _| None), swap(member(3).store_id));
+            rejoined.edit(3, |old| old.store_id.clear());
+            assert_eq!(rejoined.duty(|_, _| None), swap(LOST_STORE), "its id must not look reserved");
+            rejoined.heard.insert(3);
+            assert_eq!(rejoined.duty(|_, _| None), None);
+            rejoined.heard.retain(|id| *id < 3);
+            assert_eq!(rejoined.duty(|_, _| None), None);
+        }
+    }
+
+    #[test]
+    fn a_voter_that_has_moved_is_displaced_at_its_new_address() {
+        let mut moved = rejoined(&[1, 2, 3]);
+        moved.edit(3, |old| old.address = "old:3".to_owned());
+        let change = MemberChange::Move { node_id: 3, address: member(3).address };
+        assert_eq!(moved.towards(&change), Ok(Some(set(3, member(3)))));
+        moved.heard.insert(3);
+        assert_eq!(moved.towards(&change), Err(ChangeError::NotMoved(3)));
+        moved.heard.remove(&3);
+        moved.moved.insert(3, member(3).address);
+        assert_eq!(moved.towards(&change), Ok(None));
+        assert_eq!(moved.duty(|_, _| None), swap(member(3).store_id));
+    }
+
+    #[test]
+    fn a_learner_that_loses_its_directory_stays_a_learner() {
+        for (old_id, becomes_voter) in [(2, true), (3, false)] {
+            let new = Member { address: member(old_id).address, becomes_voter: true, ..member(4) };
+            let add = MemberChange::AddLearner { node_id: 4, member: new.clone() };
+            let added = ChangeMembers::AddNodes([(4, Member { becomes_voter, ..new })].into());
+            assert_eq!(situation(&[&[1, 2]], &[1, 2, 3]).towards(&add), Ok(Some(added)));
+        }
     }
 
     #[test]
