@@ -44,13 +44,17 @@ impl<S: Store> Call<S> {
         Ok(pb::CreateIndexResponse {})
     }
 
+    /// As in Orisun, the index need not exist.
     pub(crate) async fn drop_index(
         &self,
         request: pb::DropIndexRequest,
     ) -> Result<pb::DropIndexResponse, ApiError> {
         let request =
             v1::DropIndexRequest { boundary: self.real(request.boundary).await?, name: request.name };
-        ask!(self, drop_index(request)).map(|_| pb::DropIndexResponse {})
+        match ask!(self, drop_index(request)) {
+            Ok(_) | Err(ApiError::NotFound { .. }) => Ok(pb::DropIndexResponse {}),
+            Err(error) => Err(error),
+        }
     }
 
     pub(crate) async fn get_index(

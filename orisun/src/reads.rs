@@ -56,7 +56,7 @@ impl<S: Store> Call<S> {
         }
         let read = v1::ReadEventsRequest {
             boundary: request.boundary,
-            query: convert::query(request.query, self.type_key()),
+            query: convert::query(request.query, self.type_key())?,
             from_position,
             count: request.count.into(),
             direction: direction.into(),
@@ -107,12 +107,14 @@ impl<S: Store> Call<S> {
         request: pb::GetLatestByCriteriaRequest,
     ) -> Result<pb::GetLatestByCriteriaResponse, ApiError> {
         let pb::GetLatestByCriteriaRequest { boundary, criteria } = request;
-        let asked = || criteria.iter().map(|one| convert::criterion(one.clone(), self.type_key())).collect();
+        let asked = || -> Result<Vec<_>, _> {
+            criteria.iter().map(|one| convert::criterion(one.clone(), self.type_key())).collect()
+        };
         let events = if self.is_admin(&boundary).await? {
             vec![None; criteria.len()]
         } else {
-            match self.latest(&boundary, asked()).await {
-                Err(ApiError::ScanBudgetExceeded { .. }) => self.latest_by_reads(&boundary, asked()).await?,
+            match self.latest(&boundary, asked()?).await {
+                Err(ApiError::ScanBudgetExceeded { .. }) => self.latest_by_reads(&boundary, asked()?).await?,
                 found => found?,
             }
         };
@@ -190,14 +192,11 @@ impl<S: Store> Call<S> {
         request: pb::GetWriteContextRequest,
     ) -> Result<pb::WriteContext, ApiError> {
         let pb::GetWriteContextRequest { boundary, write_id } = request;
-        let is_of_orisun = write_id
-            .split_once(':')
-            .is_some_and(|(commit, prepare)| commit.parse::<i64>().and(prepare.parse::<i64>()).is_ok());
         let boundary = self.real(boundary).await?;
         let request =
             v1::GetWriteContextRequest { boundary, write_id: write_id.clone(), ..Default::default() };
         match ask!(self, get_write_context(request)) {
-            Err(error) if is_of_orisun && error.field() == Some("write_id") => {
+            Err(error) if convert::is_write_id_of_orisun(&write_id) && error.field() == Some("write_id") => {
                 Err(ApiError::NotFound { what: format!("the context of Orisun's save {write_id}") })
             }
             context => {

@@ -23,8 +23,8 @@ impl<S: Store> Call<S> {
     ) -> Result<pb::WriteResult, ApiError> {
         let pb::SaveQuery { expected_position, subset_query } = request.query.unwrap_or_default();
         let position = expected_position.map_or(NO_MATCH, Into::into);
-        let observed =
-            convert::query(subset_query, self.type_key()).map(|query| v1::Observation::at(query, position));
+        let observed = convert::condition(subset_query, self.type_key())?
+            .map(|query| v1::Observation::at(query, position));
         self.save(request.boundary, request.events, observed.into_iter().collect()).await
     }
 
@@ -32,17 +32,16 @@ impl<S: Store> Call<S> {
         &self,
         request: pb::SaveEventsV2Request,
     ) -> Result<pb::WriteResult, ApiError> {
-        let observation = |observed: pb::ConsistencyObservation| v1::Observation {
-            query: convert::query(observed.query, self.type_key()),
-            position: observed.position.map(Into::into),
-            after: None,
-        };
-        self.save(
-            request.boundary,
-            request.events,
-            request.consistency.into_iter().map(observation).collect(),
-        )
-        .await
+        let mut consistency = Vec::with_capacity(request.consistency.len());
+        for observed in request.consistency {
+            let query = convert::condition(observed.query, self.type_key())?;
+            consistency.push(v1::Observation {
+                query,
+                position: observed.position.map(Into::into),
+                after: None,
+            });
+        }
+        self.save(request.boundary, request.events, consistency).await
     }
 
     async fn save(

@@ -41,9 +41,13 @@ impl<S: Store> Call<S> {
         self,
         request: pb::CatchUpSubscribeToEventStoreRequest,
     ) -> BoxStream<'static, Result<pb::Event, Status>> {
+        let query = match convert::query(request.query, self.type_key()) {
+            Ok(query) => query,
+            Err(error) => return stream::iter([Err(self.status(error))]).boxed(),
+        };
         let request = v1::CatchUpSubscribeToEventsRequest {
             boundary: request.boundary,
-            query: convert::query(request.query, self.type_key()),
+            query,
             after_position: request.after_position.map(convert::rounded_down),
             subscriber_name: request.subscriber_name,
             ..Default::default()

@@ -2,9 +2,11 @@
 
 pub(crate) mod event;
 pub(crate) mod index;
+mod query;
 
 use tidemark_proto::v1;
 
+pub(crate) use self::query::{condition, criterion, query, stored_observation};
 use crate::pb;
 
 /// The name of an event's type in `tidemark.v1`, and in Orisun since 0.12.
@@ -48,31 +50,8 @@ fn key(key: String, type_key: &str) -> String {
     if !key.is_empty() && key == type_key { STORE_TYPE_KEY.to_owned() } else { key }
 }
 
-pub(crate) fn criterion(criterion: pb::Criterion, type_key: &str) -> v1::Criterion {
-    let tag = |tag: pb::Tag| v1::Tag {
-        key: key(tag.key, type_key),
-        operator: tag.operator,
-        value: tag.value,
-        ..Default::default()
-    };
-    v1::Criterion { tags: criterion.tags.into_iter().map(tag).collect() }
-}
-
-/// Nothing if it has no criteria.
-pub(crate) fn query(query: Option<pb::Query>, type_key: &str) -> Option<v1::Query> {
-    let criteria = Some(query?.criteria).filter(|criteria| !criteria.is_empty())?;
-    Some(criteria.into_iter().map(|one| criterion(one, type_key)).collect())
-}
-
-/// Only releases that call the type `__eventType` can read write contexts, so that key stays.
-pub(crate) fn stored_observation(observation: v1::Observation) -> pb::ConsistencyObservation {
-    let tag = |tag: v1::Tag| pb::Tag { key: tag.name().to_owned(), value: tag.value, operator: tag.operator };
-    let criterion =
-        |criterion: v1::Criterion| pb::Criterion { tags: criterion.tags.into_iter().map(tag).collect() };
-    pb::ConsistencyObservation {
-        query: observation
-            .query
-            .map(|query| pb::Query { criteria: query.criteria.into_iter().map(criterion).collect() }),
-        position: observation.position.or(observation.after).map(Into::into),
-    }
+/// Orisun's have the form `COMMIT:PREPARE`.
+pub(crate) fn is_write_id_of_orisun(text: &str) -> bool {
+    text.split_once(':')
+        .is_some_and(|(commit, prepare)| commit.parse::<i64>().and(prepare.parse::<i64>()).is_ok())
 }

@@ -1,25 +1,34 @@
 //! Compares the copy with the source, byte for byte, before the boundary opens.
+//!
+//! The copy and that comparison both read ascending. Orisun on PostgreSQL hides events from such reads while an older transaction
+//! is open, so the source is also counted in descending order, which hides nothing.
 
 use std::{cmp::Ordering, collections::VecDeque};
 
 use bytes::Bytes;
 use tidemark_client::Client;
-use tidemark_orisun::{COPIED_POSITIONS_END, EVENT_TYPE_KEY};
+use tidemark_orisun::{COPIED_POSITIONS_END, EVENT_TYPE_KEY, pb};
 use tidemark_proto::v1::TakeBackupRequest;
 use tidemark_raft::backup::Reader;
 use tidemark_storage::{BoundaryHash, EventKey, Position, key, tables};
 
-use super::{rows::Rows, source::Pages};
+use super::{
+    rows::Rows,
+    source::{Extent, Pages, Source},
+};
 use crate::{
     exit::CliError,
+    output::counted,
     transfer::export::{ChannelReader, read_backup},
 };
 
 type Row = (Bytes, Bytes);
 
+const ALREADY_OPEN: &str = "it is open already: choose another name with --as, or delete it first";
+
 /// What a boundary holds that equals its source.
 pub(super) struct Compared {
-    pub(super) events: u64,
+    pub(super) extent: Extent,
     pub(super) latest_ms: u64,
     pub(super) own_type_fields: u64,
 }
@@ -31,8 +40,34 @@ impl Compared {
     }
 }
 
-/// Fails at the first difference. Events that were saved in this cluster do not count.
+/// Compares `boundary` with the `original` one of the source. Events that were saved in this cluster do not count.
 pub(super) async fn compare(
+    client: &Client,
+    source: &Source,
+    original: &str,
+    boundary: &str,
+    is_open: bool,
+) -> Result<Compared, CliError> {
+    let forwards = compare_rows(client, source.pages(original, None, pb::Direction::Asc), boundary, is_open);
+    let (compared, backwards) = tokio::try_join!(forwards, source.count_backwards(original))?;
+    if backwards == compared.extent && source.newest(original).await? == backwards.newest {
+        return Ok(compared);
+    }
+    let advice = if is_open {
+        ALREADY_OPEN
+    } else {
+        "it stays closed. Stop the programs that save. On PostgreSQL, also end the open transactions of all databases \
+         (see backend_xid in pg_stat_activity), which hide newer events. Then run this command again"
+    };
+    let why = format!(
+        "boundary {boundary} has the {} that Orisun returns in ascending order, but a descending read finds more",
+        counted(compared.extent.events, "event")
+    );
+    Err(CliError::Refused(why).advise(advice))
+}
+
+/// Fails at the first difference.
+async fn compare_rows(
     client: &Client,
     pages: Pages,
     boundary: &str,
@@ -41,11 +76,11 @@ pub(super) async fn compare(
     let (mut pages, boundary) = (pages.read_ahead(), boundary.to_owned());
     let request = TakeBackupRequest { boundary: boundary.clone(), ..Default::default() };
     let check = move |backup| {
-        let (mut rows, mut events) = (Rows::new(&boundary), 0);
+        let (mut rows, mut extent) = (Rows::new(&boundary), Extent::default());
         let mut copies = Copies { backup, boundary: &boundary, rows: VecDeque::new(), has_ended: false };
         let differs = |difference| {
             let advice = if is_open {
-                "it is open already: choose another name with --as, or delete it first".to_owned()
+                ALREADY_OPEN.to_owned()
             } else {
                 format!(
                     "it stays closed. If a program still saves, stop it and run this command again; otherwise start over \
@@ -57,13 +92,13 @@ pub(super) async fn compare(
         };
         while let Some(page) = pages.blocking_recv().transpose()? {
             for event in page {
+                extent = Extent { events: extent.events + 1, newest: event.position };
                 difference(Some(rows.of(event)?), copies.next()?)
                     .map_or(Ok(()), |found| Err(differs(found)))?;
-                events += 1;
             }
         }
         difference(None, copies.next()?).map_or(Ok(()), |found| Err(differs(found)))?;
-        Ok(Compared { events, latest_ms: rows.latest_ms, own_type_fields: rows.own_type_fields })
+        Ok(Compared { extent, latest_ms: rows.latest_ms, own_type_fields: rows.own_type_fields })
     };
     read_backup(client, request, check).await
 }

@@ -7,6 +7,7 @@ mod source;
 use std::{
     io::{self, BufRead},
     path::PathBuf,
+    time::UNIX_EPOCH,
 };
 
 use clap::Args;
@@ -26,10 +27,14 @@ use super::{
     upload::{IN_FLIGHT, Upload},
 };
 use crate::{
+    arguments::time::moment,
     exit::{CliError, file_error},
-    output::{Output, counted, printable, progress, warn},
+    output::{Output, counted, duration_ms, printable, progress, warn},
     signals,
 };
+
+/// Clocks that are in order differ by less.
+const UNREMARKED_WAIT_MS: u64 = 5_000;
 
 /// Copies the boundaries of a running Orisun server, with their positions, dates and indexes
 ///
@@ -82,6 +87,10 @@ fn password(args: &ImportOrisunArgs) -> Result<String, CliError> {
     Ok(line.map_err(file_error("read", &args.password_file))?.trim_start_matches('\u{feff}').to_owned())
 }
 
+fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}
+
 /// The import of one boundary.
 struct Import<'i> {
     client: &'i Client,
@@ -101,7 +110,7 @@ impl Import<'_> {
             ..Default::default()
         };
         // A wrong address, password or name must not leave a boundary behind.
-        self.source.probe(&self.boundary.name).await?;
+        self.source.newest(&self.boundary.name).await?;
         let incarnation = match self.client.begin_import(definition.clone()).await {
             Ok(boundary) => boundary.incarnation,
             Err(error @ Error::Api(ApiError::BoundaryExists { .. })) => {
@@ -112,8 +121,10 @@ impl Import<'_> {
         self.copy(incarnation).await?;
         if only_prepares {
             let events = self.client.get_boundary(name.as_str()).await?.statistics.unwrap_or_default().events;
+            let latest_ms = self.source.latest_date_ms(&self.boundary.name, now_ms()).await?;
+            let wait_ms = self.warn_of_future(latest_ms, "let the programs save until then");
             return output.result(
-                &json!({"boundary": name, "state": "importing", "events": events}),
+                &json!({"boundary": name, "state": "importing", "events": events, "wait_ms": wait_ms}),
                 format!(
                     "boundary {name} has {} so far; stop the programs that save, then run this command without --prepare",
                     counted(events, "event")
@@ -132,6 +143,10 @@ impl Import<'_> {
                 error => error.into(),
             })?;
         }
+        self.warn_of_future(
+            compared.latest_ms,
+            "interrupt this command, start the programs against Orisun again, and repeat it then",
+        );
         let head = Head { definition, clock_ms: compared.latest_ms, last_event_id: 0, removed_to: None };
         finish(self.client, &head, incarnation).await?;
         self.report(&compared, output)
@@ -147,8 +162,23 @@ impl Import<'_> {
     }
 
     async fn compare(&self, is_open: bool) -> Result<Compared, CliError> {
-        let pages = self.source.pages(&self.boundary.name, None, pb::Direction::Asc);
-        compare(self.client, pages, &self.name, is_open).await
+        compare(self.client, self.source, &self.boundary.name, &self.name, is_open).await
+    }
+
+    /// A query by time would miss events that are dated after the cluster's clock, so the boundary waits for their dates.
+    /// Returns for how long.
+    fn warn_of_future(&self, latest_ms: u64, meanwhile: &str) -> u64 {
+        let wait_ms = latest_ms.saturating_sub(now_ms());
+        if wait_ms > UNREMARKED_WAIT_MS {
+            warn(format!(
+                "events of {} are dated up to {} in the future, so it cannot open before {}. Orisun writes such dates if \
+                 its clock is ahead, or the time zone of its PostgreSQL sessions is west of UTC. Correct that, and {meanwhile}",
+                self.name,
+                duration_ms(wait_ms),
+                moment(latest_ms),
+            ));
+        }
+        wait_ms
     }
 
     async fn copy(&self, incarnation: u64) -> Result<(), CliError> {
@@ -197,7 +227,7 @@ impl Import<'_> {
     }
 
     fn report(&self, compared: &Compared, output: Output) -> Result<(), CliError> {
-        let Compared { events, own_type_fields, .. } = *compared;
+        let (events, own_type_fields) = (compared.extent.events, compared.own_type_fields);
         if own_type_fields > 0 {
             warn(format!(
                 "{} of {} a field {EVENT_TYPE_KEY} that differs from the type: set orisun.event_type_key to \"\" on all \

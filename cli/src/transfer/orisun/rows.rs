@@ -65,12 +65,9 @@ impl Rows {
         }
         let write_index = u32::try_from(prepare_position - self.save.prepare_position)
             .map_err(|_| "it is too far from the first event of its save")?;
-        let date_ms = event
-            .date_created
-            .and_then(|date| date.seconds.checked_mul(1_000)?.checked_add((date.nanos / 1_000_000).into()))
-            .filter(|date_ms| *date_ms > commit_position)
-            .ok_or("it has no valid date")?
-            .unsigned_abs();
+        let date_ms = date_ms(&event)
+            .filter(|date_ms| *date_ms > commit_position.unsigned_abs())
+            .ok_or("it has no valid date")?;
         self.latest_ms = self.latest_ms.max(date_ms);
         let event = v1::EventToSave::from(pb::EventToSave {
             event_id: event.event_id,
@@ -102,4 +99,9 @@ impl Rows {
         };
         Ok((tables::event_key(&EventKey::at(self.hash, position)), stored.encode_to_vec().into()))
     }
+}
+
+pub(super) fn date_ms(event: &pb::Event) -> Option<u64> {
+    let date = event.date_created?;
+    date.seconds.checked_mul(1_000)?.checked_add((date.nanos / 1_000_000).into())?.try_into().ok()
 }

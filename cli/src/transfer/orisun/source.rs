@@ -11,6 +11,7 @@ use tidemark_proto::{outbound, with_causes};
 use tokio::sync::mpsc;
 use tonic::{Code, Request, Status, metadata::AsciiMetadataValue, transport::Channel};
 
+use super::rows::date_ms;
 use crate::{exit::CliError, output::printable};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -23,6 +24,16 @@ const PAGE_EVENTS_MIN: u32 = 2;
 
 /// Pages grow while they are smaller than this.
 const SMALL_PAGE_BYTES: usize = 4 << 20;
+
+/// No time zone is further from UTC.
+const ZONE_OFFSET_MAX_MS: u64 = 14 * 3_600_000;
+
+/// Which events a read of a whole boundary has returned.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) struct Extent {
+    pub(super) events: u64,
+    pub(super) newest: Option<pb::Position>,
+}
 
 #[derive(Clone)]
 pub(super) struct Source {
@@ -91,11 +102,34 @@ impl Source {
         Ok(vec![all.into_iter().find(|one| one.name == name).unwrap_or_else(unlisted)])
     }
 
-    /// Fails if the boundary cannot be read.
-    pub(super) async fn probe(&self, boundary: &str) -> Result<(), CliError> {
+    /// The position of the newest event.
+    pub(super) async fn newest(&self, boundary: &str) -> Result<Option<pb::Position>, CliError> {
         let mut pages = self.pages(boundary, None, pb::Direction::Desc);
         pages.request.count = PAGE_EVENTS_MIN;
-        pages.next().await.map(drop)
+        Ok(pages.next().await?.and_then(|page| page.first()?.position))
+    }
+
+    /// Counts the events from the newest to the oldest.
+    pub(super) async fn count_backwards(&self, boundary: &str) -> Result<Extent, CliError> {
+        let (mut pages, mut extent) = (self.pages(boundary, None, pb::Direction::Desc), Extent::default());
+        while let Some(page) = pages.next().await? {
+            extent.newest = extent.newest.or(page.first().and_then(|event| event.position));
+            extent.events += page.len() as u64;
+        }
+        Ok(extent)
+    }
+
+    /// The latest date of the events that a time zone can have moved to after `now_ms`; 0 if there are none.
+    pub(super) async fn latest_date_ms(&self, boundary: &str, now_ms: u64) -> Result<u64, CliError> {
+        let (mut pages, mut latest_ms) = (self.pages(boundary, None, pb::Direction::Desc), 0);
+        while let Some(page) = pages.next().await? {
+            let dates = || page.iter().filter_map(date_ms);
+            latest_ms = dates().fold(latest_ms, u64::max);
+            if dates().any(|date_ms| date_ms + ZONE_OFFSET_MAX_MS < now_ms) {
+                break;
+            }
+        }
+        Ok(latest_ms)
     }
 
     /// For the progress bar only.

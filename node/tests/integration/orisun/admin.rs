@@ -116,7 +116,11 @@ async fn an_index_is_ready_when_its_call_returns() {
     assert_eq!(program.store().get_index(get.clone()).await.unwrap().into_inner().index, Some(ready.clone()));
     let listed = program.store().list_indexes(pb::ListIndexesRequest { boundary: boundary.clone() }).await;
     assert_eq!(listed.unwrap().into_inner().indexes, [ready]);
-    program.store().drop_index(pb::DropIndexRequest { boundary, name }).await.unwrap();
+    let dropped = pb::DropIndexRequest { boundary, name };
+    program.store().drop_index(dropped.clone()).await.unwrap();
+    program.store().drop_index(dropped.clone()).await.expect("a missing index is no error");
+    let elsewhere = pb::DropIndexRequest { boundary: "other".to_owned(), ..dropped };
+    refused(program.store().drop_index(elsewhere).await, Code::FailedPrecondition, "is not active");
     refused(program.store().get_index(get).await, Code::NotFound, "totals");
 }
 

@@ -1,4 +1,4 @@
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use parking_lot::Mutex;
 use tidemark_orisun::pb::event_store_server::{EventStore, EventStoreServer};
@@ -18,6 +18,8 @@ struct Orisun {
     events: Arc<Mutex<Vec<pb::Event>>>,
     /// It fails the pages that begin at this event or later.
     fails_from: Arc<Mutex<Option<usize>>>,
+    /// The prepare positions that an open transaction hides from ascending reads.
+    hidden: Arc<Mutex<Range<i64>>>,
 }
 
 #[tonic::async_trait]
@@ -50,7 +52,10 @@ impl EventStore for Orisun {
             if self.fails_from.lock().is_some_and(|failing| first >= failing) {
                 return Err(Status::unavailable("it is restarting"));
             }
-            events[first..].iter().take(count).cloned().collect()
+            let hidden = self.hidden.lock();
+            let is_shown =
+                |event: &&pb::Event| !hidden.contains(&event.position.unwrap_or_default().prepare_position);
+            events[first..].iter().filter(is_shown).take(count).cloned().collect()
         };
         Ok(Response::new(pb::GetEventsResponse { events }))
     }
@@ -212,4 +217,35 @@ async fn a_copy_that_differs_or_cannot_be_made_opens_nothing() {
     );
     change(|event| event.position = Some(at(1_000_000_000_000, 4)));
     prints(run("copy -b orders --as foundation").await, false, "its position is out of range");
+}
+
+/// The comparison read as the copy did, so the boundary opened without the events that both had missed.
+#[tokio::test(flavor = "multi_thread")]
+async fn events_that_an_open_transaction_hides_keep_the_boundary_closed() {
+    let (cluster, old) = (Cluster::start(1, |_| {}).await, Orisun::default());
+    let (run, program) = (old.serve(&cluster).await, Program::of(&cluster, 0));
+    old.add(30);
+    for (name, hidden) in [("newest", 21..30), ("orders", 21..24)] {
+        *old.hidden.lock() = hidden;
+        prints(run(&format!("copy -b orders --as {name}")).await, false, "a descending read finds more");
+    }
+    refused(program.save_v2(&[], "{}").await, Code::FailedPrecondition, "is not active");
+    *old.hidden.lock() = 0..0;
+    prints(run("copy -b orders").await, true, "has the 30 events of Orisun");
+}
+
+/// Nothing was said before the programs had been stopped, and then the boundary stayed closed for hours.
+#[tokio::test(flavor = "multi_thread")]
+async fn dates_in_the_future_are_reported_while_the_programs_still_save() {
+    let (cluster, old) = (Cluster::start(1, |_| {}).await, Orisun::default());
+    let run = old.serve(&cluster).await;
+    old.add(3);
+    let (succeeds, printed) = run("copy -b orders --as past --prepare").await;
+    assert!(succeeds && !printed.contains("future"), "{printed}");
+    // The time zone was corrected after the second event.
+    let now = std::time::SystemTime::now();
+    for (event, hours) in old.events.lock().iter_mut().zip([8, 8, 0]) {
+        event.date_created = Some((now + std::time::Duration::from_secs(hours * 3_600)).into());
+    }
+    prints(run("copy -b orders --prepare").await, true, "in the future, so it cannot open before");
 }

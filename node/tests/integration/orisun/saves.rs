@@ -238,3 +238,56 @@ async fn a_save_waits_for_room_within_its_deadline() {
     }
     assert!(began.elapsed().as_millis() > 500, "the quota has held one back");
 }
+
+/// Conditions on `__metadata`, and `ne` on an array, matched nothing and so let every save through.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_condition_matches_what_it_matches_in_orisun_or_is_refused() {
+    let (_cluster, program, _) = start(1, |_| {}).await;
+    let asked = |key: &str, operator: &str, value: &str| {
+        let tag = pb::Tag { key: key.to_owned(), operator: operator.to_owned(), value: value.to_owned() };
+        pb::Query { criteria: vec![pb::Criterion { tags: vec![tag] }] }
+    };
+    let read = async |query| {
+        program.read(pb::GetEventsRequest { query: Some(query), ..page(None, 9, Direction::Asc) }).await
+    };
+    let mut differing = Vec::new();
+    for data in [r#"{"seat":"b"}"#, r#"{"seat":["a"]}"#, r#"{"seat":{"row":1}}"#] {
+        differing.push(program.save("Paid", data).await);
+    }
+    for data in [r#"{"seat":"a"}"#, r#"{"seat":null}"#, "{}"] {
+        program.save("Paid", data).await;
+    }
+    let other_seat = asked("seat", "ne", "a");
+    assert_eq!(positions(&read(other_seat.clone()).await.unwrap()), differing);
+    refused(
+        program.save_v2(&[(other_seat.clone(), differing[0])], "{}").await,
+        Code::AlreadyExists,
+        "Actual",
+    );
+    let write_id = program.save_v2(&[(other_seat.clone(), differing[2])], "{}").await.unwrap().write_id;
+    let context = program.request(pb::GetWriteContextRequest { boundary: ORDERS.to_owned(), write_id });
+    let stored = program.store().get_write_context(context).await.unwrap().into_inner().consistency;
+    assert_eq!(stored[0].query, Some(other_seat));
+
+    for (query, is_readable) in [
+        (asked("__metadata", "ne", "{}"), false),
+        (asked("__writeId", "eq", "5:4"), false),
+        (asked("__dateCreated", "", "2024-01-01T00:00:04Z"), false),
+        (asked("seat", "ne", "[]"), true),
+        (asked("seat", "eq", r#"{"row": 1}"#), true),
+    ] {
+        let why = "cannot be evaluated as Orisun would";
+        refused(program.save_v2(&[(query.clone(), NO_MATCH)], "{}").await, Code::InvalidArgument, why);
+        let old = program.save_if(expecting(None, Some(query.clone())), vec![event("Paid", "{}")]);
+        refused(old.await, Code::InvalidArgument, why);
+        assert_eq!(read(query.clone()).await.is_ok(), is_readable);
+        if !is_readable {
+            refused(
+                next(&mut program.subscribe("s", None, Some(query)).await).await,
+                Code::InvalidArgument,
+                why,
+            );
+        }
+    }
+    program.save_v2(&[(query("seat", "[front]"), NO_MATCH)], "{}").await.expect("it is no array");
+}
