@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 
 use super::{
     identity,
-    input::{Input, Prefix, Record},
+    input::{Input, LineError, Prefix, Record, Times},
     tally::Named,
 };
 use crate::{arguments::time::moment, exit::CliError, output};
@@ -49,6 +49,20 @@ impl Entry {
     pub fn new(event: EventToSave, line: u64, prefix: Option<Prefix>) -> Self {
         Self { digest: identity::digest(&event), bytes: event.encoded_len(), event, line, prefix }
     }
+
+    fn converted(
+        event: EventToSave,
+        times: &mut Times<'_>,
+        line: u64,
+        prefix: Option<Prefix>,
+    ) -> Result<Self, LineError> {
+        if !identity::counts_as_written(&event) {
+            return Ok(Self::new(times.convert(event)?, line, prefix));
+        }
+        let written = Self::new(event, line, prefix);
+        let event = times.convert(written.event)?;
+        Ok(Self { bytes: event.encoded_len(), event, ..written })
+    }
 }
 
 #[derive(Default)]
@@ -71,12 +85,13 @@ impl Entries {
         let (sender, chunks) = mpsc::channel(READ_AHEAD);
         tokio::task::spawn_blocking(move || {
             let (mut chunk, mut stopped, mut has_warned) = (Chunk::default(), Ok(()), false);
-            let mut has_padded_type = false;
+            let (mut has_padded_type, mut times) = (false, Times::new(&input.utc));
             let read = input.read(&mut |Record { line, event, prefix }| {
                 let place = || format!("{}:{line}", input.source.label());
-                match (event, invalid) {
-                    (Ok(event), _) => {
-                        has_warned = has_warned || warn_of_seconds(&event, place);
+                match (event.and_then(|event| Entry::converted(event, &mut times, line, prefix)), invalid) {
+                    (Ok(entry), _) => {
+                        let event = &entry.event;
+                        has_warned = has_warned || warn_of_seconds(event, place);
                         if event.event_type.trim() != event.event_type
                             && !std::mem::replace(&mut has_padded_type, true)
                         {
@@ -86,7 +101,6 @@ impl Entries {
                                 event.event_type
                             ));
                         }
-                        let entry = Entry::new(event, line, prefix);
                         chunk.bytes += entry.bytes;
                         chunk.entries.push(entry);
                     }
@@ -96,6 +110,9 @@ impl Entries {
                 let is_full = chunk.entries.len() >= at_once || chunk.bytes >= MAX_BATCH_BYTES;
                 stopped.is_ok() && (!is_full || sender.blocking_send(Ok(std::mem::take(&mut chunk))).is_ok())
             });
+            if read.is_ok() {
+                times.warn_of_unseen();
+            }
             // A send fails only if the import has already ended.
             let _ = sender.blocking_send(Ok(chunk));
             if let Err(error) = read.and(stopped) {

@@ -25,9 +25,10 @@ pub fn events(bytes: &[u8], is_csv: bool) {
     with_file(bytes, |source| {
         let input =
             Input { csv: is_csv.then(Default::default), utc: vec!["at".into()], ..Input::json(source) };
-        let mut line = 1;
+        let (mut line, mut times) = (1, super::input::Times::new(&input.utc));
         let read = input.read(&mut |record| {
             assert!(std::mem::replace(&mut line, record.line) <= record.line);
+            let _ = record.event.and_then(|event| times.convert(event));
             true
         });
         read.unwrap_or_else(|error| assert_names_line(&input.source, &error));

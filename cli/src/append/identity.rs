@@ -12,7 +12,7 @@ use tidemark_proto::v1::{EventToSave, Observation, Tracking};
 use uuid::Uuid;
 
 use super::input::line::compact;
-use crate::{arguments::query::expectation_text, output::event_lines::is_json};
+use crate::arguments::query::expectation_text;
 
 /// The beginning of the names of marks.
 const MARK_PREFIX: &str = "append:";
@@ -108,11 +108,16 @@ pub fn marked_events(mark: &Tracking) -> usize {
     (mark.position >> DIGEST_BITS) as usize
 }
 
+/// Whether the event's data counts as it stands in the input: with its spaces, and before times are converted. Stored marks
+/// have it so for all other spellings of JSON's content type, too.
+pub fn counts_as_written(event: &EventToSave) -> bool {
+    !matches!(&*event.content_type, "" | "application/json")
+}
+
 /// Stands for all that an event says, however its JSON is spaced.
 pub fn digest(event: &EventToSave) -> Hash {
-    let is_json = is_json(&event.content_type);
     let plain = EventToSave {
-        data: if is_json { compact(&event.data).into() } else { event.data.clone() },
+        data: if counts_as_written(event) { event.data.clone() } else { compact(&event.data).into() },
         metadata: compact(&event.metadata).into(),
         // A later release may make other tags of the same text.
         fire_if: Vec::new(),

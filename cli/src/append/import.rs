@@ -128,6 +128,8 @@ fn count(tally: &mut Tally, batch: &mut Batch, written: WriteResult) {
     tally.batches += u64::from(known + saved > 0);
     tally.already_applied += known + if written.already_applied { saved } else { 0 };
     tally.position = written.log_position.or(tally.position);
+    let conditional = batch.events.iter().zip(&batch.lines).filter(|(event, _)| !event.fire_if.is_empty());
+    tally.handles.extend(conditional.map(|(_, line)| *line).zip(written.handles));
     tally.left_out.append(std::mem::take(&mut batch.left_out));
 }
 

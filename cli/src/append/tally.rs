@@ -1,4 +1,4 @@
-//! Counts what an import has written, and names what it has left out, in bounded memory.
+//! Counts what an import has written, and names what it has left out.
 
 use std::{fmt, time::Duration};
 
@@ -27,6 +27,8 @@ pub struct Tally {
     pub retries: u64,
     /// Of the last event of the last save.
     pub position: Option<Position>,
+    /// The line and the handle of each event with a `fire_if`.
+    pub handles: Vec<(u64, u64)>,
     pub left_out: LeftOut,
 }
 
@@ -149,10 +151,12 @@ impl Tally {
         let per_second = self.events as f64 / seconds.max(0.001);
         let position = self.position.map(|position| shown(Some(&position)));
         if output.form() == Form::Json {
+            let handles = self.handles.iter().map(|(line, handle)| json!({"line": line, "handle": handle}));
             return output.json(&json!({
                 "events": self.events, "batches": self.batches, "already_applied": self.already_applied,
                 "invalid_lines": self.left_out.invalid.count, "skipped_lines": skipped_lines, "retries": self.retries,
                 "seconds": seconds, "events_per_second": per_second, "position": position,
+                "handles": handles.collect::<Vec<_>>(),
             }));
         }
         let mut text = format!(
@@ -171,6 +175,12 @@ impl Tally {
         }
         if let Some(position) = position {
             text.push_str(&format!(", the last one at {position}"));
+        }
+        for (line, handle) in self.handles.iter().take(NAMED_MAX) {
+            text.push_str(&format!("\nthe conditional event of line {line} has the handle {handle}"));
+        }
+        if self.handles.len() > NAMED_MAX {
+            text.push_str("\n`tidemark schedule list` shows the other handles");
         }
         output.line(text)
     }

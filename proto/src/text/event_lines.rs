@@ -4,6 +4,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Map, Value, json, map::Entry, value::RawValue};
 
 use super::times::timestamp;
+pub use crate::is_json;
 use crate::{
     query_text::observation_text,
     v1::{self, Event, EventToSave, event_to_save::Delivery},
@@ -117,11 +118,6 @@ pub fn attributes_to_json(attributes: &[v1::Attribute]) -> Map<String, Value> {
         }
     }
     object
-}
-
-/// Whether data of this type is JSON.
-pub fn is_json(content_type: &str) -> bool {
-    matches!(content_type, "" | "application/json")
 }
 
 /// JSON on one line with its numbers as they are stored; payloads of other content types as a text.

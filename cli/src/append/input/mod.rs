@@ -23,6 +23,7 @@ pub use self::{
     json::{Prefix, prefix},
     line::LineError,
     source::Source,
+    times::Times,
 };
 use crate::exit::CliError;
 
@@ -73,21 +74,17 @@ impl Input {
         Self { source, encoding: encoding_rs::UTF_8, csv: None, utc: Vec::new() }
     }
 
-    /// Hands the records to `take`. Blocks on the input.
+    /// Hands the records to `take`, with their times as they are written. Blocks on the input.
     ///
     /// # Errors
     /// The input cannot be opened, or is damaged so that its remaining events cannot be told apart.
     pub fn read(&self, take: Take<'_>) -> Result<(), CliError> {
         let text = self.source.open_text(self.encoding)?;
-        let mut times = times::Times::new(&self.utc);
-        let take = &mut |record: Record| {
-            take(Record { event: record.event.and_then(|event| times.convert(event)), ..record })
-        };
         let read = match &self.csv {
             Some(options) => csv::read(text, options, take),
             None => json::read(text, take),
         };
-        read.map(|()| times.warn_of_unseen()).map_err(|unreadable| unreadable.of(&self.source))
+        read.map_err(|unreadable| unreadable.of(&self.source))
     }
 }
 

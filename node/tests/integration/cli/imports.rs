@@ -135,3 +135,49 @@ async fn what_is_no_result_goes_to_standard_error() {
     shell.append(&"{\"event_type\":\"b\",\"delay_ms\":9000000}\n".repeat(2)).await;
     check("schedule list shop --limit 1 --json", "", 1, "there are more: 2 events in all").await;
 }
+
+/// `append` had a stricter test for JSON than the node, so it stored such events twice, and left their times as they were.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn json_with_a_charset_is_json_and_its_old_marks_still_match() {
+    let (cluster, shell, directory) = shop().await;
+    let paid = |id: &str| {
+        let data = r#"{"at": "2026-03-01T11:30:00+02:00"}"#;
+        format!(r#"{{{id}"event_type":"p","content_type":"application/json; charset=utf-8","data":{data}}}"#)
+    };
+    let append =
+        async |text: &str| shell.ok(&["append", "shop", &file(&directory, "f", text), "--utc=at"], "").await;
+    let labelled = paid(r#""event_id":"e1","#);
+    append(&labelled).await;
+    append(&(lines("o") + &labelled)).await;
+    assert_eq!(stored(&shell).await, "po");
+    assert!(shell.ok(&["read", "shop"], "").await.contains("2026-03-01T09:30:00.000000000Z"));
+
+    // What 2d6b887 stores for the next file.
+    let mark = tidemark_proto::v1::Tracking {
+        source: "append:dce2990eb335aebfffbaf7856b3cb53e.0".to_owned(),
+        position: 27_881_755_995_563,
+    };
+    let save = tidemark_proto::v1::SaveEventsRequest {
+        boundary: "shop".to_owned(),
+        events: vec![tidemark_client::EventToSave::new("p", "{}").into()],
+        tracking: Some(mark),
+        ..Default::default()
+    };
+    let mut store =
+        tidemark_proto::v1::event_store_client::EventStoreClient::new(cluster.client(0).await.channel());
+    store.save_events(save).await.expect("it is saved");
+    append(&paid("")).await;
+    assert_eq!(stored(&shell).await, "pop");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn conditional_events_are_reported_with_their_handles() {
+    let (_cluster, shell, _) = shop().await;
+    let input = lines("a") + r#"{"event_type":"Due","delay_ms":3600000,"fire_if":["none: paid=1"]}"#;
+    let report: Value =
+        serde_json::from_str(&shell.ok(&["append", "shop", "--json"], &input).await).expect("JSON");
+    let listed: Value =
+        serde_json::from_str(&shell.ok(&["schedule", "list", "shop", "--json"], "").await).expect("JSON");
+    assert_eq!(report["handles"], json!([{"line": 2, "handle": listed["handle"]}]));
+    assert!(shell.ok(&["append", "shop"], &input).await.contains("event of line 2 has the handle"));
+}
