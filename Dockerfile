@@ -26,6 +26,9 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     && mkdir /out && objcopy --strip-debug target/release/tidemark /out/tidemark
 
 FROM ${RUNTIME}
+# For https:// URLs without a ca of their own.
+RUN [ -s /etc/ssl/certs/ca-certificates.crt ] \
+    || { apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*; }
 RUN groupadd --gid 10001 tidemark && useradd --uid 10001 --gid 10001 --home-dir /var/lib/tidemark --create-home tidemark
 COPY --from=build /out/tidemark /usr/local/bin/tidemark
 # Numeric, so that Kubernetes can check runAsNonRoot.

@@ -57,8 +57,9 @@ check_image() {
         [ "$(id -u):$(id -g)" = 10001:10001 ]
         tidemark demo
         if tidemark health; then exit 1; fi
-        tidemark server &
-        until tidemark health; do sleep 1; done
+        # Without authorities this node would not start. It exports nothing.
+        tidemark server --traces-endpoint https://localhost:4317 --traces-sample-ratio 0 &
+        until tidemark health; do kill -0 $!; sleep 1; done
         kill $!
         wait $!
         test -f /var/lib/tidemark/data/identity' </dev/null

@@ -99,7 +99,7 @@ def boot(names: list[str], directory: Path, at_end: ExitStack) -> list[Container
     """Root on each of them reaches the others by name, without a password."""
     base, switch = directory / "base", directory.name.replace("_", "0")
     run(SCRIPTS / "system-packages.sh", "packages")
-    run(SCRIPTS / "minimal-debian.sh", base, "systemd,dbus,openssh-server")
+    run(SCRIPTS / "minimal-debian.sh", base, "systemd,dbus,openssh-server,ca-certificates")
     run("chroot", base, "sh", "-ec", SSH)
     addresses = network(names, switch, at_end)
     containers = []

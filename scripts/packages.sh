@@ -62,7 +62,7 @@ Version: $version-1
 Architecture: $(dpkg --print-architecture)
 Maintainer: $maintainer
 Installed-Size: $(du -sk --apparent-size "$root" | cut -f 1)
-Depends: libc6 (>= $glibc), libgcc-s1, adduser
+Depends: libc6 (>= $glibc), libgcc-s1, adduser, ca-certificates
 Section: database
 Priority: optional
 Description: event store that is replicated with Raft
@@ -77,7 +77,7 @@ image() {
     local buildah=(buildah --root "$work/images" --runroot "$work/run" --storage-driver vfs) container
     scripts/system-packages.sh image
     if [ -z "${RUNTIME:-}" ]; then
-        scripts/minimal-debian.sh "$work/base"
+        scripts/minimal-debian.sh "$work/base" ca-certificates
         # These describe this machine, and a mirror's address may hold credentials.
         rm -rf "$work"/base/etc/{hostname,resolv.conf,apt/sources.list,apt/sources.list.d/*}
         container=$("${buildah[@]}" from scratch)
