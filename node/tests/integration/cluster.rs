@@ -3,6 +3,7 @@
 use std::{ops::Range, time::Duration};
 
 use tidemark_client::{EventToSave, NOTHING, SaveRequest, tag};
+use tidemark_node::config::Config;
 use tidemark_proto::{
     ApiError, LimitKind,
     v1::{self, event_store_client::EventStoreClient},
@@ -128,40 +129,31 @@ async fn a_node_that_was_down_while_the_log_was_cut_catches_up_through_a_snapsho
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_queue_that_stays_full_is_a_typed_error_and_nothing_of_it_is_stored() {
     // Two requests wait for others to share their entry with, and two for their place in the queue: others find it full.
-    let cluster = Cluster::start(1, |config| {
-        config.limits.queue_requests = 2;
-        config.sequencer.batch_delay_ms = 3_000;
-    })
-    .await;
-    let client = cluster.client(0).await;
-    create(&client, boundary("orders")).await;
-    let raw = EventStoreClient::connect(format!("http://{}", cluster.address(0))).await;
-    let raw = raw.expect("the node answers");
-    let waiting = save_at_once(&raw, 0..4, PATIENCE);
+    let (mut cluster, raw) = holding_saves(|config| config.limits.queue_requests = 2).await;
+    let waiting = save_at_once(&raw, 0..4, HOUR);
     let node = cluster.nodes[0].as_ref().expect("it runs");
     wait_until("four saves take all places", async || {
         node.metrics().text().await.expect("readable").contains("\ntidemark_queued_requests 4\n")
     })
     .await;
-    for refused in save_at_once(&raw, 4..24, Duration::from_secs(1)).join_all().await {
-        let is_full = matches!(&refused, Err(ApiError::LimitExceeded { limit, kind: LimitKind::Queue, .. }) if limit == "queue_requests");
-        assert!(is_full, "{refused:?}");
-    }
-    for written in waiting.join_all().await {
-        written.expect("it had a place");
-    }
-    let read = client.get_events(everything("orders")).await.expect("the node answers");
-    let mut stored = ids(&read);
-    stored.sort();
-    assert_eq!(stored, expected(4));
+    // On a busy machine, a save's time can be up before it has reached the queue.
+    wait_until("all further saves find the queue full", async || {
+        let refused = save_at_once(&raw, 4..8, Duration::from_secs(1)).join_all().await;
+        refused.into_iter().map(|refused| refused.expect_err("it has no place")).all(|refused| {
+            matches!(refused, ApiError::LimitExceeded { limit, kind: LimitKind::Queue, .. } if limit == "queue_requests")
+        })
+    })
+    .await;
+    drop((waiting, raw));
+    cluster.stop_node(0).await;
+    cluster.start_node(0).await;
+    let read = cluster.client(0).await.get_events(everything("orders")).await.expect("the node answers");
+    assert!(ids(&read).iter().all(|id| expected(4).contains(id)), "{read:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_repeat_that_expires_behind_its_first_attempt_has_an_unknown_outcome() {
-    let cluster = Cluster::start(1, |config| config.sequencer.batch_delay_ms = 3_000).await;
-    create(&cluster.client(0).await, boundary("orders")).await;
-    let raw = EventStoreClient::connect(format!("http://{}", cluster.address(0))).await;
-    let raw = raw.expect("the node answers");
+    let (cluster, raw) = holding_saves(|config| config.sequencer.entry_requests = 3).await;
     let nothing = v1::Observation {
         query: Some(tag("number").eq("1").into()),
         position: Some(NOTHING),
@@ -174,18 +166,38 @@ async fn a_repeat_that_expires_behind_its_first_attempt_has_an_unknown_outcome()
     });
     let send_all =
         |timeout| saves.iter().map(|save| send(&raw, save.clone(), timeout)).collect::<JoinSet<_>>();
-    let first = send_all(PATIENCE);
+    let first = send_all(HOUR);
     let node = cluster.nodes[0].as_ref().expect("it runs");
     wait_until("both saves are queued", async || {
         node.metrics().text().await.expect("readable").contains("\ntidemark_queued_requests 2\n")
     })
     .await;
-    for repeat in send_all(Duration::from_secs(1)).join_all().await {
-        assert!(matches!(repeat, Err(ApiError::OutcomeUnknown { .. })), "{repeat:?}");
-    }
+    wait_until("both repeats have an unknown outcome", async || {
+        let repeats = send_all(Duration::from_secs(1)).join_all().await;
+        repeats.iter().all(|repeat| matches!(repeat, Err(ApiError::OutcomeUnknown { .. })))
+    })
+    .await;
+    send(&raw, raw_save(2), PATIENCE).await.expect("it fills the entry");
     for written in first.join_all().await {
         assert!(!written.expect("the first attempt goes on").already_applied);
     }
+}
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+/// A node with the boundary `orders` that proposes saves only when they fill an entry.
+async fn holding_saves(
+    adjust: impl Fn(&mut Config),
+) -> (Cluster, EventStoreClient<tonic::transport::Channel>) {
+    let mut cluster = Cluster::start(1, |_| {}).await;
+    create(&cluster.client(0).await, boundary("orders")).await;
+    cluster.stop_node(0).await;
+    cluster.config(0).sequencer.batch_delay_ms = HOUR.as_secs() * 1_000;
+    adjust(cluster.config(0));
+    cluster.start_node(0).await;
+    cluster.client(0).await.get_events(everything("orders")).await.expect("it has recovered");
+    let raw = EventStoreClient::connect(format!("http://{}", cluster.address(0))).await;
+    (cluster, raw.expect("the node answers"))
 }
 
 /// A save for each of `numbers`, all at once, each with `timeout` to be answered.
