@@ -35,6 +35,8 @@ pub struct UnknownOutcome {
     client: Client,
     request: SaveRequest,
     sent_to: Arc<Pin>,
+    /// The request's trace context is that of its last attempt, and not the caller's choice.
+    is_traced_by_client: bool,
 }
 
 impl fmt::Debug for UnknownOutcome {
@@ -59,7 +61,11 @@ impl UnknownOutcome {
     /// [`ApiError::other_cluster`](crate::ApiError::other_cluster).
     pub async fn retry(&self) -> Result<v1::WriteResult, SaveError> {
         self.client.topology().preferred().pin().check_continues(&self.sent_to).map_err(Error::Api)?;
-        self.client.send(self.request.clone(), Some(Arc::clone(&self.sent_to))).await
+        let mut request = self.request.clone();
+        if self.is_traced_by_client {
+            (request.message.traceparent, request.message.tracestate) = Default::default();
+        }
+        self.client.send(request, Some(Arc::clone(&self.sent_to))).await
     }
 }
 
@@ -111,9 +117,8 @@ impl Client {
             request.message.idempotency_key = new_key();
         }
         let message = &mut request.message;
-        if message.traceparent.is_empty()
-            && let Some(context) = self.trace_context()
-        {
+        let is_traced_by_client = message.traceparent.is_empty();
+        if is_traced_by_client && let Some(context) = self.trace_context() {
             (message.traceparent, message.tracestate) = context.into_headers();
         }
         let span =
@@ -155,9 +160,12 @@ impl Client {
         }
         spans::mark_failed(&span);
         Err(match sent_to {
-            Some(sent_to) => {
-                SaveError::Unknown(Box::new(UnknownOutcome { client: self.clone(), request, sent_to }))
-            }
+            Some(sent_to) => SaveError::Unknown(Box::new(UnknownOutcome {
+                client: self.clone(),
+                request,
+                sent_to,
+                is_traced_by_client,
+            })),
             None => attempts.out_of_time().into(),
         })
     }

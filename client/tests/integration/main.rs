@@ -13,4 +13,5 @@ mod groups;
 mod mock;
 mod reader;
 mod requests;
+mod traces;
 mod worker;
