@@ -140,11 +140,14 @@ pub fn run(args: ServerArgs, output: Output) -> Result<(), CliError> {
             Form::Human => output.line(effective.to_toml().trim_end()),
         };
     }
-    let config = effective.config;
+    let config = effective.config.clone();
     config.client_address().ok_or(NO_CLIENT_PORT)?;
     logging::init(&config.log)?;
     logging::detach();
     let _last_lines = LastLines;
+    for warning in effective.warnings() {
+        tracing::warn!("{warning}");
+    }
     raise_descriptor_limit();
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.enable_all().thread_name("tidemark");

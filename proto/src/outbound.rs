@@ -1,4 +1,4 @@
-//! Channels to the gRPC servers of other systems.
+//! Connections to the servers of other systems.
 
 use std::{error::Error, io, path::Path, sync::Arc, time::Duration};
 
@@ -15,7 +15,15 @@ use tower::{ServiceExt, service_fn};
 
 use crate::tls::Verifier;
 
+// TCP notices a peer that has vanished from an idle connection. Pings of HTTP/2 would not do: gRPC for Go closes a connection
+// that has more than one in five minutes.
+const PROBE_AFTER: Option<Duration> = Some(Duration::from_secs(30));
+const PROBE_EVERY: Option<Duration> = Some(Duration::from_secs(5));
+const PROBES: Option<u32> = Some(3);
+
 /// Connects at its first call. An `https` URL trusts the authorities in `ca`, or else those of the system.
+///
+/// Calls need timeouts, and the caller should replace a channel on which one has passed.
 ///
 /// # Errors
 /// The URL or the file cannot be used.
@@ -23,10 +31,16 @@ pub fn channel(url: &str, ca: Option<&Path>, connect_timeout: Duration) -> Resul
     let endpoint = Endpoint::from_shared(url.to_owned())?.connect_timeout(connect_timeout);
     let target = endpoint.uri().clone();
     if target.scheme_str() == Some("http") {
-        return Ok(endpoint.connect_lazy());
+        let probed = endpoint.tcp_keepalive(PROBE_AFTER).tcp_keepalive_interval(PROBE_EVERY);
+        return Ok(probed.tcp_keepalive_retries(PROBES).connect_lazy());
     }
     let name = ServerName::try_from(target.host().unwrap_or_default().trim_matches(['[', ']']).to_owned())?;
-    let (tls, mut tcp) = (TlsConnector::from(Arc::new(tls(ca)?)), HttpConnector::new());
+    let mut tls = tls(ca)?;
+    tls.alpn_protocols = vec![b"h2".to_vec()];
+    let (tls, mut tcp) = (TlsConnector::from(Arc::new(tls)), HttpConnector::new());
+    tcp.set_keepalive(PROBE_AFTER);
+    tcp.set_keepalive_interval(PROBE_EVERY);
+    tcp.set_keepalive_retries(PROBES);
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
     // If an embedding program turns on tonic's own TLS, that refuses an `https` address which it has no settings for.
@@ -40,19 +54,30 @@ pub fn channel(url: &str, ca: Option<&Path>, connect_timeout: Duration) -> Resul
     })))
 }
 
-fn tls(ca: Option<&Path>) -> Result<ClientConfig, Box<dyn Error>> {
-    let authorities = match ca {
-        Some(path) => CertificateDer::pem_file_iter(path)
-            .and_then(Iterator::collect)
-            .map_err(|error| format!("read the ca {}: {error}", path.display()))?,
-        None => rustls_native_certs::load_native_certs().certs,
+/// Trusts the authorities in `ca`, or else those of the system. Blocks on disk.
+///
+/// # Errors
+/// The file cannot be read, or there is no authority.
+pub fn tls(ca: Option<&Path>) -> Result<ClientConfig, Box<dyn Error>> {
+    let (authorities, if_none) = match ca {
+        Some(path) => (
+            read_authorities(path).map_err(|error| format!("read the ca {}: {error}", path.display()))?,
+            format!("{} has no certificate of an authority in PEM", path.display()),
+        ),
+        None => (
+            rustls_native_certs::load_native_certs().certs,
+            "the system has no certificate of an authority: install ca-certificates, or name a file as the ca".to_owned(),
+        ),
     };
     #[expect(deprecated, reason = "the alternative needs another library in C")]
     let provider = Arc::new(crypto::ring::default_provider());
-    let verifier = Verifier::new(authorities, &[], Arc::clone(&provider))
-        .map_err(|_| "there is no certificate of an authority: set ca to a file in PEM")?;
+    let verifier = Verifier::new(authorities, &[], Arc::clone(&provider)).map_err(|_| if_none)?;
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-    let mut tls = builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
-    tls.alpn_protocols = vec![b"h2".to_vec()];
-    Ok(tls)
+    Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
+}
+
+fn read_authorities(path: &Path) -> Result<Vec<CertificateDer<'static>>, Box<dyn Error>> {
+    let bytes = std::fs::read(path)?;
+    let pem = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+    Ok(CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>()?)
 }

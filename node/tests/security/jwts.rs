@@ -196,6 +196,23 @@ async fn keys_come_from_a_url_once_however_many_unknown_keys_are_named() {
     assert!(times.try_recv().ok().is_none_or(|second| (second - first).as_secs() > 20));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_come_from_a_private_authority_only_if_it_is_named() {
+    let (key, ca) = (Key::new(Algorithm::ES256, "one"), tempfile::NamedTempFile::new().unwrap());
+    let (url, _times) = provider(&key, &key).await;
+    let plain = url.trim_start_matches("http://").trim_end_matches("/keys").to_owned();
+    let url = format!("https://{}/keys", support::tls_proxy::tls_proxy(plain, ca.path()).await);
+    let jwt = key.sign("17", json!({}));
+    refusal(start(url.clone()).await.client(0, &jwt).ping("").await);
+    let trusting = Secured::start(1, |config| {
+        config.oidc.issuer = Some("https://issuer.invalid".into());
+        (config.oidc.audience, config.oidc.keys) = (Some("tidemark".into()), Some(url.clone()));
+        config.oidc.ca = Some(ca.path().to_owned());
+    })
+    .await;
+    support::wait_until("the key is read", async || trusting.client(0, &jwt).ping("").await.is_ok()).await;
+}
+
 #[test]
 fn keys_in_plain_text_come_from_loopback_only() {
     for (keys, is_valid) in [

@@ -2,6 +2,8 @@
 
 #[allow(dead_code)] // Each test binary uses a part of it.
 pub mod shell;
+#[allow(dead_code)] // Not every test binary uses it.
+pub mod tls_proxy;
 
 use std::{
     collections::BTreeMap,

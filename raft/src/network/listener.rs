@@ -167,6 +167,7 @@ mod tests {
         let (mut greeted, _) = listener.accept().await;
         caller.write_all(&[1; 24]).await.expect("written");
         greeted.read_exact(&mut [0; 24]).await.expect("read");
+        assert_eq!(rustix::net::sockopt::socket_keepalive(&greeted.stream), Ok(true), "TCP looks after it");
 
         tokio::time::pause();
         let an_hour = Duration::from_secs(3_600);

@@ -1,6 +1,6 @@
 //! Verifies the JWTs of one issuer, with keys from a file or a URL.
 
-use std::{error::Error, sync::Arc, time::Duration};
+use std::{error::Error, path::PathBuf, sync::Arc, time::Duration};
 
 use jsonwebtoken::{
     Algorithm, AlgorithmFamily, DecodingKey, Validation, decode, decode_header,
@@ -9,7 +9,7 @@ use jsonwebtoken::{
 use parking_lot::{Mutex, RwLock};
 use quick_cache::sync::Cache;
 use serde_json::Value;
-use tidemark_proto::with_causes;
+use tidemark_proto::{outbound, with_causes};
 use tidemark_raft::{environment::Environment, network::tls::system_roots};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -48,6 +48,7 @@ struct KeySet {
 pub(super) struct Issuer {
     options: OidcOptions,
     audience_claim: String,
+    ca: Option<PathBuf>,
     environment: Environment,
     keys: RwLock<Arc<KeySet>>,
     /// When the keys were last asked for. Held while they are.
@@ -57,11 +58,17 @@ pub(super) struct Issuer {
 
 impl Issuer {
     /// Reads the keys again and again, until the executor stops.
-    pub(super) fn start(options: OidcOptions, audience_claim: String, environment: Environment) -> Arc<Self> {
+    pub(super) fn start(
+        options: OidcOptions,
+        audience_claim: String,
+        ca: Option<PathBuf>,
+        environment: Environment,
+    ) -> Arc<Self> {
         let keys = RwLock::new(KeySet::new(Vec::new()));
         let issuer = Arc::new(Self {
             options,
             audience_claim,
+            ca,
             environment,
             keys,
             asked: Default::default(),
@@ -154,10 +161,19 @@ impl Issuer {
             }
             KeySource::Url(url) => url,
         };
-        let tls = self.environment.blocking(system_roots).await;
+        let (ca, is_encrypted) = (self.ca.clone(), url.scheme() == "https");
+        let trust = move || {
+            // Plain text must work on a system without authorities, too.
+            if is_encrypted {
+                outbound::tls(ca.as_deref()).map_err(|why| why.to_string())
+            } else {
+                Ok(system_roots())
+            }
+        };
+        let tls = self.environment.blocking(trust).await?;
         let client = reqwest::Client::builder().tls_backend_preconfigured(tls).timeout(FETCH_TIMEOUT);
         // Plain text is for loopback, and must stay there.
-        let client = if url.scheme() == "https" {
+        let client = if is_encrypted {
             client.https_only(true)
         } else {
             client.no_proxy().redirect(reqwest::redirect::Policy::none())

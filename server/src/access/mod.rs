@@ -71,6 +71,8 @@ pub struct Options {
     pub oidc: Option<OidcOptions>,
     /// The claim that has the audience, if it is not `aud`.
     pub oidc_audience_claim: Option<String>,
+    /// The authorities that vouch for the URL of the keys, if not those of the system.
+    pub oidc_ca: Option<PathBuf>,
     /// What it shows its clients.
     pub certificate: Option<ServerCertificate>,
     /// What it shows the other members.
@@ -144,7 +146,9 @@ impl AccessControl {
             router,
             catalog,
             reads,
-            issuer: options.oidc.clone().map(|oidc| Issuer::start(oidc, audience_claim, environment.clone())),
+            issuer: options.oidc.clone().map(|oidc| {
+                Issuer::start(oidc, audience_claim, options.oidc_ca.clone(), environment.clone())
+            }),
             passwords: Arc::new(Passwords::new(environment.clone())),
             checked_passwords: CheckedPasswords::new(),
             environment,

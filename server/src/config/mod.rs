@@ -6,6 +6,7 @@
 mod embedded;
 mod error;
 pub mod limits;
+mod open_telemetry;
 mod reference;
 mod relay;
 mod settings;
@@ -74,7 +75,7 @@ impl fmt::Display for Origin {
 pub struct Sources {
     /// The file to read.
     pub file: Option<PathBuf>,
-    /// All environment variables; only those with the prefix `TIDEMARK_`, and `OTEL_RESOURCE_ATTRIBUTES`, are looked at.
+    /// All environment variables; only those with the prefixes `TIDEMARK_` and `OTEL_` are looked at.
     pub environment: Vec<(String, String)>,
     /// Key paths and values given on the command line.
     pub flags: Vec<(String, String)>,
@@ -86,12 +87,18 @@ pub struct Effective {
     /// The values.
     pub config: Config,
     origins: BTreeMap<&'static str, Origin>,
+    warnings: Vec<String>,
 }
 
 impl Effective {
     /// Where the value of a key comes from.
     pub fn origin(&self, key: &Key) -> &Origin {
         self.origins.get(key.path).unwrap_or(&Origin::Default)
+    }
+
+    /// Which environment variables have no effect, and why. It repeats none of their values.
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
     }
 }
 
@@ -102,7 +109,8 @@ impl Config {
     /// The first thing that is wrong, with its place: an unreadable file, an unknown key, a value that its key does
     /// not take, values that do not fit together.
     pub fn load(sources: &Sources) -> Result<Effective, ConfigError> {
-        let mut effective = Effective { config: Self::default(), origins: BTreeMap::new() };
+        let mut effective =
+            Effective { config: Self::default(), origins: BTreeMap::new(), warnings: Vec::new() };
         if let Some(path) = &sources.file {
             let text = std::fs::read_to_string(path)
                 .map_err(|source| ConfigError::Unreadable { path: path.clone(), source })?;
@@ -113,6 +121,7 @@ impl Config {
             let flag = KEYS.iter().find(|key| key.path == path).map_or_else(|| path.clone(), Key::flag);
             effective.set(path, &Value::String(text.clone()), Origin::Flag(flag))?;
         }
+        open_telemetry::apply(&mut effective, &sources.environment);
         effective.config.validate()?;
         Ok(effective)
     }
@@ -162,14 +171,6 @@ impl Effective {
     }
 
     fn apply_environment(&mut self, variables: &[(String, String)]) -> Result<(), ConfigError> {
-        if let Some((name, text)) = variables.iter().find(|(name, _)| name == "OTEL_RESOURCE_ATTRIBUTES") {
-            // OpenTelemetry's specification has a malformed value discarded. It may be meant for another program.
-            let _ = self.set(
-                "traces.resource_attributes",
-                &text.as_str().into(),
-                Origin::Environment(name.clone()),
-            );
-        }
         for (name, text) in variables.iter().filter(|(name, _)| is_setting(name)) {
             let origin = Origin::Environment(name.clone());
             let Some(key) = KEYS.iter().find(|key| key.variable() == *name) else {

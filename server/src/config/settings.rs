@@ -246,6 +246,8 @@ settings! {
         audience: Option<String> as Optional<Text> = None, shown "none";
         /// The provider's keys (JWKS): a file, or its `jwks_uri`. A URL needs `https`, except on loopback.
         keys: Option<String> as Optional<Text> = None, shown "none";
+        /// The certificates to trust for an `https` URL in `oidc.keys`.
+        ca: Option<PathBuf> as Optional<Path> = None, shown "those of the system";
         /// The claim that is compared with the `claims` of roles: a text or a list. Dots lead into objects. The claims
         /// `scope` and `scp` are split at spaces.
         roles_claim: String as Text = "roles".to_owned();
@@ -264,7 +266,7 @@ settings! {
         /// The largest tolerated distance between a node's clock and those of the others. A clock beyond it counts as
         /// wrong; if its node leads, entries still get the right time.
         max_clock_offset_ms: u64 as Millis = 500;
-        /// Lets a single node, which cannot compare clocks, remove expired events even if it starts more than an hour
+        /// Lets a single node, which cannot compare clocks, remove expired events even if it starts more than seven days
         /// after its last entry. Otherwise it hides them, and removes them after a later start.
         trust_clock: bool as Flag = false;
         /// Size of one log segment, preallocated. At least four times `limits.max_entry_bytes`.
@@ -390,8 +392,8 @@ settings! {
         prefix: String as Text = "tidemark".to_owned();
         /// A file with the user's JWT and key.
         credentials: Option<PathBuf> as Optional<Path> = None, shown "none";
-        /// Certificates to trust beside those of the system.
-        tls_ca: Option<PathBuf> as Optional<Path> = None, shown "none";
+        /// The certificates to trust.
+        tls_ca: Option<PathBuf> as Optional<Path> = None, shown "those of the system";
         /// The client's certificate, with `nats.tls_key`.
         tls_certificate: Option<PathBuf> as Optional<Path> = None, shown "none";
         /// The key of the client's certificate.

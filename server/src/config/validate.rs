@@ -66,6 +66,7 @@ impl Config {
         let (tls, oidc) = (&self.tls, &self.oidc);
         let (issuer, audience, keys) = (oidc.issuer.is_some(), oidc.audience.is_some(), oidc.keys.is_some());
         let encrypts_spans = self.traces.endpoint.as_ref().is_some_and(|url| url.starts_with("https:"));
+        let encrypts_keys = oidc.keys_url()?.is_some_and(|url| url.scheme() == "https");
         for (key, is_set, needed, is_there) in [
             ("tls.certificate", tls.is_on(), "tls.key", tls.key.is_some()),
             ("tls.key", tls.key.is_some(), "tls.certificate", tls.is_on()),
@@ -73,6 +74,7 @@ impl Config {
             ("peer_tls.optional", self.peer_tls.optional, "peer_tls.ca", self.peer_tls.is_on()),
             ("peer_tls.optional", self.peer_tls.optional, "insecure", self.insecure),
             ("traces.ca", self.traces.ca.is_some(), "a traces.endpoint with https://", encrypts_spans),
+            ("oidc.ca", oidc.ca.is_some(), "oidc.keys with https://", encrypts_keys),
             ("oidc.issuer", issuer, "oidc.audience", audience),
             ("oidc.audience", audience, "oidc.keys", keys),
             ("oidc.keys", keys, "oidc.issuer", issuer),
@@ -81,7 +83,7 @@ impl Config {
                 return Err(ConfigError::Incomplete { key, needed });
             }
         }
-        oidc.keys_url().map(drop)
+        Ok(())
     }
 
     fn check_addresses(&self) -> Result<(), ConfigError> {

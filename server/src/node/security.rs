@@ -60,6 +60,7 @@ pub(super) fn access_options(
         node,
         admin_token,
         oidc: oidc_options(config),
+        oidc_ca: config.oidc.ca.clone(),
         oidc_audience_claim: Some(config.oidc.audience_claim.clone()),
         certificate,
         peer_certificates,

@@ -21,10 +21,6 @@ use tokio::{
     io::copy_bidirectional,
     net::{TcpListener, TcpStream},
 };
-use tokio_rustls::{
-    TlsAcceptor,
-    rustls::{ServerConfig, crypto, pki_types::PrivateKeyDer},
-};
 use tonic::{
     Request, Response, Status,
     transport::{Server, server::TcpIncoming},
@@ -33,7 +29,9 @@ use tracing::{Instrument, subscriber::DefaultGuard};
 use tracing_subscriber::{Layer, filter::Targets, layer::SubscriberExt};
 
 use super::{SAMPLED, UNSAMPLED, event, traced};
-use crate::support::{Cluster, boundary, create, everything, own_host, shell::Shell, wait_until};
+use crate::support::{
+    Cluster, boundary, create, everything, own_host, shell::Shell, tls_proxy::tls_proxy, wait_until,
+};
 
 /// The attributes of each span include those of its resource.
 #[derive(Clone, Debug, Default)]
@@ -250,26 +248,8 @@ async fn a_collector_that_is_gone_costs_one_line_and_no_save() {
 #[tokio::test]
 async fn spans_reach_a_collector_over_tls_with_the_attributes_of_the_environment() {
     let (shell, (collector, plain)) = (Shell::new(), Collector::serve().await);
-    let issued = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    std::fs::write(shell.dir.path().join("ca.pem"), issued.cert.pem()).unwrap();
-    #[expect(deprecated, reason = "as in the server")]
-    let tls = ServerConfig::builder_with_provider(crypto::ring::default_provider().into());
-    let key = PrivateKeyDer::Pkcs8(issued.signing_key.serialize_der().into());
-    let tls = tls
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_no_client_auth()
-        .with_single_cert(vec![issued.cert.der().clone()], key);
-    let (tls, listener) =
-        (TlsAcceptor::from(Arc::new(tls.unwrap())), TcpListener::bind("127.0.0.1:0").await.unwrap());
-    let flags = format!(
-        "--listen $HOST:7400 --traces-endpoint https://{} --traces-sample-ratio 1",
-        listener.local_addr().unwrap()
-    );
-    tokio::spawn(async move {
-        let mut node = tls.accept(listener.accept().await?.0).await?;
-        copy_bidirectional(&mut node, &mut TcpStream::connect(plain).await?).await
-    });
+    let secured = tls_proxy(plain, &shell.dir.path().join("ca.pem")).await;
+    let flags = format!("--listen $HOST:7400 --traces-endpoint https://{secured} --traces-sample-ratio 1");
 
     shell.fails(&format!("tidemark server {flags} --traces-ca missing.pem"), "missing.pem").await;
     let line = format!(
@@ -282,6 +262,29 @@ async fn spans_reach_a_collector_over_tls_with_the_attributes_of_the_environment
         ["service.name", "team"].map(|key| attribute(&collector.named("save")[0], key)),
         ["orders", "a,b"]
     );
+}
+
+/// Every batch went into the dead connection, until TCP gave up on it.
+#[tokio::test]
+async fn spans_take_a_new_connection_when_theirs_has_died() {
+    let (shell, (collector, address)) = (Shell::new(), Collector::serve().await);
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let line = format!(
+        "OTEL_EXPORTER_OTLP_ENDPOINT=http://{} OTEL_TRACES_SAMPLER=parentbased_always_on OTEL_SERVICE_NAME=orders \
+         OTEL_BSP_SCHEDULE_DELAY=1 exec tidemark server --listen $HOST:7400 2>log",
+        listener.local_addr().unwrap()
+    );
+    tokio::spawn(async move {
+        let _dead = listener.accept().await?;
+        copy_bidirectional(&mut listener.accept().await?.0, &mut TcpStream::connect(address).await?).await
+    });
+    let _node = shell.command(&line).spawn().unwrap();
+    shell.ok("tidemark boundary create b; tidemark put b Seen").await;
+    shell.logs("OTEL_BSP_SCHEDULE_DELAY is ignored").await;
+    shell.logs("the collector does not respond").await;
+    shell.ok("tidemark put b Seen").await;
+    wait_until("a span arrives", async || !collector.named("save").is_empty()).await;
+    assert_eq!(attribute(&collector.named("save")[0], "service.name"), "orders");
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use rustix::net::sockopt;
 use tokio::{
     io::{AsyncRead, ReadBuf},
     net::TcpStream,
@@ -63,6 +64,7 @@ impl Connection {
     pub(super) fn new(stream: TcpStream, place: OwnedSemaphorePermit) -> Self {
         // Small answers must not wait for the caller's delayed acknowledgement. A failure shows in what follows.
         let _ = stream.set_nodelay(true);
+        let _ = probe_when_idle(&stream);
         Self { stream, greeting: Greeting::until(Instant::now() + GREETING_TIMEOUT), _place: place }
     }
 
@@ -71,6 +73,14 @@ impl Connection {
         self.greeting.bytes_left = 0;
         self
     }
+}
+
+/// HTTP/1 has no pings, so a caller that has vanished would keep its place for good.
+fn probe_when_idle(stream: &TcpStream) -> rustix::io::Result<()> {
+    sockopt::set_tcp_keepidle(stream, Duration::from_secs(60))?;
+    sockopt::set_tcp_keepintvl(stream, Duration::from_secs(10))?;
+    sockopt::set_tcp_keepcnt(stream, 3)?;
+    sockopt::set_socket_keepalive(stream, true)
 }
 
 /// Implements reading and writing for a type with a `stream` and a `greeting`.

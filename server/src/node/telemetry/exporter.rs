@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    path::PathBuf,
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
@@ -18,6 +19,7 @@ use tidemark_proto::{outbound, with_causes};
 use tidemark_raft::{environment::SystemRandom, error::StartError as GroupError};
 use tokio::{
     sync::mpsc,
+    task::spawn_blocking,
     time::{Instant, timeout, timeout_at},
 };
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
@@ -38,6 +40,7 @@ const LOG_EVERY: Duration = Duration::from_secs(60);
 
 struct Exporter {
     endpoint: String,
+    ca: Option<PathBuf>,
     collector: TraceServiceClient<Channel>,
     resource: Resource,
     dropped: Counter,
@@ -52,6 +55,7 @@ pub(super) fn start(config: &TracesConfig, node_id: u64) -> Result<Option<(Trace
     let (tracer, spans) = Tracer::new(Arc::new(SystemRandom), config.sample_ratio);
     let exporter = Exporter {
         endpoint,
+        ca: config.ca.clone(),
         collector: TraceServiceClient::new(channel),
         resource: resource(config, node_id),
         dropped: tracer.dropped(),
@@ -102,7 +106,10 @@ impl Exporter {
                 (partial.rejected_spans.unsigned_abs().min(count), partial.error_message)
             }
             Ok(Err(status)) => (count, with_causes(status.message(), &status)),
-            Err(_) => (count, "the collector does not respond".to_owned()),
+            Err(_) => {
+                self.reconnect().await;
+                (count, "the collector does not respond".to_owned())
+            }
         };
         self.dropped.inc_by(lost);
         if lost > 0 && self.log_at <= Instant::now() {
@@ -112,6 +119,16 @@ impl Exporter {
                 why,
                 "spans are dropped: check that traces.endpoint takes OTLP over gRPC"
             );
+        }
+    }
+
+    /// TCP would go on retransmitting into a dead connection for a quarter of an hour.
+    async fn reconnect(&mut self) {
+        let (endpoint, ca) = (self.endpoint.clone(), self.ca.clone());
+        let made = spawn_blocking(move || outbound::channel(&endpoint, ca.as_deref(), EXPORT_TIMEOUT).ok());
+        // If the file of authorities is being replaced, the next timeout tries again.
+        if let Ok(Some(channel)) = made.await {
+            self.collector = TraceServiceClient::new(channel);
         }
     }
 }
