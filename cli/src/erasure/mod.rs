@@ -8,7 +8,7 @@ mod report;
 use std::{path::PathBuf, time::Duration};
 
 use clap::{ArgGroup, Args};
-use tidemark_client::Client;
+use tidemark_client::{ApiError, Client, Error};
 use tidemark_proto::v1::{EraseRequest, EraseResponse};
 
 pub use self::list::{ErasureCommand, list};
@@ -49,7 +49,7 @@ pub struct EraseArgs {
     /// Free text for the audit, such as a ticket number.
     #[arg(long, value_name = "TEXT")]
     reference: Option<String>,
-    /// Continues this interrupted erasure, or confirms this dry run. Events that were saved after it began are spared.
+    /// Continues this interrupted erasure, or confirms this dry run of the same request. Events that were saved after it began are spared.
     #[arg(long)]
     id: Option<String>,
     /// Adds the request to this file first, for --replay. The file has the query, so treat it as personal data.
@@ -98,7 +98,11 @@ pub async fn erase(connection: &Connection, args: EraseArgs, output: Output) -> 
         (request.id, request.confirm) = (response.erasure.unwrap_or_default().id, true);
         args.record.iter().try_for_each(|path| record::append(path, &request))?;
         let advice = format!("the erasure may be incomplete: repeat this command with --id {}", request.id);
-        response.erasure = caller.erase(&request).await.map_err(|error| error.advise(advice))?.erasure;
+        let advise = |error: CliError| match &error {
+            CliError::Client(Error::Api(ApiError::InvalidRequest { field, .. })) if field == "id" => error,
+            _ => error.advise(advice),
+        };
+        response.erasure = caller.erase(&request).await.map_err(advise)?.erasure;
     }
     report::print(response, output)
 }

@@ -101,9 +101,9 @@ fn clean(
 }
 
 fn print(request: &EraseRequest, response: Option<EraseResponse>, output: Output) -> Result<(), CliError> {
-    let Some(erasure) = response.and_then(|response| response.erasure) else {
+    let Some(response) = response else {
         note(format!("skipped erasure {}: there is no boundary {}", request.id, request.boundary));
         return Ok(());
     };
-    output.result(&report::json(&erasure), report::summary(&erasure))
+    report::print_replayed(response, output)
 }

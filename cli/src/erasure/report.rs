@@ -1,7 +1,8 @@
 //! Prints what an erasure removes, and what it does not reach.
 
 use serde_json::{Value, json};
-use tidemark_proto::v1::{EraseResponse, Erasure, ErasureState};
+use tidemark_proto::v1::{EraseResponse, Erasure, ErasureReport, ErasureState};
+use tidemark_state_machine::erasure::KEPT_CONDITION;
 
 use crate::{
     arguments::time::timestamp,
@@ -11,7 +12,7 @@ use crate::{
 
 pub(super) const NEEDS_YES: &str = "nothing was changed; add --yes to erase";
 pub(super) const NEEDS_SCRUB: &str = "the members' files have the values until a scrub, which begins after storage.scrub_after, or now with: tidemark cluster scrub --wait";
-const OUT_OF_REACH: &str = "not covered: NATS, projections, exports, the disks of removed members, and all backups that begin before the scrub has finished";
+const OUT_OF_REACH: &str = "not covered: other boundaries, NATS, projections, exports, the disks of removed members, and all backups that begin before the scrub has finished";
 
 pub(super) fn print(response: EraseResponse, output: Output) -> Result<(), CliError> {
     let (erasure, report) = (response.erasure.unwrap_or_default(), response.report.unwrap_or_default());
@@ -20,6 +21,7 @@ pub(super) fn print(response: EraseResponse, output: Output) -> Result<(), CliEr
         all["matches"] = report.matches.into();
         all["removed"] = report.removed.iter().map(|field| json!({"name": field.name, "events": field.events, "events_with_several": field.events_with_several})).collect();
         all["kept"] = report.kept.into();
+        all["spared"] = report.spared.into();
         return output.json(&all);
     }
     let mut warnings = Vec::new();
@@ -50,10 +52,9 @@ pub(super) fn print(response: EraseResponse, output: Output) -> Result<(), CliEr
     if report.removed.iter().any(|field| field.events_with_several > 0) {
         warnings.push("where an event has several values, some may be other people's".to_owned());
     }
-    warnings
-        .extend(report.kept.iter().map(|place| format!("the {place} contains a removed value, and stays")));
+    warnings.extend(left(&erasure, &report));
     output.line(summary(&erasure))?;
-    warnings.iter().try_for_each(|text| output.line(output.paint(Tone::Warning, &printable(text))))?;
+    print_warnings(&warnings, output)?;
     output.line(OUT_OF_REACH)?;
     match erasure.state() {
         ErasureState::Planned => output.line(NEEDS_YES),
@@ -62,7 +63,44 @@ pub(super) fn print(response: EraseResponse, output: Output) -> Result<(), CliEr
     }
 }
 
-pub(super) fn summary(erasure: &Erasure) -> String {
+/// Prints what the replay of one erasure has done this time.
+pub(super) fn print_replayed(response: EraseResponse, output: Output) -> Result<(), CliError> {
+    let (mut erasure, report) = (response.erasure.unwrap_or_default(), response.report.unwrap_or_default());
+    // Earlier releases report only the sums of all times.
+    if let Some(changed) = report.changed {
+        (erasure.events, erasure.contexts) = (changed.events, changed.contexts);
+        (erasure.dropped_events, erasure.parked_reasons) = (changed.dropped_events, changed.parked_reasons);
+    }
+    if output.form() == Form::Json {
+        let mut all = json(&erasure);
+        (all["kept"], all["spared"]) = (report.kept.into(), report.spared.into());
+        return output.json(&all);
+    }
+    output.line(summary(&erasure))?;
+    print_warnings(&left(&erasure, &report), output)
+}
+
+/// What still has the values afterwards.
+fn left(erasure: &Erasure, report: &ErasureReport) -> Vec<String> {
+    let kept = report.kept.iter().map(|place| {
+        let advice = if place.starts_with(KEPT_CONDITION) { "; --fields can name it" } else { "" };
+        format!("the {place} contains a removed value, and stays{advice}")
+    });
+    let spared = (report.spared > 0).then(|| {
+        format!(
+            "spared {} saved after {}; to erase copies of earlier events, begin a new erasure",
+            counted(report.spared, "matching event"),
+            erasure.until.as_ref().map(timestamp).unwrap_or_default(),
+        )
+    });
+    kept.chain(spared).collect()
+}
+
+fn print_warnings(warnings: &[String], output: Output) -> Result<(), CliError> {
+    warnings.iter().try_for_each(|text| output.line(output.paint(Tone::Warning, &printable(text))))
+}
+
+fn summary(erasure: &Erasure) -> String {
     let (changes, drops) = if erasure.state() == ErasureState::Planned {
         ("would change", "drop")
     } else {

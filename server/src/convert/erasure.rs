@@ -1,24 +1,14 @@
-//! Erasures, their ids and their reports as clients see them.
+//! Erasures and their reports as clients see them.
 
 use tidemark_proto::{ApiError, query_text::name_text, v1};
-use tidemark_state_machine::erasure::{Counts, DATA, ErasureRow, ErasureState, METADATA, PlanError, Report};
+use tidemark_state_machine::erasure::{
+    Counts, DATA, ErasureRow, ErasureState, METADATA, PlanError, Report, time_of,
+};
 
 use super::{errors, event::timestamp};
 
 /// Names in one refusal, which has to fit into a header.
 const NAMED_MAX: usize = 5;
-
-/// An id is the time of the dry run and a random number, in 12 and 8 hexadecimal digits.
-pub(crate) fn new_id(until_ms: u64, random: u32) -> String {
-    format!("{until_ms:012x}{random:08x}")
-}
-
-/// The time in an id; nothing if it is no id.
-pub(crate) fn time_of(id: &str) -> Option<u64> {
-    let (time, random) = id.split_at_checked(id.len().checked_sub(8)?)?;
-    let (until_ms, random) = (u64::from_str_radix(time, 16).ok()?, u32::from_str_radix(random, 16).ok()?);
-    (new_id(until_ms, random) == id).then_some(until_ms)
-}
 
 /// The row of a request that has changed `counts`.
 pub(crate) fn to_row(request: &v1::EraseRequest, counts: Counts) -> ErasureRow {
@@ -36,6 +26,16 @@ pub(crate) fn to_row(request: &v1::EraseRequest, counts: Counts) -> ErasureRow {
         dropped_events,
         parked_reasons,
         ..ErasureRow::default()
+    }
+}
+
+/// What an erasure has changed since its row was `before`.
+pub(crate) fn changed_since(before: &ErasureRow, row: &ErasureRow) -> Counts {
+    Counts {
+        events: row.events.saturating_sub(before.events),
+        contexts: row.contexts.saturating_sub(before.contexts),
+        dropped_events: row.dropped_events.saturating_sub(before.dropped_events),
+        parked_reasons: row.parked_reasons.saturating_sub(before.parked_reasons),
     }
 }
 
@@ -74,8 +74,14 @@ pub(crate) fn to_response(erasure: v1::Erasure, report: &Report) -> v1::EraseRes
         events_with_several: counted.events_with_several,
     });
     let kept = report.kept.iter().map(|(kind, name)| format!("{kind} {}", shown(name)));
-    let report =
-        v1::ErasureReport { matches: report.matches, removed: removed.collect(), kept: kept.collect() };
+    let Counts { events, contexts, dropped_events, parked_reasons } = report.counts;
+    let report = v1::ErasureReport {
+        matches: report.matches,
+        removed: removed.collect(),
+        kept: kept.collect(),
+        spared: report.spared,
+        changed: Some(v1::ErasureCounts { events, contexts, dropped_events, parked_reasons }),
+    };
     v1::EraseResponse { erasure: Some(erasure), report: Some(report) }
 }
 
@@ -97,6 +103,19 @@ pub(crate) fn check_released(report: &Report) -> Result<(), ApiError> {
             "{uses}. Conditions and groups do not see erased values, so those become free again; accept that with --release {names}"
         ),
     ))
+}
+
+/// Refuses an erasure that would store a value which it removes.
+pub(crate) fn check_unstored(report: &Report) -> Result<(), ApiError> {
+    let why = "contains a value that the erasure removes, and would be stored: leave that value out, or shorten the name or prefix";
+    report.would_store.first().map_or(Ok(()), |part| Err(ApiError::invalid(*part, why)))
+}
+
+/// Refuses a request that the dry run with this id has not reported.
+pub(crate) fn check_previewed(report: &Report, id: &str, has_begun: bool) -> Result<(), ApiError> {
+    let why = "belongs to a dry run with another boundary, other fields or other events, so this request changed nothing: repeat \
+               the request of that dry run, or begin with a new one. After a restore, use tidemark erase --replay";
+    if report.reach.is_previewed_by(id, has_begun) { Ok(()) } else { Err(ApiError::invalid("id", why)) }
 }
 
 pub(crate) fn plan_error(error: &PlanError) -> ApiError {

@@ -4,6 +4,8 @@
 //! fields, and apply edits the bytes that those rows have then. So repeated and overlapping erasures restore nothing.
 
 mod catalog;
+mod changed;
+mod id;
 mod json;
 mod kept;
 mod offline;
@@ -17,6 +19,8 @@ mod values;
 
 pub(crate) use catalog::is_about_erasure;
 pub use catalog::{ErasureEvent, ErasureRow, ErasureState, find, lease_name, state_of, visit_newest};
+pub use id::{Reach, new_id, time_of};
+pub use kept::KEPT_CONDITION;
 pub use offline::erase_offline;
 pub use plan::{MATCHES_MAX, Plan, PlanError, Planner, Request};
 pub use report::{Counts, RemovedName, Report};

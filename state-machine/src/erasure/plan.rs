@@ -6,11 +6,16 @@ use std::{
 };
 
 use bytes::Bytes;
-use tidemark_storage::{EventId, EventKey, KeyRange, Position, Snapshot, tables};
+use tidemark_storage::{
+    EventId, EventKey, KeyRange, Position, Snapshot,
+    tables::{self, ConditionalKey},
+};
 use xxhash_rust::xxh64::xxh64;
 
 use super::{
-    Report, Selection, kept,
+    KEPT_CONDITION, Reach, Report, Selection,
+    changed::ChangedEvents,
+    kept::Kept,
     report::{LISTED_MAX, shortened},
     selection::overlap,
     values::RemovedValues,
@@ -33,7 +38,7 @@ use crate::{
 pub const MATCHES_MAX: u64 = 100_000;
 
 /// These bound the memory of a plan.
-const VALUES_MAX: usize = 4_000_000;
+pub(super) const VALUES_MAX: usize = 4_000_000;
 const NAME_BYTES_MAX: usize = 8 << 20;
 
 /// Rows of one step and their bytes, unless one row has more.
@@ -50,6 +55,8 @@ pub struct Request {
     pub selection: Selection,
     /// Names that may be removed although they are in use.
     pub release: Vec<String>,
+    /// Free text that the catalog keeps.
+    pub reference: String,
     /// Only what was saved up to this time counts, in milliseconds since 1970.
     pub until_ms: u64,
 }
@@ -94,11 +101,9 @@ impl Planner {
     /// A planner that has seen no event.
     pub fn new(request: Request) -> Self {
         let mut query_values = RemovedValues::default();
-        request
-            .query
-            .tags()
-            .flat_map(|tag| Value::equal_to(&tag.value))
-            .for_each(|value| query_values.add(&value));
+        for tag in request.query.tags() {
+            Value::equal_to(&tag.value).for_each(|value| query_values.add(&tag.key, &value));
+        }
         Self {
             matcher: Matcher::new(&request.query),
             request,
@@ -121,20 +126,27 @@ impl Planner {
         }
         // With a time in the future, new saves could keep it from ending.
         self.request.until_ms = self.request.until_ms.min(read::clock_ms(view)?);
-        let mut search = Search { planner: self, view, boundary, found: Found::default() };
+        let reach = Reach::new(&boundary.definition.name, &self.request.selection);
+        let found = Found { report: Report { reach, ..Report::default() }, ..Found::default() };
+        let mut search = Search { planner: self, view, boundary, found };
         let rows = |table| (view, tables::boundary_range(table, boundary.hash()));
         visit(rows(tables::EVENTS), budget, |key, value| search.event(key, value))?;
         visit(rows(tables::CONDITIONAL_EVENTS), budget, |key, value| search.pending(key, value))?;
-        visit(rows(tables::CONDITIONAL_EVENTS), budget, |key, value| Ok(search.fire_if(key, value)?))?;
+        search.found.kept = search.planner.is_first.then(|| Kept::new(search.planner.values.searcher()));
+        search.fire_ifs(budget)?;
         visit(rows(tables::WRITE_CONTEXTS), budget, |key, value| {
             Ok(write_contexts::stored(key, value)?.iter().try_for_each(|stored| search.context(stored))?)
         })?;
         search.groups()?;
 
-        let Found { mut report, matches, targets, .. } = search.found;
-        if std::mem::take(&mut self.is_first) {
-            report.kept =
-                kept::places(view, boundary, &self.request.selection, &matches, &self.values.searcher())?;
+        let Found { mut report, matches, targets, kept, .. } = search.found;
+        self.is_first = false;
+        if let Some(mut kept) = kept {
+            report.would_store = kept.search_request(&self.request);
+            kept.search_matches(view, boundary, &self.request.selection, &matches)?;
+            kept.search_names(view, boundary)?;
+            kept.search_other_events(view, boundary, &matches, budget)?;
+            report.kept = kept.places;
         }
         targets.keys().for_each(|target| report.counts.add(target));
         report.removed = report.removed.into_iter().take(LISTED_MAX).collect();
@@ -187,48 +199,60 @@ struct Found {
     targets: BTreeMap<Target, usize>,
     /// Saves from this event id on came after the erasure's time.
     spared_from: Option<EventId>,
+    /// Only in the first plan, once the values are known.
+    kept: Option<Kept>,
 }
 
 impl Search<'_> {
     fn event(&mut self, key: &[u8], value: Bytes) -> Result<(), PlanError> {
         let event = Event::decode(tables::parse_event_key(key).map_err(Fault::from)?, value.clone())?;
-        let (save, position, may_have_fired) =
-            (event.write_id()?.first_event().event_id, event.position(), event.is_scheduled());
-        if self.take(event, save, Target::Event(position), value.len())? && may_have_fired {
-            self.planner.saves.extend(write_contexts::scheduled_by(
-                self.view,
-                self.boundary.hash(),
-                position,
-            )?);
-        }
-        Ok(())
+        let (save, target) = (event.write_id()?.first_event().event_id, Target::Event(event.position()));
+        self.take(event, save, target, value.len())
     }
 
     fn pending(&mut self, key: &[u8], value: Bytes) -> Result<(), PlanError> {
         let Some(pending) = conditional::decode_pending(key, &value)? else { return Ok(()) };
-        self.take(
-            pending.to_event(self.boundary)?,
-            pending.save_id()?,
-            Target::Pending(pending.key.handle),
-            value.len(),
-        )
-        .map(drop)
+        let target = Target::Pending(pending.key.handle);
+        self.take(pending.to_event(self.boundary)?, pending.save_id()?, target, value.len())
     }
 
-    /// Returns whether the event is a match.
     fn take(
         &mut self,
         mut event: Event,
         save: EventId,
         target: Target,
         bytes: usize,
-    ) -> Result<bool, PlanError> {
-        let (Planner { request, matcher, values, saves, .. }, found) = (&mut *self.planner, &mut self.found);
+    ) -> Result<(), PlanError> {
+        let (Planner { request, matcher, values, saves, is_first, .. }, found) =
+            (&mut *self.planner, &mut self.found);
+        let is_match = matcher.matches(&event);
         if event.stored.appended_at_ms > request.until_ms {
             found.spared_from = Some(found.spared_from.map_or(save, |from| from.min(save)));
-            return Ok(false);
-        } else if !matcher.matches(&event) {
-            return Ok(false);
+            found.report.spared +=
+                u64::from(is_match && request.selection.erase(&mut event.stored, &mut |_, _| {}));
+            return Ok(());
+        }
+        let is_marked = !request.id.is_empty() && event.stored.erasure == request.id;
+        if !is_match && !is_marked {
+            return Ok(());
+        }
+        // An event that has fired is a save of its own.
+        let origin = match target {
+            Target::Event(position) if event.is_scheduled() || !*is_first => {
+                write_contexts::scheduled_by(self.view, self.boundary.hash(), position)?.unwrap_or(save)
+            }
+            _ => save,
+        };
+        let is_placed = matches!(target, Target::Event(_));
+        let id = if is_placed && !event.is_scheduled() { event.key.event_id } else { origin };
+        let witness = (is_placed && event.stored.happened_at_ms <= request.until_ms)
+            .then(|| (event.stored.expires_at_ms.unwrap_or(u64::MAX), event.position()));
+        if is_marked {
+            found.report.reach.add_event(id, witness);
+        }
+        // What has become a match since the first plan was not confirmed.
+        if !is_match || !*is_first && !saves.contains(&origin) {
+            return Ok(());
         }
         let (mut has_several, mut leaves) = (BTreeMap::<String, bool>::new(), BTreeSet::new());
         let is_changed = request.selection.erase(&mut event.stored, &mut |name, removed| {
@@ -242,7 +266,7 @@ impl Search<'_> {
             });
             removed.visit_values(name, &mut |leaf, value| {
                 *several = *several || !leaves.insert(xxh64(shortened(leaf).as_bytes(), 0));
-                values.add(&value);
+                values.add(leaf, &value);
             });
         });
         for (name, several) in has_several {
@@ -250,7 +274,10 @@ impl Search<'_> {
             counted.events += 1;
             counted.events_with_several += u64::from(several);
         }
-        saves.insert(save);
+        if is_changed && !is_marked {
+            found.report.reach.add_event(id, witness);
+        }
+        saves.extend([save, origin]);
         found.targets.extend(is_changed.then(|| (target.clone(), bytes)));
         found.matches.insert(target);
         found.report.matches += 1;
@@ -262,27 +289,56 @@ impl Search<'_> {
         limits
             .into_iter()
             .find(|(count, most, _)| count > most)
-            .map_or(Ok(true), |(_, most, what)| Err(PlanError::TooMany(most, what)))
+            .map_or(Ok(()), |(_, most, what)| Err(PlanError::TooMany(most, what)))
     }
 
-    fn fire_if(&mut self, key: &[u8], value: Bytes) -> Result<(), Fault> {
-        let Some(pending) = conditional::decode_pending(key, &value)? else { return Ok(()) };
-        let PendingEvent { key: tables::ConditionalKey { handle, .. }, appended_at_ms, .. } = pending;
-        let mut dropped_by = None;
-        for (index, observation) in (0..).zip(pending.fire_if.observations()) {
-            for tag in observation.query.tags() {
-                let drops = self.is_erased(tag)
-                    && appended_at_ms <= self.planner.request.until_ms
-                    && (self.found.matches.contains(&Target::Pending(handle)) || self.has_removed_value(tag));
-                self.guard(tag, drops, "the fire_if of a pending event");
+    /// Drops the pending events that match and compare an erased name, and those whose `fire_if` would match other events.
+    fn fire_ifs(&mut self, budget: &mut dyn Budget) -> Result<(), PlanError> {
+        let (view, boundary, mut changed) = (self.view, self.boundary, None);
+        let all_changed = Vec::from_iter(self.found.targets.keys().cloned());
+        let rows = (view, tables::boundary_range(tables::CONDITIONAL_EVENTS, boundary.hash()));
+        visit_with_budget(rows, budget, |key, value, budget| {
+            let Some(pending) = conditional::decode_pending(key, &value)? else { return Ok(()) };
+            let is_match = self.found.matches.contains(&Target::Pending(pending.key.handle));
+            let mut dropped_by = None;
+            for (index, (observation, kind)) in (0..).zip(pending.fire_if.iter()) {
+                let mut drops = pending.appended_at_ms <= self.planner.request.until_ms
+                    && observation.query.tags().any(|tag| self.is_erased(tag));
+                if drops && !is_match {
+                    let changed = match &mut changed {
+                        Some(changed) => changed,
+                        None => {
+                            let selection = self.planner.request.selection.clone();
+                            changed.insert(ChangedEvents::new(view, boundary, selection, &all_changed)?)
+                        }
+                    };
+                    drops = changed.affect((observation, kind), budget)?;
+                }
+                for tag in observation.query.tags() {
+                    self.guard(tag, drops && self.is_erased(tag), "the fire_if of a pending event");
+                }
                 dropped_by = dropped_by.or(drops.then_some(index));
             }
+            match dropped_by {
+                Some(observation_index) => self.drop_pending(&pending, observation_index, value.len())?,
+                None => tags_of(&pending.fire_if).for_each(|tag| self.keep("fire_if on", tag)),
+            }
+            Ok(())
+        })
+    }
+
+    fn drop_pending(
+        &mut self,
+        pending: &PendingEvent,
+        observation_index: u32,
+        bytes: usize,
+    ) -> Result<(), Fault> {
+        let (handle, save) = (pending.key.handle, pending.save_id()?);
+        self.planner.saves.insert(save);
+        if self.found.targets.remove(&Target::Pending(handle)).is_none() {
+            self.found.report.reach.add_event(save, None);
         }
-        if let Some(observation_index) = dropped_by {
-            self.planner.saves.insert(pending.save_id()?);
-            self.found.targets.remove(&Target::Pending(handle));
-            self.found.targets.insert(Target::Dropped { handle, observation_index }, value.len());
-        }
+        self.found.targets.insert(Target::Dropped { handle, observation_index }, bytes);
         Ok(())
     }
 
@@ -294,20 +350,27 @@ impl Search<'_> {
                 erased.push((index, tag));
             }
         }
-        if !erased.is_empty() && !self.planner.saves.contains(&id) {
+        let mut is_by_query = !erased.is_empty();
+        if is_by_query && !self.planner.saves.contains(&id) {
+            is_by_query = erased.iter().any(|(_, tag)| self.has_removed_value(tag));
             if self.found.spared_from.is_some_and(|from| from <= stored.scheduled_by.unwrap_or(id)) {
-                return Ok(());
-            }
-            // The lost event may have been a match. The first plan has seen all events that are lost after it.
-            if !(self.planner.is_first && stored.has_lost_event(self.view, self.boundary.hash())?) {
+                erased.clear();
+            } else if !(self.planner.is_first && stored.has_lost_event(self.view, self.boundary.hash())?) {
+                // A lost event may have been a match. The first plan has seen all events that are lost after it.
                 erased.retain(|(_, tag)| self.has_removed_value(tag));
             }
         }
-        if !erased.is_empty() {
-            let tags = erased.into_iter().map(|(index, _)| index).collect();
-            self.found
-                .targets
-                .insert(Target::Context { save: stored.save, tags }, stored.context.encoded().len());
+        let tags = Vec::from_iter(erased.into_iter().map(|(index, _)| index));
+        for (_, tag) in (0..).zip(tags_of(&stored.context)).filter(|(at, _)| tags.binary_search(at).is_err())
+        {
+            self.keep(KEPT_CONDITION, tag);
+        }
+        if !tags.is_empty() {
+            if is_by_query && stored.scheduled_by.is_none() {
+                self.found.report.reach.add_context(id);
+            }
+            let target = Target::Context { save: stored.save, tags };
+            self.found.targets.insert(target, stored.context.encoded().len());
         }
         Ok(())
     }
@@ -340,7 +403,11 @@ impl Search<'_> {
                         None => self.planner.is_first,
                     };
                 let target = Target::Parked { epoch: group.life.epoch, position: parked.position };
-                self.found.targets.extend(is_meant.then_some((target, parked.reason.len())));
+                if is_meant {
+                    self.found.targets.insert(target, parked.reason.len());
+                } else if let Some(kept) = &mut self.found.kept {
+                    kept.search_words("parking reason in group", &group.life.name, &parked.reason);
+                }
             }
         }
         Ok(())
@@ -359,8 +426,16 @@ impl Search<'_> {
     }
 
     fn has_removed_value(&self, tag: &Tag) -> bool {
-        !tag.value.is_empty()
-            && (self.planner.values.has(&tag.value) || self.planner.query_values.has(&tag.value))
+        self.planner.values.is_repeated_by(tag) || self.planner.query_values.is_repeated_by(tag)
+    }
+
+    /// Reports a tag that stays if it has a removed value.
+    fn keep(&mut self, kind: &'static str, tag: &Tag) {
+        match &mut self.found.kept {
+            Some(kept) if self.planner.values.is_repeated_by(tag) => kept.add(kind, &tag.key),
+            Some(kept) => kept.search_words(kind, &tag.key, &tag.value),
+            None => {}
+        }
     }
 
     /// Reports the name of `tag` if the erasure changes what `user` sees, or `drops` it.
@@ -380,15 +455,40 @@ fn tags_of(context: &WriteContext) -> impl Iterator<Item = &Tag> {
     context.observations().iter().flat_map(|observation| observation.query.tags())
 }
 
-fn visit(
-    (view, range): (&dyn Snapshot, KeyRange),
+pub(super) fn event_of(
+    view: &dyn Snapshot,
+    boundary: &Boundary,
+    target: &Target,
+) -> Result<Option<Event>, Fault> {
+    match *target {
+        Target::Event(position) => {
+            Ok(Event::read(view, EventKey::at(boundary.hash(), position))?.map(|(event, _)| event))
+        }
+        Target::Pending(handle) => {
+            let pending = conditional::pending(view, &ConditionalKey { boundary: boundary.hash(), handle })?;
+            pending.map(|(event, _)| event.to_event(boundary)).transpose()
+        }
+        Target::Context { .. } | Target::Parked { .. } | Target::Dropped { .. } => Ok(None),
+    }
+}
+
+pub(super) fn visit(
+    rows: (&dyn Snapshot, KeyRange),
     budget: &mut dyn Budget,
     mut visit: impl FnMut(&[u8], Bytes) -> Result<(), PlanError>,
+) -> Result<(), PlanError> {
+    visit_with_budget(rows, budget, |key, value, _| visit(key, value))
+}
+
+fn visit_with_budget(
+    (view, range): (&dyn Snapshot, KeyRange),
+    budget: &mut dyn Budget,
+    mut visit: impl FnMut(&[u8], Bytes, &mut dyn Budget) -> Result<(), PlanError>,
 ) -> Result<(), PlanError> {
     let mut result = Ok(());
     let scanned = view.copy(&range, &mut |key, value| {
         result = if budget.spend() {
-            visit(key, Bytes::copy_from_slice(value))
+            visit(key, Bytes::copy_from_slice(value), &mut *budget)
         } else {
             Err(PlanError::Cancelled)
         };

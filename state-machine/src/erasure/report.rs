@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Reach;
 use crate::command::Target;
 
 /// Entries in each list of a report.
@@ -19,6 +20,10 @@ pub(super) fn shortened(name: &str) -> &str {
 pub struct Report {
     /// Events that match, whether or not they have anything to remove.
     pub matches: u64,
+    /// Matching events with something to remove that were saved after the erasure's time.
+    pub spared: u64,
+    /// What an id binds its confirmation to.
+    pub reach: Reach,
     /// The rows to change.
     pub counts: Counts,
     /// The names at which something is removed.
@@ -27,6 +32,8 @@ pub struct Report {
     pub in_use: BTreeMap<String, String>,
     /// Kind and name of the places that stay, and contain a removed value.
     pub kept: BTreeSet<(&'static str, String)>,
+    /// The parts of the request that contain a removed value, and that the cluster would store.
+    pub would_store: BTreeSet<&'static str>,
 }
 
 impl Report {
@@ -56,7 +63,7 @@ pub struct Counts {
     pub events: u64,
     /// Write contexts.
     pub contexts: u64,
-    /// Pending events whose `fire_if` uses an erased name.
+    /// Pending events that can no longer be decided as they were meant.
     pub dropped_events: u64,
     /// Reasons of parked events.
     pub parked_reasons: u64,

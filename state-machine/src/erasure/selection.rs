@@ -92,6 +92,14 @@ impl Selection {
         is_changed
     }
 
+    /// Visits each value that an erasure could remove, with the name at the root and its full name.
+    pub(super) fn visit_all(mut event: StoredEvent, visit: &mut dyn FnMut(&str, &str, Value<'_>)) {
+        let id = vec![Field { name: ID.to_owned(), prefix: None }];
+        Self { fields: id.clone(), all_except: id }.erase(&mut event, &mut |name, part| {
+            part.visit_values(name, &mut |leaf, value| visit(name, leaf, value));
+        });
+    }
+
     /// The same selection without [`DATA`], for the names in the data.
     fn within_data(&self) -> Self {
         let all_except = if self.names(DATA) {

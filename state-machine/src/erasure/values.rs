@@ -5,21 +5,31 @@ use std::collections::BTreeSet;
 use aho_corasick::AhoCorasick;
 use xxhash_rust::xxh64::xxh64;
 
-use crate::query::Value;
+use super::report::shortened;
+use crate::query::{Decimal, Tag, Value};
 
 /// Shorter values occur in other strings by chance, and longer ones are hardly copied whole.
 const SEARCHED_LENGTHS: std::ops::RangeInclusive<usize> = 4..=256;
 const SEARCHED_MAX: usize = 10_000;
 
+/// Shorter numbers are equal by chance: one person's quantity is another's order.
+const DISTINCTIVE_NUMBER_BYTES: usize = 8;
+
 #[derive(Default)]
 pub(super) struct RemovedValues {
     hashes: BTreeSet<u64>,
+    /// Of name and value, unless the value is a distinctive string.
+    named: BTreeSet<u64>,
     searched: BTreeSet<String>,
 }
 
 impl RemovedValues {
-    pub(super) fn add(&mut self, value: &Value<'_>) {
-        self.hashes.extend(hash(value));
+    pub(super) fn add(&mut self, name: &str, value: &Value<'_>) {
+        let Some(hash) = hash(value) else { return };
+        self.hashes.insert(hash);
+        if !matches!(value, Value::Text(text) if is_distinctive(text)) {
+            self.named.insert(with_name(name, hash));
+        }
         if let Value::Text(text) | Value::Number(text) = value
             && SEARCHED_LENGTHS.contains(&text.len())
             && self.searched.len() < SEARCHED_MAX
@@ -29,12 +39,19 @@ impl RemovedValues {
     }
 
     pub(super) fn count(&self) -> usize {
-        self.hashes.len()
+        self.hashes.len().max(self.named.len())
     }
 
     /// Whether the value of a tag equals one of them.
     pub(super) fn has(&self, operand: &str) -> bool {
-        Value::equal_to(operand).filter_map(|value| hash(&value)).any(|hash| self.hashes.contains(&hash))
+        hashes_of(operand).any(|hash| self.hashes.contains(&hash))
+    }
+
+    /// Whether `tag` repeats one of them. Under another name, only a distinctive value counts.
+    pub(super) fn is_repeated_by(&self, tag: &Tag) -> bool {
+        is_distinctive(&tag.value) && self.has(&tag.value)
+            || !tag.value.is_empty()
+                && hashes_of(&tag.value).any(|hash| self.named.contains(&with_name(&tag.key, hash)))
     }
 
     /// Finds them within other strings.
@@ -46,6 +63,21 @@ impl RemovedValues {
     }
 }
 
-fn hash(value: &Value<'_>) -> Option<u64> {
+fn is_distinctive(text: &str) -> bool {
+    let least =
+        if Decimal::parse(text).is_some() { DISTINCTIVE_NUMBER_BYTES } else { *SEARCHED_LENGTHS.start() };
+    text.len() >= least && text.parse::<bool>().is_err()
+}
+
+fn with_name(name: &str, hash: u64) -> u64 {
+    xxh64(shortened(name).as_bytes(), hash)
+}
+
+pub(super) fn hash(value: &Value<'_>) -> Option<u64> {
     value.identity().map(|identity| xxh64(identity.as_bytes(), 0))
+}
+
+/// Of all values that the value of a tag equals.
+pub(super) fn hashes_of(operand: &str) -> impl Iterator<Item = u64> {
+    Value::equal_to(operand).filter_map(|value| hash(&value))
 }

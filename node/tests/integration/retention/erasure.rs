@@ -44,7 +44,11 @@ async fn the_manual_works_as_printed_and_a_scrub_follows_by_itself() {
 
     // The address is free again, and a replay spares the customer who returns.
     operator.ok("put shop CustomerRegistered customer=c-7 email=ann@example.org --expect 'none: email=ann@example.org'").await;
-    operator.ok("erase --replay erasures.ndjson --yes").await;
+    let replayed = operator.ok("erase --replay erasures.ndjson --yes").await;
+    assert!(
+        replayed.contains("changed 0 events") && replayed.contains("spared 1 matching event"),
+        "{replayed}"
+    );
     assert_eq!(operator.json("count shop email=ann@example.org").await["count"], 1);
     wait_until("it is scrubbed", async || operator.erasure_state().await == Some(v1::ErasureState::Scrubbed))
         .await;
@@ -57,7 +61,8 @@ async fn the_manual_works_as_printed_and_a_scrub_follows_by_itself() {
     assert!(operator.ok("restore old.tidemark --boundary shop").await.contains("undoes the erasures"));
     operator.ok("erase --replay erasures.ndjson").await;
     assert_eq!(operator.json("count shop 'email exists'").await["count"], 1);
-    operator.ok("erase --replay erasures.ndjson --yes").await;
+    let replayed = operator.events("erase --replay erasures.ndjson --yes --json").await;
+    assert_eq!((&replayed[0]["events"], &replayed[0]["spared"]), (&json!(2), &json!(0)));
     assert_eq!(operator.events("read shop").await, events[..2]);
 }
 
@@ -78,6 +83,7 @@ async fn names_in_use_are_guarded_and_the_report_says_what_stays() {
         ("orders customer=c-7 --fields name=Ann", "NAME^=PREFIX"),
         ("orders customer=c-7 --fields name --reference C-7", "would be stored"),
         ("orders customer=c-7 --fields 'tag^=of:c-7'", "would be stored"),
+        ("orders customer=c-7 --fields name --reference 'for Ann Lee'", "a value that the erasure removes"),
         ("orders customer=c-7 --fields name --id 7", "dry run"),
         ("orders customer=c-7 --fields name --record one.ndjson", "not a record of erasures"),
         ("tidemark_admin name=orders --fields name", "changing tidemark_admin"),
@@ -101,6 +107,45 @@ async fn names_in_use_are_guarded_and_the_report_says_what_stays() {
     operator.ok("append orders two.ndjson").await;
     let events = operator.events("read orders --query customer=c-7").await;
     assert_eq!(Vec::from_iter(events.iter().map(|event| &event["data"]["tag"])), [&json!(["seat:1"])]);
+}
+
+/// The id of a dry run was only a time, and confirmed any other request.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_id_confirms_only_its_own_request_on_any_node_and_old_records_replay() {
+    let mut operator = Operator::new().await;
+    for name in ["orders", "other"] {
+        create(&operator.client, boundary(name)).await;
+        let events = (7..10)
+            .map(|n| EventToSave::new("Joined", format!(r#"{{"customer":"c-{n}","name":"Ann Lee"}}"#)));
+        operator.client.save(events.fold(SaveRequest::new(name), SaveRequest::event)).await.unwrap();
+    }
+    let planned = operator.json("erase orders customer=c-7 --fields name").await;
+    let id = planned["id"].as_str().unwrap();
+    operator.address = operator.cluster.address(operator.cluster.leader().await);
+    let confirm = |request: &str| format!("erase {request} --id {id} --yes");
+    for other in [
+        "orders customer=c-8 --fields name",
+        "orders customer=c-7 --fields @data",
+        "other customer=c-7 --fields name",
+    ] {
+        operator.fails(&confirm(other), "belongs to a dry run with").await;
+    }
+    assert_eq!(operator.json(&confirm("orders customer=c-7 --fields name")).await["events"], 1);
+    operator.fails(&confirm("orders customer=c-8 --fields name"), "belongs to a dry run with").await;
+    assert_eq!(operator.json("count orders 'name exists'").await["count"], 2);
+
+    // Earlier releases gave short ids, and took a reference with a removed value.
+    let line = json!({
+        "id": &id[..20], "boundary": "orders", "query": "customer=c-8", "fields": ["name"], "all_except": [], "release": [],
+        "reference": "for Ann Lee",
+    });
+    std::fs::write(operator.shell.dir.path().join("old.ndjson"), line.to_string()).unwrap();
+    let replayed = operator.events("erase --replay old.ndjson --yes --json").await;
+    assert_eq!(
+        (&replayed[0]["events"], &replayed[0]["kept"]),
+        (&json!(1), &json!(["other events' field name"]))
+    );
+    assert!(!operator.ok("audit").await.contains("Ann Lee"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

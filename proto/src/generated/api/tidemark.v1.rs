@@ -11880,12 +11880,13 @@ pub struct EraseRequest {
     /// Free text for the audit, such as a ticket number.
     #[prost(string, tag = "6")]
     pub reference: ::prost::alloc::string::String,
-    /// From the dry run, and required with `confirm`. It includes the time of the dry run: later saves are spared.
+    /// From the dry run, and required with `confirm`. It includes the time of the dry run: later saves are spared. It confirms only
+    /// a request that changes the fields and the events that the dry run has reported.
     #[prost(string, tag = "7")]
     pub id: ::prost::alloc::string::String,
     #[prost(bool, tag = "8")]
     pub confirm: bool,
-    /// Releases all names, for the replay of an erasure that was accepted before.
+    /// For the replay of an erasure that was accepted before: releases all names, and takes other events than the dry run had.
     #[prost(bool, tag = "9")]
     pub release_all: bool,
 }
@@ -11923,7 +11924,7 @@ pub struct Erasure {
     pub events: u64,
     #[prost(uint64, tag = "11")]
     pub contexts: u64,
-    /// Pending events whose `fire_if` uses an erased name.
+    /// Pending events that match and compare an erased name in their `fire_if`, or whose `fire_if` would match other events.
     #[prost(uint64, tag = "12")]
     pub dropped_events: u64,
     #[prost(uint64, tag = "13")]
@@ -11940,6 +11941,24 @@ pub struct ErasureReport {
     /// Places that are kept although they contain a removed value, such as `field note` or `group mailer`. At most 1,000.
     #[prost(string, repeated, tag = "3")]
     pub kept: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Matching events that keep their fields, because they were saved after `Erasure.until`.
+    #[prost(uint64, tag = "4")]
+    pub spared: u64,
+    /// What this call has changed; in a dry run, what it would.
+    #[prost(message, optional, tag = "5")]
+    pub changed: ::core::option::Option<ErasureCounts>,
+}
+/// As the fields of `Erasure`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ErasureCounts {
+    #[prost(uint64, tag = "1")]
+    pub events: u64,
+    #[prost(uint64, tag = "2")]
+    pub contexts: u64,
+    #[prost(uint64, tag = "3")]
+    pub dropped_events: u64,
+    #[prost(uint64, tag = "4")]
+    pub parked_reasons: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemovedField {

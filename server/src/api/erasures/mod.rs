@@ -7,7 +7,7 @@ use std::{ops::ControlFlow, time::Duration};
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     Boundary, Fault,
-    command::FEATURE_LEVEL_ERASURE,
+    command::{FEATURE_LEVEL_ERASURE, FEATURE_LEVEL_PREVIEWS},
     erasure::{self, ErasureRow, ErasureState, Plan, Planner},
     read::{self, Budget},
     scrub::Scrubs,
@@ -57,13 +57,13 @@ impl Api {
             .read(&request.boundary, ReadLevel::Linearizable, deadline, |_, boundary| Ok(boundary.clone()));
         let (boundary, state) = found.await?;
         self.router.await_level(FEATURE_LEVEL_ERASURE, deadline).await?;
-        if valid.id.is_empty() {
+        let is_new = valid.id.is_empty();
+        if is_new {
             valid.until_ms = state.clock_ms;
-            valid.id = convert::new_id(state.clock_ms, self.environment.random.next_u64() as u32);
         }
 
         let _one_at_a_time = self.erasing.lock().await;
-        let (id, known) = (valid.id.clone(), self.stored_erasure(&boundary, &valid.id).await?);
+        let known = if is_new { None } else { self.stored_erasure(&boundary, &request.id).await? };
         if known.as_ref().is_some_and(|(row, _)| {
             (&row.name, &row.fields, &row.all_except)
                 != (&request.boundary, &request.fields, &request.all_except)
@@ -73,23 +73,40 @@ impl Api {
                 "belongs to an erasure of another boundary or of other fields",
             ));
         }
-        let (planner, Plan { steps, report }) = self.plan_erasure(Planner::new(valid), &boundary).await?;
-        // What has begun must be able to finish, whatever uses its names by now.
-        if !request.release_all && known.as_ref().is_none_or(|(row, _)| row.finished_at.is_some()) {
-            convert::check_released(&report)?;
+        let (planner, Plan { steps, mut report }) = self.plan_erasure(Planner::new(valid), &boundary).await?;
+        let before = known.as_ref().map(|(row, _)| row.clone());
+        let is_finished = before.as_ref().is_some_and(|row| row.finished_at.is_some());
+        let is_done = is_finished && steps.is_empty();
+        if !request.release_all {
+            if !is_new && !is_done {
+                convert::check_previewed(&report, &request.id, before.is_some() && !is_finished)?;
+            }
+            // What has begun must be able to finish, whatever uses its names by now.
+            if before.is_none() || is_finished {
+                convert::check_released(&report)?;
+                convert::check_unstored(&report)?;
+            }
         }
-        let row = ErasureRow {
-            id,
-            incarnation: boundary.incarnation.get(),
-            ..convert::to_row(request, report.counts)
-        };
+        let mut row =
+            ErasureRow { incarnation: boundary.incarnation.get(), ..convert::to_row(request, report.counts) };
+        if is_new {
+            // Another member may get the confirmation, so all must know the long form.
+            let is_bound = self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_PREVIEWS;
+            let random = self.environment.random.next_u64() as u32;
+            row.id = erasure::new_id(state.clock_ms, random, is_bound.then_some(&report.reach));
+        }
+        // A repeat may no longer find the values that a new reference has, and a replay goes on without it.
+        if let Some(before) = &before {
+            row.reference.clone_from(&before.reference);
+        } else if report.would_store.contains("reference") {
+            row.reference.clear();
+        }
         let erasure = match known {
             _ if !request.confirm => convert::to_message(row, None),
-            Some((row, state)) if row.finished_at.is_some() && steps.is_empty() => {
-                convert::to_message(row, Some(state))
-            }
+            Some((row, state)) if is_done => convert::to_message(row, Some(state)),
             Some(_) | None => {
                 let finished = Run::begin(self, &boundary, row).await?.complete(planner, steps).await?;
+                report.counts = convert::changed_since(&before.unwrap_or_default(), &finished);
                 convert::to_message(finished, Some(ErasureState::Finished))
             }
         };

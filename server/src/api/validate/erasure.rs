@@ -6,12 +6,12 @@ use tidemark_proto::{
     v1,
 };
 use tidemark_state_machine::{
-    erasure::{DATA, Field, ID, METADATA, Request, Selection},
+    erasure::{DATA, Field, ID, METADATA, Request, Selection, time_of},
     query::{Query, fields::STORE_PREFIX},
 };
 
 use super::{field::Field as Path, query::Queries};
-use crate::{config::limits::Limits, convert::erasure::time_of};
+use crate::config::limits::Limits;
 
 /// Entries of each list, and the bytes of one. Every step carries them through the log.
 const FIELDS_MAX: usize = 100;
@@ -47,7 +47,14 @@ pub(crate) fn erasure(request: &v1::EraseRequest, limits: &Limits) -> Result<Req
         }
         Some(until_ms) => until_ms,
     };
-    Ok(Request { id: request.id.clone(), query, selection, release, until_ms })
+    Ok(Request {
+        id: request.id.clone(),
+        query,
+        selection,
+        release,
+        reference: request.reference.clone(),
+        until_ms,
+    })
 }
 
 fn fields(list: &'static str, texts: &[String], query: &Query) -> Result<Vec<Field>, ApiError> {

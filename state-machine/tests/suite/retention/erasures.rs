@@ -1,5 +1,7 @@
 //! Random histories in which the steps of erasures come between both checks of a save, beside trims, moves, index builds and restarts.
 
+mod reach;
+
 use std::collections::VecDeque;
 
 use proptest::{collection::vec, prelude::*, sample::Index};
@@ -224,6 +226,7 @@ impl History {
             query: query(&[("person", "eq", &person.to_string())]),
             selection: Selection { fields, all_except: Vec::new() },
             release: Vec::new(),
+            reference: String::new(),
             until_ms: self.run.time_ms,
         };
         let address = self.address(person);
@@ -272,6 +275,13 @@ impl History {
             spared.each_ref().map(|(key, value)| history.matches(&query(&[(key, "eq", value)])))
         };
         let before = answers(self);
+        self.take_only(step);
+        assert_eq!(answers(self), before, "an erasure has changed another answer");
+        self.matches(&query(&[("town", "eq", "Kiel")]));
+        self.matches(&query(&[("__eventType", "eq", "Own"), ("town", "eq", "Kiel")]));
+    }
+
+    fn take_only(&mut self, step: EraseRows) {
         let rows = Some(Box::new(EraseRows { event_id: self.run.next_id(), ..step }));
         let erase = EraseBoundary {
             time_ms: self.run.time_ms,
@@ -284,9 +294,6 @@ impl History {
             self.run.apply(&Command::EraseBoundary(erase)),
             Outcome::EraseBoundary(EraseOutcome::Erased { more: false })
         );
-        assert_eq!(answers(self), before, "an erasure has changed another answer");
-        self.matches(&query(&[("town", "eq", "Kiel")]));
-        self.matches(&query(&[("__eventType", "eq", "Own"), ("town", "eq", "Kiel")]));
     }
 
     fn step(&mut self, step: Step) {
