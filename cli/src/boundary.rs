@@ -7,7 +7,7 @@ use serde_json::json;
 use tidemark_client::{Client, Error};
 use tidemark_proto::{
     ApiError,
-    text::retention::{conditions, holder, kept},
+    text::retention::{conditions, holder, kept, of},
     v1::{Boundary, BoundaryDefinition, BoundaryState, GetBoundaryResponse, Hold, Position},
 };
 use tidemark_state_machine::boundary::NAME_BYTES_MAX;
@@ -18,7 +18,7 @@ use crate::{
     api::Api,
     arguments::{position::shown, time::parse_duration},
     exit::CliError,
-    output::{Form, Output, Table, duration_ms, grouped, note, waiting},
+    output::{Form, Output, Table, counted, duration_ms, grouped, note, waiting},
     retention::{self, ChangeArgs, RetentionArgs},
 };
 
@@ -58,9 +58,9 @@ pub enum BoundaryCommand {
 pub struct DeleteArgs {
     /// Name of the boundary.
     name: String,
-    /// The name again, to prevent deleting by mistake.
+    /// The name again, to prevent deleting by mistake. Without it, the command only says how many events would go.
     #[arg(long, value_name = "NAME")]
-    confirm: String,
+    confirm: Option<String>,
     /// How long to wait until the data is removed; 0 does not wait.
     #[arg(long, default_value_t = 600, value_name = "SECONDS")]
     wait: u64,
@@ -162,9 +162,17 @@ fn show(found: &GetBoundaryResponse, holds: &[Hold], output: Output) -> Result<(
 }
 
 async fn delete(api: &dyn Api, args: &DeleteArgs, output: Output) -> Result<(), CliError> {
-    if args.confirm != args.name {
-        return Err(CliError::Usage("--confirm must repeat the name of the boundary; nothing was deleted"));
+    let found = api.get_boundary(&args.name).await.map(|found| found.statistics.unwrap_or_default().events);
+    if args.confirm.as_ref() != Some(&args.name) {
+        let usage = CliError::Usage("--confirm must repeat the name of the boundary; nothing was deleted");
+        return Err(match found {
+            Ok(events) => {
+                usage.advise(format!("with it, {} would be removed for good", counted(events, "event")))
+            }
+            Err(_) => usage,
+        });
     }
+    let events = found?;
     api.delete_boundary(&args.name).await?;
     let give_up = Instant::now() + Duration::from_secs(args.wait);
     let progress = waiting("removing the data");
@@ -183,20 +191,19 @@ async fn delete(api: &dyn Api, args: &DeleteArgs, output: Output) -> Result<(), 
     if !removed && args.wait > 0 {
         return Err(CliError::TimedOut { what: "the removal of the data", seconds: args.wait });
     }
-    match output.form() {
-        Form::Json => output.json(&json!({ "name": args.name, "removed": removed })),
-        Form::Human if removed => output.line(format!("boundary {} and its data are gone", args.name)),
-        Form::Human => output.line(format!("boundary {} is deleted; its data is being removed", args.name)),
-    }
+    let state = if removed { "and its data are gone" } else { "is deleted; its data is being removed" };
+    output.result(
+        &json!({ "name": args.name, "removed": removed, "events": events }),
+        format!("boundary {} {state} ({})", args.name, counted(events, "event")),
+    )
 }
 
 fn told(boundary: &Boundary, output: Output) -> Result<(), CliError> {
-    match output.form() {
-        Form::Json => output.json(&as_json(boundary)),
-        Form::Human => {
-            output.line(format!("boundary {} is {}", name(boundary), state_name(boundary.state())))
-        }
+    let mut text = format!("boundary {} is {}", name(boundary), state_name(boundary.state()));
+    if of(boundary).is_some() {
+        text += &format!("; events are kept: {}", kept(boundary));
     }
+    output.result(&as_json(boundary), text)
 }
 
 async fn create(api: &dyn Api, args: CreateArgs, output: Output) -> Result<(), CliError> {

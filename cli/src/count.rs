@@ -39,7 +39,8 @@ pub struct CountArgs {
 }
 
 /// Runs the command.
-pub async fn run(client: &Client, args: CountArgs, output: Output) -> Result<(), CliError> {
+pub async fn run(client: &Client, mut args: CountArgs, output: Output) -> Result<(), CliError> {
+    args.times.meet_cut(client, &args.boundary, args.consistency).await?;
     let query = args.times.narrow(args.query.or(args.flagged_query))?;
     let request = CountEventsRequest {
         boundary: args.boundary.clone(),

@@ -233,6 +233,7 @@ impl CliError {
             (ApiError::Transport { message, .. }, _) if message.contains("takes TLS only") => {
                 return Self::Refused("the node takes TLS only: give the authority of its certificate with --ca, or put https:// before its address".to_owned());
             }
+            (ApiError::InvalidRequest { field, why }, _) if field == "confirm" => return Self::Refused(format!("{why} with --yes")),
             (ApiError::Unauthenticated { why }, _) if !why.contains("token file") => {
                 "give --token-file (a node's admin.token is in its data directory), or run: tidemark login USER".to_owned()
             }

@@ -8,8 +8,9 @@ use tidemark_client::{Client, Error};
 use tidemark_proto::{
     ApiError,
     v1::{
-        ChangeGroupRequest, CreateGroupRequest, Group, GroupDefinition, ListParkedRequest, ParkedEvent,
-        Position, PurgeParkedRequest, ReplayParkedRequest, ReplayParkedResponse, RewindGroupRequest,
+        ChangeGroupRequest, CreateGroupRequest, DeleteGroupRequest, Group, GroupDefinition,
+        ListParkedRequest, ParkedEvent, Position, PurgeParkedRequest, ReplayParkedRequest,
+        ReplayParkedResponse, RewindGroupRequest,
     },
 };
 
@@ -18,14 +19,15 @@ use crate::{
         position::{PositionText, shown},
         query::{self, QueryText, query_text},
         rewind::RewindTarget,
-        time::{parse_duration, timestamp},
-        time_span::TimeSpan,
+        time::{moment, parse_duration, timestamp},
+        time_span::{self, TimeSpan},
     },
     exit::CliError,
     output::{
         Form, Output, Table, Tone, counted, duration_ms, event_lines::ndjson, grouped, note, or_dash, up_to,
         warn,
     },
+    retention::{Loss, report},
 };
 
 /// Manages consumer groups: consumers that share the events of a boundary. `consume` receives a group's events.
@@ -55,9 +57,14 @@ pub enum GroupCommand {
         #[command(flatten)]
         target: RewindTarget,
     },
-    /// Deletes a group with its progress and its list of parked events. The events stay in the boundary.
+    /// Deletes a group with its progress and its list of parked events. Retention then no longer keeps events for it.
     #[command(visible_alias = "drop")]
-    Delete(Name),
+    Delete {
+        #[command(flatten)]
+        name: Name,
+        #[command(flatten)]
+        loss: Loss,
+    },
     /// Lists the events that failed too often, or that a consumer has parked, with the reasons.
     Parked {
         #[command(flatten)]
@@ -76,7 +83,7 @@ pub enum GroupCommand {
         #[command(flatten)]
         which: ParkedRange,
     },
-    /// Removes events from the parked list. They stay in the boundary and are not delivered again.
+    /// Removes events from the parked list. They are not delivered again, and retention no longer keeps them for the group.
     Purge(PurgeArgs),
 }
 
@@ -124,6 +131,8 @@ pub struct CreateArgs {
     /// Events with the same value of this field are delivered one at a time and in order.
     #[arg(long, value_name = "FIELD")]
     ordered_by: Option<String>,
+    #[command(flatten)]
+    loss: Loss,
 }
 
 /// The settings to change. The others stay.
@@ -182,6 +191,8 @@ pub struct PurgeArgs {
     /// Purges all parked events.
     #[arg(long, conflicts_with_all = ["position", "from", "to"])]
     all: bool,
+    #[command(flatten)]
+    loss: Loss,
 }
 
 /// Runs the command.
@@ -191,11 +202,14 @@ pub struct PurgeArgs {
 pub async fn run(client: &Client, command: GroupCommand, output: Output) -> Result<(), CliError> {
     match command {
         GroupCommand::Create(args) => {
-            let group = client.create_group(creation(*args)?).await?;
-            match output.form() {
-                Form::Json => output.json(&as_json(&group)),
-                Form::Human => output.line(format!("group {} collects events", definition(&group).name)),
-            }
+            let created = client.create_group_reporting(creation(*args)?).await?;
+            let group = created.group.unwrap_or_default();
+            report(
+                as_json(&group),
+                &format!("group {} collects events", definition(&group).name),
+                created.removes,
+                output,
+            )
         }
         GroupCommand::List { boundary } => {
             let groups = client.list_groups(boundary.clone().unwrap_or_default()).await?;
@@ -226,15 +240,20 @@ pub async fn run(client: &Client, command: GroupCommand, output: Output) -> Resu
                 after_position,
                 since,
             };
-            show(&client.rewind_group(request).await.map_err(|error| name.explain(error))?, output)
+            let group = client.rewind_group(request).await.map_err(|error| name.explain(error))?;
+            warn_of_start_time(&group, target.since_ms());
+            show(&group, output)
         }
-        GroupCommand::Delete(name) => {
-            let deleted = client.delete_group(&name.boundary, &name.name).await;
-            deleted.map_err(|error| name.explain(error))?;
-            match output.form() {
-                Form::Json => output.json(&json!({"name": name.name, "deleted": true})),
-                Form::Human => output.line(format!("group {} is deleted", name.name)),
-            }
+        GroupCommand::Delete { name, loss } => {
+            let request = DeleteGroupRequest {
+                boundary: name.boundary.clone(),
+                name: name.name.clone(),
+                confirm: loss.yes,
+            };
+            let deleted =
+                client.delete_group_reporting(request).await.map_err(|error| name.explain(error))?;
+            let json = json!({"name": name.name, "deleted": true});
+            report(json, &format!("group {} is deleted", name.name), deleted.removes, output)
         }
         GroupCommand::Parked { name, from, limit } => {
             let mut request = ListParkedRequest {
@@ -282,18 +301,17 @@ pub async fn run(client: &Client, command: GroupCommand, output: Output) -> Resu
             let answer = client.replay_parked(request).await.map_err(|error| name.explain(error))?;
             replayed(answer, output)
         }
-        GroupCommand::Purge(PurgeArgs { name, which, all: _ }) => {
+        GroupCommand::Purge(PurgeArgs { name, which, loss, all: _ }) => {
             let request = PurgeParkedRequest {
                 boundary: name.boundary.clone(),
                 group: name.name.clone(),
                 first: which.first(),
                 last: which.last(),
+                confirm: loss.yes,
             };
-            let purged = client.purge_parked(request).await.map_err(|error| name.explain(error))?;
-            match output.form() {
-                Form::Json => output.json(&json!({"purged": purged})),
-                Form::Human => output.line(format!("{} forgotten", counted(purged, "parked event"))),
-            }
+            let done = client.purge_parked_reporting(request).await.map_err(|error| name.explain(error))?;
+            let text = format!("{} forgotten", counted(done.purged, "parked event"));
+            report(json!({"purged": done.purged}), &text, done.removes, output)
         }
     }
 }
@@ -325,6 +343,17 @@ fn warn_of_unlikely_field(field: &str) {
     }
 }
 
+/// `--since` of a new group becomes part of its query, which no rewind changes. `rewound_to_ms` is that of the rewind.
+fn warn_of_start_time(group: &Group, rewound_to_ms: Option<u64>) {
+    let since_ms = definition(group).query.as_ref().and_then(time_span::since_ms);
+    if let Some(since_ms) = since_ms.filter(|since_ms| rewound_to_ms < Some(*since_ms)) {
+        warn(format!(
+            "the group's query begins at {}, so it cannot deliver earlier events; for those, create another group with --all",
+            moment(since_ms)
+        ));
+    }
+}
+
 fn creation(args: CreateArgs) -> Result<CreateGroupRequest, CliError> {
     if let Some(field) = args.ordered_by.as_deref().filter(|field| !field.is_empty()) {
         warn_of_unlikely_field(field);
@@ -345,6 +374,7 @@ fn creation(args: CreateArgs) -> Result<CreateGroupRequest, CliError> {
         boundary: args.name.boundary,
         definition: Some(definition),
         after_position: args.after.map(Position::from).or(start),
+        confirm: args.loss.yes,
     })
 }
 

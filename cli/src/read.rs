@@ -86,6 +86,12 @@ enum Format {
 
 /// Runs the command.
 pub async fn run(client: &Client, mut args: ReadArgs, output: Output) -> Result<(), CliError> {
+    if !args.descending
+        && !args.latest
+        && args.from.is_none_or(|from| Position::from(from) == Position::default())
+    {
+        args.times.meet_cut(client, &args.boundary, args.consistency).await?;
+    }
     args.query = args.times.narrow(args.query.take())?.map(QueryText);
     match &args.query {
         Some(query) if args.latest || args.context => {

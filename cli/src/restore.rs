@@ -70,6 +70,13 @@ pub fn run(args: RestoreArgs, output: Output) -> Result<(), CliError> {
     bar.finish_and_clear();
     let restored = restored.map_err(|error| CliError::Restore(Box::new(error)))?;
     note(ERASURES_UNDONE);
+    if restored.age_limits > 0 {
+        note(format!(
+            "the backup has {}. One that would remove restored events at once pauses its boundary's retention, until: \
+             tidemark boundary change BOUNDARY --resume. `tidemark cluster status` lists the pauses",
+            counted(restored.age_limits, "age limit")
+        ));
+    }
     let (dir, identity) = (config.data_dir.display(), restored.identity);
     match output.form() {
         Form::Json => output.json(&json!({

@@ -6,25 +6,25 @@ use clap::{ArgGroup, Args};
 use serde_json::{Value, json};
 use tidemark_client::{ApiError, Client, Error};
 use tidemark_proto::{
-    text::retention,
-    v1::{Boundary, BoundaryState, ChangeBoundaryRequest, Hold, Retention},
+    text::{figures::duration_in_words, retention},
+    v1::{Boundary, BoundaryState, ChangeBoundaryRequest, Hold, Retention, RetentionPreview},
 };
 
 use crate::{
     access::quota::size,
     arguments::{
         position::shown,
-        time::{DurationError, parse_duration},
+        time::{DurationError, moment, parse_duration},
     },
     boundary,
     exit::CliError,
-    output::{Form, Output, bytes, counted},
+    output::Output,
 };
 
 /// Which events a boundary keeps.
 #[derive(Args, Debug)]
 pub struct RetentionArgs {
-    /// Removes events that are older than this, for example 30d. 0 is no limit.
+    /// Removes events that are older than this, for example 30d; m is minutes. 0 is no limit.
     #[arg(long, value_name = "DURATION", value_parser = age_ms)]
     keep: Option<u64>,
     /// Removes the oldest events while there are more than this. 0 is no limit.
@@ -56,6 +56,14 @@ impl RetentionArgs {
     }
 }
 
+/// For commands that end a hold.
+#[derive(Args, Debug)]
+pub struct Loss {
+    /// Goes ahead although retention then removes undelivered events. Without this flag, the command fails and says how many.
+    #[arg(long)]
+    pub yes: bool,
+}
+
 const LIMITS: [&str; 4] = ["keep", "keep_events", "keep_bytes", "until_settled"];
 const OTHER_CHANGES: [&str; 6] =
     ["partial_history", "keep_all", "pause", "resume", "description", "idempotency_retention"];
@@ -74,7 +82,7 @@ pub struct ChangeArgs {
     /// Removes nothing until --resume.
     #[arg(long, conflicts_with = "resume")]
     pause: bool,
-    /// Ends a pause. All events beyond the limits are then removed.
+    /// Ends a pause. All events beyond the limits are then removed; those beyond --keep only with --yes.
     #[arg(long)]
     resume: bool,
     /// A new description.
@@ -83,7 +91,8 @@ pub struct ChangeArgs {
     /// How long the idempotency keys of later saves are kept, for example 12h.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     idempotency_retention: Option<Duration>,
-    /// Applies a tighter retention. Without this flag, the command only reports what would be removed.
+    /// Applies a tighter retention, or resumes one that removes old events. Without this flag, the command only reports what would
+    /// be removed.
     #[arg(long)]
     yes: bool,
 }
@@ -105,27 +114,63 @@ pub async fn change(client: &Client, args: ChangeArgs, output: Output) -> Result
     };
     let answer = client.change_boundary(request).await?;
     let boundary = answer.boundary.unwrap_or_default();
-    match (output.form(), answer.preview) {
-        (Form::Json, preview) => {
-            let mut json = boundary::as_json(&boundary);
-            json["applied"] = preview.is_none().into();
-            json["preview"] = json!(preview.map(
-                |found| json!({"events": found.events, "bytes": found.bytes, "is_exact": found.is_exact})
-            ));
-            output.json(&json)
+    let mut json = boundary::as_json(&boundary);
+    json["applied"] = answer.preview.is_none().into();
+    json["preview"] = json!(answer.preview.as_ref().map(preview_json));
+    let Some(preview) = answer.preview else {
+        let mut text =
+            format!("boundary {} is changed; events are kept: {}", args.name, retention::kept(&boundary));
+        if let Some(time) = args.idempotency_retention {
+            text += &format!("; idempotency keys for {}", duration_in_words(time.as_millis() as u64));
         }
-        (Form::Human, None) => output.line(format!(
-            "boundary {} is changed; events are kept: {}",
-            args.name,
-            retention::kept(&boundary)
-        )),
-        (Form::Human, Some(found)) => output.line(format!(
-            "nothing was changed. With --yes, {}{} ({}) would be removed now, except those that are held",
-            if found.is_exact { "" } else { "at least " },
-            counted(found.events, "event"),
-            bytes(found.bytes)
-        )),
+        return report(json, &text, answer.removes, output);
+    };
+    output.result(&json, dry_run(&preview, answer.wanted))?;
+    // A script that resumes must not take a preview for its success.
+    if args.resume {
+        Err(CliError::Refused(format!("retention of {} was not resumed", args.name)))
+    } else {
+        Ok(())
     }
+}
+
+fn dry_run(preview: &RetentionPreview, wanted: Option<Retention>) -> String {
+    let mut lines = vec![format!(
+        "nothing was changed. With --yes, {} would be removed now, except those that are held",
+        retention::removal(preview)
+    )];
+    if let Some(wanted) = wanted {
+        lines.push(format!("events would be kept: {}", retention::limits(wanted)));
+        if wanted.max_age_ms.is_some() {
+            lines
+                .push(format!("ages count by the cluster's clock, which shows {}", moment(preview.clock_ms)));
+        }
+    }
+    if preview.has_conditions {
+        let text = "the boundary has conditions, which will see only the remaining events: a removed value becomes free again";
+        lines.push(text.to_owned());
+    }
+    lines.join("\n")
+}
+
+/// Prints the result of a command, and the events that it lets retention remove.
+pub fn report(
+    mut json: Value,
+    text: &str,
+    removes: Option<RetentionPreview>,
+    output: Output,
+) -> Result<(), CliError> {
+    let Some(removes) = removes else { return output.result(&json, text) };
+    json["removes"] = preview_json(&removes);
+    output.result(&json, format!("{text}; retention may now remove {}", retention::removal(&removes)))
+}
+
+fn preview_json(preview: &RetentionPreview) -> Value {
+    let RetentionPreview { events, bytes, is_exact, undelivered, has_conditions, clock_ms } = preview;
+    json!({
+        "events": events, "bytes": bytes, "is_exact": is_exact, "undelivered": undelivered,
+        "has_conditions": has_conditions, "clock_ms": clock_ms,
+    })
 }
 
 /// The holds of a boundary that removes events, if the caller may see them and the node knows the call.

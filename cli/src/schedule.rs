@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use tidemark_client::Client;
 use tidemark_proto::v1::{
-    Event, GetScheduledOutcomeResponse, ListScheduledRequest, ListScheduledResponse,
+    CancelScheduledRequest, Event, GetScheduledOutcomeResponse, ListScheduledRequest, ListScheduledResponse,
     get_scheduled_outcome_response::Outcome,
 };
 
@@ -22,6 +22,7 @@ use crate::{
         event_lines::{date, ndjson},
         note,
     },
+    retention,
 };
 
 /// Manages scheduled events. To schedule one, give `append` a line with delay_ms or deliver_at_ms.
@@ -102,14 +103,18 @@ pub async fn run(client: &Client, command: ScheduleCommand, output: Output) -> R
             Ok(())
         }
         ScheduleCommand::Cancel { boundary, event } => {
-            match event {
-                ScheduledText::At(position) => client.cancel_scheduled(boundary, position.into()).await?,
-                ScheduledText::Handle(handle) => client.cancel_conditional(boundary, handle).await?,
-            }
-            match output.form() {
-                Form::Json => output.json(&json!({"cancelled": true})),
-                Form::Human => output.line("cancelled: it will not happen"),
-            }
+            let (position, handle) = match event {
+                ScheduledText::At(position) => (Some(position.into()), 0),
+                ScheduledText::Handle(handle) => (None, handle),
+            };
+            let cancelled =
+                client.cancel_reporting(CancelScheduledRequest { boundary, position, handle }).await?;
+            retention::report(
+                json!({"cancelled": true}),
+                "cancelled: it will not happen",
+                cancelled.removes,
+                output,
+            )
         }
         ScheduleCommand::Outcome { boundary, handle } => {
             outcome(&client.scheduled_outcome(boundary, handle).await?, output)

@@ -65,13 +65,16 @@ pub struct SubscribeArgs {
 ///
 /// # Errors
 /// The server refuses it, ends it, or cannot be reached.
-pub async fn run(client: &Client, args: SubscribeArgs, output: Output) -> Result<(), CliError> {
+pub async fn run(client: &Client, mut args: SubscribeArgs, output: Output) -> Result<(), CliError> {
     let start = match args.after {
         Some(after) => Some(after.into()),
         None if args.all || args.times.is_given() && !args.new => Some(Position::default()),
         None if args.new => Some(newest(client, &args.boundary, args.consistency).await?),
         None => None,
     };
+    if start == Some(Position::default()) {
+        args.times.meet_cut(client, &args.boundary, args.consistency).await?;
+    }
     if start.is_none() && !args.resume {
         note(
             "beginning with the newest event that matches; --new leaves it out, --all begins with the oldest",

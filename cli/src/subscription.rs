@@ -12,6 +12,7 @@ use crate::{
     arguments::{position::shown, query::query_text, rewind::RewindTarget},
     exit::CliError,
     output::{Form, Output, Table, Tone, duration_ms, grouped, note, or_dash, up_to},
+    retention::{Loss, report},
 };
 
 /// Shows running subscriptions, and manages stored positions.
@@ -34,6 +35,8 @@ pub enum SubscriptionCommand {
         /// Deletes the checkpoint of the boundary's NATS relay instead.
         #[arg(long, conflicts_with = "name")]
         relay: bool,
+        #[command(flatten)]
+        loss: Loss,
     },
     /// Moves a stored position back. Stop the subscriber first.
     Rewind {
@@ -56,29 +59,27 @@ pub async fn run(client: &Client, command: SubscriptionCommand, output: Output) 
         SubscriptionCommand::List { boundary } => {
             list(&client.list_subscriptions(boundary.unwrap_or_default()).await?, output)
         }
-        SubscriptionCommand::Delete { boundary, name, relay } => {
-            delete(client, boundary, name.map_or(Owner::Relay(relay), Owner::SubscriberName), output).await
+        SubscriptionCommand::Delete { boundary, name, relay, loss } => {
+            let owner = Some(name.map_or(Owner::Relay(relay), Owner::SubscriberName));
+            delete(client, DeletePositionRequest { boundary, owner, confirm: loss.yes }, output).await
         }
         SubscriptionCommand::Rewind { boundary, name, target } => {
             let (after_position, since) = target.fields();
             let request =
                 RewindPositionRequest { boundary, subscriber_name: name.clone(), after_position, since };
             let position = shown(Some(&client.rewind_position(request).await?));
-            match output.form() {
-                Form::Json => output.json(&json!({"subscriber_name": name, "committed_position": position})),
-                Form::Human => output.line(format!("subscriber {name} resumes after {position}")),
-            }
+            output.result(
+                &json!({"subscriber_name": name, "committed_position": position}),
+                format!("subscriber {name} resumes after {position}"),
+            )
         }
     }
 }
 
 /// Deletes a stored position.
-pub async fn delete(client: &Client, boundary: String, owner: Owner, output: Output) -> Result<(), CliError> {
-    client.delete_position(DeletePositionRequest { boundary, owner: Some(owner) }).await?;
-    match output.form() {
-        Form::Json => output.json(&json!({"deleted": true})),
-        Form::Human => output.line("the stored position is deleted"),
-    }
+pub async fn delete(client: &Client, request: DeletePositionRequest, output: Output) -> Result<(), CliError> {
+    let deleted = client.delete_position_reporting(request).await?;
+    report(json!({"deleted": true}), "the stored position is deleted", deleted.removes, output)
 }
 
 fn list(found: &ListSubscriptionsResponse, output: Output) -> Result<(), CliError> {

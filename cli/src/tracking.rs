@@ -3,7 +3,7 @@
 use clap::Args;
 use serde_json::json;
 use tidemark_client::Client;
-use tidemark_proto::v1::{GetTrackingRequest, delete_position_request::Owner};
+use tidemark_proto::v1::{DeletePositionRequest, GetTrackingRequest, delete_position_request::Owner};
 
 use crate::{
     exit::CliError,
@@ -27,7 +27,12 @@ pub struct TrackingArgs {
 /// Runs the command.
 pub async fn run(client: &Client, args: TrackingArgs, output: Output) -> Result<(), CliError> {
     if args.delete {
-        return subscription::delete(client, args.boundary, Owner::Source(args.source), output).await;
+        let request = DeletePositionRequest {
+            boundary: args.boundary,
+            owner: Some(Owner::Source(args.source)),
+            confirm: false,
+        };
+        return subscription::delete(client, request, output).await;
     }
     let request =
         GetTrackingRequest { boundary: args.boundary, source: args.source.clone(), consistency: None };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidemark_proto::v1::cluster_client::ClusterClient;
 use tidemark_proto::v1::event_store_client::EventStoreClient;
-use tidemark_proto::{ClusterIdentity, TraceContext, v1};
+use tidemark_proto::{ApiError, ClusterIdentity, TraceContext, v1};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
@@ -257,6 +257,23 @@ impl Client {
     {
         let mut attempts = self.attempts(timeouts.call);
         self.repeat(&mut attempts, timeouts.attempt, message, call).await
+    }
+
+    /// As [`call`](Self::call), for a removal: what is missing after an attempt without an answer has been removed by it.
+    pub(crate) async fn remove<M: Clone, T: Default, F>(
+        &self,
+        message: &M,
+        call: impl Fn(Channel, Request<M>) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let timeouts = self.timeouts();
+        let mut attempts = self.attempts(timeouts.call);
+        match self.repeat(&mut attempts, timeouts.attempt, message, call).await {
+            Err(Error::Api(ApiError::NotFound { .. })) if attempts.may_have_been_done() => Ok(T::default()),
+            removed => removed,
+        }
     }
 
     /// As [`call`](Self::call), for a caller who wants to know of the attempts.

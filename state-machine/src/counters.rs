@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use prost::Message;
 use tidemark_proto::record;
-use tidemark_storage::{BoundaryHash, Direction, Read, tables};
+use tidemark_storage::{BoundaryHash, Direction, Read, metadata, tables};
 
 use crate::fault::Fault;
 
@@ -22,6 +22,15 @@ pub struct Counters {
 }
 
 impl Counters {
+    /// Takes out an event whose schedule row has the value `size`.
+    pub(crate) fn unschedule(&mut self, size: &[u8]) -> Result<(), Fault> {
+        self.scheduled -= 1;
+        if !size.is_empty() {
+            self.scheduled_bytes -= metadata::decode_u64("schedule", size)?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn encode(self) -> Vec<u8> {
         record::CountersRow {
             events: self.events,

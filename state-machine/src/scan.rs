@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use tidemark_storage::{Direction, KeyRange, Read};
 
-use crate::fault::Fault;
+use crate::{fault::Fault, read::Budget};
 
 pub(crate) fn first_key(source: &(impl Read + ?Sized), range: &KeyRange) -> Result<Option<Bytes>, Fault> {
     let mut first = None;
@@ -43,4 +43,26 @@ pub(crate) fn first_rows(
 /// Whether a limit has ended [`first_rows`].
 pub(crate) fn is_full(rows: &[(Bytes, Bytes)], (count_max, bytes_max): (usize, usize)) -> bool {
     rows.len() >= count_max || rows.iter().map(|(_, value)| value.len()).sum::<usize>() >= bytes_max
+}
+
+/// Gives the rows of `range` to `visit`, which may read `source` itself, until it breaks. False: the budget ended that.
+pub(crate) fn each_row(
+    source: &(impl Read + ?Sized),
+    mut range: KeyRange,
+    budget: &mut dyn Budget,
+    mut visit: impl FnMut(&Bytes, &Bytes) -> Result<ControlFlow<()>, Fault>,
+) -> Result<bool, Fault> {
+    const PAGE: (usize, usize) = (256, 1 << 20);
+    loop {
+        let rows = first_rows(source, &range, Direction::Ascending, PAGE)?;
+        for (key, value) in &rows {
+            if !budget.spend() {
+                return Ok(false);
+            } else if visit(key, value)?.is_break() {
+                return Ok(true);
+            }
+        }
+        let Some((last, _)) = rows.last().filter(|_| is_full(&rows, PAGE)) else { return Ok(true) };
+        range.lower = Some(tidemark_storage::tables::just_after(last));
+    }
 }

@@ -341,12 +341,7 @@ impl<'a> State<'a> {
 
     /// An event of `boundary` has left the schedule, where its row had the value `size`.
     pub(crate) fn uncount_scheduled(&mut self, boundary: BoundaryHash, size: &[u8]) -> Result<(), Fault> {
-        let counters = self.counters_of(boundary)?;
-        counters.scheduled -= 1;
-        if !size.is_empty() {
-            counters.scheduled_bytes -= metadata::decode_u64("schedule", size)?;
-        }
-        Ok(())
+        self.counters_of(boundary)?.unschedule(size)
     }
 
     /// The counters of a boundary, with the changes of this chunk.

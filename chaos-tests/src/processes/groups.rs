@@ -104,7 +104,12 @@ async fn create_group(
 ) -> Result<(), Error> {
     let definition = Some(definition);
     client
-        .create_group(v1::CreateGroupRequest { boundary: BOUNDARY.to_owned(), definition, after_position })
+        .create_group(v1::CreateGroupRequest {
+            boundary: BOUNDARY.to_owned(),
+            definition,
+            after_position,
+            confirm: false,
+        })
         .await?;
     Ok(())
 }

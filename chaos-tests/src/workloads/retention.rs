@@ -148,7 +148,7 @@ impl<N: Nodes> RetentionClient<N> {
         self.hold = None;
         self.steps.push(Retained::Holds(None));
         let owner = Some(Owner::SubscriberName(SUBSCRIBER.to_owned()));
-        self.ask(v1::DeletePositionRequest { boundary: self.boundary.clone(), owner }).await;
+        self.ask(v1::DeletePositionRequest { boundary: self.boundary.clone(), owner, confirm: true }).await;
     }
 
     async fn change(&mut self) {

@@ -22,6 +22,11 @@ pub struct RewindTarget {
 }
 
 impl RewindTarget {
+    /// The value of `--since`, milliseconds since 1970.
+    pub fn since_ms(&self) -> Option<u64> {
+        self.since
+    }
+
     /// `after_position` and `since` of the request.
     pub fn fields(&self) -> (Option<Position>, Option<Timestamp>) {
         let since =

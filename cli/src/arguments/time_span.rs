@@ -3,16 +3,21 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::Args;
-use tidemark_proto::v1::{Criterion, Query, Tag};
+use tidemark_client::{ApiError, Client, Error};
+use tidemark_proto::v1::{Criterion, GetEventsRequest, Query, Tag};
 
 use super::{
+    consistency::Consistency,
+    position::shown,
     query::QueryText,
     time::{moment, parse_duration, parse_moment},
 };
-use crate::exit::CliError;
+use crate::{exit::CliError, output::warn};
 
 /// The last millisecond of the year 9999: later times have no text that compares rightly.
 const LATEST_MS: u64 = 253_402_300_799_999;
+
+const TIME_KEY: &str = "__dateCreated";
 
 /// The times of the events that a command is about.
 #[derive(Args, Clone, Debug, Default)]
@@ -37,7 +42,55 @@ pub(super) fn parse_bound(text: &str) -> Result<u64, &'static str> {
     Ok(u64::try_from(ms).unwrap_or(0).min(LATEST_MS))
 }
 
+/// The time at which every criterion of `query` begins, milliseconds since 1970.
+pub fn since_ms(query: &Query) -> Option<u64> {
+    let since_ms = |criterion: &Criterion| {
+        let is_bound = |tag: &&Tag| tag.key == TIME_KEY && ["gt", "gte"].contains(&tag.operator.as_str());
+        criterion
+            .tags
+            .iter()
+            .filter(is_bound)
+            .filter_map(|tag| u64::try_from(parse_moment(&tag.value).ok()?).ok())
+            .max()
+    };
+    query.criteria.iter().map(since_ms).min().flatten()
+}
+
 impl TimeSpan {
+    /// Warns if retention has removed events since `--since`, and then starts at the oldest event: all that remain are later.
+    ///
+    /// # Errors
+    /// The boundary cannot be read.
+    pub async fn meet_cut(
+        &mut self,
+        client: &Client,
+        boundary: &str,
+        consistency: Consistency,
+    ) -> Result<(), CliError> {
+        let Some(since_ms) = self.since else { return Ok(()) };
+        let request = GetEventsRequest {
+            boundary: boundary.to_owned(),
+            query: self.narrow(None)?,
+            count: 1,
+            consistency: Some(consistency.into()),
+            ..Default::default()
+        };
+        let Err(error) = client.get_events(request).await else { return Ok(()) };
+        let removed = match &error {
+            // A subscriber need not be allowed to read. Its subscription then gets the error.
+            Error::Api(ApiError::PermissionDenied { .. }) => return Ok(()),
+            Error::Api(refusal) => refusal.as_history_removed(),
+            _ => None,
+        };
+        warn(format!(
+            "retention has removed events since {}, up to position {}; going on with those that remain",
+            moment(since_ms),
+            shown(removed.ok_or(error)?.removed_to.as_ref())
+        ));
+        self.since = None;
+        Ok(())
+    }
+
     /// Whether either flag was given.
     pub fn is_given(&self) -> bool {
         self.since.is_some() || self.until.is_some()
@@ -56,9 +109,8 @@ impl TimeSpan {
             return Err(CliError::Usage("--since must be before --until, which is not included"));
         }
         let bounds = [("gte", self.since), ("lt", self.until)];
-        let bounds = bounds
-            .iter()
-            .filter_map(|(operator, ms)| Some(Tag::new("__dateCreated", *operator, moment((*ms)?))));
+        let bounds =
+            bounds.iter().filter_map(|(operator, ms)| Some(Tag::new(TIME_KEY, *operator, moment((*ms)?))));
         let criteria = query.map_or_else(|| vec![Criterion::default()], |query| query.criteria);
         let narrowed = |criterion: Criterion| Criterion {
             tags: criterion.tags.into_iter().chain(bounds.clone()).collect(),

@@ -32,8 +32,8 @@ use crate::{
     append::Source,
     backup,
     exit::CliError,
-    output::{Form, Output, counted, grouped, progress, waiting},
-    signals,
+    output::{Form, Output, counted, grouped, progress, waiting, warn},
+    retention, signals,
 };
 
 /// Parts that are read ahead.
@@ -266,7 +266,12 @@ pub(super) async fn finish(client: &Client, head: &Head, incarnation: u64) -> Re
     loop {
         let boundary = client.get_boundary(name.as_str()).await?.boundary.unwrap_or_default();
         match boundary.state() {
-            BoundaryState::Active => return Ok(()),
+            BoundaryState::Active => {
+                if let Some((what, next)) = retention::problem(&boundary, &[]) {
+                    warn(format!("{what}. To see what it would remove: {next}"));
+                }
+                return Ok(());
+            }
             BoundaryState::Failed | BoundaryState::Inactive => {
                 let failed = ApiError::BoundaryFailed { boundary: name, failure: boundary.failure };
                 return Err(Error::Api(failed).into());

@@ -1,7 +1,6 @@
 //! The [`Client`] calls for users, roles, tokens and the mode of access. They need the right `ADMIN` unless they say otherwise,
 //! and fail as [`get_events`](Client::get_events) does.
 
-use tidemark_proto::ApiError;
 use tidemark_proto::v1::{self, access_client::AccessClient};
 use tonic::{Request, Response, Status};
 
@@ -56,7 +55,8 @@ impl Client {
     /// Deletes a user with its tokens and its password.
     pub async fn delete_user(&self, name: impl Into<String>) -> Result<(), Error> {
         let request = v1::DeleteUserRequest { name: name.into() };
-        self.remove(request, |mut service, request| async move { service.delete_user(request).await }).await
+        self.remove_access(request, |mut service, request| async move { service.delete_user(request).await })
+            .await
     }
 
     /// Sets a password and ends the user's sessions. Users may change their own, with the old one.
@@ -88,7 +88,8 @@ impl Client {
     /// Deletes a role that no user has.
     pub async fn delete_role(&self, name: impl Into<String>) -> Result<(), Error> {
         let request = v1::DeleteRoleRequest { name: name.into() };
-        self.remove(request, |mut service, request| async move { service.delete_role(request).await }).await
+        self.remove_access(request, |mut service, request| async move { service.delete_role(request).await })
+            .await
     }
 
     /// Issues a token; its secret is never shown again. Users may issue their own, but not with a token that is no session. If an
@@ -99,7 +100,7 @@ impl Client {
 
     /// Ends a token, and the streams that were opened with it. Users may revoke their own.
     pub async fn revoke_token(&self, id: u64) -> Result<(), Error> {
-        self.remove(v1::RevokeTokenRequest { id }, |mut service, request| async move {
+        self.remove_access(v1::RevokeTokenRequest { id }, |mut service, request| async move {
             service.revoke_token(request).await
         })
         .await
@@ -160,8 +161,7 @@ impl Client {
         self.call(self.timeouts(), &request, |channel, request| call(service(channel), request)).await
     }
 
-    /// What is missing after an attempt without an answer has been removed by it.
-    async fn remove<M: Clone, T, F>(
+    async fn remove_access<M: Clone, T: Default, F>(
         &self,
         request: M,
         call: impl Fn(AccessClient<Channel>, Request<M>) -> F,
@@ -169,13 +169,6 @@ impl Client {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let mut attempts = self.attempts(self.timeouts().call);
-        let removed = self.repeat(&mut attempts, self.timeouts().attempt, &request, |channel, request| {
-            call(AccessClient::new(channel), request)
-        });
-        match removed.await {
-            Err(Error::Api(ApiError::NotFound { .. })) if attempts.may_have_been_done() => Ok(()),
-            removed => removed.map(drop),
-        }
+        self.remove(&request, |channel, request| call(AccessClient::new(channel), request)).await.map(drop)
     }
 }

@@ -1,7 +1,7 @@
 //! The [`Client`] calls for consumer groups, except [`consume`](Client::consume) and [`worker`](Client::worker).
 
+use tidemark_proto::v1;
 use tidemark_proto::v1::groups_client::GroupsClient;
-use tidemark_proto::{ApiError, v1};
 
 use crate::client::Client;
 use crate::error::Error;
@@ -14,46 +14,58 @@ impl Client {
     /// # Errors
     /// As [`get_events`](Self::get_events), also if the name is taken by another definition.
     pub async fn create_group(&self, request: v1::CreateGroupRequest) -> Result<v1::Group, Error> {
-        let answer = self
-            .call(self.timeouts(), &request, |channel, request| async move {
-                GroupsClient::new(channel)
-                    .max_decoding_message_size(self.options().max_message_bytes)
-                    .create_group(request)
-                    .await
-            })
-            .await?;
-        Ok(answer.group.unwrap_or_default())
+        Ok(self.create_group_reporting(request).await?.group.unwrap_or_default())
     }
 
-    /// Deletes a group with its progress and its list of parked events, and ends its consumers. The events stay in the
-    /// boundary.
+    /// As [`create_group`](Self::create_group), and reports the events that retention removes as a consequence.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`] if there is no such group and no attempt of this call
-    /// can have deleted it.
+    /// As [`create_group`](Self::create_group).
+    pub async fn create_group_reporting(
+        &self,
+        request: v1::CreateGroupRequest,
+    ) -> Result<v1::CreateGroupResponse, Error> {
+        let answer = self.call(self.timeouts(), &request, |channel, request| async move {
+            GroupsClient::new(channel)
+                .max_decoding_message_size(self.options().max_message_bytes)
+                .create_group(request)
+                .await
+        });
+        answer.await
+    }
+
+    /// Deletes a group with its progress and its list of parked events, and ends its consumers.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`](crate::ApiError::NotFound) if there is no such group and no attempt of this call
+    /// can have deleted it; [`ApiError::InvalidRequest`](crate::ApiError::InvalidRequest) if retention would remove events that the group has not settled.
     pub async fn delete_group(
         &self,
         boundary: impl Into<String>,
         name: impl Into<String>,
     ) -> Result<(), Error> {
-        let request = v1::DeleteGroupRequest { boundary: boundary.into(), name: name.into() };
-        let timeouts = self.timeouts();
-        let mut attempts = self.attempts(timeouts.call);
-        let deleted = self.repeat(&mut attempts, timeouts.attempt, &request, |channel, request| async move {
+        let request = v1::DeleteGroupRequest { boundary: boundary.into(), name: name.into(), confirm: false };
+        self.delete_group_reporting(request).await.map(drop)
+    }
+
+    /// As [`delete_group`](Self::delete_group), but can confirm a loss, and reports the events that retention removes.
+    ///
+    /// # Errors
+    /// As [`delete_group`](Self::delete_group).
+    pub async fn delete_group_reporting(
+        &self,
+        request: v1::DeleteGroupRequest,
+    ) -> Result<v1::DeleteGroupResponse, Error> {
+        self.remove(&request, |channel, request| async move {
             GroupsClient::new(channel).delete_group(request).await
-        });
-        match deleted.await {
-            Ok(v1::DeleteGroupResponse {}) => Ok(()),
-            // An attempt whose answer was lost probably removed it. Either way it is gone, as the caller wants.
-            Err(Error::Api(ApiError::NotFound { .. })) if attempts.may_have_been_done() => Ok(()),
-            Err(error) => Err(error),
-        }
+        })
+        .await
     }
 
     /// Changes a group's settings. Its consumers reconnect.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`] if there is no such group.
+    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`](crate::ApiError::NotFound) if there is no such group.
     pub async fn change_group(&self, request: v1::ChangeGroupRequest) -> Result<v1::Group, Error> {
         let answer = self.call(self.timeouts(), &request, |channel, request| async move {
             GroupsClient::new(channel).change_group(request).await
@@ -64,7 +76,7 @@ impl Client {
     /// Delivers a group's events again, after a position or since a time.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`] if there is no such group.
+    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`](crate::ApiError::NotFound) if there is no such group.
     pub async fn rewind_group(&self, request: v1::RewindGroupRequest) -> Result<v1::Group, Error> {
         let answer = self.call(self.timeouts(), &request, |channel, request| async move {
             GroupsClient::new(channel).rewind_group(request).await
@@ -75,7 +87,7 @@ impl Client {
     /// Definition, progress and consumers of a group.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`] if there is no such group.
+    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`](crate::ApiError::NotFound) if there is no such group.
     pub async fn get_group(
         &self,
         boundary: impl Into<String>,
@@ -151,11 +163,20 @@ impl Client {
     /// # Errors
     /// As [`get_group`](Self::get_group).
     pub async fn purge_parked(&self, request: v1::PurgeParkedRequest) -> Result<u64, Error> {
-        let answer = self
-            .call(self.timeouts(), &request, |channel, request| async move {
-                GroupsClient::new(channel).purge_parked(request).await
-            })
-            .await?;
-        Ok(answer.purged)
+        Ok(self.purge_parked_reporting(request).await?.purged)
+    }
+
+    /// As [`purge_parked`](Self::purge_parked), and reports the events that retention removes as a consequence.
+    ///
+    /// # Errors
+    /// As [`get_group`](Self::get_group).
+    pub async fn purge_parked_reporting(
+        &self,
+        request: v1::PurgeParkedRequest,
+    ) -> Result<v1::PurgeParkedResponse, Error> {
+        let answer = self.call(self.timeouts(), &request, |channel, request| async move {
+            GroupsClient::new(channel).purge_parked(request).await
+        });
+        answer.await
     }
 }

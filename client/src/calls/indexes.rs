@@ -1,7 +1,7 @@
 //! The [`Client`] calls for indexes.
 
+use tidemark_proto::v1;
 use tidemark_proto::v1::indexes_client::IndexesClient;
-use tidemark_proto::{ApiError, v1};
 
 use crate::client::Client;
 use crate::error::Error;
@@ -12,7 +12,7 @@ impl Client {
     /// without the index until it is ready. Succeeds if the index already exists with the same definition.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events); [`ApiError::IndexExists`] if the name is taken by another definition.
+    /// As [`get_events`](Self::get_events); [`ApiError::IndexExists`](crate::ApiError::IndexExists) if the name is taken by another definition.
     pub async fn create_index(
         &self,
         boundary: impl Into<String>,
@@ -33,7 +33,7 @@ impl Client {
     /// Drops an index. Queries give the same answers without it, only slower.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`] if there is no such index and no attempt of this
+    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`](crate::ApiError::NotFound) if there is no such index and no attempt of this
     /// call can have dropped it.
     pub async fn drop_index(
         &self,
@@ -41,23 +41,16 @@ impl Client {
         name: impl Into<String>,
     ) -> Result<(), Error> {
         let request = v1::DropIndexRequest { boundary: boundary.into(), name: name.into() };
-        let timeouts = self.timeouts();
-        let mut attempts = self.attempts(timeouts.call);
-        let dropped = self.repeat(&mut attempts, timeouts.attempt, &request, |channel, request| async move {
+        let dropped = self.remove(&request, |channel, request| async move {
             IndexesClient::new(channel).drop_index(request).await
         });
-        match dropped.await {
-            Ok(v1::DropIndexResponse {}) => Ok(()),
-            // An attempt whose answer was lost probably removed it. Either way it is gone, as the caller wants.
-            Err(Error::Api(ApiError::NotFound { .. })) if attempts.may_have_been_done() => Ok(()),
-            Err(error) => Err(error),
-        }
+        dropped.await.map(drop)
     }
 
     /// Returns the definition of an index, and its state and progress on the node that answers.
     ///
     /// # Errors
-    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`] if there is no such index.
+    /// As [`get_events`](Self::get_events); [`ApiError::NotFound`](crate::ApiError::NotFound) if there is no such index.
     pub async fn get_index(
         &self,
         boundary: impl Into<String>,

@@ -53,7 +53,9 @@ impl Client {
         position: v1::Position,
     ) -> Result<(), Error> {
         let boundary = boundary.into();
-        self.cancel(v1::CancelScheduledRequest { boundary, position: Some(position), handle: 0 }).await
+        self.cancel_reporting(v1::CancelScheduledRequest { boundary, position: Some(position), handle: 0 })
+            .await
+            .map(drop)
     }
 
     /// Cancels a pending conditional event, named by the handle that its save returned.
@@ -62,22 +64,21 @@ impl Client {
     /// As [`cancel_scheduled`](Self::cancel_scheduled).
     pub async fn cancel_conditional(&self, boundary: impl Into<String>, handle: u64) -> Result<(), Error> {
         let boundary = boundary.into();
-        self.cancel(v1::CancelScheduledRequest { boundary, position: None, handle }).await
+        self.cancel_reporting(v1::CancelScheduledRequest { boundary, position: None, handle }).await.map(drop)
     }
 
-    async fn cancel(&self, request: v1::CancelScheduledRequest) -> Result<(), Error> {
-        let timeouts = self.timeouts();
-        let mut attempts = self.attempts(timeouts.call);
-        let cancelled =
-            self.repeat(&mut attempts, timeouts.attempt, &request, |channel, request| async move {
-                SchedulesClient::new(channel).cancel_scheduled(request).await
-            });
-        match cancelled.await {
-            Ok(v1::CancelScheduledResponse {}) => Ok(()),
-            // An attempt whose answer was lost probably removed it. Either way it is gone, as the caller wants.
-            Err(Error::Api(ApiError::NotFound { .. })) if attempts.may_have_been_done() => Ok(()),
-            Err(error) => Err(error),
-        }
+    /// Cancels an event of either kind, and reports the events that retention removes as a consequence.
+    ///
+    /// # Errors
+    /// As [`cancel_scheduled`](Self::cancel_scheduled).
+    pub async fn cancel_reporting(
+        &self,
+        request: v1::CancelScheduledRequest,
+    ) -> Result<v1::CancelScheduledResponse, Error> {
+        let cancelled = self.remove(&request, |channel, request| async move {
+            SchedulesClient::new(channel).cancel_scheduled(request).await
+        });
+        cancelled.await
     }
 
     /// Moves a scheduled event to another time, in milliseconds since 1970, and returns its new position. A time in the

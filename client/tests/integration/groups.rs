@@ -22,7 +22,7 @@ async fn group_calls_arrive_and_come_back_as_they_are() {
     let node = node();
     let (groups, client) = (&node.state.groups, client(&node));
     let (boundary, name) = (|| "orders".to_owned(), || "billing".to_owned());
-    groups.created.on(|_, _| Ok(CreateGroupResponse { group: Some(group()) }));
+    groups.created.on(|_, _| Ok(CreateGroupResponse { group: Some(group()), removes: None }));
     groups.shown.on(|_, _| Ok(GetGroupResponse { group: Some(group()) }));
     groups
         .listed
@@ -32,6 +32,7 @@ async fn group_calls_arrive_and_come_back_as_they_are() {
         boundary: boundary(),
         definition: Some(definition()),
         after_position: Some(at(1)),
+        confirm: false,
     };
     assert_eq!(client.create_group(create.clone()).await, Ok(group()));
     assert_eq!(groups.created.asked(), [create]);
@@ -45,7 +46,10 @@ async fn group_calls_arrive_and_come_back_as_they_are() {
         matches!(&groups.listed.asked()[..], [ListGroupsRequest { boundary: asked, count: 1.., .. }] if *asked == boundary())
     );
     assert_eq!(client.delete_group("orders", "billing").await, Ok(()));
-    assert_eq!(groups.deleted.asked(), [DeleteGroupRequest { boundary: boundary(), name: name() }]);
+    assert_eq!(
+        groups.deleted.asked(),
+        [DeleteGroupRequest { boundary: boundary(), name: name(), confirm: false }]
+    );
 }
 
 #[tokio::test]
@@ -73,8 +77,14 @@ async fn calls_about_parked_events_arrive_and_come_back_as_they_are() {
     assert_eq!(client.replay_parked(replay.clone()).await, Ok(some));
     assert_eq!(groups.replayed.asked(), [replay]);
 
-    groups.purged.on(|_, _| Ok(PurgeParkedResponse { purged: 8 }));
-    let purge = PurgeParkedRequest { boundary: boundary(), group: group(), first: Some(at(1)), last: None };
+    groups.purged.on(|_, _| Ok(PurgeParkedResponse { purged: 8, removes: None }));
+    let purge = PurgeParkedRequest {
+        boundary: boundary(),
+        group: group(),
+        first: Some(at(1)),
+        last: None,
+        confirm: false,
+    };
     assert_eq!(client.purge_parked(purge.clone()).await, Ok(8));
     assert_eq!(groups.purged.asked(), [purge]);
 }

@@ -9,6 +9,7 @@ import pytest
 from tidemark_client import (
     NOTHING,
     START,
+    ApiError,
     Group,
     NewEvent,
     Observation,
@@ -18,6 +19,7 @@ from tidemark_client import (
     _pending,
     every_event,
     tag,
+    v1,
 )
 
 LATER = datetime(2099, 1, 1, tzinfo=UTC)
@@ -90,3 +92,19 @@ def test_parked_events(client, boundary):
     assert client.replay_parked(boundary, "g", last=a.position) == Replayed(1, None)
     assert client.purge_parked(boundary, "g", first=c.position) == 1
     assert client.parked(boundary, "g") == [b]
+
+
+def test_a_purge_that_loses_events_needs_a_confirmation(client, boundary):
+    change = v1.ChangeBoundaryRequest(name=boundary, until_settled=True, confirm=True)
+    client.call("Boundaries.ChangeBoundary", change)
+    client.save(boundary, NewEvent("A", {}))
+    worker = client.worker(boundary, "g", create=Group(after=START))
+
+    def park(work):
+        worker.stop()
+        raise Park("no address")
+
+    worker.run(park)
+    with pytest.raises(ApiError, match="1 of them undelivered"):
+        client.purge_parked(boundary, "g")
+    assert client.purge_parked(boundary, "g", confirm=True) == 1

@@ -292,9 +292,13 @@ export class Client implements AsyncDisposable {
     return { count: Number(done.replayed), nextPosition: done.nextPosition && positionOf(done.nextPosition) };
   }
 
-  /** Removes events from the parked list, and returns their number. */
-  async purgeParked(boundary: string, group: string, range: ParkedRange = {}): Promise<number> {
-    const done = await this.call(v1.Groups.method.purgeParked, { boundary, group, ...rangeFields(range) }, range);
+  /**
+   * Removes events from the parked list, and returns their number. If retention would then remove them from the boundary,
+   * the call is refused without `confirm`.
+   */
+  async purgeParked(boundary: string, group: string, range: ParkedRange & { confirm?: boolean } = {}): Promise<number> {
+    const request = { boundary, group, ...rangeFields(range), confirm: range.confirm };
+    const done = await this.call(v1.Groups.method.purgeParked, request, range);
     return Number(done.purged);
   }
 

@@ -102,7 +102,7 @@ const PLACES = {
     [QUERY, SECOND],
     [START, "it counts all matches"],
   ),
-  parked: place("a range of parked events", ["first", "last"], ["timeoutMs", "signal"], RANGE, [/./, RANGE]),
+  parked: place("a range of parked events", ["first", "last"], ["timeoutMs", "signal", "confirm"], RANGE, [/./, RANGE]),
   latest: place("the options of latest()", [], ["timeoutMs", "signal"], SECOND, [QUERY, SECOND]),
   subscribe: place(
     "the options of subscribe()",

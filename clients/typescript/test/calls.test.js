@@ -86,3 +86,16 @@ test("parked events", async (t) => {
   assert.equal(await client.purgeParked(boundary, "g", { first: c.position }), 1);
   assert.deepEqual(await client.parked(boundary, "g"), [b]);
 });
+
+test("a purge that loses events needs a confirmation", async (t) => {
+  const { client, boundary } = await newBoundary(t);
+  await client.call(tm.v1.Boundaries.method.changeBoundary, { name: boundary, untilSettled: true, confirm: true });
+  await client.save(boundary, numbered(1));
+  const worker = client.worker(boundary, "g", { create: { after: tm.START }, onError() {} });
+  await worker.run(() => {
+    worker.stop();
+    throw new tm.Park("no address");
+  });
+  await assert.rejects(client.purgeParked(boundary, "g"), /1 of them undelivered/);
+  assert.equal(await client.purgeParked(boundary, "g", { confirm: true }), 1);
+});

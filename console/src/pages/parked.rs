@@ -57,7 +57,8 @@ pub(crate) async fn confirm_skip(visit: &Visit) -> Result<Answer, ApiError> {
         "" => form::submit(visit, "danger", &label),
         _ => form::confirmation(visit, visit.params.text("group"), &label),
     };
-    let consequence = "The group never delivers them. They stay in the boundary. This cannot be undone.";
+    let consequence =
+        "The group never delivers them. Retention no longer keeps them for it. This cannot be undone.";
     Ok(confirmation(visit, &choice, (&label, consequence), &button))
 }
 
@@ -82,10 +83,33 @@ pub(crate) async fn skip(visit: &Visit) -> Result<Answer, ApiError> {
     let mut skipped = 0;
     for (first, last) in ranges(visit)? {
         let (boundary, group) = names(visit);
-        let request = v1::PurgeParkedRequest { boundary, group, first: Some(first), last: Some(last) };
-        skipped += call!(visit, GroupsClient.purge_parked, request).await?.purged;
+        let confirm = !visit.params.text("loss").is_empty();
+        let request =
+            v1::PurgeParkedRequest { boundary, group, first: Some(first), last: Some(last), confirm };
+        skipped += match call!(visit, GroupsClient.purge_parked, request).await {
+            Err(ApiError::InvalidRequest { field, why }) if field == "confirm" => {
+                return Ok(confirm_loss(visit, &why, skipped));
+            }
+            answer => answer?.purged,
+        };
     }
     Ok(Change::Skipped.of_events(skipped, &group_link(visit)))
+}
+
+/// Repeats the form of a skip that the node has refused, because retention would then remove the events.
+fn confirm_loss(visit: &Visit, why: &str, skipped: u64) -> Answer {
+    let body = html! {
+        @if skipped > 0 { p { "The group has skipped " (counted(skipped, "event")) " before the next was refused." } }
+        p.notice { "The node says: " (why) "." }
+        form.stack method="post" action=(visit.uri.path()) {
+            @for name in ["event", "first", "last", "confirm"] {
+                @for value in visit.params.all(name) { (form::hidden(name, value)) }
+            }
+            (form::hidden("loss", "confirmed"))
+            (form::submit(visit, "danger", "Skip the events, and lose them"))
+        }
+    };
+    Page::new("Lose these events?", body).into()
 }
 
 fn names(visit: &Visit) -> (String, String) {

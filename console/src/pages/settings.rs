@@ -58,6 +58,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
         .is_ok_and(|found| found.boundary.as_ref().is_some_and(|one| one.state() == BoundaryState::Active));
     let (exists, status) =
         (found.is_ok(), found.as_ref().err().map_or(axum::http::StatusCode::OK, failure::status));
+    let events = found.as_ref().ok().and_then(|found| found.statistics).unwrap_or_default().events;
     let mut holds = Vec::new();
     if found.as_ref().is_ok_and(|found| found.boundary.as_ref().and_then(retention::of).is_some()) {
         let request = v1::ListHoldsRequest { boundary: name.to_owned(), consistency: visit.consistency() };
@@ -72,7 +73,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
         @if exists && may_manage(visit) {
             section {
                 h2 { "Delete" }
-                p { "This removes all its events, indexes and groups for good." }
+                p { "This removes its " (counted(events, "event")) ", and all its indexes and groups, for good." }
                 form.stack method="post" action=(links::tab(name, "settings/delete")) {
                     (form::confirmation(visit, name, "Delete the boundary"))
                 }

@@ -218,3 +218,18 @@ async fn a_query_gets_its_fields_as_columns_a_count_and_a_download() {
     assert_eq!(all.answer.text.lines().count(), 2_560);
     assert_eq!(shop.visitor.get("/console/b/missing/raw").await.answer.status, 404);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_skip_that_lets_retention_remove_events_asks_again_with_their_number() {
+    let mut shop = Shop::start(1, |_| {}).await;
+    shop.api
+        .tell("Boundaries/ChangeBoundary", json!({"name": "shop", "untilSettled": true, "confirm": true}))
+        .await;
+    shop.save_types(["A", "B"]).await;
+    shop.park(json!({"name": "jobs"}), 1, "card refused").await;
+    let group = format!("{EVENTS}/groups/jobs");
+    let event = shop.visitor.get(&group).await.says(200, "card refused").value("event").to_owned();
+    let asked = shop.visitor.post(&format!("{group}/skip"), &[("event", &event)]).await;
+    let form = ["event", "loss"].map(|name| (name, asked.says(200, "remove 1 event").value(name)));
+    shop.visitor.post(&format!("{group}/skip"), &form).await.says(200, "The group has skipped 1 event.");
+}

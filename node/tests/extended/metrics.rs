@@ -309,6 +309,7 @@ async fn backlogs_count_their_own_events_and_only_the_oldest_have_series() {
                 boundary: boundary.into(),
                 definition,
                 after_position: None,
+                confirm: false,
             })
             .await
             .unwrap();

@@ -117,6 +117,7 @@ async fn nothing_starts_after_an_event_that_has_not_happened() {
         boundary: "shop".into(),
         definition: definition.clone(),
         after_position,
+        confirm: false,
     };
     assert!(is_refused(client.create_group(group(future)).await.unwrap_err()));
 

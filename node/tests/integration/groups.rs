@@ -49,6 +49,7 @@ async fn create_group(groups: &mut GroupsClient<Channel>, definition: v1::GroupD
         boundary: "orders".to_owned(),
         definition: Some(definition),
         after_position: Some(START),
+        confirm: false,
     };
     groups.create_group(request).await.expect("created").into_inner().group.expect("described")
 }
@@ -187,6 +188,7 @@ async fn groups_are_created_shown_and_deleted() {
         boundary: "orders".to_owned(),
         definition: Some(v1::GroupDefinition { max_attempts: 3, ..billing() }),
         after_position: None,
+        confirm: false,
     };
     let refused = groups.create_group(other).await.expect_err("the name is taken");
     assert_eq!(ApiError::from(refused), ApiError::GroupExists { group: "billing".to_owned() });
@@ -199,7 +201,8 @@ async fn groups_are_created_shown_and_deleted() {
     assert_eq!(listed.expect("listed").into_inner().groups.len(), 1);
     let mut consumer = Consumer::of_billing(&mut groups, 1).await;
     let delivery = consumer.delivery().await.expect("delivered");
-    let name = v1::DeleteGroupRequest { boundary: "orders".to_owned(), name: "billing".to_owned() };
+    let name =
+        v1::DeleteGroupRequest { boundary: "orders".to_owned(), name: "billing".to_owned(), confirm: false };
     groups.delete_group(name.clone()).await.expect("deleted");
     // Its consumers learn of it, whatever they were doing.
     loop {
@@ -315,6 +318,7 @@ async fn an_event_that_fails_comes_again_and_is_parked_after_its_last_attempt() 
         group: "billing".to_owned(),
         first: None,
         last: None,
+        confirm: false,
     };
     assert_eq!(groups.purge_parked(purge).await.expect("purged").into_inner().purged, 1);
     assert!(groups.list_parked(list).await.expect("listed").into_inner().events.is_empty());

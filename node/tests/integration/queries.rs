@@ -183,6 +183,7 @@ async fn counts_and_backlogs_are_exact_or_say_that_they_are_not() {
             boundary: "shop".to_owned(),
             definition: Some(definition),
             after_position: Some(after),
+            confirm: false,
         };
         client.create_group(request).await.expect("created");
         let group = client.get_group("shop", name).await.expect("described");

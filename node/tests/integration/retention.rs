@@ -1,6 +1,7 @@
 //! Limits, holds and rewinds as an operator uses them.
 
 mod erasure;
+mod previews;
 
 use futures::{StreamExt, TryStreamExt};
 use serde_json::Value;
@@ -21,9 +22,13 @@ impl Operator {
         let cluster =
             Cluster::start(3, |config| config.storage.scrub_after = std::time::Duration::from_secs(5)).await;
         let follower = (cluster.leader().await + 1) % 3;
+        Self::of(cluster, follower).await
+    }
+
+    async fn of(cluster: Cluster, node: usize) -> Self {
         Self {
-            client: cluster.client(follower).await,
-            address: cluster.address(follower),
+            client: cluster.client(node).await,
+            address: cluster.address(node),
             cluster,
             shell: Shell::new(),
         }
@@ -104,7 +109,8 @@ async fn a_limit_is_previewed_held_released_and_told_to_readers() {
     operator
         .fails(&format!("subscription rewind orders ledger --after {}", at[0]), "are removed up to")
         .await;
-    operator.ok("subscription delete orders ledger").await;
+    operator.fails("subscription delete orders ledger", "2 of them undelivered").await;
+    operator.ok("subscription delete orders ledger --yes").await;
     operator.fails("subscription delete orders ledger", "not found").await;
     operator.until_cut_is(&at[3]).await;
 

@@ -90,9 +90,14 @@ async fn the_audit_says_who_changed_what_and_who_was_refused_and_nobody_else_wri
     secured.admin.set_access(AccessMode::Unspecified, AuditLevel::Use).await.unwrap();
     anna.create_boundary(boundary("new")).await.unwrap();
     let definition = Some(v1::GroupDefinition { name: "mailer".into(), ..Default::default() });
-    anna.create_group(v1::CreateGroupRequest { boundary: "new".into(), definition, after_position: None })
-        .await
-        .unwrap();
+    anna.create_group(v1::CreateGroupRequest {
+        boundary: "new".into(),
+        definition,
+        after_position: None,
+        confirm: false,
+    })
+    .await
+    .unwrap();
     refusal(anna.get_events(everything("tidemark_audit")).await);
     refusal(anna.log_in("anna", "a guess").await);
     refusal(anna.log_in("typed in the wrong field", "").await);

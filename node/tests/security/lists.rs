@@ -30,6 +30,7 @@ async fn boundaries_groups_subscriptions_leases_and_members_are_shown_by_rights(
                     boundary: name.into(),
                     definition,
                     after_position: None,
+                    confirm: false,
                 })
                 .await
                 .unwrap();

@@ -24,7 +24,12 @@ pub async fn fill_archive(admin: &Client) {
     }
     let definition = Some(v1::GroupDefinition { name: "mailer".into(), ..Default::default() });
     admin
-        .create_group(v1::CreateGroupRequest { boundary: "orders".into(), definition, after_position: None })
+        .create_group(v1::CreateGroupRequest {
+            boundary: "orders".into(),
+            definition,
+            after_position: None,
+            confirm: false,
+        })
         .await
         .expect("a group");
 }

@@ -43,6 +43,20 @@ pub fn duration_ms(milliseconds: u64) -> String {
     }
 }
 
+/// `6 minutes`, `1 day 12 hours`: exact, and in words that cannot be misread.
+pub fn duration_in_words(mut milliseconds: u64) -> String {
+    let units =
+        [(86_400_000, "day"), (3_600_000, "hour"), (60_000, "minute"), (1_000, "second"), (1, "millisecond")];
+    let mut parts = Vec::new();
+    for (unit_ms, name) in units {
+        if milliseconds >= unit_ms || unit_ms == 1 && parts.is_empty() {
+            parts.push(counted(milliseconds / unit_ms, name));
+            milliseconds %= unit_ms;
+        }
+    }
+    parts.join(" ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -57,5 +71,7 @@ mod tests {
         assert_eq!([0, 1023, 1024, 3 << 20].map(bytes), ["0 B", "1023 B", "1.0 KiB", "3.0 MiB"]);
         let durations = [999, 61_000, 3_661_000, 90_000_000].map(duration_ms);
         assert_eq!(durations, ["0s", "1m 1s", "1h 1m", "1d 1h"]);
+        let words = [0, 360_000, 129_600_000, 1_001].map(duration_in_words);
+        assert_eq!(words, ["0 milliseconds", "6 minutes", "1 day 12 hours", "1 second 1 millisecond"]);
     }
 }

@@ -1,7 +1,7 @@
 //! Limits, holds and problems of retention in words.
 
-use super::figures::{bytes, counted, duration_ms};
-use crate::v1::{Boundary, Hold, HoldKind, Retention};
+use super::figures::{bytes, counted, duration_in_words, duration_ms, grouped};
+use crate::v1::{Boundary, Hold, HoldKind, Retention, RetentionPreview};
 
 /// A hold is a problem once it has kept a limit exceeded for this long.
 const HELD_MS_MAX: u64 = 60 * 60 * 1_000;
@@ -14,16 +14,30 @@ pub fn of(boundary: &Boundary) -> Option<Retention> {
     boundary.definition.as_ref()?.retention.filter(removes)
 }
 
-/// Which events a boundary keeps, such as `for 30 d, at most 100 events`.
+/// Which events a boundary keeps, such as `for 30 days, at most 100 events`.
 pub fn kept(boundary: &Boundary) -> String {
-    let Some(retention) = of(boundary) else { return "for ever".to_owned() };
+    of(boundary).map_or_else(|| "for ever".to_owned(), limits)
+}
+
+/// As [`kept`], of a retention that removes events.
+pub fn limits(retention: Retention) -> String {
     let parts = [
-        retention.max_age_ms.map(|age_ms| format!("for {}", duration_ms(age_ms))),
+        retention.max_age_ms.map(|age_ms| format!("for {}", duration_in_words(age_ms))),
         retention.max_events.map(|events| format!("at most {}", counted(events, "event"))),
         retention.max_bytes.map(|size| format!("at most {}", bytes(size))),
         retention.until_settled.then(|| "until all groups have settled them".to_owned()),
     ];
     Vec::from_iter(parts.into_iter().flatten()).join(", ") + if retention.paused { " (paused)" } else { "" }
+}
+
+/// The events that a request lets retention remove, such as `100 events (3.4 KiB), 7 of them undelivered`.
+pub fn removal(preview: &RetentionPreview) -> String {
+    let at_least = if preview.is_exact { "" } else { "at least " };
+    let undelivered = match preview.undelivered {
+        0 => String::new(),
+        undelivered => format!(", {} of them undelivered", grouped(undelivered)),
+    };
+    format!("{at_least}{} ({}){undelivered}", counted(preview.events, "event"), bytes(preview.bytes))
 }
 
 /// What a boundary does with conditions, unless they see all events that it ever had.
@@ -54,7 +68,9 @@ pub fn holder(hold: &Hold) -> String {
 pub fn problem(boundary: &Boundary, hold: Option<&Hold>, now_ms: u64) -> Option<(String, String)> {
     let name = &boundary.definition.as_ref()?.name;
     if of(boundary)?.paused {
-        let why = if boundary.paused_by_clock {
+        let why = if boundary.paused_by_restore {
+            ", because its age limit would remove restored events at once"
+        } else if boundary.paused_by_clock {
             ", because the clock moved on by more than seven days at once"
         } else {
             ""

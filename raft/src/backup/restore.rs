@@ -15,7 +15,7 @@ use std::{
 
 use openraft::storage::RaftLogStorage;
 use prost::Message;
-use tidemark_state_machine::StateDigest;
+use tidemark_state_machine::{Fault, StateDigest, retention};
 use tidemark_storage::{
     EventId,
     contract::{Batch, Db, Durability, Engine},
@@ -69,6 +69,8 @@ pub struct Restored {
     pub digest: StateDigest,
     /// New events have larger ids.
     pub last_event_id: u64,
+    /// The boundaries whose retention pauses at the start if their age limit would remove events then.
+    pub age_limits: u64,
 }
 
 /// Why a directory was not made. Nothing is left in it then.
@@ -94,6 +96,9 @@ pub enum Error {
     /// The database could not be made.
     #[error("cannot create the database: {0}")]
     Database(#[from] tidemark_storage::error::Error),
+    /// A row of the backup cannot be read.
+    #[error("cannot use the backup: {0}")]
+    Row(#[from] Fault),
     /// The log could not be made.
     #[error("cannot create the log: {0}")]
     Log(#[source] Arc<log::Error>),
@@ -142,7 +147,7 @@ fn make<R: Read>(
     let dir = &target.data_dir;
     let databases = Databases::open(Arc::clone(&target.engine), Arc::clone(vfs), &dir.join("kv"))?;
     let db = databases.current();
-    load(backup, Arc::clone(&db), progress)?;
+    let age_limits = load(backup, Arc::clone(&db), progress)?;
     let last_event_id = begin_anew(&*db, target, backup.header().last_event_id)?;
 
     let digest = backup.digest();
@@ -150,18 +155,22 @@ fn make<R: Read>(
     let identity = Identity::restored(&SystemRandom, target.cluster, target.node_id, state);
     begin_log(&dir.join("log"), target, &identity, vfs)?;
     identity.finish_restore(&**vfs, dir, state)?;
-    Ok(Restored { identity, digest, last_event_id })
+    Ok(Restored { identity, digest, last_event_id, age_limits })
 }
 
-/// Loads what survives of the rows. Returns only when the whole backup was found intact.
-fn load<R: Read>(backup: &mut Reader<R>, db: Arc<dyn Db>, progress: &dyn Fn(u64)) -> Result<(), Error> {
-    let mut load = db.bulk_load()?;
+/// Loads what survives of the rows, and counts the boundaries with an age limit. Returns only when the whole backup was found intact.
+fn load<R: Read>(backup: &mut Reader<R>, db: Arc<dyn Db>, progress: &dyn Fn(u64)) -> Result<u64, Error> {
+    let (mut load, mut age_limits) = (db.bulk_load()?, 0);
     while let Some(rows) = backup.next_rows()? {
         progress(backup.offset());
-        let mut rows = rows.into_iter().filter(|(key, _)| survives(key));
-        rows.try_for_each(|(key, value)| load.put(key, value))?;
+        for (key, value) in rows.into_iter().filter(|(key, _)| survives(key)) {
+            let marked = retention::restored_row(&key, &value)?;
+            age_limits += u64::from(marked.is_some());
+            load.put(key, marked.unwrap_or(value))?;
+        }
     }
-    Ok(load.finish()?)
+    load.finish()?;
+    Ok(age_limits)
 }
 
 /// Whether a row means the same in another cluster. Leases belong to members that are not there, and the rest is written

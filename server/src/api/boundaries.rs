@@ -80,12 +80,14 @@ impl Api {
                 what: format!("deleting {AUDIT_BOUNDARY} while the level of audit is above catalog"),
             });
         }
+        let before = v1::GetBoundaryRequest { name: request.name.clone(), consistency: None };
+        let events = self.get_boundary(before, deadline).await?.statistics.unwrap_or_default().events;
         let decide = |known: Option<&Boundary>| match existing(known, &request.name)? {
             known if known.state == BoundaryState::Inactive => Ok(Decision::Done(Box::new(known.clone()))),
             known => Ok(Decision::Write(CatalogEvent::Deactivated(life(known)))),
         };
         let boundary = self.change_catalog(&request.name, deadline, decide).await?;
-        Ok(v1::DeleteBoundaryResponse { boundary: Some(to_message(boundary)) })
+        Ok(v1::DeleteBoundaryResponse { boundary: Some(to_message(boundary)), events })
     }
 
     /// Provisions a boundary again that could not be prepared, and answers as [`create_boundary`](Self::create_boundary)
@@ -359,6 +361,7 @@ pub(super) fn to_message(boundary: Boundary) -> v1::Boundary {
         removed_to: boundary.cut().map(position_to_message),
         held_since: boundary.trim.held_since_ms.map(event::timestamp),
         paused_by_clock: boundary.trim.paused_by_clock,
+        paused_by_restore: boundary.trim.paused_by_restore,
         definition: Some(definition_to_message(boundary.definition)),
         state: state.into(),
         incarnation: boundary.incarnation.get(),

@@ -9,7 +9,7 @@ use tidemark_state_machine::{
     counters::counters,
     outcome::DELAY_MS_MAX,
     read::{self, Page},
-    retention::REMOVED,
+    retention::{REMOVED, Release},
 };
 use tidemark_storage::{BoundaryHash, Position, tables::ConditionalKey};
 use tokio::time::Instant;
@@ -98,8 +98,15 @@ impl Api {
     ) -> Result<v1::CancelScheduledResponse, ApiError> {
         let (position, handle) = (request.position.as_ref(), request.handle);
         let event = validate::scheduled_event(&request.boundary, position, handle, &self.limits)?;
+        let mut removes = None;
+        // Applications cancel deadlines all the time, and in most boundaries those hold nothing.
+        if let ScheduledEvent::Conditional(handle) = event
+            && self.catalog.get(&request.boundary).is_some_and(|known| known.definition.removes_events())
+        {
+            removes = self.announce(&request.boundary, Release::Pending(handle), true, deadline).await?;
+        }
         match self.change_scheduled(&request.boundary, event, None, deadline).await? {
-            ChangeScheduledOutcome::Cancelled => Ok(v1::CancelScheduledResponse {}),
+            ChangeScheduledOutcome::Cancelled => Ok(v1::CancelScheduledResponse { removes }),
             other => Err(refusal(other, event)),
         }
     }

@@ -3,7 +3,7 @@
 use tidemark_proto::v1;
 use tidemark_state_machine::{
     boundary::{BoundaryDefinition, Retention},
-    retention::{Hold, HoldKind, RetentionPolicy},
+    retention::{Hold, HoldKind, Preview, RetentionPolicy},
 };
 
 use super::position_to_message;
@@ -33,4 +33,9 @@ pub(crate) fn hold_to_message(hold: Hold) -> v1::Hold {
         HoldKind::ConditionalEvent => v1::HoldKind::ConditionalEvent,
     };
     v1::Hold { kind: kind.into(), name: hold.name, position: Some(position_to_message(hold.position)) }
+}
+
+pub(crate) fn preview_to_message(preview: Preview) -> v1::RetentionPreview {
+    let Preview { events, bytes, is_exact, undelivered, has_conditions, clock_ms } = preview;
+    v1::RetentionPreview { events, bytes, is_exact, undelivered, has_conditions, clock_ms }
 }

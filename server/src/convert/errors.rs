@@ -5,6 +5,7 @@ use tidemark_raft::error::BarrierError;
 use tidemark_state_machine::{
     AppendRejection, Boundary, BoundaryState, CatalogRejection, Fault, GroupRejection, IndexRejection,
     PositionRejection, consumer_group::GROUPS_MAX, index::definition::CREATED_MAX, outcome::DELAY_MS_MAX,
+    retention::Gap,
 };
 use tidemark_storage::Position;
 
@@ -62,6 +63,17 @@ pub(crate) fn gap(removed_to: Position) -> ApiError {
         removed_to,
         "the position is earlier, so events would be skipped; 0/0 starts at the oldest remaining event",
     )
+}
+
+/// As [`gap`], for either kind of start.
+pub(crate) fn gap_at(start: Gap, removed_to: Position) -> ApiError {
+    match start {
+        Gap::Position => gap(removed_to),
+        Gap::Time => history_removed(
+            removed_to,
+            "the start time is earlier, so events would be skipped; give a later time, or none to start at the oldest remaining event",
+        ),
+    }
 }
 
 /// A limit would make a boundary refuse the conditions that its applications use.

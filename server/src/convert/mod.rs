@@ -11,7 +11,7 @@ mod query;
 mod write_result;
 
 pub use boundary::definition_to_message;
-pub(crate) use boundary::hold_to_message;
+pub(crate) use boundary::{hold_to_message, preview_to_message};
 pub use index::index_to_message;
 pub(crate) use position::position_from_message;
 pub use position::position_to_message;

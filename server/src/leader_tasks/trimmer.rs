@@ -75,7 +75,7 @@ impl Trimmer {
         let has_work = self.boundaries.as_ref().is_none_or(|known| !known.is_empty());
         let Some(leading) = leading.filter(|_| has_work) else { return Ok(Vec::new()) };
         let (db, known, has_relay) = (self.raft.database(), self.boundaries.take(), self.has_relay);
-        let now_ms = leading.clock.now_ms();
+        let (now_ms, is_alone) = (leading.clock.now_ms(), self.raft.clocks().is_alone());
         let search = move || {
             let snapshot = db.snapshot()?;
             let mut boundaries = match known {
@@ -89,11 +89,14 @@ impl Trimmer {
                 .retain(|known| known.state == BoundaryState::Active && known.definition.removes_events());
             let has_steps = read::feature_level(&*snapshot)? >= FEATURE_LEVEL_RETENTION;
             let mut trims = Vec::new();
-            // Age counts only after other members have confirmed the time that this node stamps.
-            for boundary in boundaries
-                .iter()
-                .filter(|known| leading.may_remove || known.definition.policy.max_age_ms.is_none())
-            {
+            for boundary in &boundaries {
+                // Age and expiry wait until other members confirm the time. Alone, an age limit pauses itself instead.
+                if !leading.may_remove
+                    && (boundary.definition.policy.max_age_ms.is_some() && !is_alone
+                        || retention::removes_expired(&*snapshot, boundary, now_ms)?)
+                {
+                    continue;
+                }
                 let step = retention::next_step(&*snapshot, boundary, has_relay, now_ms)?;
                 let (boundary, incarnation) = (boundary.hash(), boundary.incarnation);
                 trims.extend(step.map(|step| Trim {

@@ -23,7 +23,7 @@ use tidemark_state_machine::{
     command::PositionCommit,
     positions::{self, PositionReader},
     read::PreparedQuery,
-    seeded,
+    retention, seeded,
 };
 use tidemark_storage::{BoundaryHash, EventId, Position};
 use tokio::time::Instant;
@@ -136,10 +136,16 @@ impl Subscriptions {
         let listener = self.reads.raft().listen(subject.hash());
         let after = self.begin(wanted, &subject, deadline).await?;
         let boundary = self.check_current(&subject, deadline).await?;
-        if after.is_some_and(|after| boundary.has_gap_after(after)) {
-            return Err(errors::gap(boundary.removed_to));
-        }
         let asked = wanted.query.clone().map(|query| Arc::new(PreparedQuery::new(query)));
+        if let Some(after) = after.filter(|_| boundary.cut().is_some()) {
+            let asked = asked.clone();
+            let found =
+                self.reads.read(&subject.boundary, ReadLevel::Local, deadline, move |snapshot, now| {
+                    let gap = retention::gap(snapshot, now, after, asked.as_deref())?;
+                    Ok(gap.map(|gap| errors::gap_at(gap, now.removed_to)))
+                });
+            found.await?.0.map_or(Ok(()), Err)?;
+        }
         let registration = Registration::new(
             Arc::clone(&self.registry),
             registry::Description {

@@ -23,7 +23,7 @@ pub struct ClockOptions {
     /// How long a new leader waits for the clocks of others before it stamps.
     pub patience: Duration,
     /// The only voter has no member to compare clocks with: whether its clock may let events expire that would have
-    /// lived for another hour or more by the time of the last entry.
+    /// lived for another seven days or more by the time of the last entry.
     pub is_trusted_alone: bool,
 }
 

@@ -22,7 +22,7 @@ use crate::{
 
 /// Rows that one step removes. Later commands wait for it, and events that expire together lie anywhere: each costs
 /// a search.
-const ROWS_MAX: usize = 128;
+pub(super) const ROWS_MAX: usize = 128;
 
 /// Outcomes of conditional events that one step removes beside them.
 const OUTCOMES_MAX: usize = 128;
@@ -64,7 +64,7 @@ fn remove_happened(state: &mut State<'_>, now_ms: u64) -> Result<usize, Fault> {
 }
 
 /// Removes events; whether there may be more.
-fn remove_expired(state: &mut State<'_>, now_ms: u64, room: usize) -> Result<bool, Fault> {
+pub(super) fn remove_expired(state: &mut State<'_>, now_ms: u64, room: usize) -> Result<bool, Fault> {
     let until_ms = if seeded!(SweepsAhead) { now_ms + 1_000 } else { now_ms };
     let range = after_removed(expired_until(until_ms), &state.cache.swept.expiry);
     let rows = some_keys(&state.overlay, &range, room)?;

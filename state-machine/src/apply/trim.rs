@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use tidemark_storage::{Direction, tables};
 
+use super::sweep;
 use crate::{
     boundary::{Boundary, BoundaryState, Retention},
-    command::{Trim, TrimStep},
+    command::{FEATURE_LEVEL_PREVIEWS, Trim, TrimStep},
     consumer_group,
     fault::Fault,
     outcome::{Outcome, RemoveSettledOutcome},
@@ -53,11 +54,22 @@ fn take_step(
     step: TrimStep,
     now_ms: u64,
 ) -> Result<bool, Fault> {
+    let has_previews = state.cache.feature_level >= FEATURE_LEVEL_PREVIEWS;
+    if has_previews {
+        boundary.observe_restore(&state.overlay, now_ms)?;
+    }
     boundary.observe_time(now_ms);
     if boundary.definition.policy.paused {
         return Ok(false);
     }
     if !upgrade::step(state, boundary, now_ms)? {
+        return Ok(true);
+    }
+    // The counters include expired events until they are swept, and those count against no limit.
+    if has_previews
+        && Excess::new(boundary, state.counters(boundary.hash())?, now_ms).size() != (0, 0)
+        && sweep::remove_expired(state, now_ms, sweep::ROWS_MAX)?
+    {
         return Ok(true);
     }
     let most = (step.events_max.clamp(1, TrimStep::EVENTS_MAX) as usize, BYTES_MAX);
@@ -67,11 +79,8 @@ fn take_step(
     let removes_settled = !holds.is_empty() && boundary.definition.retention == Retention::UntilSettled;
     holds.extend(retention::of_readers(&state.overlay, boundary, READERS_MAX)?);
     if let Some((last, _)) = oldest.last() {
-        holds.extend(retention::of_pending(
-            &state.overlay,
-            boundary,
-            tables::parse_event_key(last)?.position(),
-        )?);
+        let last = tables::parse_event_key(last)?.position();
+        holds.extend(retention::pending_holds(&state.overlay, boundary, last, 1)?);
     }
     let hold = holds.iter().map(|hold| hold.position).chain(step.up_to).min();
     let mut excess = Excess::new(boundary, state.counters(boundary.hash())?, now_ms);

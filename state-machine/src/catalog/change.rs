@@ -11,7 +11,7 @@ use crate::{
         self, Boundary, BoundaryDefinition, BoundaryState, DESCRIPTION_BYTES_MAX, Erasure,
         IDEMPOTENCY_RETENTION_MS_MAX, TIME_BUCKET_MS_MAX,
     },
-    command::{AppendRequest, Due},
+    command::{AppendRequest, Due, FEATURE_LEVEL_PREVIEWS},
     erasure::ErasureEvent,
     fault::Fault,
     index::{entry::type_prefix, progress::Progress},
@@ -202,11 +202,15 @@ pub(crate) fn take_effect(
             known.changed(definition, resumes, position, now_ms)
         }
         (CatalogEvent::Imported { removed_to, clock_ms, .. }, Some(mut known)) => {
-            if known.definition.policy.has_limit() {
-                // An old export pauses an age limit, as an old backup does.
+            known.removed_to = removed_to;
+            if state.cache.feature_level >= FEATURE_LEVEL_PREVIEWS {
+                known.mark_restored();
+                known.observe_restore(&state.overlay, now_ms)?;
+            } else if known.definition.policy.has_limit() {
+                // An old export looks like a jump of the clock.
                 known.trim.trimmed_at_ms = clock_ms;
             }
-            Boundary { state: BoundaryState::Provisioning, changed_at: position, removed_to, ..known }
+            Boundary { state: BoundaryState::Provisioning, changed_at: position, ..known }
         }
         (CatalogEvent::Activated(_), Some(known)) => {
             Boundary { state: BoundaryState::Active, changed_at: position, ..known }
@@ -249,6 +253,7 @@ impl Boundary {
         self.observe_time(now_ms);
         definition.policy.paused |= self.definition.policy.paused && !resumes;
         self.trim.paused_by_clock &= definition.policy.paused;
+        self.trim.paused_by_restore &= definition.policy.paused;
         if definition.policy != self.definition.policy {
             self.trim.held_since_ms = None;
         }

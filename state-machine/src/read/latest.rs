@@ -80,6 +80,11 @@ impl PreparedQuery {
         self.query.get()
     }
 
+    /// The time at which the query begins, milliseconds since 1970; nothing unless each criterion has one.
+    pub fn since_ms(&self) -> Option<u64> {
+        Some(self.times.first_ms).filter(|first_ms| *first_ms > 0)
+    }
+
     /// Whether `event` matches.
     pub fn matches(&self, event: &Event) -> bool {
         self.matcher.get_or_init(|| Matcher::new(self.query())).matches(event)

@@ -1,7 +1,7 @@
 //! Finds what keeps the events of a boundary from being removed.
 
 use tidemark_storage::{
-    EventId, KeyRange, Position, Read,
+    Direction, EventId, KeyRange, Position, Read,
     tables::{self, ConditionalKey, GroupPlace},
 };
 
@@ -11,7 +11,7 @@ use crate::{
     fault::Fault,
     index::search::LAST,
     positions::{self, PositionReader},
-    scan::first_key,
+    scan::{first_key, first_rows},
     seeded,
 };
 
@@ -49,7 +49,7 @@ pub fn holds(
 ) -> Result<Vec<Hold>, Fault> {
     let mut holds = of_groups(source, boundary)?;
     holds.extend(of_readers(source, boundary, usize::MAX)?);
-    holds.extend(of_pending(source, boundary, LAST)?);
+    holds.extend(pending_holds(source, boundary, LAST, 1)?);
     if has_relay && !holds.iter().any(|hold| hold.kind == HoldKind::Relay) {
         holds.push(Hold { position: Position::START, kind: HoldKind::Relay, name: String::new() });
     }
@@ -103,17 +103,21 @@ pub(crate) fn of_readers(
     Ok(holds.collect())
 }
 
-/// The earliest hold of a pending event from the cut on, if it is before `before`.
-pub(crate) fn of_pending(
+/// The `count_max` earliest holds of pending events from the cut on, and before `before`.
+pub(crate) fn pending_holds(
     source: &(impl Read + ?Sized),
     boundary: &Boundary,
     before: Position,
-) -> Result<Option<Hold>, Fault> {
+    count_max: usize,
+) -> Result<Vec<Hold>, Fault> {
     let key = |position| {
         tables::hold_key(&ConditionalKey { boundary: boundary.hash(), handle: EventId::ZERO }, position)
     };
     let range = KeyRange::new(key(boundary.removed_to.max(Position::START)), key(before));
-    let Some(first) = first_key(source, &range)?.filter(|_| !seeded!(TrimsPastHold)) else { return Ok(None) };
-    let (position, handle) = tables::parse_hold_key(&first)?;
-    Ok(Some(Hold { position, kind: HoldKind::ConditionalEvent, name: handle.to_string() }))
+    let rows = first_rows(source, &range, Direction::Ascending, (count_max, usize::MAX))?;
+    let holds = rows.iter().filter(|_| !seeded!(TrimsPastHold)).map(|(row, _)| {
+        let (position, handle) = tables::parse_hold_key(row)?;
+        Ok(Hold { position, kind: HoldKind::ConditionalEvent, name: handle.to_string() })
+    });
+    holds.collect()
 }

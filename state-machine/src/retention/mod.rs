@@ -3,18 +3,24 @@
 //! **Invariant**: the cut never goes back and passes no hold. A reader gets every event or an error, and so does a condition
 //! that names a position.
 
+mod gap;
 mod holds;
 mod plan;
 mod policy;
+mod preview;
+mod restored;
 pub(crate) mod upgrade;
 
 use tidemark_storage::{Position, Read, tables};
 
+pub use gap::{Gap, gap};
 pub use holds::{Hold, HoldKind, holds};
-pub(crate) use holds::{of_groups, of_pending, of_readers};
+pub(crate) use holds::{of_groups, of_readers, pending_holds};
 pub(crate) use plan::{Excess, remaining};
-pub use plan::{Preview, next_step, preview};
-pub use policy::{RetentionPolicy, TrimState};
+pub use plan::{has_aged, next_step, removes_expired};
+pub use policy::{CLOCK_JUMP_MS_MAX, RetentionPolicy, TrimState};
+pub use preview::{Preview, Release, preview, preview_release};
+pub use restored::restored_row;
 
 use crate::{
     boundary::{Boundary, BoundaryDefinition, Retention},
@@ -85,9 +91,11 @@ pub fn breaks_conditions(
     boundary: &Boundary,
     wanted: &BoundaryDefinition,
 ) -> Result<bool, Fault> {
+    Ok(wanted.policy.has_limit() && !wanted.accepts_partial_history() && has_conditions(source, boundary)?)
+}
+
+fn has_conditions(source: &(impl Read + ?Sized), boundary: &Boundary) -> Result<bool, Fault> {
     let hash = boundary.hash();
-    Ok(wanted.policy.has_limit()
-        && !wanted.accepts_partial_history()
-        && (first_key(source, &tables::boundary_range(tables::WRITE_CONTEXTS, hash))?.is_some()
-            || first_key(source, &tables::pending_from(hash, Position::START))?.is_some()))
+    Ok(first_key(source, &tables::boundary_range(tables::WRITE_CONTEXTS, hash))?.is_some()
+        || first_key(source, &tables::pending_from(hash, Position::START))?.is_some())
 }

@@ -1,17 +1,17 @@
 //! Decides which events exceed the limits of a boundary, and when a leader proposes a trim.
 
-use std::ops::ControlFlow;
+use bytes::Bytes;
+use tidemark_storage::{Direction, KeyRange, Read, key, tables};
 
-use tidemark_storage::{Direction, KeyRange, Position, Read, key, tables};
-
-use super::{HoldKind, holds, of_groups, policy::DAY_MS, upgrade};
+use super::{HoldKind, holds, policy::DAY_MS, upgrade};
 use crate::{
     boundary::{Boundary, Retention},
-    command::{FEATURE_LEVEL_RETENTION, TrimStep},
+    command::{FEATURE_LEVEL_PREVIEWS, FEATURE_LEVEL_RETENTION, TrimStep},
     counters::{Counters, counters},
     fault::Fault,
-    read::{self, Budget},
-    scan::first_rows,
+    read,
+    scan::{first_key, first_rows},
+    schedule::expired_until,
     stored_event::EventTimes,
 };
 
@@ -32,6 +32,11 @@ impl Excess {
             bytes: over(counters.bytes - counters.scheduled_bytes, policy.max_bytes),
             until_ms: policy.max_age_ms.and_then(|age_ms| now_ms.checked_sub(age_ms)),
         }
+    }
+
+    /// The events and the bytes above the limits.
+    pub(crate) fn size(&self) -> (u64, u64) {
+        (self.events, self.bytes)
     }
 
     /// Whether the oldest event, which has this row, exceeds a limit. The next call is about the event after it.
@@ -63,69 +68,50 @@ pub fn next_step(
     if !definition.removes_events() || definition.policy.paused {
         return Ok(None);
     }
-    let oldest =
-        first_rows(source, &remaining(boundary, now_ms), Direction::Ascending, (1, usize::MAX))?.pop();
     let holds = holds(source, boundary, has_relay)?;
     let (mut is_excess, mut is_free) = (false, false);
-    if let Some((physical, value)) = oldest {
+    if let Some((physical, value)) = oldest(source, boundary, now_ms)? {
         let position = tables::parse_event_key(&physical)?.position();
         is_excess =
             Excess::new(boundary, counters(source, boundary.hash())?, now_ms).takes(&physical, &value)?;
         is_free = holds.first().is_none_or(|hold| position <= hold.position);
     }
     let has_groups = holds.iter().any(|hold| matches!(hold.kind, HoldKind::Group | HoldKind::Parked));
+    let needs_time = if boundary.is_restored() {
+        // An earlier level would pause the limit needlessly, and a cluster from an older backup raises it in a moment.
+        read::feature_level(source)? >= FEATURE_LEVEL_PREVIEWS
+    } else {
+        definition.policy.max_age_ms.is_some()
+            && now_ms.saturating_sub(boundary.trimmed_at_ms()) >= DAY_MS / 2
+    };
     let is_due = is_free && (is_excess || has_groups && definition.retention == Retention::UntilSettled)
         || (is_excess && !is_free) != boundary.trim.held_since_ms.is_some()
-        || definition.policy.max_age_ms.is_some()
-            && now_ms.saturating_sub(boundary.trimmed_at_ms()) >= DAY_MS / 2
+        || needs_time
         || !upgrade::is_done(boundary) && read::feature_level(source)? >= FEATURE_LEVEL_RETENTION;
     let of_reader = holds.iter().find(|hold| matches!(hold.kind, HoldKind::Subscriber | HoldKind::Relay));
     Ok(is_due
         .then(|| TrimStep { up_to: of_reader.map(|hold| hold.position), events_max: TrimStep::EVENTS_MAX }))
 }
 
-/// The events that a retention would remove if nothing held them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Preview {
-    /// Their number.
-    pub events: u64,
-    /// Their bytes.
-    pub bytes: u64,
-    /// False: the budget ended the count, so there may be more.
-    pub is_exact: bool,
+/// Whether the age limit in `boundary` would remove an event at `now_ms` if nothing held it.
+pub fn has_aged(source: &(impl Read + ?Sized), boundary: &Boundary, now_ms: u64) -> Result<bool, Fault> {
+    let Some((physical, value)) = oldest(source, boundary, now_ms)? else { return Ok(false) };
+    Excess::new(boundary, Counters::default(), now_ms).takes(&physical, &value)
 }
 
-/// Counts what the definition in `boundary` would remove at `now_ms`.
-pub fn preview(
+/// Whether a trim at `now_ms` would first remove expired events, of any boundary, so that they count against no limit.
+pub fn removes_expired(
     source: &(impl Read + ?Sized),
     boundary: &Boundary,
     now_ms: u64,
-    budget: &mut dyn Budget,
-) -> Result<Preview, Fault> {
-    let now_ms = now_ms.max(read::clock_ms(source)?);
-    let mut excess = Excess::new(boundary, counters(source, boundary.hash())?, now_ms);
-    let settled_to = of_groups(source, boundary)?.into_iter().map(|hold| hold.position).min();
-    let settled_to = settled_to.filter(|_| boundary.definition.retention == Retention::UntilSettled);
-    let unsettled = key::position_upper(boundary.hash(), settled_to.unwrap_or(Position::NONE));
-    let (mut preview, mut goes) = (Preview { events: 0, bytes: 0, is_exact: true }, Ok(true));
-    let range = remaining(boundary, now_ms);
-    if !range.is_empty() {
-        source.scan(&range, Direction::Ascending, &mut |physical, value| {
-            goes = excess.takes(physical, value).map(|is_excess| is_excess || physical < &unsettled[..]);
-            if !matches!(goes, Ok(true)) {
-                return ControlFlow::Break(());
-            }
-            preview = Preview {
-                events: preview.events + 1,
-                bytes: preview.bytes + value.len() as u64,
-                is_exact: budget.spend(),
-            };
-            if preview.is_exact { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        })?;
-    }
-    goes.map(|_| Preview {
-        events: preview.events + excess.events,
-        bytes: preview.bytes + excess.bytes,
-        ..preview
-    })
+) -> Result<bool, Fault> {
+    Ok(boundary.definition.policy.limits_size() && first_key(source, &expired_until(now_ms))?.is_some())
+}
+
+fn oldest(
+    source: &(impl Read + ?Sized),
+    boundary: &Boundary,
+    now_ms: u64,
+) -> Result<Option<(Bytes, Bytes)>, Fault> {
+    Ok(first_rows(source, &remaining(boundary, now_ms), Direction::Ascending, (1, usize::MAX))?.pop())
 }

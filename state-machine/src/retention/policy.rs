@@ -8,8 +8,8 @@ use crate::boundary::Boundary;
 
 pub(super) const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// A longer time between two trims means a wrong clock or an old backup.
-const GAP_MS_MAX: u64 = 7 * DAY_MS;
+/// If the replicated clock moves on by more at once, and no other member confirms it, it is taken to be wrong.
+pub const CLOCK_JUMP_MS_MAX: u64 = 7 * DAY_MS;
 
 /// The oldest event is removed while any limit is exceeded and nothing holds it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +36,10 @@ impl RetentionPolicy {
     /// Whether age, count or bytes are limited.
     pub fn has_limit(&self) -> bool {
         self.limits() != [None; 3]
+    }
+
+    pub(super) fn limits_size(&self) -> bool {
+        self.max_events.or(self.max_bytes).is_some()
     }
 
     pub(crate) fn limits(&self) -> [Option<u64>; 3] {
@@ -66,8 +70,10 @@ impl RetentionPolicy {
 pub struct TrimState {
     /// Time of the last trim or change, milliseconds since 1970; 0: there was none.
     pub trimmed_at_ms: u64,
-    /// Retention paused itself.
+    /// Retention paused itself after a jump of the clock.
     pub paused_by_clock: bool,
+    /// Retention paused itself, because the age limit would have removed restored events at once.
+    pub paused_by_restore: bool,
     /// Since when a hold has kept a limit exceeded.
     pub held_since_ms: Option<u64>,
     pub(crate) upgraded_below: Bytes,
@@ -79,6 +85,7 @@ impl TrimState {
         (*self != Self::default()).then(|| record::TrimState {
             trimmed_at_ms: self.trimmed_at_ms,
             paused_by_clock: self.paused_by_clock,
+            paused_by_restore: self.paused_by_restore,
             held_since_ms: self.held_since_ms,
             upgraded_below: self.upgraded_below.clone(),
             uncounted_contexts_from: self.uncounted_contexts_from,
@@ -89,11 +96,19 @@ impl TrimState {
         let record::TrimState {
             trimmed_at_ms,
             paused_by_clock,
+            paused_by_restore,
             held_since_ms,
             upgraded_below,
             uncounted_contexts_from,
         } = trim.unwrap_or_default();
-        Self { trimmed_at_ms, paused_by_clock, held_since_ms, upgraded_below, uncounted_contexts_from }
+        Self {
+            trimmed_at_ms,
+            paused_by_clock,
+            paused_by_restore,
+            held_since_ms,
+            upgraded_below,
+            uncounted_contexts_from,
+        }
     }
 }
 
@@ -105,7 +120,7 @@ impl Boundary {
 
     /// Records a trim or a change at `now_ms`, and pauses an age limit if the last one is too long ago.
     pub(crate) fn observe_time(&mut self, now_ms: u64) {
-        let is_gap = now_ms.saturating_sub(self.trimmed_at_ms()) > GAP_MS_MAX;
+        let is_gap = now_ms.saturating_sub(self.trimmed_at_ms()) > CLOCK_JUMP_MS_MAX;
         let policy = &mut self.definition.policy;
         if is_gap && policy.max_age_ms.is_some() && !policy.paused {
             (policy.paused, self.trim.paused_by_clock, self.trim.held_since_ms) = (true, true, None);

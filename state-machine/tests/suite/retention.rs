@@ -4,6 +4,7 @@
 
 mod erasures;
 mod histories;
+mod previews;
 
 use std::num::NonZeroU64;
 

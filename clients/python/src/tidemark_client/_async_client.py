@@ -315,11 +315,20 @@ class AsyncClient(AsyncCalls):
         return Replayed(done.replayed, position_of(done.next_position) if done.HasField("next_position") else None)
 
     async def purge_parked(
-        self, boundary: str, group: str, *, first: Position | None = None, last: Position | None = None
+        self,
+        boundary: str,
+        group: str,
+        *,
+        first: Position | None = None,
+        last: Position | None = None,
+        confirm: bool = False,
     ) -> int:
-        """Removes the events from `first` to `last` from the parked list, by default all. Returns their number."""
+        """Removes the events from `first` to `last` from the parked list, by default all. Returns their number.
+
+        If retention would then remove them from the boundary, the call is refused without `confirm`.
+        """
         request = v1.PurgeParkedRequest(
-            boundary=boundary, group=group, first=position_message(first), last=position_message(last)
+            boundary=boundary, group=group, first=position_message(first), last=position_message(last), confirm=confirm
         )
         return (await self.call("Groups.PurgeParked", request)).purged
 

@@ -16,7 +16,12 @@ async fn the_doctor_and_a_start_notice_rows_that_the_disk_has_lost() {
     let client = source.client(0).await;
     create(&client, boundary("orders")).await;
     let definition = Some(v1::GroupDefinition { name: "billing".to_owned(), ..Default::default() });
-    let group = v1::CreateGroupRequest { boundary: "orders".to_owned(), definition, after_position: None };
+    let group = v1::CreateGroupRequest {
+        boundary: "orders".to_owned(),
+        definition,
+        after_position: None,
+        confirm: false,
+    };
     client.create_group(group).await.expect("created");
     for number in 0..3 {
         client.save(SaveRequest::new("orders").event(order(number))).await.expect("saved");

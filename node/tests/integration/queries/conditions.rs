@@ -121,6 +121,7 @@ async fn new_conditions_wait_for_an_older_member_and_earlier_ones_never_do() {
             boundary: "shop".to_owned(),
             definition: Some(definition),
             after_position: None,
+            confirm: false,
         }
     };
     let index = |query| {

@@ -2395,6 +2395,9 @@ pub struct Boundary {
     /// Retention paused itself, because the clock moved on by more than seven days at once.
     #[prost(bool, tag = "9")]
     pub paused_by_clock: bool,
+    /// Retention paused itself, because the age limit would have removed restored or imported events at once.
+    #[prost(bool, tag = "10")]
+    pub paused_by_restore: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateBoundaryRequest {
@@ -2452,6 +2455,9 @@ pub struct DeleteBoundaryRequest {
 pub struct DeleteBoundaryResponse {
     #[prost(message, optional, tag = "1")]
     pub boundary: ::core::option::Option<Boundary>,
+    /// The number of events that it had just before, as GetBoundary counts them.
+    #[prost(uint64, tag = "2")]
+    pub events: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RetryBoundaryRequest {
@@ -2537,7 +2543,7 @@ pub struct ChangeBoundaryRequest {
     pub partial_history: bool,
     #[prost(bool, optional, tag = "9")]
     pub paused: ::core::option::Option<bool>,
-    /// Allows a change that adds or lowers a limit, or sets `until_settled`.
+    /// Allows a change that adds or lowers a limit, sets `until_settled`, or ends a pause while events are beyond the age limit.
     #[prost(bool, tag = "10")]
     pub confirm: bool,
 }
@@ -2549,17 +2555,34 @@ pub struct ChangeBoundaryResponse {
     /// Set if nothing was changed, because the request needs `confirm`.
     #[prost(message, optional, tag = "2")]
     pub preview: ::core::option::Option<RetentionPreview>,
+    /// With `preview`: the retention that the request asks for.
+    #[prost(message, optional, tag = "3")]
+    pub wanted: ::core::option::Option<Retention>,
+    /// Set if the change was made, and lets retention remove events.
+    #[prost(message, optional, tag = "4")]
+    pub removes: ::core::option::Option<RetentionPreview>,
 }
-/// The events that a retention would remove now if nothing held them.
+/// The events that a request lets retention remove now. For a change of the boundary, held events count too: a hold only delays
+/// their removal.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RetentionPreview {
     #[prost(uint64, tag = "1")]
     pub events: u64,
     #[prost(uint64, tag = "2")]
     pub bytes: u64,
-    /// False: counting ended early, so there are more.
+    /// False: counting ended early, so there may be more.
     #[prost(bool, tag = "3")]
     pub is_exact: bool,
+    /// Those of them that the group, subscriber or relay of the request has not handled. For a change of the boundary: those that
+    /// `until_settled` removes because they match no group's query.
+    #[prost(uint64, tag = "4")]
+    pub undelivered: u64,
+    /// The boundary has stored conditions, which will see only the remaining events.
+    #[prost(bool, tag = "5")]
+    pub has_conditions: bool,
+    /// The cluster's time, by which ages were judged. Milliseconds since 1970.
+    #[prost(uint64, tag = "6")]
+    pub clock_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListHoldsRequest {
@@ -2910,7 +2933,7 @@ pub mod boundaries_client {
                 .insert(GrpcMethod::new("tidemark.v1.Boundaries", "SetQuota"));
             self.inner.unary(req, path, codec).await
         }
-        /// Changes a boundary's description or retention. Without `confirm`, a tighter retention only reports what it would remove.
+        /// Changes a boundary's description or retention. A change that needs `confirm` and lacks it only reports what it would remove.
         pub async fn change_boundary(
             &mut self,
             request: impl tonic::IntoRequest<super::ChangeBoundaryRequest>,
@@ -3023,7 +3046,7 @@ pub mod boundaries_server {
             tonic::Response<super::SetQuotaResponse>,
             tonic::Status,
         >;
-        /// Changes a boundary's description or retention. Without `confirm`, a tighter retention only reports what it would remove.
+        /// Changes a boundary's description or retention. A change that needs `confirm` and lacks it only reports what it would remove.
         async fn change_boundary(
             &self,
             request: tonic::Request<super::ChangeBoundaryRequest>,
@@ -4176,11 +4199,18 @@ pub struct CreateGroupRequest {
     /// Delivery starts after this position. (0,0): all events. Absent: new events only. Ignored if the group exists.
     #[prost(message, optional, tag = "3")]
     pub after_position: ::core::option::Option<Position>,
+    /// Allows retention to remove undelivered events as a consequence. Without it, such a request gets INVALID_REQUEST for this field,
+    /// with their number, and changes nothing.
+    #[prost(bool, tag = "4")]
+    pub confirm: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateGroupResponse {
     #[prost(message, optional, tag = "1")]
     pub group: ::core::option::Option<Group>,
+    /// Set if the request lets retention remove events.
+    #[prost(message, optional, tag = "2")]
+    pub removes: ::core::option::Option<RetentionPreview>,
 }
 /// The settings are those of `GroupDefinition`; 0 leaves one as it is.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4229,9 +4259,16 @@ pub struct DeleteGroupRequest {
     pub boundary: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
+    /// As in `CreateGroupRequest`.
+    #[prost(bool, tag = "3")]
+    pub confirm: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DeleteGroupResponse {}
+pub struct DeleteGroupResponse {
+    /// Set if the request lets retention remove events.
+    #[prost(message, optional, tag = "1")]
+    pub removes: ::core::option::Option<RetentionPreview>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetGroupRequest {
     #[prost(string, tag = "1")]
@@ -4404,11 +4441,17 @@ pub struct PurgeParkedRequest {
     pub first: ::core::option::Option<Position>,
     #[prost(message, optional, tag = "4")]
     pub last: ::core::option::Option<Position>,
+    /// As in `CreateGroupRequest`. Parked events count as undelivered.
+    #[prost(bool, tag = "5")]
+    pub confirm: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PurgeParkedResponse {
     #[prost(uint64, tag = "1")]
     pub purged: u64,
+    /// Set if the request lets retention remove events.
+    #[prost(message, optional, tag = "2")]
+    pub removes: ::core::option::Option<RetentionPreview>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumeRequest {
@@ -4443,6 +4486,7 @@ pub struct ConsumeOpen {
     #[prost(uint32, tag = "4")]
     pub credit: u32,
     /// If the group named by `group` does not exist, create it with this definition. Absent: the group must exist.
+    /// A creation that needs `confirm` is refused; use CreateGroup for it.
     #[prost(message, optional, tag = "5")]
     pub create: ::core::option::Option<GroupDefinition>,
     /// Where a newly created group or a fan-out starts, as in CreateGroupRequest.
@@ -8267,7 +8311,11 @@ pub struct CancelScheduledRequest {
     pub handle: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CancelScheduledResponse {}
+pub struct CancelScheduledResponse {
+    /// Set if a conditional event held events that retention now removes.
+    #[prost(message, optional, tag = "1")]
+    pub removes: ::core::option::Option<RetentionPreview>,
+}
 /// Names the event by its position or by its handle.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RescheduleScheduledRequest {
@@ -8959,6 +9007,10 @@ pub struct CommitPositionResponse {
 pub struct DeletePositionRequest {
     #[prost(string, tag = "1")]
     pub boundary: ::prost::alloc::string::String,
+    /// Allows retention to remove undelivered events as a consequence. Without it, such a request gets INVALID_REQUEST for this field,
+    /// with their number, and changes nothing.
+    #[prost(bool, tag = "5")]
+    pub confirm: bool,
     #[prost(oneof = "delete_position_request::Owner", tags = "2, 3, 4")]
     pub owner: ::core::option::Option<delete_position_request::Owner>,
 }
@@ -8977,7 +9029,11 @@ pub mod delete_position_request {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DeletePositionResponse {}
+pub struct DeletePositionResponse {
+    /// Set if the request lets retention remove events.
+    #[prost(message, optional, tag = "1")]
+    pub removes: ::core::option::Option<RetentionPreview>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RewindPositionRequest {
     #[prost(string, tag = "1")]

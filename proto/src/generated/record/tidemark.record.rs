@@ -1302,7 +1302,7 @@ pub struct RetentionPolicy {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TrimState {
-    /// Time of the last trim or change; 0: there was none.
+    /// Time of the last trim or change; 0: there was none. 1: there was none since the boundary was restored.
     #[prost(fixed64, tag = "1")]
     pub trimmed_at_ms: u64,
     /// Retention paused itself, because a trim came more than seven days after that time.
@@ -1317,6 +1317,9 @@ pub struct TrimState {
     /// Write contexts without counts are still to be looked for from this event id on.
     #[prost(uint64, tag = "5")]
     pub uncounted_contexts_from: u64,
+    /// Retention paused itself, because the age limit would have removed restored events at once. From feature level 19 on.
+    #[prost(bool, tag = "6")]
+    pub paused_by_restore: bool,
 }
 /// The replicated row of one boundary's counters.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

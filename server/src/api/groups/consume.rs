@@ -89,7 +89,7 @@ impl Api {
             }
             let definition = wanted.create.clone().ok_or_else(|| unknown(&name))?;
             let create = ValidGroup { boundary: wanted.boundary.clone(), definition, after: wanted.after };
-            match self.ensure_group(&create, deadline).await {
+            match self.ensure_group(&create, false, deadline).await {
                 // Another caller has just created the group with another definition, which stands.
                 Ok(_) | Err(ApiError::GroupExists { .. }) => {}
                 Err(error) => return Err(error),

@@ -13,8 +13,10 @@ pub(super) use consume::first;
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     CreateGroupOutcome, DeleteGroupOutcome, Group, GroupLife, ParkedOutcome,
+    boundary::Retention,
     command::{CreateGroup, DeleteGroup, ParkedRange},
-    read,
+    read::{self, PreparedQuery},
+    retention::{self, Release},
 };
 use tidemark_storage::{BoundaryHash, EventId, Position};
 use tokio::time::{Duration, Instant};
@@ -53,9 +55,10 @@ impl Api {
         deadline: Instant,
     ) -> Result<v1::CreateGroupResponse, ApiError> {
         let wanted = validate::create_group(request, &self.limits)?;
-        let group = self.ensure_group(&wanted, deadline).await?;
+        let (group, removes) = self.ensure_group(&wanted, request.confirm, deadline).await?;
         Ok(v1::CreateGroupResponse {
             group: Some(self.describe_stored(&request.boundary, &group, deadline).await),
+            removes,
         })
     }
 
@@ -66,18 +69,57 @@ impl Api {
         described.unwrap_or_else(|_| describe::definition(group))
     }
 
-    async fn ensure_group(&self, wanted: &ValidGroup, deadline: Instant) -> Result<Group, ApiError> {
+    /// The group, and what its creation lets retention remove.
+    async fn ensure_group(
+        &self,
+        wanted: &ValidGroup,
+        is_confirmed: bool,
+        deadline: Instant,
+    ) -> Result<(Group, Option<v1::RetentionPreview>), ApiError> {
         self.reads.serving(deadline).await?;
-        self.reads
-            .with_boundary(&wanted.boundary, deadline, |incarnation| {
-                self.ensure_group_in(wanted, incarnation, deadline)
-            })
-            .await
+        let ensure = |incarnation| async move {
+            let (start, removes) = self.start_of_group(wanted, is_confirmed, deadline).await?;
+            Ok((self.ensure_group_in(wanted, start, incarnation, deadline).await?, removes))
+        };
+        self.reads.with_boundary(&wanted.boundary, deadline, ensure).await
+    }
+
+    /// Where a new group starts, unless that would lose events unannounced.
+    async fn start_of_group(
+        &self,
+        wanted: &ValidGroup,
+        is_confirmed: bool,
+        deadline: Instant,
+    ) -> Result<(Option<Position>, Option<v1::RetentionPreview>), ApiError> {
+        let (definition, after) = (wanted.definition.clone(), wanted.after);
+        let found = self.reads.read(
+            &wanted.boundary,
+            ReadLevel::Linearizable,
+            deadline,
+            move |snapshot, boundary| {
+                if consumer_groups::find(snapshot, boundary.hash(), &definition.name)?.is_some() {
+                    return Ok(Ok(None));
+                }
+                let asked = definition.query.clone().map(PreparedQuery::new);
+                if let Some(after) = after
+                    && let Some(gap) = retention::gap(snapshot, boundary, after, asked.as_ref())?
+                {
+                    return Ok(Err(errors::gap_at(gap, boundary.removed_to)));
+                }
+                // The start is fixed here, or events that are saved after the preview would be removed undelivered.
+                let start = after.unwrap_or(read::head(snapshot, boundary)?);
+                Ok(Ok((boundary.definition.retention == Retention::UntilSettled).then_some(start)))
+            },
+        );
+        let Some(start) = found.await?.0? else { return Ok((after, None)) };
+        let release = Release::NewGroup { query: wanted.definition.query.clone(), start };
+        Ok((Some(start), self.announce(&wanted.boundary, release, is_confirmed, deadline).await?))
     }
 
     async fn ensure_group_in(
         &self,
         wanted: &ValidGroup,
+        start: Option<Position>,
         incarnation: EventId,
         deadline: Instant,
     ) -> Result<Group, ApiError> {
@@ -95,7 +137,7 @@ impl Api {
                 boundary: BoundaryHash::of(&wanted.boundary),
                 incarnation,
                 definition: wanted.definition.clone(),
-                start: wanted.after,
+                start,
             };
             let work = WriteRequest::Single(UnstampedCommand::Group(GroupRequest::Create(create)));
             let error = match group_in(self.router.submit(work, deadline).await?) {
@@ -128,6 +170,8 @@ impl Api {
         validate::group_of(&request.boundary, "name", &request.name, &self.limits)?;
         let FoundGroup { life, incarnation, .. } =
             self.find_group(&request.boundary, &request.name, deadline).await?;
+        let release = Release::Group(request.name.clone());
+        let removes = self.announce(&request.boundary, release, request.confirm, deadline).await?;
         loop {
             let delete = GroupRequest::Delete(DeleteGroup { time_ms: 0, group: life.clone() });
             let delete = delete.within(vec![incarnation], &self.raft);
@@ -136,7 +180,7 @@ impl Api {
                 // Another caller deleted it first.
                 WriteAnswer::Group(GroupAnswer::Deleted(
                     DeleteGroupOutcome::Deleted { more: false } | DeleteGroupOutcome::GroupGone,
-                )) => return Ok(v1::DeleteGroupResponse {}),
+                )) => return Ok(v1::DeleteGroupResponse { removes }),
                 WriteAnswer::Refused(error) => return Err(error),
                 _ => return Err(mismatch()),
             }
@@ -174,8 +218,11 @@ impl Api {
         validate::group_of(&request.boundary, "group", &request.group, &self.limits)?;
         let range = validate::parked_range(request.first.as_ref(), request.last.as_ref())?;
         let found = self.find_group(&request.boundary, &request.group, deadline).await?;
+        let release =
+            Release::Parked(request.group.clone(), range.first, range.last.unwrap_or(found.frontier));
+        let removes = self.announce(&request.boundary, release, request.confirm, deadline).await?;
         let (purged, _) = self.change_parked(found, range, GroupRequest::Purge, deadline).await?;
-        Ok(v1::PurgeParkedResponse { purged })
+        Ok(v1::PurgeParkedResponse { purged, removes })
     }
 
     /// Changes parked events step by step: how many, and the first one for which there was no room.
@@ -218,8 +265,7 @@ impl Api {
         let asked = name.to_owned();
         let found =
             self.reads.read(boundary, ReadLevel::Linearizable, deadline, move |snapshot, boundary| {
-                let clock_bucket = boundary.clock_bucket(read::clock_ms(snapshot)?);
-                let frontier = Position::new(clock_bucket, read::last_event_id(snapshot)?);
+                let frontier = read::head(snapshot, boundary)?;
                 Ok(consumer_groups::find(snapshot, boundary.hash(), &asked)?.map(|(group, _)| FoundGroup {
                     life: group.life,
                     incarnation: boundary.incarnation,

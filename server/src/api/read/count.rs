@@ -5,6 +5,7 @@ use tidemark_state_machine::read::{self, PreparedQuery};
 use tidemark_storage::Direction;
 use tokio::time::Instant;
 
+use super::gap;
 use crate::{
     api::{Api, validate},
     convert::position_to_message,
@@ -25,11 +26,13 @@ impl Api {
         let asked = valid.query.map(PreparedQuery::new);
         let (beginnings, budget) = (self.reads.first_visible(), self.reads.read_budgets());
         let counted = self.reads.read(&request.boundary, valid.level, deadline, move |snapshot, boundary| {
-            let from = valid.from.max(Some(beginnings.of(snapshot, boundary)?));
-            read::count_events(snapshot, boundary, (from, valid.until), asked.as_ref(), &mut budget())
+            gap::guard(snapshot, boundary, (valid.from, Direction::Ascending), asked.as_ref(), || {
+                let from = valid.from.max(Some(beginnings.of(snapshot, boundary)?));
+                read::count_events(snapshot, boundary, (from, valid.until), asked.as_ref(), &mut budget())
+            })
         });
-        let ((count, next), state) = counted.await?;
-        super::gap::check(valid.from, Direction::Ascending, &state)?;
+        let (counted, state) = counted.await?;
+        let (count, next) = counted?;
         Ok(v1::CountEventsResponse {
             count,
             next_position: next.map(position_to_message),

@@ -1,23 +1,25 @@
-//! Refuses a read that has skipped removed events.
+//! Refuses a read that would skip removed events.
 
-use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::seeded;
-use tidemark_storage::{Direction, Position};
+use tidemark_proto::ApiError;
+use tidemark_state_machine::{Boundary, Fault, read::PreparedQuery, retention};
+use tidemark_storage::{Direction, Position, Snapshot};
 
-use crate::convert::{errors, position_from_message};
+use crate::convert::errors;
 
-/// `from` is inclusive, so clients that continue after the start ask for the position that follows it.
-pub(super) fn check(
-    from: Option<Position>,
-    direction: Direction,
-    state: &v1::ReadState,
-) -> Result<(), ApiError> {
-    match (from, state.removed_to.as_ref().map(position_from_message), direction) {
-        (Some(from), Some(cut), Direction::Ascending)
-            if from <= cut && from.just_before() > Position::START && !seeded!(GapUntold) =>
-        {
-            Err(errors::gap(cut))
-        }
-        _ => Ok(()),
+/// Runs `read` unless it would miss events. `from` is inclusive, so clients that continue after the start ask for the position
+/// that follows it.
+pub(super) fn guard<T>(
+    snapshot: &dyn Snapshot,
+    boundary: &Boundary,
+    (from, direction): (Option<Position>, Direction),
+    asked: Option<&PreparedQuery>,
+    read: impl FnOnce() -> Result<T, Fault>,
+) -> Result<Result<T, ApiError>, Fault> {
+    let after = from.map_or(Position::START, Position::just_before);
+    if direction == Direction::Ascending
+        && let Some(gap) = retention::gap(snapshot, boundary, after, asked)?
+    {
+        return Ok(Err(errors::gap_at(gap, boundary.removed_to)));
     }
+    read().map(Ok)
 }

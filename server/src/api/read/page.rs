@@ -8,6 +8,7 @@ use tidemark_state_machine::{
 use tidemark_storage::Position;
 use tokio::time::Instant;
 
+use super::gap;
 use crate::{
     api::{Api, page::PageSize, validate},
     convert::{errors, event, position_from_message, position_to_message},
@@ -30,11 +31,12 @@ impl Api {
         let asked = read.query.map(PreparedQuery::new);
         let (beginnings, budget) = (self.reads.first_visible(), self.reads.read_budgets());
         let page = self.reads.read(&read.boundary, read.level, deadline, move |snapshot, boundary| {
-            beginnings.read_events(snapshot, boundary, &request, asked.as_ref(), &mut budget())
+            gap::guard(snapshot, boundary, (request.from, request.direction), asked.as_ref(), || {
+                beginnings.read_events(snapshot, boundary, &request, asked.as_ref(), &mut budget())
+            })
         });
         let (page, state) = page.await?;
-        super::gap::check(request.from, request.direction, &state)?;
-        answer(page, size, state).map_err(|fault| errors::fault(&fault))
+        answer(page?, size, state).map_err(|fault| errors::fault(&fault))
     }
 }
 

@@ -5,7 +5,7 @@ use tidemark_proto::{ApiError, READ_STREAM_REQUEST_BYTES_MAX, v1};
 use tidemark_state_machine::read::PreparedQuery;
 use tokio::time::Instant;
 
-use super::page::largest;
+use super::{gap, page::largest};
 use crate::{
     api::{Api, validate},
     convert::{event_batch, position_to_message},
@@ -40,18 +40,21 @@ impl Api {
         let beginnings = self.reads.first_visible();
         let page =
             self.reads.read_short(&read.boundary, read.level, deadline, move |snapshot, boundary, budget| {
-                let page = beginnings.read_events(snapshot, boundary, &request, asked.as_ref(), budget)?;
-                if budget.ended_by().is_some() || page.next.is_some() && page.events.len() < request.count_max
-                {
-                    return Ok(None);
-                }
-                let (next, context) = (page.next, largest(&page));
-                let batch = event_batch::batch(page.events)?;
-                Ok((batch.encoded_len() <= bytes_max).then_some((batch, next, context)))
+                gap::guard(snapshot, boundary, (request.from, request.direction), asked.as_ref(), || {
+                    let page =
+                        beginnings.read_events(snapshot, boundary, &request, asked.as_ref(), budget)?;
+                    if budget.ended_by().is_some()
+                        || page.next.is_some() && page.events.len() < request.count_max
+                    {
+                        return Ok(None);
+                    }
+                    let (next, context) = (page.next, largest(&page));
+                    let batch = event_batch::batch(page.events)?;
+                    Ok((batch.encoded_len() <= bytes_max).then_some((batch, next, context)))
+                })
             });
         let (page, state) = page.await?;
-        super::gap::check(request.from, request.direction, &state)?;
-        Ok(page.map(|(batch, next, context)| v1::EventPage {
+        Ok(page?.map(|(batch, next, context)| v1::EventPage {
             batch: Some(batch),
             next_position: next.map(position_to_message),
             context_position: Some(position_to_message(context)),

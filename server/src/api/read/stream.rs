@@ -12,7 +12,10 @@ use tidemark_state_machine::read::{Page, PageRequest, PreparedQuery};
 use tidemark_storage::{Direction, EventId, Position};
 use tokio::time::Instant;
 
-use super::page::{largest, messages};
+use super::{
+    gap,
+    page::{largest, messages},
+};
 use crate::{
     api::{
         Api,
@@ -127,14 +130,15 @@ impl Reading {
         let beginnings = self.api.reads.first_visible();
         let read = self.api.reads.read(&self.request.boundary, level, deadline, move |snapshot, boundary| {
             let page =
-                beginnings.read_events(snapshot, boundary, &request, asked.as_deref(), &mut budget())?;
+                gap::guard(snapshot, boundary, (request.from, request.direction), asked.as_deref(), || {
+                    beginnings.read_events(snapshot, boundary, &request, asked.as_deref(), &mut budget())
+                })?;
             Ok((page, boundary.incarnation))
         });
         let ((page, incarnation), state) = read.await?;
         if *self.incarnation.get_or_insert(incarnation) != incarnation {
             return Err(ApiError::BoundaryDeleted { boundary: self.request.boundary.clone() });
         }
-        super::gap::check(request.from, request.direction, &state)?;
-        Ok((page, state))
+        Ok((page?, state))
     }
 }

@@ -7,6 +7,7 @@ use tidemark_proto::{
 use tidemark_state_machine::{
     Boundary, PositionOutcome, PositionReader,
     command::{CommitPositions, PositionAction, PositionCommit},
+    retention::Release,
 };
 use tidemark_storage::Position;
 use tokio::time::Instant;
@@ -46,8 +47,10 @@ impl Api {
             }
         };
         let boundary = self.current_boundary(&request.boundary, deadline).await?;
+        let release = Release::Reader(reader.clone());
+        let removes = self.announce(&request.boundary, release, request.confirm, deadline).await?;
         self.change_position(&boundary, reader, PositionAction::Delete, Position::START, deadline).await?;
-        Ok(v1::DeletePositionResponse {})
+        Ok(v1::DeletePositionResponse { removes })
     }
 
     /// Moves a subscriber's stored position back.

@@ -203,7 +203,7 @@ mod tests {
 
     fn request(definition: v1::GroupDefinition) -> v1::CreateGroupRequest {
         let definition = Some(v1::GroupDefinition { name: "billing".to_owned(), ..definition });
-        v1::CreateGroupRequest { boundary: "b".to_owned(), definition, after_position: None }
+        v1::CreateGroupRequest { boundary: "b".to_owned(), definition, after_position: None, confirm: false }
     }
 
     #[test]

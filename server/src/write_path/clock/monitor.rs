@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use tidemark_raft::{Handle, clocks::Clocks, environment::Environment, types::NodeId};
-use tidemark_state_machine::seeded;
+use tidemark_state_machine::{retention::CLOCK_JUMP_MS_MAX, seeded};
 use tokio::{sync::watch, time::Instant};
 
 use super::{ActiveLeadership, ClockOptions};
@@ -21,10 +21,12 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// years would let everything expire.
 const UNCONFIRMED_MAX_MS: u64 = 3_600_000;
 
-/// Whether a leadership that begins at `start_ms` may remove what has expired without a word of others.
-pub(in crate::write_path) fn is_plausible(start_ms: u64, applied_ms: u64) -> bool {
+/// Whether a leadership that begins at `start_ms` may remove what has expired without a word of others. The only voter never gets
+/// one, so it goes on after a night or a weekend.
+pub(in crate::write_path) fn is_plausible(start_ms: u64, applied_ms: u64, clocks: &Clocks) -> bool {
+    let jump_ms_max = if clocks.is_alone() { CLOCK_JUMP_MS_MAX } else { UNCONFIRMED_MAX_MS };
     // A state that has never seen a time has nothing that could expire.
-    applied_ms == 0 || start_ms.saturating_sub(applied_ms) <= UNCONFIRMED_MAX_MS
+    applied_ms == 0 || start_ms.saturating_sub(applied_ms) <= jump_ms_max
 }
 
 /// Starts the clock monitor of a node.
@@ -152,9 +154,12 @@ mod tests {
     #[test]
     fn a_time_that_is_hours_after_the_last_entry_has_to_be_confirmed() {
         let applied_ms = 1_750_000_000_000;
-        assert!(is_plausible(applied_ms, applied_ms));
-        assert!(is_plausible(applied_ms + UNCONFIRMED_MAX_MS, applied_ms));
-        assert!(!is_plausible(applied_ms + UNCONFIRMED_MAX_MS + 1, applied_ms));
-        assert!(is_plausible(applied_ms, 0), "the first entry of all");
+        for (voters, jump_ms) in [(vec![1, 2, 3], UNCONFIRMED_MAX_MS), (vec![1], CLOCK_JUMP_MS_MAX)] {
+            let clocks = Clocks::new([(1, applied_ms)].into(), voters.into_iter().collect());
+            assert!(is_plausible(applied_ms, applied_ms, &clocks));
+            assert!(is_plausible(applied_ms + jump_ms, applied_ms, &clocks));
+            assert!(!is_plausible(applied_ms + jump_ms + 1, applied_ms, &clocks));
+            assert!(is_plausible(applied_ms, 0, &clocks), "the first entry of all");
+        }
     }
 }

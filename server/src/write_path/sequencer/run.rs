@@ -330,15 +330,15 @@ impl SequencerTask {
         }
         let clock =
             LeaderClock::start(Arc::clone(&self.environment.clock), progress.clock_ms, &clocks, options);
-        let may_remove = monitor::is_plausible(clock.last_stamp(), progress.clock_ms)
+        let may_remove = monitor::is_plausible(clock.last_stamp(), progress.clock_ms, &clocks)
             || clocks.is_alone() && options.is_trusted_alone;
         if !may_remove {
             let last_entry_ms = progress.clock_ms;
-            let advice = if clocks.is_alone() { "; if the clock is right, set raft.trust_clock" } else { "" };
+            let advice = if clocks.is_alone() { "; if the clock is right, restart the node" } else { "" };
             tracing::warn!(
                 now_ms = clock.last_stamp(),
                 last_entry_ms,
-                "more than an hour has passed since the last entry: what has expired is hidden but not removed until \
+                "the last entry is long ago: what has expired is hidden but not removed until \
                  others confirm the time{advice}"
             );
         }

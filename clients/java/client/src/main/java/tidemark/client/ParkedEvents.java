@@ -95,6 +95,18 @@ public final class ParkedEvents {
         PurgeParkedRequest.newBuilder().setFirst(first.toMessage()).setLast(last.toMessage()));
   }
 
+  /**
+   * As {@link #purge(Position, Position)}, also if retention then removes the events from the
+   * boundary. The other methods are refused in that case.
+   */
+  public long purgeAndLose(Position first, Position last) {
+    return purge(
+        PurgeParkedRequest.newBuilder()
+            .setFirst(first.toMessage())
+            .setLast(last.toMessage())
+            .setConfirm(true));
+  }
+
   private long purge(PurgeParkedRequest.Builder request) {
     return calls
         .unary(

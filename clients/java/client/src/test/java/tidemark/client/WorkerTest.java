@@ -11,6 +11,8 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Future;
 import java.util.function.Consumer;
 import org.junit.jupiter.api.Test;
+import tidemark.v1.BoundariesGrpc;
+import tidemark.v1.ChangeBoundaryRequest;
 import tidemark.v1.GetGroupRequest;
 import tidemark.v1.GroupsGrpc;
 
@@ -86,6 +88,25 @@ class WorkerTest extends Support {
     Position first = parked.list().findFirst().orElseThrow().position();
     assertEquals(new ParkedEvents.Replayed(1, Optional.empty()), parked.replay(first, first));
     assertEquals(1, parked.purge());
+  }
+
+  @Test
+  void purgeThatLosesEventsNeedsConfirmation() throws Exception {
+    var change =
+        ChangeBoundaryRequest.newBuilder().setName(boundary).setUntilSettled(true).setConfirm(true);
+    client.call(BoundariesGrpc.getChangeBoundaryMethod(), change.build());
+    client.save(boundary, PAID);
+    Worker worker = worker(options -> {});
+    worker.run(
+        work -> {
+          worker.stop();
+          throw new ParkException("no address");
+        });
+    ParkedEvents parked = client.parked(boundary, "g");
+    ApiException refused = assertThrows(ApiException.class, parked::purge);
+    assertTrue(refused.getMessage().contains("1 of them undelivered"));
+    Position only = parked.list().findFirst().orElseThrow().position();
+    assertEquals(1, parked.purgeAndLose(only, only));
   }
 
   private Worker worker(Consumer<WorkerOptions> more) {

@@ -1,0 +1,284 @@
+//! Counts the events that retention removes as the consequence of a command, before that command is proposed.
+//!
+//! **Invariant**: while no time passes and no reader advances, retention removes no more than an exact preview says.
+
+use std::ops::ControlFlow;
+
+use tidemark_storage::{EventId, Position, Read, tables};
+
+use super::{Excess, HoldKind, has_conditions, holds, pending_holds, remaining};
+use crate::{
+    boundary::{Boundary, Retention},
+    consumer_group::{self, GROUPS_MAX, Group, GroupProgress, Unfinished},
+    counters::{Counters, counters},
+    fault::Fault,
+    index::search::LAST,
+    positions::PositionReader,
+    query::Query,
+    read::{self, Budget, PreparedQuery, latest::is_expired},
+    scan::each_row,
+    schedule::{expired_until, happened_until},
+    stored_event::Event,
+};
+
+/// The events that a command lets retention remove.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Preview {
+    /// Their number.
+    pub events: u64,
+    /// Their bytes.
+    pub bytes: u64,
+    /// False: the budget ended the count, so there may be more.
+    pub is_exact: bool,
+    /// Those that the reader of a [`Release`] has not handled; without one, those that fit the limits and no group's query.
+    pub undelivered: u64,
+    /// The boundary has stored conditions.
+    pub has_conditions: bool,
+    /// The time by which ages were judged, milliseconds since 1970.
+    pub clock_ms: u64,
+}
+
+impl Preview {
+    /// Whether a [`Release`] with this preview may cost a reader events.
+    pub fn is_surprise(&self) -> bool {
+        self.undelivered > 0 || !self.is_exact
+    }
+}
+
+/// A command that removes no event itself, but ends what keeps some.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Release {
+    /// Creates a group. The first one of a boundary that keeps events until they are settled releases all that it does not need.
+    NewGroup {
+        /// Nothing: all events.
+        query: Option<Query>,
+        /// The group starts after it.
+        start: Position,
+    },
+    /// Deletes the group of this name.
+    Group(String),
+    /// Purges the parked events of the group of this name between two positions, both included.
+    Parked(String, Position, Position),
+    /// Deletes a stored position.
+    Reader(PositionReader),
+    /// Cancels the conditional event with this handle.
+    Pending(EventId),
+}
+
+/// Counts what the definition in `boundary` would remove at `now_ms`. Holds only delay a limit, so they are left out.
+pub fn preview(
+    source: &(impl Read + ?Sized),
+    boundary: &Boundary,
+    now_ms: u64,
+    budget: &mut dyn Budget,
+) -> Result<Preview, Fault> {
+    let groups = Backlog::all(source, boundary)?;
+    let removes_settled = boundary.definition.retention == Retention::UntilSettled && !groups.is_empty();
+    let (mut preview, rest) = count(source, boundary, now_ms, budget, |event, is_excess| {
+        Ok(match is_excess {
+            true => Fate::Removed,
+            false if !removes_settled || is_needed(source, &groups, event)? => Fate::Kept,
+            false => Fate::removed(!groups.iter().any(|group| group.matches(event))),
+        })
+    })?;
+    // The counters say how much a limit takes beyond where the budget ended.
+    (preview.events, preview.bytes) = (preview.events + rest.0, preview.bytes + rest.1);
+    Ok(preview)
+}
+
+/// Counts what retention removes at `now_ms` after `release`, as if it were not paused. `has_relay` is as for [`holds`].
+pub fn preview_release(
+    source: &(impl Read + ?Sized),
+    boundary: &Boundary,
+    (release, has_relay): (&Release, bool),
+    now_ms: u64,
+    budget: &mut dyn Budget,
+) -> Result<Preview, Fault> {
+    let nothing = Ok(Preview { is_exact: true, ..Preview::default() });
+    if !boundary.definition.removes_events() {
+        return nothing;
+    }
+    let until_settled = boundary.definition.retention == Retention::UntilSettled;
+    let mut groups = Backlog::all(source, boundary)?;
+    let mut others = holds(source, boundary, has_relay)?;
+    others.retain(|hold| !matches!(hold.kind, HoldKind::Group | HoldKind::Parked));
+    let mut take_hold = |kind, name: &str| {
+        let index = others.iter().position(|hold| hold.kind == kind && hold.name == name)?;
+        Some(others.remove(index).position)
+    };
+    let mut take_group = |name: &str| {
+        let index = groups.iter().position(|known| known.name() == Some(name))?;
+        Some(groups.remove(index))
+    };
+    // What the reader of the release still needs.
+    let released = match release {
+        Release::Group(name) => take_group(name),
+        Release::Parked(name, first, last) => take_group(name).map(|group| {
+            groups.push(Backlog { purged: Some((*first, *last)), ..group.clone() });
+            group
+        }),
+        Release::Reader(PositionReader::Subscriber(name)) => {
+            take_hold(HoldKind::Subscriber, name).map(Backlog::after)
+        }
+        // A relay that is configured holds all events while it has no checkpoint.
+        Release::Reader(PositionReader::Relay) if !has_relay => {
+            take_hold(HoldKind::Relay, "").map(Backlog::after)
+        }
+        Release::Pending(handle) => match take_hold(HoldKind::ConditionalEvent, &handle.to_string()) {
+            Some(_) => {
+                others.extend(pending_holds(source, boundary, LAST, 2)?.into_iter().skip(1));
+                Some(Backlog::after(LAST))
+            }
+            None => None,
+        },
+        Release::NewGroup { query, start } if until_settled && groups.is_empty() => {
+            groups.push(Backlog { asked: query.clone().map(PreparedQuery::new), ..Backlog::after(*start) });
+            // They would only put the loss off.
+            others.clear();
+            Some(Backlog::after(Position::NONE))
+        }
+        Release::Reader(_) | Release::NewGroup { .. } => None,
+    };
+    let Some(released) = released else { return nothing };
+    let hold = others.iter().map(|hold| hold.position).min().unwrap_or(LAST);
+    let removes_settled = until_settled && !groups.is_empty();
+    let counted = count(source, boundary, now_ms, budget, |event, is_excess| {
+        if !(is_excess || removes_settled) || hold < event.position() || is_needed(source, &groups, event)? {
+            return Ok(Fate::Kept);
+        }
+        Ok(Fate::removed(released.needs(source, event)?))
+    });
+    Ok(counted?.0)
+}
+
+enum Fate {
+    /// And so are all later events.
+    Kept,
+    Removed,
+    RemovedUndelivered,
+}
+
+impl Fate {
+    fn removed(is_undelivered: bool) -> Self {
+        if is_undelivered { Self::RemovedUndelivered } else { Self::Removed }
+    }
+}
+
+/// Counts the oldest events until one is kept. `fate` is told whether an event exceeds a limit. Also returns the events and bytes
+/// by which the boundary exceeds its limits after those.
+fn count(
+    source: &(impl Read + ?Sized),
+    boundary: &Boundary,
+    now_ms: u64,
+    budget: &mut dyn Budget,
+    fate: impl Fn(&Event, bool) -> Result<Fate, Fault>,
+) -> Result<(Preview, (u64, u64)), Fault> {
+    let clock_ms = now_ms.max(read::clock_ms(source)?);
+    let mut preview =
+        Preview { clock_ms, has_conditions: has_conditions(source, boundary)?, ..Preview::default() };
+    let Some(counters) = swept_counters(source, boundary, clock_ms, budget)? else {
+        return Ok((preview, (0, 0)));
+    };
+    let mut excess = Excess::new(boundary, counters, clock_ms);
+    preview.is_exact = each_row(source, remaining(boundary, clock_ms), budget, |physical, value| {
+        if is_expired(physical, value, clock_ms)? {
+            return Ok(ControlFlow::Continue(()));
+        }
+        let event = Event::decode(tables::parse_event_key(physical)?, value.clone())?;
+        match fate(&event, excess.takes(physical, value)?)? {
+            Fate::Kept => return Ok(ControlFlow::Break(())),
+            Fate::Removed => {}
+            Fate::RemovedUndelivered => preview.undelivered += 1,
+        }
+        (preview.events, preview.bytes) = (preview.events + 1, preview.bytes + value.len() as u64);
+        Ok(ControlFlow::Continue(()))
+    })?;
+    Ok((preview, excess.size()))
+}
+
+/// The counters as a sweep at `now_ms` leaves them; nothing if the budget does not suffice.
+fn swept_counters(
+    source: &(impl Read + ?Sized),
+    boundary: &Boundary,
+    now_ms: u64,
+    budget: &mut dyn Budget,
+) -> Result<Option<Counters>, Fault> {
+    let hash = boundary.hash();
+    let mut counters = counters(source, hash)?;
+    if !boundary.definition.policy.limits_size() {
+        return Ok(Some(counters));
+    }
+    let is_whole = each_row(source, happened_until(now_ms), budget, |row, size| {
+        if tables::parse_schedule_key(row)?.1.boundary == hash {
+            counters.unschedule(size)?;
+        }
+        Ok(ControlFlow::Continue(()))
+    })? && each_row(source, expired_until(now_ms), budget, |row, _| {
+        if let (_, tables::Expiring::Event(key)) = tables::parse_expiry_key(row)?
+            && key.boundary == hash
+            && let Some(value) = source.get(&tables::event_key(&key))?
+        {
+            (counters.events, counters.bytes) = (counters.events - 1, counters.bytes - value.len() as u64);
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
+    Ok(is_whole.then_some(counters))
+}
+
+fn is_needed(source: &(impl Read + ?Sized), groups: &[Backlog], event: &Event) -> Result<bool, Fault> {
+    groups.iter().try_fold(false, |is_needed, group| Ok(is_needed || group.needs(source, event)?))
+}
+
+/// The events that a reader has yet to handle. A group's floor may lag far behind the first of them: the leader moves it over
+/// events that do not match only when retention waits for that.
+#[derive(Clone)]
+struct Backlog {
+    floor: Position,
+    asked: Option<PreparedQuery>,
+    group: Option<(Group, GroupProgress)>,
+    purged: Option<(Position, Position)>,
+}
+
+impl Backlog {
+    fn after(floor: Position) -> Self {
+        Self { floor, asked: None, group: None, purged: None }
+    }
+
+    fn all(source: &(impl Read + ?Sized), boundary: &Boundary) -> Result<Vec<Self>, Fault> {
+        let mut all = Vec::new();
+        for group in consumer_group::groups(source, boundary.hash(), "", GROUPS_MAX)?.groups {
+            if let Some(progress) =
+                consumer_group::progress(source, &group.life)?.filter(|_| !group.is_deleted)
+            {
+                let (asked, floor) = (group.definition.query.clone().map(PreparedQuery::new), progress.floor);
+                all.push(Self { asked, group: Some((group, progress)), ..Self::after(floor) });
+            }
+        }
+        Ok(all)
+    }
+
+    fn name(&self) -> Option<&str> {
+        self.group.as_ref().map(|(group, _)| group.life.name.as_str())
+    }
+
+    fn matches(&self, event: &Event) -> bool {
+        self.asked.as_ref().is_none_or(|asked| asked.matches(event))
+    }
+
+    fn needs(&self, source: &(impl Read + ?Sized), event: &Event) -> Result<bool, Fault> {
+        let position = event.position();
+        let is_open = position > self.floor && self.matches(event);
+        let Some((Group { life, .. }, progress)) = &self.group else { return Ok(is_open) };
+        if progress.retries + progress.parked > 0
+            && let Some(unfinished) = consumer_group::unfinished(source, life, position)?
+        {
+            let is_purged = self.purged.is_some_and(|(first, last)| (first..=last).contains(&position));
+            return Ok(unfinished == Unfinished::Retrying || !is_purged);
+        }
+        if !is_open {
+            return Ok(false);
+        }
+        let settled = consumer_group::settled(source, life, position, 1)?;
+        Ok(settled.ranges.first().is_none_or(|range| position <= range.after))
+    }
+}
