@@ -104,7 +104,7 @@ impl<RT: AsyncRuntime> DiskMonitor<RT> {
         let majority = known.majority_ms.filter(|(at, _)| at.elapsed() < valid_for);
         let is_slower =
             own >= SLOW_SYNC && majority.is_some_and(|(_, ms)| own / SLOWER >= Duration::from_millis(ms));
-        let is_slower = is_slower || (seeded!(AnySlowDiskHandsOver) && own >= SLOW_SYNC / 2);
+        let is_slower = is_slower || (seeded!(AnySlowDiskHandsOver) && led.is_some() && own >= SLOW_SYNC / 2);
         *findings = if is_slower || (was_outlier && is_stalled) { CHECKS.min(*findings + 1) } else { 0 };
 
         let problem = if is_stalled {
@@ -147,7 +147,8 @@ impl<RT: AsyncRuntime> DiskMonitor<RT> {
             .filter(|latency| *latency < known.own_latency_ms || seeded!(AnySlowDiskHandsOver))?;
         // A successor refuses a transfer unless it syncs its log within this time. A slow leader is better than none. A hung
         // one is not, and the others, who get nothing to write, may still report a sync that was slow by chance.
-        let can_take_over = majority_ms < self.raft.config().election_timeout_min;
+        let can_take_over =
+            majority_ms < self.raft.config().election_timeout_min || seeded!(AnySlowDiskHandsOver);
         if !can_take_over && Duration::from_millis(known.own_latency_ms) < 2 * self.election() {
             return None;
         }
