@@ -151,6 +151,9 @@ recovery: ## Adds and replaces nodes, fills their disks, restores backups; needs
 	$(call build,release,$(engine))
 	$(target_dir)/release/chaos recovery --engine $(engine) $(ARGS)
 
+lost-volumes: ## Takes the volume of one node five times under load, without an operator
+	$(MAKE) recovery ARGS="--part volumes $(ARGS)"
+
 fuzz: SECONDS_EACH ?= 600
 fuzz: TARGETS ?= $(notdir $(wildcard fuzz/seeds/*))
 fuzz: ## Feeds random input to the parsers, all targets at once (SECONDS_EACH=600 TARGETS="csv query")

@@ -296,6 +296,7 @@ tier_release-check() {
     step "tests compile with SQLite alone" one_engine sqlite --all-targets
     step "tests compile with RocksDB alone" one_engine rocksdb --all-targets
     step "cargo install gives a program that runs the demo" installation
+    step "an update under Kubernetes keeps the quorum" scripts/check-rollout.py "$built/bin/tidemark"
     step "packages" make packages
     if [ "$(id -u)" = 0 ]; then
         step "each package installs and runs" scripts/check-packages.sh "$target/packages"
