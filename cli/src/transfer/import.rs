@@ -3,7 +3,7 @@
 use std::{
     io::{BufRead, Read},
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, UNIX_EPOCH},
 };
 
 use bytes::Bytes;
@@ -32,7 +32,7 @@ use crate::{
     append::Source,
     backup,
     exit::CliError,
-    output::{Form, Output, counted, grouped, progress, waiting, warn},
+    output::{Form, Output, counted, duration_ms, grouped, progress, waiting, warn},
     retention, signals,
 };
 
@@ -41,6 +41,9 @@ const READ_AHEAD: usize = 8;
 
 /// The longest pause between two polls of the clock or the boundary.
 const POLL_PAUSE_MAX: Duration = Duration::from_millis(200);
+
+/// Clocks that are in order differ by less.
+pub(super) const UNREMARKED_WAIT_MS: u64 = 5_000;
 
 /// How long an imported boundary may take until it takes requests.
 const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -188,6 +191,12 @@ async fn fill(
         head.definition.name.clone_from(name);
     }
     let boundary = client.begin_import(head.definition.clone()).await.map_err(not_begun)?;
+    if let wait_ms @ UNREMARKED_WAIT_MS.. = head.clock_ms.saturating_sub(now_ms()) {
+        let (name, wait) = (&head.definition.name, duration_ms(wait_ms));
+        warn(format!(
+            "the source's clock was {wait} ahead of this machine's, so {name} opens only after that time"
+        ));
+    }
     let request = v1::ImportRowsRequest {
         boundary: head.definition.name.clone(),
         incarnation: boundary.incarnation,
@@ -196,6 +205,7 @@ async fn fill(
     };
     let bar = progress(None, "events and rows");
     let (mut upload, mut indexes, mut end) = (Upload::new(client, request, &bar), Vec::new(), None);
+    let mut events = 0;
     while let Some(part) = parts.recv().await.transpose()? {
         match part {
             Part::Head(_) => {
@@ -204,6 +214,7 @@ async fn fill(
             Part::Index(index) => indexes.push(index),
             Part::End { digest, left_out } => end = Some((digest.rows, left_out)),
             Part::Rows(rows) => {
+                events += rows.iter().filter(|(key, _)| key[0] == tables::EVENTS).count() as u64;
                 upload
                     .send(rows.into_iter().map(|row| imported_row(row, renamed.as_deref())).collect())
                     .await?;
@@ -215,12 +226,29 @@ async fn fill(
     // Its reader has seen that nothing is missing.
     let (rows, left_out) =
         end.ok_or(CliError::Usage("the input is incomplete: export the boundary again"))?;
+    refuse_leftovers(client, &head.definition.name, events).await?;
     // Create the indexes before clients can send the queries that need them.
     for index in &indexes {
         client.create_index(head.definition.name.clone(), index.clone()).await?;
     }
     finish(client, &head, boundary.incarnation).await?;
     Ok(Imported { name: head.definition.name, rows, indexes: indexes.len(), left_out })
+}
+
+/// The input's digest says nothing about what an interrupted import of another input has stored. Fewer events are in order,
+/// because some may have expired.
+async fn refuse_leftovers(client: &Client, name: &str, events: u64) -> Result<(), CliError> {
+    let stored = client.get_boundary(name).await?.statistics.unwrap_or_default().events;
+    if stored <= events {
+        return Ok(());
+    }
+    let extra = counted(stored - events, "event");
+    Err(CliError::Refused(format!("boundary {name} has {extra} of an earlier import that this input lacks"))
+        .advise(format!("it stays closed. Start over after: tidemark boundary delete {name}")))
+}
+
+pub(super) fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
 }
 
 /// An import needs a free name, whatever definition the boundary of that name has.

@@ -266,3 +266,24 @@ async fn consumers_of_a_copy_get_the_events_of_the_copy() {
         assert_eq!(consumer.next().await.expect("it is delivered").event.event_id, name);
     }
 }
+
+/// Only the file was checked, so the boundary opened with the events of both.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_import_is_not_mixed_with_an_interrupted_one_of_another_file() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let (client, url) = (cluster.client(0).await, cluster.address(0));
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let [older, newer] = ["older", "newer"].map(|name| dir.path().join(name).display().to_string());
+    create(&client, boundary("orders")).await;
+    for (file, numbers) in [(&older, 0..1), (&newer, 1..3_000)] {
+        let save = numbers.map(order).fold(SaveRequest::new("orders"), SaveRequest::event);
+        client.save(save).await.expect("saved");
+        ok(&url, &["export", "--boundary", "orders", "--to", file]).await;
+    }
+    // With more than four batches before the cut, the first one is stored.
+    let whole = std::fs::read_to_string(&newer).expect("readable");
+    std::fs::write(&newer, whole.split_inclusive('\n').take(2_900).collect::<String>()).expect("written");
+    assert_eq!(tidemark(&url, &["import", &newer, "--as", "copy"]).await.0, Some(1));
+    let (code, printed) = tidemark(&url, &["import", &older, "--as", "copy"]).await;
+    assert!(code == Some(1) && printed.contains("of an earlier import that this input lacks"), "{printed}");
+}

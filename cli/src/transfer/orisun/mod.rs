@@ -7,7 +7,6 @@ mod source;
 use std::{
     io::{self, BufRead},
     path::PathBuf,
-    time::UNIX_EPOCH,
 };
 
 use clap::Args;
@@ -23,7 +22,7 @@ use self::{
 };
 use super::{
     BATCH_ROWS, Batch, Head, Part,
-    import::{finish, imported_row, not_begun},
+    import::{UNREMARKED_WAIT_MS, finish, imported_row, not_begun, now_ms},
     upload::{IN_FLIGHT, Upload},
 };
 use crate::{
@@ -32,9 +31,6 @@ use crate::{
     output::{Output, counted, duration_ms, printable, progress, warn},
     signals,
 };
-
-/// Clocks that are in order differ by less.
-const UNREMARKED_WAIT_MS: u64 = 5_000;
 
 /// Copies the boundaries of a running Orisun server, with their positions, dates and indexes
 ///
@@ -85,10 +81,6 @@ fn password(args: &ImportOrisunArgs) -> Result<String, CliError> {
     let mut lines = crate::append::Source::new(&args.password_file).open_text(encoding_rs::UTF_8)?.lines();
     let line = lines.next().unwrap_or_else(|| Err(io::Error::other("it is empty")));
     Ok(line.map_err(file_error("read", &args.password_file))?.trim_start_matches('\u{feff}').to_owned())
-}
-
-fn now_ms() -> u64 {
-    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
 }
 
 /// The import of one boundary.
@@ -169,7 +161,7 @@ impl Import<'_> {
     /// Returns for how long.
     fn warn_of_future(&self, latest_ms: u64, meanwhile: &str) -> u64 {
         let wait_ms = latest_ms.saturating_sub(now_ms());
-        if wait_ms > UNREMARKED_WAIT_MS {
+        if wait_ms >= UNREMARKED_WAIT_MS {
             warn(format!(
                 "events of {} are dated up to {} in the future, so it cannot open before {}. Orisun writes such dates if \
                  its clock is ahead, or the time zone of its PostgreSQL sessions is west of UTC. Correct that, and {meanwhile}",
