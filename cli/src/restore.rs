@@ -90,6 +90,10 @@ pub fn run(args: RestoreArgs, output: Output) -> Result<(), CliError> {
                 identity.node_id,
                 hex(&identity.cluster_id)
             ))?;
+            output.line(format!(
+                "what was saved after event id {} is lost: requests with such positions get HISTORY_LOST",
+                header.last_event_id
+            ))?;
             if config.cluster.initial_members.len() > 1 {
                 output.line("restore the same file for all initial members before any of them starts")?;
             }

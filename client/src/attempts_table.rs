@@ -68,6 +68,7 @@ fn details(reason: Reason) -> Vec<(String, Option<Detail>)> {
             Some(Detail::ScanBudgetExceeded(v1::ScanBudgetExceeded::default())),
             Some(Detail::SubscriberBusy(v1::SubscriberBusy::default())),
             Some(Detail::HistoryRemoved(v1::HistoryRemoved::default())),
+            Some(Detail::HistoryLost(v1::HistoryLost::default())),
         ]
         .into_iter()
         .find(|detail| error(reason, detail.clone()).reason() == reason)

@@ -193,7 +193,7 @@ where
 pub(crate) fn failure_of(status: &Status) -> Failure {
     let mut error = ApiError::from(status);
     // tonic's status for a message above the limit of its receiver.
-    if error.as_history_removed().is_none()
+    if error.reason() == tidemark_proto::v1::Reason::Unspecified
         && let ApiError::Transport { code: Code::OutOfRange, message } = &mut error
     {
         message

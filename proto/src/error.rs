@@ -403,6 +403,7 @@ impl ApiError {
             Self::SubscriberBusy { .. } => Reason::SubscriberBusy,
             Self::Transport { .. } if self.found_cluster().is_some() => Reason::OtherCluster,
             Self::Transport { .. } if self.as_history_removed().is_some() => Reason::HistoryRemoved,
+            Self::Transport { .. } if self.as_history_lost().is_some() => Reason::HistoryLost,
             Self::Transport { .. } => Reason::Unspecified,
         }
     }

@@ -14,6 +14,8 @@ mod error;
 #[cfg(feature = "grpc")]
 mod event_batch;
 #[cfg(feature = "grpc")]
+mod history_lost;
+#[cfg(feature = "grpc")]
 mod history_removed;
 #[cfg(feature = "grpc")]
 mod in_process;

@@ -96,8 +96,9 @@ fn detail_of(error: ApiError) -> Option<Detail> {
     if let Some(found) = error.found_cluster() {
         return Some(Detail::Subject(v1::Subject { what: found.to_string() }));
     }
-    if let Some(removed) = error.as_history_removed() {
-        return Some(Detail::HistoryRemoved(removed));
+    let removed = error.as_history_removed().map(Detail::HistoryRemoved);
+    if let Some(detail) = removed.or_else(|| error.as_history_lost().map(Detail::HistoryLost)) {
+        return Some(detail);
     }
     let mistake = QueryTextError::of_refusal(&error);
     match error {
@@ -205,6 +206,10 @@ impl From<v1::Error> for ApiError {
 fn typed(reason: Reason, detail: Option<Detail>, message: &str) -> Option<ApiError> {
     Some(match reason {
         Reason::Unspecified => return None,
+        Reason::HistoryLost => {
+            let Detail::HistoryLost(lost) = detail? else { return None };
+            ApiError::history_lost(lost.last_position.unwrap_or_default())
+        }
         Reason::HistoryRemoved => {
             let Detail::HistoryRemoved(removed) = detail? else { return None };
             ApiError::history_removed(
@@ -438,6 +443,7 @@ mod tests {
             ApiError::EventHappened { what: "the event at 1/2".to_owned() },
             ApiError::LeaseLost,
             ApiError::history_removed(Some(position(5, 6)), "start after it"),
+            ApiError::history_lost(position(5, 6)),
             ApiError::BoundaryDeleted { boundary: boundary() },
             ApiError::SubscriberBusy { subscriber: "billing".to_owned(), node_id: 2, remaining_ms: 900 },
             ApiError::BoundaryExists { boundary: boundary() },

@@ -12,10 +12,11 @@ use std::{collections::BTreeMap, path::Path, sync::Arc};
 use openraft::storage::RaftLogStorage;
 use openraft_rt_tokio::TokioRuntime;
 use prost::Message;
-use tidemark_state_machine::Fault;
+pub use tidemark_state_machine::timeline::SKIPPED_EVENT_IDS;
+use tidemark_state_machine::{Fault, timeline};
 use tidemark_storage::{
     contract::{Batch, Durability, Engine},
-    metadata::{self, decode_u64, encode_u64},
+    metadata::{decode_u64, encode_u64},
     tables,
 };
 
@@ -30,10 +31,6 @@ use crate::{
     progress::Progress,
     types::{LeaderId, LogId, Member, Membership, StoredMembership, Types, Vote},
 };
-
-/// Number of event ids that are skipped because the lost members may have assigned them. A leader assigns fewer
-/// before it replicates them.
-pub const SKIPPED_EVENT_IDS: u64 = 1 << 20;
 
 /// Entries that are applied at once.
 const CHUNK_ENTRIES: u64 = 256;
@@ -93,7 +90,7 @@ pub async fn force_new(
         let replica = Replica::open(environment.clone(), Arc::new(databases), log.handle(), group_id);
         let replica = replica.map_err(failed(data_dir))?;
         apply_all(&replica, &log, data_dir).await?;
-        let progress = found(&replica, identity).map_err(failed(data_dir))?;
+        let progress = found(&replica, old.cluster_id, identity).map_err(failed(data_dir))?;
         close(&log, data_dir).await?;
         unfinished.applied(vfs, data_dir)?;
         progress
@@ -158,7 +155,7 @@ async fn apply_all(replica: &Replica, log: &SegmentLog, data_dir: &Path) -> Resu
 }
 
 /// Writes what the new cluster begins with, and puts all of it on stable storage.
-fn found(replica: &Replica, identity: Identity) -> Result<Progress, Fault> {
+fn found(replica: &Replica, old_cluster_id: [u8; 16], identity: Identity) -> Result<Progress, Fault> {
     let db = replica.databases.current();
     let (applied, stored) = machine::read_applied(&*db)?;
     let old = stored.membership();
@@ -170,14 +167,12 @@ fn found(replica: &Replica, identity: Identity) -> Result<Progress, Fault> {
     let members = BTreeMap::from([(identity.node_id, member)]);
     let membership =
         Membership::new(vec![[identity.node_id].into()], members).expect("the only voter is a member");
-    let last_event_id = metadata::read_last_id(&*db)?;
-    let skipped = last_event_id.checked_add(SKIPPED_EVENT_IDS).unwrap_or(last_event_id);
     let given = db.get(&tables::last_node_id_key())?.map(|row| decode_u64("metadata", &row)).transpose()?;
     let known = old.nodes().map(|(node_id, _)| *node_id).max();
     let mut batch = Batch::new();
     let stored = convert::stored_membership_to_record(&StoredMembership::new(applied, membership));
     batch.put(tables::raft_membership_key(), stored.encode_to_vec());
-    batch.put(tables::last_id_key(), metadata::encode_last_id(skipped));
+    timeline::branch(&*db, &old_cluster_id, &mut batch)?;
     batch.put(tables::last_node_id_key(), encode_u64(given.max(known).unwrap_or(identity.node_id)));
     db.commit(batch, Durability::Buffered)?;
     db.flush()?;

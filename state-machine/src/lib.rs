@@ -42,6 +42,7 @@ pub mod scrub;
 pub mod seeded_faults;
 mod state;
 pub mod stored_event;
+pub mod timeline;
 mod tracking;
 mod window;
 mod write_contexts;

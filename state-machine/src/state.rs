@@ -14,7 +14,7 @@ use tidemark_storage::{
 
 use crate::{
     boundary::Boundary,
-    command::FEATURE_LEVEL_RETENTION,
+    command::{FEATURE_LEVEL_PREVIEWS, FEATURE_LEVEL_RETENTION},
     counters::{self, Counters},
     fault::Fault,
     first_format,
@@ -32,6 +32,7 @@ use crate::{
     schedule::{SweepProgress, Upcoming},
     seeded,
     stored_event::Event,
+    timeline::{self, Timeline},
     window::Windows,
     write_contexts::GoneEvents,
 };
@@ -53,6 +54,8 @@ pub(crate) struct ApplyCache {
     pub(crate) feature_level: u32,
     /// The state is from before there was a catalog.
     pub(crate) is_first_format: bool,
+    /// The state is restored, and has yet to skip ids again.
+    is_new_timeline: bool,
     boundaries: BTreeMap<BoundaryHash, Arc<Boundary>>,
     /// The expiry table has no row below this time.
     pub(crate) nothing_expires_before_ms: u64,
@@ -87,6 +90,7 @@ impl ApplyCache {
             last_id,
             feature_level: read::feature_level(overlay)?,
             is_first_format: first_format::is_first_format(overlay)?,
+            is_new_timeline: Timeline::read(overlay)?.is_new(),
             boundaries: BTreeMap::new(),
             nothing_expires_before_ms: 0,
             expiry_removed: expiry::Removed::read(overlay)?,
@@ -172,6 +176,11 @@ impl<'a> State<'a> {
         let before_ms = self.cache.clock.0;
         self.cache.clock = self.cache.clock.observe(entry_time_ms);
         let now_ms = self.cache.clock.0;
+        if self.cache.feature_level >= FEATURE_LEVEL_PREVIEWS
+            && std::mem::take(&mut self.cache.is_new_timeline)
+        {
+            timeline::skip_again(self)?;
+        }
         self.observe_lease_time(now_ms - before_ms);
         let lease_now_ms = self.cache.lease_time.at(now_ms);
         if self.leases()?.first_end().is_some_and(|end_ms| end_ms <= lease_now_ms) {

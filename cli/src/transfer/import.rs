@@ -16,6 +16,7 @@ use tidemark_proto::{
     record::StoredEvent,
     v1::{self, BoundaryState},
 };
+use tidemark_state_machine::timeline::SKIPPED_EVENT_IDS;
 use tidemark_storage::{BoundaryHash, tables};
 use tokio::{
     sync::mpsc,
@@ -47,10 +48,6 @@ pub(super) const UNREMARKED_WAIT_MS: u64 = 5_000;
 
 /// How long an imported boundary may take until it takes requests.
 const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// New event ids skip this many after those of a backup: the old cluster may have assigned later ids that clients still
-/// hold.
-const EVENT_IDS_LEFT_OUT: u64 = 1 << 20;
 
 /// Recreates a boundary from the output of `tidemark export`, with the same positions and ids
 ///
@@ -94,7 +91,7 @@ pub async fn restore(
             let _ = sender.blocking_send(Err(error));
         }
     });
-    take_over(client, parts, name, EVENT_IDS_LEFT_OUT, output).await
+    take_over(client, parts, name, SKIPPED_EVENT_IDS, output).await
 }
 
 type Parts = mpsc::Sender<Result<Part, CliError>>;
@@ -280,6 +277,7 @@ pub(super) async fn finish(client: &Client, head: &Head, incarnation: u64) -> Re
         incarnation,
         clock_ms: head.clock_ms,
         removed_to: head.removed_to,
+        last_event_id: head.last_event_id,
     };
     let bar = waiting("waiting for this cluster's clock to reach that of the source cluster");
     loop {

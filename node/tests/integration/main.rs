@@ -6,12 +6,16 @@ mod cluster;
 mod decisions;
 mod errors;
 mod groups;
+#[allow(dead_code)] // Each test binary uses a part of it.
+#[path = "../support/http.rs"]
+mod http;
 mod identity;
 mod membership;
 mod no_seeded_faults;
 #[cfg(feature = "orisun")]
 mod orisun;
 mod queries;
+mod restores;
 mod retention;
 mod schedules;
 mod subscriptions;

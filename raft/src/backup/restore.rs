@@ -15,11 +15,10 @@ use std::{
 
 use openraft::storage::RaftLogStorage;
 use prost::Message;
-use tidemark_state_machine::{Fault, StateDigest, retention};
+use tidemark_state_machine::{Fault, StateDigest, retention, timeline};
 use tidemark_storage::{
-    EventId,
     contract::{Batch, Db, Durability, Engine},
-    metadata, tables,
+    tables,
 };
 
 use super::{ReadError, Reader};
@@ -33,10 +32,6 @@ use crate::{
     types::{LogId, Member, NodeId, StoredMembership, Types},
     vfs::{RealVfs, Vfs},
 };
-
-/// New event ids skip this many after the last one of the backup, because clients may remember ids that the old
-/// cluster assigned later.
-const EVENT_IDS_LEFT_OUT: u64 = 1 << 20;
 
 /// The directory that a new file system contains.
 const LOST_AND_FOUND: &str = "lost+found";
@@ -148,10 +143,13 @@ fn make<R: Read>(
     let databases = Databases::open(Arc::clone(&target.engine), Arc::clone(vfs), &dir.join("kv"))?;
     let db = databases.current();
     let age_limits = load(backup, Arc::clone(&db), progress)?;
-    let last_event_id = begin_anew(&*db, target, backup.header().last_event_id)?;
+    let last_event_id = begin_anew(&*db, target, &backup.header().cluster_id)?;
 
     let digest = backup.digest();
-    let state = *digest.hash.first_chunk().expect("a hash has 32 bytes");
+    // A founder that an earlier release has restored has other rows, so it must be in another cluster.
+    let timeline = db.get(&tables::timeline_key())?.unwrap_or_default();
+    let state =
+        *blake3::keyed_hash(&digest.hash, &timeline).as_bytes().first_chunk().expect("a hash has 32 bytes");
     let identity = Identity::restored(&SystemRandom, target.cluster, target.node_id, state);
     begin_log(&dir.join("log"), target, &identity, vfs)?;
     identity.finish_restore(&**vfs, dir, state)?;
@@ -179,13 +177,7 @@ fn survives(key: &[u8]) -> bool {
     match key.first() {
         Some(&tables::LEASES) => false,
         Some(&tables::METADATA) => {
-            let anew = [
-                tables::lease_time_key(),
-                tables::raft_applied_key(),
-                tables::raft_membership_key(),
-                tables::last_id_key(),
-                tables::cluster_nonce_key(),
-            ];
+            let anew = [tables::lease_time_key(), tables::raft_applied_key(), tables::raft_membership_key()];
             !anew.iter().any(|own| own == key)
         }
         _ => true,
@@ -193,9 +185,7 @@ fn survives(key: &[u8]) -> bool {
 }
 
 /// Writes what begins with the new cluster, and returns the id after which new events come.
-fn begin_anew(db: &dyn Db, target: &Target, last_event_id: u64) -> Result<u64, Error> {
-    let last_event_id = last_event_id.saturating_add(EVENT_IDS_LEFT_OUT).min(EventId::MAX.get());
-    let last = EventId::new(last_event_id).expect("it is not above the largest id");
+fn begin_anew(db: &dyn Db, target: &Target, old_cluster_id: &[u8]) -> Result<u64, Error> {
     let voters: BTreeSet<NodeId> = target.members.keys().copied().collect();
     // As consensus stores the founders of any cluster.
     let founder = |address: &String| Member { address: address.clone(), ..Member::default() };
@@ -205,14 +195,15 @@ fn begin_anew(db: &dyn Db, target: &Target, last_event_id: u64) -> Result<u64, E
     let membership = StoredMembership::new(Some(beginning()), membership);
 
     let mut batch = Batch::new();
-    batch.put(tables::last_id_key(), metadata::encode_last_id(last));
+    let last_event_id = timeline::branch(db, old_cluster_id, &mut batch)?;
+    batch.delete(tables::cluster_nonce_key());
     batch.put(tables::raft_applied_key(), convert::log_id_to_record(&beginning()).encode_to_vec());
     batch.put(
         tables::raft_membership_key(),
         convert::stored_membership_to_record(&membership).encode_to_vec(),
     );
     db.commit(batch, Durability::Flushed)?;
-    Ok(last_event_id)
+    Ok(last_event_id.get())
 }
 
 /// The log id of a restored state.

@@ -123,6 +123,7 @@ impl Api {
                     life: life(known),
                     clock_ms: request.clock_ms,
                     removed_to,
+                    last_event_id: request.last_event_id,
                 })),
                 BoundaryState::Provisioning | BoundaryState::Active => {
                     Ok(Decision::Done(Box::new(known.clone())))

@@ -235,6 +235,7 @@ impl Api {
             node_id: identity.node_id,
             cluster_id: identity.cluster_id.to_vec().into(),
             cluster_identity: self.reads.cluster_identity().to_string(),
+            ancestors: self.reads.ancestors(),
             engine: self.raft.database().engine().to_owned(),
             uptime_ms: self.uptime_ms(),
             limits: Some(v1::Limits {

@@ -10,7 +10,7 @@ use tidemark_state_machine::{
     command::{AppendRequest, FEATURE_LEVEL_TRACES},
     first_format, read,
 };
-use tidemark_storage::BoundaryHash;
+use tidemark_storage::{BoundaryHash, Position};
 use tokio::time::Instant;
 
 use super::{
@@ -40,6 +40,13 @@ struct Save {
     /// Indexes of the events that happen only if facts hold then.
     conditional: Vec<usize>,
     first: Option<Box<FirstIdempotency>>,
+}
+
+/// Of its conditions and of each `fire_if`.
+fn observed_positions(request: &AppendRequest) -> impl Iterator<Item = Position> {
+    let contexts =
+        request.context.iter().chain(request.events.iter().filter_map(|event| event.fire_if.as_ref()));
+    contexts.flat_map(|context| context.observations()).map(|observation| observation.position)
 }
 
 impl CheckedSave {
@@ -131,7 +138,11 @@ impl Api {
         let submit = |incarnation| {
             Arc::make_mut(&mut save.request).incarnation = incarnation;
             let request = Arc::clone(&save.request);
+            let suspect = self.reads.first_suspect(name, observed_positions(&request));
             async move {
+                if let Some(position) = suspect {
+                    Box::pin(self.reads.check_survived(name, position, deadline)).await?;
+                }
                 if let Some(first) = first
                     && let Some(outcome) = Box::pin(self.saved_at_first(name, *first)).await?
                 {

@@ -8,14 +8,15 @@ use super::StateReader;
 use crate::convert::errors;
 
 impl StateReader {
-    /// Refuses to start after an event that has not happened: everything until then would be skipped. A position that only
-    /// names a time, with an id that no event has, is taken as meant.
+    /// Refuses to start after a lost position, or after an event that has not happened: everything until then would be skipped. A
+    /// position that only names a time, with an id that no event has, is taken as meant.
     pub(crate) async fn check_start(
         &self,
         name: &str,
         after: Position,
         deadline: Instant,
     ) -> Result<(), ApiError> {
+        self.check_survived(name, after, deadline).await?;
         // The clock of an idle cluster stands still, but new events get the present time.
         let is_ahead = || !self.is_reached(name, after, self.applied_clock_ms().max(self.clock().wall_ms()));
         if after.prepare_position == 0 || !is_ahead() {

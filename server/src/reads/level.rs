@@ -19,6 +19,14 @@ pub enum ReadLevel {
     Local,
 }
 
+impl ReadLevel {
+    /// The position that it waits for, without its bucket: only the id counts.
+    pub(crate) fn awaited(self) -> Option<Position> {
+        let Self::AtLeast(position) = self else { return None };
+        Some(Position { commit_position: 0, ..position })
+    }
+}
+
 impl StateReader {
     /// Waits until this replica has applied what `level` asks for.
     pub(crate) async fn fresh_enough(&self, level: ReadLevel, deadline: Instant) -> Result<(), ApiError> {

@@ -6,6 +6,7 @@ mod boundary;
 mod future;
 mod identity;
 mod level;
+mod lost;
 mod readiness;
 mod short_lane;
 mod stats;
@@ -15,6 +16,7 @@ pub use readiness::Readiness;
 
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::RwLock;
 use tidemark_proto::{ApiError, v1};
 use tidemark_raft::{
     Handle, Leadership,
@@ -28,6 +30,7 @@ use tidemark_storage::{Position, Snapshot};
 use tokio::{sync::watch, time::Instant};
 
 use self::{
+    lost::KnownTimeline,
     short_lane::ShortLane,
     stats::{ReadStats, TimedRead},
 };
@@ -71,6 +74,7 @@ pub(crate) struct StateReader {
     telemetry: Arc<RequestTelemetry>,
     /// The cluster's nonce, which never changes.
     nonce: OnceLock<u64>,
+    timeline: RwLock<Option<Arc<KnownTimeline>>>,
 }
 
 impl StateReader {
@@ -93,6 +97,7 @@ impl StateReader {
             stats: ReadStats::default(),
             telemetry,
             nonce: OnceLock::new(),
+            timeline: RwLock::default(),
         }
     }
 
@@ -153,7 +158,13 @@ impl StateReader {
             self.await_tick(name, position, deadline).await?;
         }
         timed.searched = Some(Instant::now());
-        let job = Arc::new(job);
+        let suspect = self.first_suspect(name, level.awaited());
+        let job = Arc::new(move |snapshot: &dyn Snapshot, boundary: &Boundary| {
+            match suspect.map(|position| lost::refusal(snapshot, boundary, position)).transpose()?.flatten() {
+                Some(refusal) => Ok(Err(refusal)),
+                None => job(snapshot, boundary).map(Ok),
+            }
+        });
         let mut view = self.view(lane, name, Arc::clone(&job)).await?;
         if view.found.is_err() && level != ReadLevel::Local {
             // Unknown or not active here may be so only here, or only for a moment.
@@ -163,7 +174,7 @@ impl StateReader {
         }
         self.stats.read(level, began.elapsed());
         let state = self.read_state(&view);
-        let found = view.found?;
+        let found = view.found??;
         timed.result = "read";
         Ok((found, state))
     }

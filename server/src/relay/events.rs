@@ -21,7 +21,7 @@ use tidemark_state_machine::{
     command::{PositionAction, PositionCommit},
 };
 use tidemark_storage::Position;
-use tokio::sync::watch;
+use tokio::{sync::watch, time::Instant};
 
 use super::{
     BACKOFF_MAX, BACKOFF_MIN, Shared, Stop,
@@ -140,6 +140,7 @@ impl EventRelay {
         let publishing = async {
             let known = *self.end.lock();
             let (stream, end) = self.open_stream(&context, known).await?;
+            self.log_break(end.position).await?;
             // What was known may be beyond an end that the stream has lost.
             *self.end.lock() = known.map(|_| end);
             self.reached.send_if_modified(|reached| std::mem::replace(reached, end.position) != end.position);
@@ -152,6 +153,17 @@ impl EventRelay {
             // What was sent over the old connection may have arrived or not, and its answer never comes.
             _ = connections.changed() => Err(Stop::Moved("the connection was re-established".to_owned())),
         }
+    }
+
+    /// The stream keeps the messages of events that a restore has lost, and goes on after them.
+    async fn log_break(&self, end: Position) -> Result<(), Stop> {
+        let checked =
+            self.api()?.reads().check_survived(self.name(), end, Instant::now() + ACK_TIMEOUT).await;
+        if let Some(last) = checked.err().and_then(|error| error.as_history_lost()?.last_position) {
+            let survived = position_from_message(&last);
+            tracing::warn!(boundary = self.name(), %survived, %end, "a relay continues after events that a restore has lost");
+        }
+        Ok(())
     }
 
     async fn publish_after(

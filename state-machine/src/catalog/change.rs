@@ -1,7 +1,7 @@
 //! Checks an event of the catalog against the row of its boundary, and updates the row.
 
 use prost::Message;
-use tidemark_proto::record::StoredEvent;
+use tidemark_proto::record::{ImportedHistory, StoredEvent};
 use tidemark_storage::{BoundaryHash, EventId, Position, tables};
 
 use super::{ADMIN_BOUNDARY, BoundaryLife, CatalogEvent, event::definition_hash};
@@ -20,6 +20,7 @@ use crate::{
     scrub::ScrubEvent,
     seeded,
     state::State,
+    timeline,
 };
 
 /// A change that fits to the row, to take effect once its event is written.
@@ -201,9 +202,14 @@ pub(crate) fn take_effect(
         (CatalogEvent::Changed { definition, resumes, .. }, Some(known)) => {
             known.changed(definition, resumes, position, now_ms)
         }
-        (CatalogEvent::Imported { removed_to, clock_ms, .. }, Some(mut known)) => {
+        (CatalogEvent::Imported { removed_to, clock_ms, last_event_id, .. }, Some(mut known)) => {
             known.removed_to = removed_to;
             if state.cache.feature_level >= FEATURE_LEVEL_PREVIEWS {
+                let (incarnation, finished_id) = (known.incarnation.get(), position.parts().1.get());
+                timeline::note_import(
+                    state,
+                    ImportedHistory { incarnation, clock_ms, last_event_id, finished_id },
+                )?;
                 known.mark_restored();
                 known.observe_restore(&state.overlay, now_ms)?;
             } else if known.definition.policy.has_limit() {
@@ -220,6 +226,7 @@ pub(crate) fn take_effect(
         }
         (CatalogEvent::Deactivated(_), Some(known)) => {
             access::forget_quota(state, &known.definition.name)?;
+            timeline::forget(state, known.incarnation)?;
             state.change_leases(|leases, rows| leases.remove_of(hash, known.incarnation, rows))?;
             Boundary {
                 state: BoundaryState::Inactive,

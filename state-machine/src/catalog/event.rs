@@ -44,6 +44,8 @@ pub enum CatalogEvent {
         clock_ms: u64,
         /// Every event up to here had been removed there; [`Position::NONE`]: none had.
         removed_to: Position,
+        /// The last event id there at that moment; 0: it is unknown.
+        last_event_id: u64,
     },
     /// `BoundaryActivated`: it takes events.
     Activated(BoundaryLife),
@@ -203,12 +205,14 @@ struct LifeData {
     incarnation: u64,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     error: String,
-    /// Only of a `BoundaryImported`, as the one below.
+    /// Only of a `BoundaryImported`, as the ones below.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     clock_ms: Option<u64>,
     /// Commit and prepare position.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     removed_to: Option<(i64, i64)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    last_event_id: Option<u64>,
 }
 
 impl CatalogEvent {
@@ -254,6 +258,7 @@ impl CatalogEvent {
                 error,
                 clock_ms: None,
                 removed_to: None,
+                last_event_id: None,
             }
         };
         match self {
@@ -266,7 +271,8 @@ impl CatalogEvent {
                 resumes: *resumes,
             }),
             Self::ProvisioningFailed { life, error } => json(&of_life(life, error)),
-            Self::Imported { life, clock_ms, removed_to } => json(&LifeData {
+            Self::Imported { life, clock_ms, removed_to, last_event_id } => json(&LifeData {
+                last_event_id: Some(*last_event_id).filter(|id| *id > 0),
                 clock_ms: Some(*clock_ms),
                 removed_to: (*removed_to != Position::NONE)
                     .then_some((removed_to.commit_position, removed_to.prepare_position)),
@@ -296,7 +302,7 @@ impl CatalogEvent {
                 resumes: data.resumes,
             });
         }
-        let LifeData { name, incarnation, error, clock_ms, removed_to } =
+        let LifeData { name, incarnation, error, clock_ms, removed_to, last_event_id } =
             serde_json::from_slice(data).map_err(|_| MalformedCatalogEvent)?;
         let incarnation = EventId::new(incarnation).map_err(|_| MalformedCatalogEvent)?;
         let life = BoundaryLife { name, incarnation };
@@ -305,6 +311,7 @@ impl CatalogEvent {
             IMPORTED => Ok(Self::Imported {
                 life,
                 clock_ms: clock_ms.ok_or(MalformedCatalogEvent)?,
+                last_event_id: last_event_id.unwrap_or(0),
                 removed_to: removed_to.map_or(Position::NONE, |(commit_position, prepare_position)| {
                     Position { commit_position, prepare_position }
                 }),
@@ -368,6 +375,7 @@ mod tests {
             CatalogEvent::Deleted(life()),
             CatalogEvent::ImportBegun(definition),
             CatalogEvent::Imported {
+                last_event_id: 0,
                 life: life(),
                 clock_ms: 9,
                 removed_to: Position { commit_position: 3, prepare_position: 4 },

@@ -80,6 +80,11 @@ pub fn cluster_nonce_key() -> Bytes {
     metadata_key(CLUSTER_NONCE)
 }
 
+/// The row of the breaks that restores and imports have made in the history.
+pub fn timeline_key() -> Bytes {
+    metadata_key("timeline")
+}
+
 /// The row of the latest request for a scrub.
 pub fn scrub_wanted_key() -> Bytes {
     metadata_key("scrub/wanted")

@@ -37,6 +37,7 @@
 //! lease/time             by how much lease time lags the clock              yes
 //! members/last-id        u64, the largest node id ever given                yes
 //! members/feature-level  u64, the newest commands that every member knows   yes
+//! timeline               TimelineRow, after a restore or an import          yes
 //! format                 u32, the format version, then the release          yes
 //! local/…                what this replica derived for itself               no
 //! ```

@@ -106,7 +106,7 @@ pub struct Error {
     pub reason: i32,
     #[prost(
         oneof = "error::Detail",
-        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17"
     )]
     pub detail: ::core::option::Option<error::Detail>,
 }
@@ -140,6 +140,8 @@ pub mod error {
         MemberOutdated(super::MemberOutdated),
         #[prost(message, tag = "16")]
         HistoryRemoved(super::HistoryRemoved),
+        #[prost(message, tag = "17")]
+        HistoryLost(super::HistoryLost),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -176,6 +178,12 @@ pub struct HistoryRemoved {
     /// The cut: all events up to here were removed. Absent: none yet.
     #[prost(message, optional, tag = "1")]
     pub removed_to: ::core::option::Option<Position>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HistoryLost {
+    /// Everything up to here has survived.
+    #[prost(message, optional, tag = "1")]
+    pub last_position: ::core::option::Option<Position>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BoundaryUnavailable {
@@ -375,6 +383,8 @@ pub enum Reason {
     OtherCluster = 34,
     /// The request needs events that retention has removed or may remove; detail HistoryRemoved.
     HistoryRemoved = 35,
+    /// The request names a position that a restore has lost; detail HistoryLost.
+    HistoryLost = 36,
 }
 impl Reason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -419,6 +429,7 @@ impl Reason {
             Self::Unauthenticated => "UNAUTHENTICATED",
             Self::OtherCluster => "OTHER_CLUSTER",
             Self::HistoryRemoved => "HISTORY_REMOVED",
+            Self::HistoryLost => "HISTORY_LOST",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -460,6 +471,7 @@ impl Reason {
             "UNAUTHENTICATED" => Some(Self::Unauthenticated),
             "OTHER_CLUSTER" => Some(Self::OtherCluster),
             "HISTORY_REMOVED" => Some(Self::HistoryRemoved),
+            "HISTORY_LOST" => Some(Self::HistoryLost),
             _ => None,
         }
     }
@@ -1044,7 +1056,7 @@ pub struct PingResponse {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetServerInfoRequest {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetServerInfoResponse {
     #[prost(string, tag = "1")]
     pub version: ::prost::alloc::string::String,
@@ -1061,6 +1073,20 @@ pub struct GetServerInfoResponse {
     /// Send it as the metadata `tidemark-cluster-identity`, and nodes of other clusters refuse the call.
     #[prost(string, tag = "7")]
     pub cluster_identity: ::prost::alloc::string::String,
+    /// The clusters whose state this one began with, by a restore or `force-new`, the oldest first.
+    #[prost(message, repeated, tag = "8")]
+    pub ancestors: ::prost::alloc::vec::Vec<Ancestor>,
+}
+/// A position of this cluster has survived if its `prepare_position` is at most `last_event_id`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Ancestor {
+    #[prost(string, tag = "1")]
+    pub cluster_identity: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub last_event_id: u64,
+    /// Its replicated clock at that point.
+    #[prost(uint64, tag = "3")]
+    pub clock_ms: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Limits {
@@ -3608,6 +3634,9 @@ pub struct FinishImportRequest {
     /// The source cluster had removed all events up to this position. Absent: it had removed none.
     #[prost(message, optional, tag = "4")]
     pub removed_to: ::core::option::Option<Position>,
+    /// The source cluster's last event id when the rows were read. Its later positions get HISTORY_LOST. 0: unknown.
+    #[prost(uint64, tag = "5")]
+    pub last_event_id: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FinishImportResponse {

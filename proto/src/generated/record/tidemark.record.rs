@@ -1685,6 +1685,51 @@ pub mod erased_row {
         }
     }
 }
+/// The row `timeline`: where the history of the cluster, or of a boundary, has a break.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TimelineRow {
+    /// The oldest first.
+    #[prost(message, repeated, tag = "1")]
+    pub ancestors: ::prost::alloc::vec::Vec<Ancestor>,
+    /// From feature level 19 on.
+    #[prost(message, repeated, tag = "2")]
+    pub imports: ::prost::alloc::vec::Vec<ImportedHistory>,
+}
+/// A cluster whose state a restore or `force-new` took over.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Ancestor {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub cluster_id: ::prost::bytes::Bytes,
+    #[prost(fixed64, optional, tag = "2")]
+    pub nonce: ::core::option::Option<u64>,
+    /// Of that state.
+    #[prost(uint64, tag = "3")]
+    pub clock_ms: u64,
+    #[prost(uint64, tag = "4")]
+    pub last_event_id: u64,
+    /// The last event id at the beginning of the new cluster.
+    #[prost(uint64, tag = "5")]
+    pub skipped_to: u64,
+    /// The last event id before and after its first stamped entry at feature level 19 skipped again. 0: it has not yet.
+    #[prost(uint64, tag = "6")]
+    pub second_skip_after: u64,
+    #[prost(uint64, tag = "7")]
+    pub second_skip_to: u64,
+}
+/// A boundary that was imported and is not deleted.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportedHistory {
+    #[prost(uint64, tag = "1")]
+    pub incarnation: u64,
+    /// Of the source when the rows were read. The id is 0 if it is unknown.
+    #[prost(uint64, tag = "2")]
+    pub clock_ms: u64,
+    #[prost(uint64, tag = "3")]
+    pub last_event_id: u64,
+    /// The event id of its `BoundaryImported`.
+    #[prost(uint64, tag = "4")]
+    pub finished_id: u64,
+}
 /// An erasure. Fields 1 to 11 are also the data of `ErasureBegun` and `ErasureFinished`.
 #[cfg_attr(
     feature = "json",

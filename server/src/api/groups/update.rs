@@ -45,6 +45,9 @@ impl Api {
         deadline: Instant,
     ) -> Result<v1::RewindGroupResponse, ApiError> {
         let target = RewindTarget::new(request.after_position, request.since)?;
+        if let RewindTarget::After(position) = target {
+            self.reads.check_survived(&request.boundary, position, deadline).await?;
+        }
         let group = self
             .update_group(&request.boundary, &request.name, |present| present, Some(target), deadline)
             .await?;

@@ -1,10 +1,10 @@
-//! Refuses a read that would skip removed events.
+//! Refuses a read that would skip removed events, or that continues a history which a restore has lost.
 
 use tidemark_proto::ApiError;
-use tidemark_state_machine::{Boundary, Fault, read::PreparedQuery, retention};
+use tidemark_state_machine::{Boundary, Fault, read::PreparedQuery, retention, timeline};
 use tidemark_storage::{Direction, Position, Snapshot};
 
-use crate::convert::errors;
+use crate::convert::{errors, position_to_message};
 
 /// Runs `read` unless it would miss events. `from` is inclusive, so clients that continue after the start ask for the position
 /// that follows it.
@@ -16,6 +16,11 @@ pub(super) fn guard<T>(
     read: impl FnOnce() -> Result<T, Fault>,
 ) -> Result<Result<T, ApiError>, Fault> {
     let after = from.map_or(Position::START, Position::just_before);
+    if direction == Direction::Ascending
+        && let Some(last) = timeline::lost_from(snapshot, boundary, from.unwrap_or(Position::START))?
+    {
+        return Ok(Err(ApiError::history_lost(position_to_message(last))));
+    }
     if direction == Direction::Ascending
         && let Some(gap) = retention::gap(snapshot, boundary, after, asked)?
     {

@@ -57,6 +57,9 @@ impl Api {
             if let Some(after) = wanted.after {
                 self.reads.check_start(&wanted.boundary, after, deadline).await?;
             }
+            if let Some(awaited) = wanted.level.awaited() {
+                self.reads.check_survived(&wanted.boundary, awaited, deadline).await?;
+            }
             let stream = self.subscriptions.subscribe(incarnation, request, wanted, previous_epoch, deadline);
             stream.await.map(|(stream, id)| (stream, id, incarnation))
         };
@@ -88,6 +91,7 @@ impl Api {
         let subscriber = &subscriber;
         let submit = |incarnation| async move {
             check_meant(meant, incarnation, &request.boundary)?;
+            self.reads.check_survived(&request.boundary, position, deadline).await?;
             let commit = PositionCommit {
                 boundary: BoundaryHash::of(&request.boundary),
                 incarnation,

@@ -66,6 +66,9 @@ impl Api {
         let name = &request.subscriber_name;
         validate::group_of(&request.boundary, "subscriber_name", name, &self.limits)?;
         let target = RewindTarget::new(request.after_position, request.since)?;
+        if let RewindTarget::After(position) = target {
+            self.reads.check_survived(&request.boundary, position, deadline).await?;
+        }
         let found = self.reads.read(
             &request.boundary,
             ReadLevel::Linearizable,

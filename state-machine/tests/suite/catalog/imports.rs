@@ -65,8 +65,12 @@ fn an_import_ends_when_the_clock_is_where_it_was_and_new_ids_come_after_it() {
     let rows = vec![row("orders", 400, 7, None), row("orders", 2_000, 600, None)];
     assert_eq!(run.import(&orders, rows.clone()), ImportOutcome::Done);
     assert_eq!(run.save(&orders), not_active(BoundaryState::Importing));
-    let ends =
-        |clock_ms| CatalogEvent::Imported { life: orders.clone(), clock_ms, removed_to: Position::NONE };
+    let ends = |clock_ms| CatalogEvent::Imported {
+        life: orders.clone(),
+        clock_ms,
+        removed_to: Position::NONE,
+        last_event_id: 0,
+    };
     assert_eq!(run.change(&ends(run.time_ms + 1)), Err(CatalogRejection::TooEarly));
     run.time_ms = 2_000;
     run.change(&ends(2_000)).expect("it is time");
@@ -125,7 +129,12 @@ fn no_schedule_or_expiry_row_is_put_before_the_clock() {
     let sweep = Command::Sweep(Sweep { time_ms: run.time_ms });
     assert_eq!(run.apply(&sweep), Outcome::Swept { more: false });
     assert_eq!(run.get(&later.0), None, "it is removed although the boundary is not readable yet");
-    let ended = CatalogEvent::Imported { life: orders.clone(), clock_ms: 1_600, removed_to: Position::NONE };
+    let ended = CatalogEvent::Imported {
+        life: orders.clone(),
+        clock_ms: 1_600,
+        removed_to: Position::NONE,
+        last_event_id: 0,
+    };
     run.change(&ended).expect("it is time");
     run.change(&CatalogEvent::Activated(orders)).expect("it is provisioned");
     let counted = counters(&*run.replica.snapshot(), BoundaryHash::of("orders")).expect("readable");
