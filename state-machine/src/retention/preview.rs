@@ -113,9 +113,8 @@ pub fn preview_release(
     // What the reader of the release still needs.
     let released = match release {
         Release::Group(name) => take_group(name),
-        Release::Parked(name, first, last) => take_group(name).map(|group| {
+        Release::Parked(name, first, last) => take_group(name).inspect(|group| {
             groups.push(Backlog { purged: Some((*first, *last)), ..group.clone() });
-            group
         }),
         Release::Reader(PositionReader::Subscriber(name)) => {
             take_hold(HoldKind::Subscriber, name).map(Backlog::after)

@@ -15,16 +15,13 @@ pub(super) fn guard<T>(
     asked: Option<&PreparedQuery>,
     read: impl FnOnce() -> Result<T, Fault>,
 ) -> Result<Result<T, ApiError>, Fault> {
-    let after = from.map_or(Position::START, Position::just_before);
-    if direction == Direction::Ascending
-        && let Some(last) = timeline::lost_from(snapshot, boundary, from.unwrap_or(Position::START))?
-    {
-        return Ok(Err(ApiError::history_lost(position_to_message(last))));
-    }
-    if direction == Direction::Ascending
-        && let Some(gap) = retention::gap(snapshot, boundary, after, asked)?
-    {
-        return Ok(Err(errors::gap_at(gap, boundary.removed_to)));
+    if direction == Direction::Ascending {
+        let from = from.unwrap_or(Position::START);
+        if let Some(last) = timeline::lost_from(snapshot, boundary, from)? {
+            return Ok(Err(ApiError::history_lost(position_to_message(last))));
+        } else if let Some(gap) = retention::gap(snapshot, boundary, from.just_before(), asked)? {
+            return Ok(Err(errors::gap_at(gap, boundary.removed_to)));
+        }
     }
     read().map(Ok)
 }
