@@ -117,9 +117,7 @@ async fn a_node_that_starts_without_a_leader_lets_its_administrator_in() {
     shop.visitor.get("/console/").await.says(503, "admin.token");
     shop.visitor.get("/console/login").await.says(200, "With a token");
     let page = shop.admin().await.get("/console/").await;
-    assert!(
-        page.says(200, "waits for a leader").says(200, "Node 2 does not answer").rows().contains(&"shop")
-    );
+    assert!(page.says(200, "waits for a leader").says(200, "Node 2 is unreachable").rows().contains(&"shop"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
