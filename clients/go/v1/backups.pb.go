@@ -400,7 +400,9 @@ type FinishImportRequest struct {
 	// The replicated clock of the source cluster when the rows were read.
 	ClockMs uint64 `protobuf:"varint,3,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"`
 	// The source cluster had removed all events up to this position. Absent: it had removed none.
-	RemovedTo     *Position `protobuf:"bytes,4,opt,name=removed_to,json=removedTo,proto3" json:"removed_to,omitempty"`
+	RemovedTo *Position `protobuf:"bytes,4,opt,name=removed_to,json=removedTo,proto3" json:"removed_to,omitempty"`
+	// The source cluster's last event id when the rows were read. Its later positions get HISTORY_LOST. 0: unknown.
+	LastEventId   uint64 `protobuf:"varint,5,opt,name=last_event_id,json=lastEventId,proto3" json:"last_event_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -461,6 +463,13 @@ func (x *FinishImportRequest) GetRemovedTo() *Position {
 		return x.RemovedTo
 	}
 	return nil
+}
+
+func (x *FinishImportRequest) GetLastEventId() uint64 {
+	if x != nil {
+		return x.LastEventId
+	}
+	return 0
 }
 
 type FinishImportResponse struct {
@@ -544,13 +553,14 @@ const file_tidemark_v1_backups_proto_rawDesc = "" +
 	"\vImportedRow\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"\x14\n" +
-	"\x12ImportRowsResponse\"\xa4\x01\n" +
+	"\x12ImportRowsResponse\"\xc8\x01\n" +
 	"\x13FinishImportRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x19\n" +
 	"\bclock_ms\x18\x03 \x01(\x04R\aclockMs\x124\n" +
 	"\n" +
-	"removed_to\x18\x04 \x01(\v2\x15.tidemark.v1.PositionR\tremovedTo\"b\n" +
+	"removed_to\x18\x04 \x01(\v2\x15.tidemark.v1.PositionR\tremovedTo\x12\"\n" +
+	"\rlast_event_id\x18\x05 \x01(\x04R\vlastEventId\"b\n" +
 	"\x14FinishImportResponse\x12\x17\n" +
 	"\await_ms\x18\x01 \x01(\x04R\x06waitMs\x121\n" +
 	"\bboundary\x18\x02 \x01(\v2\x15.tidemark.v1.BoundaryR\bboundary2\xd0\x02\n" +

@@ -384,8 +384,10 @@ type Boundary struct {
 	HeldSince *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=held_since,json=heldSince,proto3" json:"held_since,omitempty"`
 	// Retention paused itself, because the clock moved on by more than seven days at once.
 	PausedByClock bool `protobuf:"varint,9,opt,name=paused_by_clock,json=pausedByClock,proto3" json:"paused_by_clock,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Retention paused itself, because the age limit would have removed restored or imported events at once.
+	PausedByRestore bool `protobuf:"varint,10,opt,name=paused_by_restore,json=pausedByRestore,proto3" json:"paused_by_restore,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Boundary) Reset() {
@@ -477,6 +479,13 @@ func (x *Boundary) GetHeldSince() *timestamppb.Timestamp {
 func (x *Boundary) GetPausedByClock() bool {
 	if x != nil {
 		return x.PausedByClock
+	}
+	return false
+}
+
+func (x *Boundary) GetPausedByRestore() bool {
+	if x != nil {
+		return x.PausedByRestore
 	}
 	return false
 }
@@ -816,8 +825,10 @@ func (x *DeleteBoundaryRequest) GetName() string {
 }
 
 type DeleteBoundaryResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Boundary      *Boundary              `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Boundary *Boundary              `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
+	// The number of events that it had just before, as GetBoundary counts them.
+	Events        uint64 `protobuf:"varint,2,opt,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -857,6 +868,13 @@ func (x *DeleteBoundaryResponse) GetBoundary() *Boundary {
 		return x.Boundary
 	}
 	return nil
+}
+
+func (x *DeleteBoundaryResponse) GetEvents() uint64 {
+	if x != nil {
+		return x.Events
+	}
+	return 0
 }
 
 type RetryBoundaryRequest struct {
@@ -1255,7 +1273,7 @@ type ChangeBoundaryRequest struct {
 	UntilSettled   *bool   `protobuf:"varint,7,opt,name=until_settled,json=untilSettled,proto3,oneof" json:"until_settled,omitempty"`
 	PartialHistory bool    `protobuf:"varint,8,opt,name=partial_history,json=partialHistory,proto3" json:"partial_history,omitempty"`
 	Paused         *bool   `protobuf:"varint,9,opt,name=paused,proto3,oneof" json:"paused,omitempty"`
-	// Allows a change that adds or lowers a limit, or sets `until_settled`.
+	// Allows a change that adds or lowers a limit, sets `until_settled`, or ends a pause while events are beyond the age limit.
 	Confirm       bool `protobuf:"varint,10,opt,name=confirm,proto3" json:"confirm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1366,7 +1384,11 @@ type ChangeBoundaryResponse struct {
 	// The boundary as it is now.
 	Boundary *Boundary `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
 	// Set if nothing was changed, because the request needs `confirm`.
-	Preview       *RetentionPreview `protobuf:"bytes,2,opt,name=preview,proto3" json:"preview,omitempty"`
+	Preview *RetentionPreview `protobuf:"bytes,2,opt,name=preview,proto3" json:"preview,omitempty"`
+	// With `preview`: the retention that the request asks for.
+	Wanted *Retention `protobuf:"bytes,3,opt,name=wanted,proto3" json:"wanted,omitempty"`
+	// Set if the change was made, and lets retention remove events.
+	Removes       *RetentionPreview `protobuf:"bytes,4,opt,name=removes,proto3" json:"removes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1415,13 +1437,35 @@ func (x *ChangeBoundaryResponse) GetPreview() *RetentionPreview {
 	return nil
 }
 
-// The events that a retention would remove now if nothing held them.
+func (x *ChangeBoundaryResponse) GetWanted() *Retention {
+	if x != nil {
+		return x.Wanted
+	}
+	return nil
+}
+
+func (x *ChangeBoundaryResponse) GetRemoves() *RetentionPreview {
+	if x != nil {
+		return x.Removes
+	}
+	return nil
+}
+
+// The events that a request lets retention remove now. For a change of the boundary, held events count too: a hold only delays
+// their removal.
 type RetentionPreview struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Events uint64                 `protobuf:"varint,1,opt,name=events,proto3" json:"events,omitempty"`
 	Bytes  uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// False: counting ended early, so there are more.
-	IsExact       bool `protobuf:"varint,3,opt,name=is_exact,json=isExact,proto3" json:"is_exact,omitempty"`
+	// False: counting ended early, so there may be more.
+	IsExact bool `protobuf:"varint,3,opt,name=is_exact,json=isExact,proto3" json:"is_exact,omitempty"`
+	// Those of them that the group, subscriber or relay of the request has not handled. For a change of the boundary: those that
+	// `until_settled` removes because they match no group's query.
+	Undelivered uint64 `protobuf:"varint,4,opt,name=undelivered,proto3" json:"undelivered,omitempty"`
+	// The boundary has stored conditions, which will see only the remaining events.
+	HasConditions bool `protobuf:"varint,5,opt,name=has_conditions,json=hasConditions,proto3" json:"has_conditions,omitempty"`
+	// The cluster's time, by which ages were judged. Milliseconds since 1970.
+	ClockMs       uint64 `protobuf:"varint,6,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1475,6 +1519,27 @@ func (x *RetentionPreview) GetIsExact() bool {
 		return x.IsExact
 	}
 	return false
+}
+
+func (x *RetentionPreview) GetUndelivered() uint64 {
+	if x != nil {
+		return x.Undelivered
+	}
+	return 0
+}
+
+func (x *RetentionPreview) GetHasConditions() bool {
+	if x != nil {
+		return x.HasConditions
+	}
+	return false
+}
+
+func (x *RetentionPreview) GetClockMs() uint64 {
+	if x != nil {
+		return x.ClockMs
+	}
+	return 0
 }
 
 type ListHoldsRequest struct {
@@ -1662,7 +1727,7 @@ const file_tidemark_v1_boundaries_proto_rawDesc = "" +
 	"\tplacement\x18\x03 \x01(\v2\x16.tidemark.v1.PlacementR\tplacement\x12$\n" +
 	"\x0etime_bucket_ms\x18\x04 \x01(\x04R\ftimeBucketMs\x124\n" +
 	"\tretention\x18\x05 \x01(\v2\x16.tidemark.v1.RetentionR\tretention\x128\n" +
-	"\x18idempotency_retention_ms\x18\x06 \x01(\x04R\x16idempotencyRetentionMs\"\xb7\x03\n" +
+	"\x18idempotency_retention_ms\x18\x06 \x01(\x04R\x16idempotencyRetentionMs\"\xe3\x03\n" +
 	"\bBoundary\x12?\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2\x1f.tidemark.v1.BoundaryDefinitionR\n" +
@@ -1677,7 +1742,9 @@ const file_tidemark_v1_boundaries_proto_rawDesc = "" +
 	"removed_to\x18\a \x01(\v2\x15.tidemark.v1.PositionR\tremovedTo\x129\n" +
 	"\n" +
 	"held_since\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\theldSince\x12&\n" +
-	"\x0fpaused_by_clock\x18\t \x01(\bR\rpausedByClock\"\x82\x01\n" +
+	"\x0fpaused_by_clock\x18\t \x01(\bR\rpausedByClock\x12*\n" +
+	"\x11paused_by_restore\x18\n" +
+	" \x01(\bR\x0fpausedByRestore\"\x82\x01\n" +
 	"\x15CreateBoundaryRequest\x12?\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2\x1f.tidemark.v1.BoundaryDefinitionR\n" +
@@ -1703,9 +1770,10 @@ const file_tidemark_v1_boundaries_proto_rawDesc = "" +
 	"\x06groups\x18\x05 \x01(\x04R\x06groups\x12\x1c\n" +
 	"\tscheduled\x18\x06 \x01(\x04R\tscheduled\"+\n" +
 	"\x15DeleteBoundaryRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"K\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"c\n" +
 	"\x16DeleteBoundaryResponse\x121\n" +
-	"\bboundary\x18\x01 \x01(\v2\x15.tidemark.v1.BoundaryR\bboundary\"T\n" +
+	"\bboundary\x18\x01 \x01(\v2\x15.tidemark.v1.BoundaryR\bboundary\x12\x16\n" +
+	"\x06events\x18\x02 \x01(\x04R\x06events\"T\n" +
 	"\x14RetryBoundaryRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\await_ms\x18\x02 \x01(\rH\x00R\x06waitMs\x88\x01\x01B\n" +
@@ -1753,14 +1821,19 @@ const file_tidemark_v1_boundaries_proto_rawDesc = "" +
 	"\n" +
 	"_max_bytesB\x10\n" +
 	"\x0e_until_settledB\t\n" +
-	"\a_paused\"\x84\x01\n" +
+	"\a_paused\"\xed\x01\n" +
 	"\x16ChangeBoundaryResponse\x121\n" +
 	"\bboundary\x18\x01 \x01(\v2\x15.tidemark.v1.BoundaryR\bboundary\x127\n" +
-	"\apreview\x18\x02 \x01(\v2\x1d.tidemark.v1.RetentionPreviewR\apreview\"[\n" +
+	"\apreview\x18\x02 \x01(\v2\x1d.tidemark.v1.RetentionPreviewR\apreview\x12.\n" +
+	"\x06wanted\x18\x03 \x01(\v2\x16.tidemark.v1.RetentionR\x06wanted\x127\n" +
+	"\aremoves\x18\x04 \x01(\v2\x1d.tidemark.v1.RetentionPreviewR\aremoves\"\xbf\x01\n" +
 	"\x10RetentionPreview\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x19\n" +
-	"\bis_exact\x18\x03 \x01(\bR\aisExact\"n\n" +
+	"\bis_exact\x18\x03 \x01(\bR\aisExact\x12 \n" +
+	"\vundelivered\x18\x04 \x01(\x04R\vundelivered\x12%\n" +
+	"\x0ehas_conditions\x18\x05 \x01(\bR\rhasConditions\x12\x19\n" +
+	"\bclock_ms\x18\x06 \x01(\x04R\aclockMs\"n\n" +
 	"\x10ListHoldsRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12>\n" +
 	"\vconsistency\x18\x02 \x01(\v2\x1c.tidemark.v1.ReadConsistencyR\vconsistency\"<\n" +
@@ -1864,31 +1937,33 @@ var file_tidemark_v1_boundaries_proto_depIdxs = []int32{
 	5,  // 20: tidemark.v1.SetQuotaResponse.boundary:type_name -> tidemark.v1.Boundary
 	5,  // 21: tidemark.v1.ChangeBoundaryResponse.boundary:type_name -> tidemark.v1.Boundary
 	22, // 22: tidemark.v1.ChangeBoundaryResponse.preview:type_name -> tidemark.v1.RetentionPreview
-	28, // 23: tidemark.v1.ListHoldsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	25, // 24: tidemark.v1.ListHoldsResponse.holds:type_name -> tidemark.v1.Hold
-	1,  // 25: tidemark.v1.Hold.kind:type_name -> tidemark.v1.HoldKind
-	27, // 26: tidemark.v1.Hold.position:type_name -> tidemark.v1.Position
-	6,  // 27: tidemark.v1.Boundaries.CreateBoundary:input_type -> tidemark.v1.CreateBoundaryRequest
-	8,  // 28: tidemark.v1.Boundaries.GetBoundary:input_type -> tidemark.v1.GetBoundaryRequest
-	15, // 29: tidemark.v1.Boundaries.ListBoundaries:input_type -> tidemark.v1.ListBoundariesRequest
-	11, // 30: tidemark.v1.Boundaries.DeleteBoundary:input_type -> tidemark.v1.DeleteBoundaryRequest
-	13, // 31: tidemark.v1.Boundaries.RetryBoundary:input_type -> tidemark.v1.RetryBoundaryRequest
-	18, // 32: tidemark.v1.Boundaries.SetQuota:input_type -> tidemark.v1.SetQuotaRequest
-	20, // 33: tidemark.v1.Boundaries.ChangeBoundary:input_type -> tidemark.v1.ChangeBoundaryRequest
-	23, // 34: tidemark.v1.Boundaries.ListHolds:input_type -> tidemark.v1.ListHoldsRequest
-	7,  // 35: tidemark.v1.Boundaries.CreateBoundary:output_type -> tidemark.v1.CreateBoundaryResponse
-	9,  // 36: tidemark.v1.Boundaries.GetBoundary:output_type -> tidemark.v1.GetBoundaryResponse
-	16, // 37: tidemark.v1.Boundaries.ListBoundaries:output_type -> tidemark.v1.ListBoundariesResponse
-	12, // 38: tidemark.v1.Boundaries.DeleteBoundary:output_type -> tidemark.v1.DeleteBoundaryResponse
-	14, // 39: tidemark.v1.Boundaries.RetryBoundary:output_type -> tidemark.v1.RetryBoundaryResponse
-	19, // 40: tidemark.v1.Boundaries.SetQuota:output_type -> tidemark.v1.SetQuotaResponse
-	21, // 41: tidemark.v1.Boundaries.ChangeBoundary:output_type -> tidemark.v1.ChangeBoundaryResponse
-	24, // 42: tidemark.v1.Boundaries.ListHolds:output_type -> tidemark.v1.ListHoldsResponse
-	35, // [35:43] is the sub-list for method output_type
-	27, // [27:35] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	3,  // 23: tidemark.v1.ChangeBoundaryResponse.wanted:type_name -> tidemark.v1.Retention
+	22, // 24: tidemark.v1.ChangeBoundaryResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	28, // 25: tidemark.v1.ListHoldsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	25, // 26: tidemark.v1.ListHoldsResponse.holds:type_name -> tidemark.v1.Hold
+	1,  // 27: tidemark.v1.Hold.kind:type_name -> tidemark.v1.HoldKind
+	27, // 28: tidemark.v1.Hold.position:type_name -> tidemark.v1.Position
+	6,  // 29: tidemark.v1.Boundaries.CreateBoundary:input_type -> tidemark.v1.CreateBoundaryRequest
+	8,  // 30: tidemark.v1.Boundaries.GetBoundary:input_type -> tidemark.v1.GetBoundaryRequest
+	15, // 31: tidemark.v1.Boundaries.ListBoundaries:input_type -> tidemark.v1.ListBoundariesRequest
+	11, // 32: tidemark.v1.Boundaries.DeleteBoundary:input_type -> tidemark.v1.DeleteBoundaryRequest
+	13, // 33: tidemark.v1.Boundaries.RetryBoundary:input_type -> tidemark.v1.RetryBoundaryRequest
+	18, // 34: tidemark.v1.Boundaries.SetQuota:input_type -> tidemark.v1.SetQuotaRequest
+	20, // 35: tidemark.v1.Boundaries.ChangeBoundary:input_type -> tidemark.v1.ChangeBoundaryRequest
+	23, // 36: tidemark.v1.Boundaries.ListHolds:input_type -> tidemark.v1.ListHoldsRequest
+	7,  // 37: tidemark.v1.Boundaries.CreateBoundary:output_type -> tidemark.v1.CreateBoundaryResponse
+	9,  // 38: tidemark.v1.Boundaries.GetBoundary:output_type -> tidemark.v1.GetBoundaryResponse
+	16, // 39: tidemark.v1.Boundaries.ListBoundaries:output_type -> tidemark.v1.ListBoundariesResponse
+	12, // 40: tidemark.v1.Boundaries.DeleteBoundary:output_type -> tidemark.v1.DeleteBoundaryResponse
+	14, // 41: tidemark.v1.Boundaries.RetryBoundary:output_type -> tidemark.v1.RetryBoundaryResponse
+	19, // 42: tidemark.v1.Boundaries.SetQuota:output_type -> tidemark.v1.SetQuotaResponse
+	21, // 43: tidemark.v1.Boundaries.ChangeBoundary:output_type -> tidemark.v1.ChangeBoundaryResponse
+	24, // 44: tidemark.v1.Boundaries.ListHolds:output_type -> tidemark.v1.ListHoldsResponse
+	37, // [37:45] is the sub-list for method output_type
+	29, // [29:37] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_boundaries_proto_init() }

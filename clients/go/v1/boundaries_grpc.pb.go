@@ -47,7 +47,7 @@ type BoundariesClient interface {
 	RetryBoundary(ctx context.Context, in *RetryBoundaryRequest, opts ...grpc.CallOption) (*RetryBoundaryResponse, error)
 	// Limits what a boundary takes. A save beyond the quota gets LIMIT_EXCEEDED and may be repeated after a pause.
 	SetQuota(ctx context.Context, in *SetQuotaRequest, opts ...grpc.CallOption) (*SetQuotaResponse, error)
-	// Changes a boundary's description or retention. Without `confirm`, a tighter retention only reports what it would remove.
+	// Changes a boundary's description or retention. A change that needs `confirm` and lacks it only reports what it would remove.
 	ChangeBoundary(ctx context.Context, in *ChangeBoundaryRequest, opts ...grpc.CallOption) (*ChangeBoundaryResponse, error)
 	// Lists what keeps retention from removing events.
 	ListHolds(ctx context.Context, in *ListHoldsRequest, opts ...grpc.CallOption) (*ListHoldsResponse, error)
@@ -159,7 +159,7 @@ type BoundariesServer interface {
 	RetryBoundary(context.Context, *RetryBoundaryRequest) (*RetryBoundaryResponse, error)
 	// Limits what a boundary takes. A save beyond the quota gets LIMIT_EXCEEDED and may be repeated after a pause.
 	SetQuota(context.Context, *SetQuotaRequest) (*SetQuotaResponse, error)
-	// Changes a boundary's description or retention. Without `confirm`, a tighter retention only reports what it would remove.
+	// Changes a boundary's description or retention. A change that needs `confirm` and lacks it only reports what it would remove.
 	ChangeBoundary(context.Context, *ChangeBoundaryRequest) (*ChangeBoundaryResponse, error)
 	// Lists what keeps retention from removing events.
 	ListHolds(context.Context, *ListHoldsRequest) (*ListHoldsResponse, error)

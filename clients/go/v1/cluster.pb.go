@@ -399,7 +399,10 @@ type AddMember struct {
 	// Random identity of its data directory, 16 bytes; empty if it is not known yet.
 	StoreId []byte `protobuf:"bytes,2,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
 	// Do not promote the node to voter automatically.
-	StaysLearner  bool `protobuf:"varint,3,opt,name=stays_learner,json=staysLearner,proto3" json:"stays_learner,omitempty"`
+	StaysLearner bool `protobuf:"varint,3,opt,name=stays_learner,json=staysLearner,proto3" json:"stays_learner,omitempty"`
+	// The member that has lost its data directory while it moved to this address. The new member takes over its vote, as it does
+	// that of a member with the same address. 0: none.
+	MovedId       uint64 `protobuf:"varint,4,opt,name=moved_id,json=movedId,proto3" json:"moved_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -453,6 +456,13 @@ func (x *AddMember) GetStaysLearner() bool {
 		return x.StaysLearner
 	}
 	return false
+}
+
+func (x *AddMember) GetMovedId() uint64 {
+	if x != nil {
+		return x.MovedId
+	}
+	return 0
 }
 
 // Makes a learner a voter as soon as its log has caught up.
@@ -994,9 +1004,11 @@ type MemberInfo struct {
 	// What its scrub does or waits for; empty if it has none to do.
 	ScrubActivity string `protobuf:"bytes,38,opt,name=scrub_activity,json=scrubActivity,proto3" json:"scrub_activity,omitempty"`
 	// The member was told to drain.
-	Draining      bool `protobuf:"varint,39,opt,name=draining,proto3" json:"draining,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Draining bool `protobuf:"varint,39,opt,name=draining,proto3" json:"draining,omitempty"`
+	// The member leads with a time that nothing has confirmed, so it removes nothing by age.
+	RemovalWaitsForClock bool `protobuf:"varint,40,opt,name=removal_waits_for_clock,json=removalWaitsForClock,proto3" json:"removal_waits_for_clock,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *MemberInfo) Reset() {
@@ -1298,6 +1310,13 @@ func (x *MemberInfo) GetScrubActivity() string {
 func (x *MemberInfo) GetDraining() bool {
 	if x != nil {
 		return x.Draining
+	}
+	return false
+}
+
+func (x *MemberInfo) GetRemovalWaitsForClock() bool {
+	if x != nil {
+		return x.RemovalWaitsForClock
 	}
 	return false
 }
@@ -2254,11 +2273,12 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\btransfer\x18\x05 \x01(\v2\x1f.tidemark.v1.TransferLeadershipH\x00R\btransferB\b\n" +
 	"\x06change\"0\n" +
 	"\x15ChangeMembersResponse\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\"n\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\"\x89\x01\n" +
 	"\tAddMember\x12!\n" +
 	"\fpeer_address\x18\x01 \x01(\tR\vpeerAddress\x12\x19\n" +
 	"\bstore_id\x18\x02 \x01(\fR\astoreId\x12#\n" +
-	"\rstays_learner\x18\x03 \x01(\bR\fstaysLearner\"(\n" +
+	"\rstays_learner\x18\x03 \x01(\bR\fstaysLearner\x12\x19\n" +
+	"\bmoved_id\x18\x04 \x01(\x04R\amovedId\"(\n" +
 	"\rPromoteMember\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\"'\n" +
 	"\fRemoveMember\x12\x17\n" +
@@ -2291,7 +2311,7 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x11quorum_contact_ms\x18\x03 \x01(\x04H\x00R\x0fquorumContactMs\x88\x01\x01\x12\"\n" +
 	"\rwall_clock_ms\x18\x04 \x01(\x04R\vwallClockMs\x12!\n" +
 	"\fundecided_ms\x18\x05 \x01(\x04R\vundecidedMsB\x14\n" +
-	"\x12_quorum_contact_ms\"\x98\f\n" +
+	"\x12_quorum_contact_ms\"\xcf\f\n" +
 	"\n" +
 	"MemberInfo\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12!\n" +
@@ -2338,7 +2358,8 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\fdisk_problem\x18$ \x01(\tR\vdiskProblem\x12\x1a\n" +
 	"\bscrubbed\x18% \x01(\x04R\bscrubbed\x12%\n" +
 	"\x0escrub_activity\x18& \x01(\tR\rscrubActivity\x12\x1a\n" +
-	"\bdraining\x18' \x01(\bR\bdrainingB\x12\n" +
+	"\bdraining\x18' \x01(\bR\bdraining\x125\n" +
+	"\x17removal_waits_for_clock\x18( \x01(\bR\x14removalWaitsForClockB\x12\n" +
 	"\x10_clock_offset_msB\x12\n" +
 	"\x10_stamp_offset_msB\r\n" +
 	"\v_free_bytesB\x1c\n" +

@@ -100,10 +100,11 @@ type EraseRequest struct {
 	Release []string `protobuf:"bytes,5,rep,name=release,proto3" json:"release,omitempty"`
 	// Free text for the audit, such as a ticket number.
 	Reference string `protobuf:"bytes,6,opt,name=reference,proto3" json:"reference,omitempty"`
-	// From the dry run, and required with `confirm`. It includes the time of the dry run: later saves are spared.
+	// From the dry run, and required with `confirm`. It includes the time of the dry run: later saves are spared. It confirms only
+	// a request that changes the fields and the events that the dry run has reported.
 	Id      string `protobuf:"bytes,7,opt,name=id,proto3" json:"id,omitempty"`
 	Confirm bool   `protobuf:"varint,8,opt,name=confirm,proto3" json:"confirm,omitempty"`
-	// Releases all names, for the replay of an erasure that was accepted before.
+	// For the replay of an erasure that was accepted before: releases all names, and takes other events than the dry run had.
 	ReleaseAll    bool `protobuf:"varint,9,opt,name=release_all,json=releaseAll,proto3" json:"release_all,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -270,7 +271,7 @@ type Erasure struct {
 	// What was changed so far; in a dry run, what would be.
 	Events   uint64 `protobuf:"varint,10,opt,name=events,proto3" json:"events,omitempty"`
 	Contexts uint64 `protobuf:"varint,11,opt,name=contexts,proto3" json:"contexts,omitempty"`
-	// Pending events whose `fire_if` uses an erased name.
+	// Pending events that match and compare an erased name in their `fire_if`, or whose `fire_if` would match other events.
 	DroppedEvents uint64 `protobuf:"varint,12,opt,name=dropped_events,json=droppedEvents,proto3" json:"dropped_events,omitempty"`
 	ParkedReasons uint64 `protobuf:"varint,13,opt,name=parked_reasons,json=parkedReasons,proto3" json:"parked_reasons,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -405,7 +406,11 @@ type ErasureReport struct {
 	// At most 1,000.
 	Removed []*RemovedField `protobuf:"bytes,2,rep,name=removed,proto3" json:"removed,omitempty"`
 	// Places that are kept although they contain a removed value, such as `field note` or `group mailer`. At most 1,000.
-	Kept          []string `protobuf:"bytes,3,rep,name=kept,proto3" json:"kept,omitempty"`
+	Kept []string `protobuf:"bytes,3,rep,name=kept,proto3" json:"kept,omitempty"`
+	// Matching events that keep their fields, because they were saved after `Erasure.until`.
+	Spared uint64 `protobuf:"varint,4,opt,name=spared,proto3" json:"spared,omitempty"`
+	// What this call has changed; in a dry run, what it would.
+	Changed       *ErasureCounts `protobuf:"bytes,5,opt,name=changed,proto3" json:"changed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -461,6 +466,89 @@ func (x *ErasureReport) GetKept() []string {
 	return nil
 }
 
+func (x *ErasureReport) GetSpared() uint64 {
+	if x != nil {
+		return x.Spared
+	}
+	return 0
+}
+
+func (x *ErasureReport) GetChanged() *ErasureCounts {
+	if x != nil {
+		return x.Changed
+	}
+	return nil
+}
+
+// As the fields of `Erasure`.
+type ErasureCounts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Events        uint64                 `protobuf:"varint,1,opt,name=events,proto3" json:"events,omitempty"`
+	Contexts      uint64                 `protobuf:"varint,2,opt,name=contexts,proto3" json:"contexts,omitempty"`
+	DroppedEvents uint64                 `protobuf:"varint,3,opt,name=dropped_events,json=droppedEvents,proto3" json:"dropped_events,omitempty"`
+	ParkedReasons uint64                 `protobuf:"varint,4,opt,name=parked_reasons,json=parkedReasons,proto3" json:"parked_reasons,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ErasureCounts) Reset() {
+	*x = ErasureCounts{}
+	mi := &file_tidemark_v1_erasures_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ErasureCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ErasureCounts) ProtoMessage() {}
+
+func (x *ErasureCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_erasures_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ErasureCounts.ProtoReflect.Descriptor instead.
+func (*ErasureCounts) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_erasures_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ErasureCounts) GetEvents() uint64 {
+	if x != nil {
+		return x.Events
+	}
+	return 0
+}
+
+func (x *ErasureCounts) GetContexts() uint64 {
+	if x != nil {
+		return x.Contexts
+	}
+	return 0
+}
+
+func (x *ErasureCounts) GetDroppedEvents() uint64 {
+	if x != nil {
+		return x.DroppedEvents
+	}
+	return 0
+}
+
+func (x *ErasureCounts) GetParkedReasons() uint64 {
+	if x != nil {
+		return x.ParkedReasons
+	}
+	return 0
+}
+
 type RemovedField struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -473,7 +561,7 @@ type RemovedField struct {
 
 func (x *RemovedField) Reset() {
 	*x = RemovedField{}
-	mi := &file_tidemark_v1_erasures_proto_msgTypes[4]
+	mi := &file_tidemark_v1_erasures_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -485,7 +573,7 @@ func (x *RemovedField) String() string {
 func (*RemovedField) ProtoMessage() {}
 
 func (x *RemovedField) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_erasures_proto_msgTypes[4]
+	mi := &file_tidemark_v1_erasures_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -498,7 +586,7 @@ func (x *RemovedField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovedField.ProtoReflect.Descriptor instead.
 func (*RemovedField) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_erasures_proto_rawDescGZIP(), []int{4}
+	return file_tidemark_v1_erasures_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RemovedField) GetName() string {
@@ -537,7 +625,7 @@ type ListErasuresRequest struct {
 
 func (x *ListErasuresRequest) Reset() {
 	*x = ListErasuresRequest{}
-	mi := &file_tidemark_v1_erasures_proto_msgTypes[5]
+	mi := &file_tidemark_v1_erasures_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -549,7 +637,7 @@ func (x *ListErasuresRequest) String() string {
 func (*ListErasuresRequest) ProtoMessage() {}
 
 func (x *ListErasuresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_erasures_proto_msgTypes[5]
+	mi := &file_tidemark_v1_erasures_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -562,7 +650,7 @@ func (x *ListErasuresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListErasuresRequest.ProtoReflect.Descriptor instead.
 func (*ListErasuresRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_erasures_proto_rawDescGZIP(), []int{5}
+	return file_tidemark_v1_erasures_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListErasuresRequest) GetBoundary() string {
@@ -604,7 +692,7 @@ type ListErasuresResponse struct {
 
 func (x *ListErasuresResponse) Reset() {
 	*x = ListErasuresResponse{}
-	mi := &file_tidemark_v1_erasures_proto_msgTypes[6]
+	mi := &file_tidemark_v1_erasures_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -616,7 +704,7 @@ func (x *ListErasuresResponse) String() string {
 func (*ListErasuresResponse) ProtoMessage() {}
 
 func (x *ListErasuresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_erasures_proto_msgTypes[6]
+	mi := &file_tidemark_v1_erasures_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -629,7 +717,7 @@ func (x *ListErasuresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListErasuresResponse.ProtoReflect.Descriptor instead.
 func (*ListErasuresResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_erasures_proto_rawDescGZIP(), []int{6}
+	return file_tidemark_v1_erasures_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListErasuresResponse) GetErasures() []*Erasure {
@@ -682,11 +770,18 @@ const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	" \x01(\x04R\x06events\x12\x1a\n" +
 	"\bcontexts\x18\v \x01(\x04R\bcontexts\x12%\n" +
 	"\x0edropped_events\x18\f \x01(\x04R\rdroppedEvents\x12%\n" +
-	"\x0eparked_reasons\x18\r \x01(\x04R\rparkedReasons\"r\n" +
+	"\x0eparked_reasons\x18\r \x01(\x04R\rparkedReasons\"\xc0\x01\n" +
 	"\rErasureReport\x12\x18\n" +
 	"\amatches\x18\x01 \x01(\x04R\amatches\x123\n" +
 	"\aremoved\x18\x02 \x03(\v2\x19.tidemark.v1.RemovedFieldR\aremoved\x12\x12\n" +
-	"\x04kept\x18\x03 \x03(\tR\x04kept\"j\n" +
+	"\x04kept\x18\x03 \x03(\tR\x04kept\x12\x16\n" +
+	"\x06spared\x18\x04 \x01(\x04R\x06spared\x124\n" +
+	"\achanged\x18\x05 \x01(\v2\x1a.tidemark.v1.ErasureCountsR\achanged\"\x91\x01\n" +
+	"\rErasureCounts\x12\x16\n" +
+	"\x06events\x18\x01 \x01(\x04R\x06events\x12\x1a\n" +
+	"\bcontexts\x18\x02 \x01(\x04R\bcontexts\x12%\n" +
+	"\x0edropped_events\x18\x03 \x01(\x04R\rdroppedEvents\x12%\n" +
+	"\x0eparked_reasons\x18\x04 \x01(\x04R\rparkedReasons\"j\n" +
 	"\fRemovedField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06events\x18\x02 \x01(\x04R\x06events\x12.\n" +
@@ -724,39 +819,41 @@ func file_tidemark_v1_erasures_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemark_v1_erasures_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tidemark_v1_erasures_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_tidemark_v1_erasures_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_tidemark_v1_erasures_proto_goTypes = []any{
 	(ErasureState)(0),             // 0: tidemark.v1.ErasureState
 	(*EraseRequest)(nil),          // 1: tidemark.v1.EraseRequest
 	(*EraseResponse)(nil),         // 2: tidemark.v1.EraseResponse
 	(*Erasure)(nil),               // 3: tidemark.v1.Erasure
 	(*ErasureReport)(nil),         // 4: tidemark.v1.ErasureReport
-	(*RemovedField)(nil),          // 5: tidemark.v1.RemovedField
-	(*ListErasuresRequest)(nil),   // 6: tidemark.v1.ListErasuresRequest
-	(*ListErasuresResponse)(nil),  // 7: tidemark.v1.ListErasuresResponse
-	(*Query)(nil),                 // 8: tidemark.v1.Query
-	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
-	(*ReadConsistency)(nil),       // 10: tidemark.v1.ReadConsistency
+	(*ErasureCounts)(nil),         // 5: tidemark.v1.ErasureCounts
+	(*RemovedField)(nil),          // 6: tidemark.v1.RemovedField
+	(*ListErasuresRequest)(nil),   // 7: tidemark.v1.ListErasuresRequest
+	(*ListErasuresResponse)(nil),  // 8: tidemark.v1.ListErasuresResponse
+	(*Query)(nil),                 // 9: tidemark.v1.Query
+	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
+	(*ReadConsistency)(nil),       // 11: tidemark.v1.ReadConsistency
 }
 var file_tidemark_v1_erasures_proto_depIdxs = []int32{
-	8,  // 0: tidemark.v1.EraseRequest.query:type_name -> tidemark.v1.Query
+	9,  // 0: tidemark.v1.EraseRequest.query:type_name -> tidemark.v1.Query
 	3,  // 1: tidemark.v1.EraseResponse.erasure:type_name -> tidemark.v1.Erasure
 	4,  // 2: tidemark.v1.EraseResponse.report:type_name -> tidemark.v1.ErasureReport
 	0,  // 3: tidemark.v1.Erasure.state:type_name -> tidemark.v1.ErasureState
-	9,  // 4: tidemark.v1.Erasure.until:type_name -> google.protobuf.Timestamp
-	9,  // 5: tidemark.v1.Erasure.finished_at:type_name -> google.protobuf.Timestamp
-	5,  // 6: tidemark.v1.ErasureReport.removed:type_name -> tidemark.v1.RemovedField
-	10, // 7: tidemark.v1.ListErasuresRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	3,  // 8: tidemark.v1.ListErasuresResponse.erasures:type_name -> tidemark.v1.Erasure
-	1,  // 9: tidemark.v1.Erasures.Erase:input_type -> tidemark.v1.EraseRequest
-	6,  // 10: tidemark.v1.Erasures.ListErasures:input_type -> tidemark.v1.ListErasuresRequest
-	2,  // 11: tidemark.v1.Erasures.Erase:output_type -> tidemark.v1.EraseResponse
-	7,  // 12: tidemark.v1.Erasures.ListErasures:output_type -> tidemark.v1.ListErasuresResponse
-	11, // [11:13] is the sub-list for method output_type
-	9,  // [9:11] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	10, // 4: tidemark.v1.Erasure.until:type_name -> google.protobuf.Timestamp
+	10, // 5: tidemark.v1.Erasure.finished_at:type_name -> google.protobuf.Timestamp
+	6,  // 6: tidemark.v1.ErasureReport.removed:type_name -> tidemark.v1.RemovedField
+	5,  // 7: tidemark.v1.ErasureReport.changed:type_name -> tidemark.v1.ErasureCounts
+	11, // 8: tidemark.v1.ListErasuresRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	3,  // 9: tidemark.v1.ListErasuresResponse.erasures:type_name -> tidemark.v1.Erasure
+	1,  // 10: tidemark.v1.Erasures.Erase:input_type -> tidemark.v1.EraseRequest
+	7,  // 11: tidemark.v1.Erasures.ListErasures:input_type -> tidemark.v1.ListErasuresRequest
+	2,  // 12: tidemark.v1.Erasures.Erase:output_type -> tidemark.v1.EraseResponse
+	8,  // 13: tidemark.v1.Erasures.ListErasures:output_type -> tidemark.v1.ListErasuresResponse
+	12, // [12:14] is the sub-list for method output_type
+	10, // [10:12] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_erasures_proto_init() }
@@ -771,7 +868,7 @@ func file_tidemark_v1_erasures_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_erasures_proto_rawDesc), len(file_tidemark_v1_erasures_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -2565,8 +2565,10 @@ type GetServerInfoResponse struct {
 	Limits    *Limits                `protobuf:"bytes,6,opt,name=limits,proto3" json:"limits,omitempty"`
 	// Send it as the metadata `tidemark-cluster-identity`, and nodes of other clusters refuse the call.
 	ClusterIdentity string `protobuf:"bytes,7,opt,name=cluster_identity,json=clusterIdentity,proto3" json:"cluster_identity,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The clusters whose state this one began with, by a restore or `force-new`, the oldest first.
+	Ancestors     []*Ancestor `protobuf:"bytes,8,rep,name=ancestors,proto3" json:"ancestors,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetServerInfoResponse) Reset() {
@@ -2648,6 +2650,75 @@ func (x *GetServerInfoResponse) GetClusterIdentity() string {
 	return ""
 }
 
+func (x *GetServerInfoResponse) GetAncestors() []*Ancestor {
+	if x != nil {
+		return x.Ancestors
+	}
+	return nil
+}
+
+// A position of this cluster has survived if its `prepare_position` is at most `last_event_id`.
+type Ancestor struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	ClusterIdentity string                 `protobuf:"bytes,1,opt,name=cluster_identity,json=clusterIdentity,proto3" json:"cluster_identity,omitempty"`
+	LastEventId     uint64                 `protobuf:"varint,2,opt,name=last_event_id,json=lastEventId,proto3" json:"last_event_id,omitempty"`
+	// Its replicated clock at that point.
+	ClockMs       uint64 `protobuf:"varint,3,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ancestor) Reset() {
+	*x = Ancestor{}
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ancestor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ancestor) ProtoMessage() {}
+
+func (x *Ancestor) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ancestor.ProtoReflect.Descriptor instead.
+func (*Ancestor) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *Ancestor) GetClusterIdentity() string {
+	if x != nil {
+		return x.ClusterIdentity
+	}
+	return ""
+}
+
+func (x *Ancestor) GetLastEventId() uint64 {
+	if x != nil {
+		return x.LastEventId
+	}
+	return 0
+}
+
+func (x *Ancestor) GetClockMs() uint64 {
+	if x != nil {
+		return x.ClockMs
+	}
+	return 0
+}
+
 type Limits struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	MaxEventBytes    uint64                 `protobuf:"varint,1,opt,name=max_event_bytes,json=maxEventBytes,proto3" json:"max_event_bytes,omitempty"`
@@ -2666,7 +2737,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[34]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2678,7 +2749,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[34]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2691,7 +2762,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{34}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Limits) GetMaxEventBytes() uint64 {
@@ -2982,7 +3053,7 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\apayload\x18\x01 \x01(\fR\apayload\"(\n" +
 	"\fPingResponse\x12\x18\n" +
 	"\apayload\x18\x01 \x01(\fR\apayload\"\x16\n" +
-	"\x14GetServerInfoRequest\"\xf6\x01\n" +
+	"\x14GetServerInfoRequest\"\xab\x02\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12\x1d\n" +
@@ -2991,7 +3062,12 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\x06engine\x18\x04 \x01(\tR\x06engine\x12\x1b\n" +
 	"\tuptime_ms\x18\x05 \x01(\x04R\buptimeMs\x12+\n" +
 	"\x06limits\x18\x06 \x01(\v2\x13.tidemark.v1.LimitsR\x06limits\x12)\n" +
-	"\x10cluster_identity\x18\a \x01(\tR\x0fclusterIdentity\"\xdb\x02\n" +
+	"\x10cluster_identity\x18\a \x01(\tR\x0fclusterIdentity\x123\n" +
+	"\tancestors\x18\b \x03(\v2\x15.tidemark.v1.AncestorR\tancestors\"t\n" +
+	"\bAncestor\x12)\n" +
+	"\x10cluster_identity\x18\x01 \x01(\tR\x0fclusterIdentity\x12\"\n" +
+	"\rlast_event_id\x18\x02 \x01(\x04R\vlastEventId\x12\x19\n" +
+	"\bclock_ms\x18\x03 \x01(\x04R\aclockMs\"\xdb\x02\n" +
 	"\x06Limits\x12&\n" +
 	"\x0fmax_event_bytes\x18\x01 \x01(\x04R\rmaxEventBytes\x12$\n" +
 	"\x0emax_save_bytes\x18\x02 \x01(\x04R\fmaxSaveBytes\x12-\n" +
@@ -3032,7 +3108,7 @@ func file_tidemark_v1_event_store_proto_rawDescGZIP() []byte {
 	return file_tidemark_v1_event_store_proto_rawDescData
 }
 
-var file_tidemark_v1_event_store_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_tidemark_v1_event_store_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_tidemark_v1_event_store_proto_goTypes = []any{
 	(*EventToSave)(nil),                 // 0: tidemark.v1.EventToSave
 	(*SaveEventsRequest)(nil),           // 1: tidemark.v1.SaveEventsRequest
@@ -3068,123 +3144,125 @@ var file_tidemark_v1_event_store_proto_goTypes = []any{
 	(*PingResponse)(nil),                // 31: tidemark.v1.PingResponse
 	(*GetServerInfoRequest)(nil),        // 32: tidemark.v1.GetServerInfoRequest
 	(*GetServerInfoResponse)(nil),       // 33: tidemark.v1.GetServerInfoResponse
-	(*Limits)(nil),                      // 34: tidemark.v1.Limits
-	(*Attribute)(nil),                   // 35: tidemark.v1.Attribute
-	(*Observation)(nil),                 // 36: tidemark.v1.Observation
-	(*Position)(nil),                    // 37: tidemark.v1.Position
-	(*Error)(nil),                       // 38: tidemark.v1.Error
-	(*timestamppb.Timestamp)(nil),       // 39: google.protobuf.Timestamp
-	(*Query)(nil),                       // 40: tidemark.v1.Query
-	(Direction)(0),                      // 41: tidemark.v1.Direction
-	(*ReadConsistency)(nil),             // 42: tidemark.v1.ReadConsistency
-	(*Criterion)(nil),                   // 43: tidemark.v1.Criterion
-	(*Tag)(nil),                         // 44: tidemark.v1.Tag
+	(*Ancestor)(nil),                    // 34: tidemark.v1.Ancestor
+	(*Limits)(nil),                      // 35: tidemark.v1.Limits
+	(*Attribute)(nil),                   // 36: tidemark.v1.Attribute
+	(*Observation)(nil),                 // 37: tidemark.v1.Observation
+	(*Position)(nil),                    // 38: tidemark.v1.Position
+	(*Error)(nil),                       // 39: tidemark.v1.Error
+	(*timestamppb.Timestamp)(nil),       // 40: google.protobuf.Timestamp
+	(*Query)(nil),                       // 41: tidemark.v1.Query
+	(Direction)(0),                      // 42: tidemark.v1.Direction
+	(*ReadConsistency)(nil),             // 43: tidemark.v1.ReadConsistency
+	(*Criterion)(nil),                   // 44: tidemark.v1.Criterion
+	(*Tag)(nil),                         // 45: tidemark.v1.Tag
 }
 var file_tidemark_v1_event_store_proto_depIdxs = []int32{
-	35, // 0: tidemark.v1.EventToSave.attributes:type_name -> tidemark.v1.Attribute
-	36, // 1: tidemark.v1.EventToSave.fire_if:type_name -> tidemark.v1.Observation
+	36, // 0: tidemark.v1.EventToSave.attributes:type_name -> tidemark.v1.Attribute
+	37, // 1: tidemark.v1.EventToSave.fire_if:type_name -> tidemark.v1.Observation
 	0,  // 2: tidemark.v1.SaveEventsRequest.events:type_name -> tidemark.v1.EventToSave
-	36, // 3: tidemark.v1.SaveEventsRequest.consistency:type_name -> tidemark.v1.Observation
+	37, // 3: tidemark.v1.SaveEventsRequest.consistency:type_name -> tidemark.v1.Observation
 	2,  // 4: tidemark.v1.SaveEventsRequest.tracking:type_name -> tidemark.v1.Tracking
-	37, // 5: tidemark.v1.WriteResult.log_position:type_name -> tidemark.v1.Position
+	38, // 5: tidemark.v1.WriteResult.log_position:type_name -> tidemark.v1.Position
 	1,  // 6: tidemark.v1.SaveEventsStreamRequest.save:type_name -> tidemark.v1.SaveEventsRequest
 	3,  // 7: tidemark.v1.SaveEventsStreamResponse.written:type_name -> tidemark.v1.WriteResult
-	38, // 8: tidemark.v1.SaveEventsStreamResponse.error:type_name -> tidemark.v1.Error
-	37, // 9: tidemark.v1.Event.position:type_name -> tidemark.v1.Position
-	35, // 10: tidemark.v1.Event.attributes:type_name -> tidemark.v1.Attribute
-	39, // 11: tidemark.v1.Event.date_created:type_name -> google.protobuf.Timestamp
-	39, // 12: tidemark.v1.Event.date_appended:type_name -> google.protobuf.Timestamp
-	39, // 13: tidemark.v1.Event.expires_at:type_name -> google.protobuf.Timestamp
+	39, // 8: tidemark.v1.SaveEventsStreamResponse.error:type_name -> tidemark.v1.Error
+	38, // 9: tidemark.v1.Event.position:type_name -> tidemark.v1.Position
+	36, // 10: tidemark.v1.Event.attributes:type_name -> tidemark.v1.Attribute
+	40, // 11: tidemark.v1.Event.date_created:type_name -> google.protobuf.Timestamp
+	40, // 12: tidemark.v1.Event.date_appended:type_name -> google.protobuf.Timestamp
+	40, // 13: tidemark.v1.Event.expires_at:type_name -> google.protobuf.Timestamp
 	7,  // 14: tidemark.v1.Event.condition:type_name -> tidemark.v1.Condition
-	36, // 15: tidemark.v1.Condition.fire_if:type_name -> tidemark.v1.Observation
-	40, // 16: tidemark.v1.GetEventsRequest.query:type_name -> tidemark.v1.Query
-	37, // 17: tidemark.v1.GetEventsRequest.from_position:type_name -> tidemark.v1.Position
-	41, // 18: tidemark.v1.GetEventsRequest.direction:type_name -> tidemark.v1.Direction
-	42, // 19: tidemark.v1.GetEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	37, // 15: tidemark.v1.Condition.fire_if:type_name -> tidemark.v1.Observation
+	41, // 16: tidemark.v1.GetEventsRequest.query:type_name -> tidemark.v1.Query
+	38, // 17: tidemark.v1.GetEventsRequest.from_position:type_name -> tidemark.v1.Position
+	42, // 18: tidemark.v1.GetEventsRequest.direction:type_name -> tidemark.v1.Direction
+	43, // 19: tidemark.v1.GetEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
 	6,  // 20: tidemark.v1.GetEventsResponse.events:type_name -> tidemark.v1.Event
-	37, // 21: tidemark.v1.GetEventsResponse.next_position:type_name -> tidemark.v1.Position
-	37, // 22: tidemark.v1.GetEventsResponse.context_position:type_name -> tidemark.v1.Position
+	38, // 21: tidemark.v1.GetEventsResponse.next_position:type_name -> tidemark.v1.Position
+	38, // 22: tidemark.v1.GetEventsResponse.context_position:type_name -> tidemark.v1.Position
 	29, // 23: tidemark.v1.GetEventsResponse.read_state:type_name -> tidemark.v1.ReadState
-	40, // 24: tidemark.v1.ReadEventsRequest.query:type_name -> tidemark.v1.Query
-	37, // 25: tidemark.v1.ReadEventsRequest.from_position:type_name -> tidemark.v1.Position
-	41, // 26: tidemark.v1.ReadEventsRequest.direction:type_name -> tidemark.v1.Direction
-	42, // 27: tidemark.v1.ReadEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	41, // 24: tidemark.v1.ReadEventsRequest.query:type_name -> tidemark.v1.Query
+	38, // 25: tidemark.v1.ReadEventsRequest.from_position:type_name -> tidemark.v1.Position
+	42, // 26: tidemark.v1.ReadEventsRequest.direction:type_name -> tidemark.v1.Direction
+	43, // 27: tidemark.v1.ReadEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
 	6,  // 28: tidemark.v1.ReadEventsResponse.events:type_name -> tidemark.v1.Event
-	37, // 29: tidemark.v1.ReadEventsResponse.next_position:type_name -> tidemark.v1.Position
-	37, // 30: tidemark.v1.ReadEventsResponse.context_position:type_name -> tidemark.v1.Position
+	38, // 29: tidemark.v1.ReadEventsResponse.next_position:type_name -> tidemark.v1.Position
+	38, // 30: tidemark.v1.ReadEventsResponse.context_position:type_name -> tidemark.v1.Position
 	29, // 31: tidemark.v1.ReadEventsResponse.read_state:type_name -> tidemark.v1.ReadState
-	40, // 32: tidemark.v1.CountEventsRequest.query:type_name -> tidemark.v1.Query
-	37, // 33: tidemark.v1.CountEventsRequest.from_position:type_name -> tidemark.v1.Position
-	37, // 34: tidemark.v1.CountEventsRequest.until_position:type_name -> tidemark.v1.Position
-	42, // 35: tidemark.v1.CountEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	37, // 36: tidemark.v1.CountEventsResponse.next_position:type_name -> tidemark.v1.Position
-	37, // 37: tidemark.v1.CountEventsResponse.head_position:type_name -> tidemark.v1.Position
+	41, // 32: tidemark.v1.CountEventsRequest.query:type_name -> tidemark.v1.Query
+	38, // 33: tidemark.v1.CountEventsRequest.from_position:type_name -> tidemark.v1.Position
+	38, // 34: tidemark.v1.CountEventsRequest.until_position:type_name -> tidemark.v1.Position
+	43, // 35: tidemark.v1.CountEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	38, // 36: tidemark.v1.CountEventsResponse.next_position:type_name -> tidemark.v1.Position
+	38, // 37: tidemark.v1.CountEventsResponse.head_position:type_name -> tidemark.v1.Position
 	29, // 38: tidemark.v1.CountEventsResponse.read_state:type_name -> tidemark.v1.ReadState
-	43, // 39: tidemark.v1.GetLatestByCriteriaRequest.criteria:type_name -> tidemark.v1.Criterion
-	42, // 40: tidemark.v1.GetLatestByCriteriaRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	37, // 41: tidemark.v1.GetLatestByCriteriaRequest.until_position:type_name -> tidemark.v1.Position
+	44, // 39: tidemark.v1.GetLatestByCriteriaRequest.criteria:type_name -> tidemark.v1.Criterion
+	43, // 40: tidemark.v1.GetLatestByCriteriaRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	38, // 41: tidemark.v1.GetLatestByCriteriaRequest.until_position:type_name -> tidemark.v1.Position
 	16, // 42: tidemark.v1.GetLatestByCriteriaResponse.results:type_name -> tidemark.v1.LatestEvent
-	37, // 43: tidemark.v1.GetLatestByCriteriaResponse.context_position:type_name -> tidemark.v1.Position
+	38, // 43: tidemark.v1.GetLatestByCriteriaResponse.context_position:type_name -> tidemark.v1.Position
 	29, // 44: tidemark.v1.GetLatestByCriteriaResponse.read_state:type_name -> tidemark.v1.ReadState
 	6,  // 45: tidemark.v1.LatestEvent.event:type_name -> tidemark.v1.Event
-	42, // 46: tidemark.v1.GetWriteContextRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	36, // 47: tidemark.v1.GetWriteContextResponse.observations:type_name -> tidemark.v1.Observation
+	43, // 46: tidemark.v1.GetWriteContextRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	37, // 47: tidemark.v1.GetWriteContextResponse.observations:type_name -> tidemark.v1.Observation
 	29, // 48: tidemark.v1.GetWriteContextResponse.read_state:type_name -> tidemark.v1.ReadState
-	42, // 49: tidemark.v1.GetWriteResultRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	43, // 49: tidemark.v1.GetWriteResultRequest.consistency:type_name -> tidemark.v1.ReadConsistency
 	3,  // 50: tidemark.v1.GetWriteResultResponse.written:type_name -> tidemark.v1.WriteResult
 	29, // 51: tidemark.v1.GetWriteResultResponse.read_state:type_name -> tidemark.v1.ReadState
-	37, // 52: tidemark.v1.GetDependentsRequest.position:type_name -> tidemark.v1.Position
-	37, // 53: tidemark.v1.GetDependentsRequest.from_position:type_name -> tidemark.v1.Position
-	42, // 54: tidemark.v1.GetDependentsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	38, // 52: tidemark.v1.GetDependentsRequest.position:type_name -> tidemark.v1.Position
+	38, // 53: tidemark.v1.GetDependentsRequest.from_position:type_name -> tidemark.v1.Position
+	43, // 54: tidemark.v1.GetDependentsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
 	23, // 55: tidemark.v1.GetDependentsResponse.dependents:type_name -> tidemark.v1.Dependent
-	37, // 56: tidemark.v1.GetDependentsResponse.next_position:type_name -> tidemark.v1.Position
+	38, // 56: tidemark.v1.GetDependentsResponse.next_position:type_name -> tidemark.v1.Position
 	29, // 57: tidemark.v1.GetDependentsResponse.read_state:type_name -> tidemark.v1.ReadState
-	37, // 58: tidemark.v1.Dependent.position:type_name -> tidemark.v1.Position
+	38, // 58: tidemark.v1.Dependent.position:type_name -> tidemark.v1.Position
 	6,  // 59: tidemark.v1.Dependent.event:type_name -> tidemark.v1.Event
-	42, // 60: tidemark.v1.GetTrackingRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	43, // 60: tidemark.v1.GetTrackingRequest.consistency:type_name -> tidemark.v1.ReadConsistency
 	2,  // 61: tidemark.v1.GetTrackingResponse.tracking:type_name -> tidemark.v1.Tracking
 	29, // 62: tidemark.v1.GetTrackingResponse.read_state:type_name -> tidemark.v1.ReadState
-	40, // 63: tidemark.v1.ExplainQueryRequest.query:type_name -> tidemark.v1.Query
-	42, // 64: tidemark.v1.ExplainQueryRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	41, // 63: tidemark.v1.ExplainQueryRequest.query:type_name -> tidemark.v1.Query
+	43, // 64: tidemark.v1.ExplainQueryRequest.consistency:type_name -> tidemark.v1.ReadConsistency
 	28, // 65: tidemark.v1.ExplainQueryResponse.plans:type_name -> tidemark.v1.CriterionPlan
-	37, // 66: tidemark.v1.ExplainQueryResponse.latest_position:type_name -> tidemark.v1.Position
+	38, // 66: tidemark.v1.ExplainQueryResponse.latest_position:type_name -> tidemark.v1.Position
 	29, // 67: tidemark.v1.ExplainQueryResponse.read_state:type_name -> tidemark.v1.ReadState
-	43, // 68: tidemark.v1.CriterionPlan.criterion:type_name -> tidemark.v1.Criterion
-	44, // 69: tidemark.v1.CriterionPlan.filters:type_name -> tidemark.v1.Tag
-	37, // 70: tidemark.v1.ReadState.head_position:type_name -> tidemark.v1.Position
-	37, // 71: tidemark.v1.ReadState.removed_to:type_name -> tidemark.v1.Position
-	34, // 72: tidemark.v1.GetServerInfoResponse.limits:type_name -> tidemark.v1.Limits
-	1,  // 73: tidemark.v1.EventStore.SaveEvents:input_type -> tidemark.v1.SaveEventsRequest
-	4,  // 74: tidemark.v1.EventStore.SaveEventsStream:input_type -> tidemark.v1.SaveEventsStreamRequest
-	8,  // 75: tidemark.v1.EventStore.GetEvents:input_type -> tidemark.v1.GetEventsRequest
-	10, // 76: tidemark.v1.EventStore.ReadEvents:input_type -> tidemark.v1.ReadEventsRequest
-	12, // 77: tidemark.v1.EventStore.CountEvents:input_type -> tidemark.v1.CountEventsRequest
-	14, // 78: tidemark.v1.EventStore.GetLatestByCriteria:input_type -> tidemark.v1.GetLatestByCriteriaRequest
-	17, // 79: tidemark.v1.EventStore.GetWriteContext:input_type -> tidemark.v1.GetWriteContextRequest
-	19, // 80: tidemark.v1.EventStore.GetWriteResult:input_type -> tidemark.v1.GetWriteResultRequest
-	21, // 81: tidemark.v1.EventStore.GetDependents:input_type -> tidemark.v1.GetDependentsRequest
-	24, // 82: tidemark.v1.EventStore.GetTracking:input_type -> tidemark.v1.GetTrackingRequest
-	26, // 83: tidemark.v1.EventStore.ExplainQuery:input_type -> tidemark.v1.ExplainQueryRequest
-	30, // 84: tidemark.v1.EventStore.Ping:input_type -> tidemark.v1.PingRequest
-	32, // 85: tidemark.v1.EventStore.GetServerInfo:input_type -> tidemark.v1.GetServerInfoRequest
-	3,  // 86: tidemark.v1.EventStore.SaveEvents:output_type -> tidemark.v1.WriteResult
-	5,  // 87: tidemark.v1.EventStore.SaveEventsStream:output_type -> tidemark.v1.SaveEventsStreamResponse
-	9,  // 88: tidemark.v1.EventStore.GetEvents:output_type -> tidemark.v1.GetEventsResponse
-	11, // 89: tidemark.v1.EventStore.ReadEvents:output_type -> tidemark.v1.ReadEventsResponse
-	13, // 90: tidemark.v1.EventStore.CountEvents:output_type -> tidemark.v1.CountEventsResponse
-	15, // 91: tidemark.v1.EventStore.GetLatestByCriteria:output_type -> tidemark.v1.GetLatestByCriteriaResponse
-	18, // 92: tidemark.v1.EventStore.GetWriteContext:output_type -> tidemark.v1.GetWriteContextResponse
-	20, // 93: tidemark.v1.EventStore.GetWriteResult:output_type -> tidemark.v1.GetWriteResultResponse
-	22, // 94: tidemark.v1.EventStore.GetDependents:output_type -> tidemark.v1.GetDependentsResponse
-	25, // 95: tidemark.v1.EventStore.GetTracking:output_type -> tidemark.v1.GetTrackingResponse
-	27, // 96: tidemark.v1.EventStore.ExplainQuery:output_type -> tidemark.v1.ExplainQueryResponse
-	31, // 97: tidemark.v1.EventStore.Ping:output_type -> tidemark.v1.PingResponse
-	33, // 98: tidemark.v1.EventStore.GetServerInfo:output_type -> tidemark.v1.GetServerInfoResponse
-	86, // [86:99] is the sub-list for method output_type
-	73, // [73:86] is the sub-list for method input_type
-	73, // [73:73] is the sub-list for extension type_name
-	73, // [73:73] is the sub-list for extension extendee
-	0,  // [0:73] is the sub-list for field type_name
+	44, // 68: tidemark.v1.CriterionPlan.criterion:type_name -> tidemark.v1.Criterion
+	45, // 69: tidemark.v1.CriterionPlan.filters:type_name -> tidemark.v1.Tag
+	38, // 70: tidemark.v1.ReadState.head_position:type_name -> tidemark.v1.Position
+	38, // 71: tidemark.v1.ReadState.removed_to:type_name -> tidemark.v1.Position
+	35, // 72: tidemark.v1.GetServerInfoResponse.limits:type_name -> tidemark.v1.Limits
+	34, // 73: tidemark.v1.GetServerInfoResponse.ancestors:type_name -> tidemark.v1.Ancestor
+	1,  // 74: tidemark.v1.EventStore.SaveEvents:input_type -> tidemark.v1.SaveEventsRequest
+	4,  // 75: tidemark.v1.EventStore.SaveEventsStream:input_type -> tidemark.v1.SaveEventsStreamRequest
+	8,  // 76: tidemark.v1.EventStore.GetEvents:input_type -> tidemark.v1.GetEventsRequest
+	10, // 77: tidemark.v1.EventStore.ReadEvents:input_type -> tidemark.v1.ReadEventsRequest
+	12, // 78: tidemark.v1.EventStore.CountEvents:input_type -> tidemark.v1.CountEventsRequest
+	14, // 79: tidemark.v1.EventStore.GetLatestByCriteria:input_type -> tidemark.v1.GetLatestByCriteriaRequest
+	17, // 80: tidemark.v1.EventStore.GetWriteContext:input_type -> tidemark.v1.GetWriteContextRequest
+	19, // 81: tidemark.v1.EventStore.GetWriteResult:input_type -> tidemark.v1.GetWriteResultRequest
+	21, // 82: tidemark.v1.EventStore.GetDependents:input_type -> tidemark.v1.GetDependentsRequest
+	24, // 83: tidemark.v1.EventStore.GetTracking:input_type -> tidemark.v1.GetTrackingRequest
+	26, // 84: tidemark.v1.EventStore.ExplainQuery:input_type -> tidemark.v1.ExplainQueryRequest
+	30, // 85: tidemark.v1.EventStore.Ping:input_type -> tidemark.v1.PingRequest
+	32, // 86: tidemark.v1.EventStore.GetServerInfo:input_type -> tidemark.v1.GetServerInfoRequest
+	3,  // 87: tidemark.v1.EventStore.SaveEvents:output_type -> tidemark.v1.WriteResult
+	5,  // 88: tidemark.v1.EventStore.SaveEventsStream:output_type -> tidemark.v1.SaveEventsStreamResponse
+	9,  // 89: tidemark.v1.EventStore.GetEvents:output_type -> tidemark.v1.GetEventsResponse
+	11, // 90: tidemark.v1.EventStore.ReadEvents:output_type -> tidemark.v1.ReadEventsResponse
+	13, // 91: tidemark.v1.EventStore.CountEvents:output_type -> tidemark.v1.CountEventsResponse
+	15, // 92: tidemark.v1.EventStore.GetLatestByCriteria:output_type -> tidemark.v1.GetLatestByCriteriaResponse
+	18, // 93: tidemark.v1.EventStore.GetWriteContext:output_type -> tidemark.v1.GetWriteContextResponse
+	20, // 94: tidemark.v1.EventStore.GetWriteResult:output_type -> tidemark.v1.GetWriteResultResponse
+	22, // 95: tidemark.v1.EventStore.GetDependents:output_type -> tidemark.v1.GetDependentsResponse
+	25, // 96: tidemark.v1.EventStore.GetTracking:output_type -> tidemark.v1.GetTrackingResponse
+	27, // 97: tidemark.v1.EventStore.ExplainQuery:output_type -> tidemark.v1.ExplainQueryResponse
+	31, // 98: tidemark.v1.EventStore.Ping:output_type -> tidemark.v1.PingResponse
+	33, // 99: tidemark.v1.EventStore.GetServerInfo:output_type -> tidemark.v1.GetServerInfoResponse
+	87, // [87:100] is the sub-list for method output_type
+	74, // [74:87] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_event_store_proto_init() }
@@ -3208,7 +3286,7 @@ func file_tidemark_v1_event_store_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_event_store_proto_rawDesc), len(file_tidemark_v1_event_store_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -203,6 +203,9 @@ type CreateGroupRequest struct {
 	Definition *GroupDefinition       `protobuf:"bytes,2,opt,name=definition,proto3" json:"definition,omitempty"`
 	// Delivery starts after this position. (0,0): all events. Absent: new events only. Ignored if the group exists.
 	AfterPosition *Position `protobuf:"bytes,3,opt,name=after_position,json=afterPosition,proto3" json:"after_position,omitempty"`
+	// Allows retention to remove undelivered events as a consequence. Without it, such a request gets INVALID_REQUEST for this field,
+	// with their number, and changes nothing.
+	Confirm       bool `protobuf:"varint,4,opt,name=confirm,proto3" json:"confirm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -258,9 +261,18 @@ func (x *CreateGroupRequest) GetAfterPosition() *Position {
 	return nil
 }
 
+func (x *CreateGroupRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
 type CreateGroupResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// Set if the request lets retention remove events.
+	Removes       *RetentionPreview `protobuf:"bytes,2,opt,name=removes,proto3" json:"removes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -298,6 +310,13 @@ func (*CreateGroupResponse) Descriptor() ([]byte, []int) {
 func (x *CreateGroupResponse) GetGroup() *Group {
 	if x != nil {
 		return x.Group
+	}
+	return nil
+}
+
+func (x *CreateGroupResponse) GetRemoves() *RetentionPreview {
+	if x != nil {
+		return x.Removes
 	}
 	return nil
 }
@@ -554,9 +573,11 @@ func (x *RewindGroupResponse) GetGroup() *Group {
 }
 
 type DeleteGroupRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Boundary      string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
+	Name     string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// As in `CreateGroupRequest`.
+	Confirm       bool `protobuf:"varint,3,opt,name=confirm,proto3" json:"confirm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -605,8 +626,17 @@ func (x *DeleteGroupRequest) GetName() string {
 	return ""
 }
 
+func (x *DeleteGroupRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
 type DeleteGroupResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Set if the request lets retention remove events.
+	Removes       *RetentionPreview `protobuf:"bytes,1,opt,name=removes,proto3" json:"removes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -639,6 +669,13 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
 	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *DeleteGroupResponse) GetRemoves() *RetentionPreview {
+	if x != nil {
+		return x.Removes
+	}
+	return nil
 }
 
 type GetGroupRequest struct {
@@ -1464,8 +1501,10 @@ type PurgeParkedRequest struct {
 	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
 	Group    string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// Both inclusive. Absent: from the first one, to the last one.
-	First         *Position `protobuf:"bytes,3,opt,name=first,proto3" json:"first,omitempty"`
-	Last          *Position `protobuf:"bytes,4,opt,name=last,proto3" json:"last,omitempty"`
+	First *Position `protobuf:"bytes,3,opt,name=first,proto3" json:"first,omitempty"`
+	Last  *Position `protobuf:"bytes,4,opt,name=last,proto3" json:"last,omitempty"`
+	// As in `CreateGroupRequest`. Parked events count as undelivered.
+	Confirm       bool `protobuf:"varint,5,opt,name=confirm,proto3" json:"confirm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1528,9 +1567,18 @@ func (x *PurgeParkedRequest) GetLast() *Position {
 	return nil
 }
 
+func (x *PurgeParkedRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
 type PurgeParkedResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Purged        uint64                 `protobuf:"varint,1,opt,name=purged,proto3" json:"purged,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Purged uint64                 `protobuf:"varint,1,opt,name=purged,proto3" json:"purged,omitempty"`
+	// Set if the request lets retention remove events.
+	Removes       *RetentionPreview `protobuf:"bytes,2,opt,name=removes,proto3" json:"removes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1570,6 +1618,13 @@ func (x *PurgeParkedResponse) GetPurged() uint64 {
 		return x.Purged
 	}
 	return 0
+}
+
+func (x *PurgeParkedResponse) GetRemoves() *RetentionPreview {
+	if x != nil {
+		return x.Removes
+	}
+	return nil
 }
 
 type ConsumeRequest struct {
@@ -1682,6 +1737,7 @@ type ConsumeOpen struct {
 	// The initial credit: the number of events that the node may send.
 	Credit uint32 `protobuf:"varint,4,opt,name=credit,proto3" json:"credit,omitempty"`
 	// If the group named by `group` does not exist, create it with this definition. Absent: the group must exist.
+	// A creation that needs `confirm` is refused; use CreateGroup for it.
 	Create *GroupDefinition `protobuf:"bytes,5,opt,name=create,proto3" json:"create,omitempty"`
 	// Where a newly created group or a fan-out starts, as in CreateGroupRequest.
 	AfterPosition *Position `protobuf:"bytes,6,opt,name=after_position,json=afterPosition,proto3" json:"after_position,omitempty"`
@@ -2545,7 +2601,7 @@ var File_tidemark_v1_groups_proto protoreflect.FileDescriptor
 
 const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\n" +
-	"\x18tidemark/v1/groups.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xb9\x02\n" +
+	"\x18tidemark/v1/groups.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xb9\x02\n" +
 	"\x0fGroupDefinition\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12(\n" +
 	"\x05query\x18\x02 \x01(\v2\x12.tidemark.v1.QueryR\x05query\x12$\n" +
@@ -2555,15 +2611,17 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\x12longest_backoff_ms\x18\x06 \x01(\x04R\x10longestBackoffMs\x12\"\n" +
 	"\rmax_in_flight\x18\a \x01(\rR\vmaxInFlight\x12\x1d\n" +
 	"\n" +
-	"ordered_by\x18\b \x01(\tR\torderedBy\"\xac\x01\n" +
+	"ordered_by\x18\b \x01(\tR\torderedBy\"\xc6\x01\n" +
 	"\x12CreateGroupRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12<\n" +
 	"\n" +
 	"definition\x18\x02 \x01(\v2\x1c.tidemark.v1.GroupDefinitionR\n" +
 	"definition\x12<\n" +
-	"\x0eafter_position\x18\x03 \x01(\v2\x15.tidemark.v1.PositionR\rafterPosition\"?\n" +
+	"\x0eafter_position\x18\x03 \x01(\v2\x15.tidemark.v1.PositionR\rafterPosition\x12\x18\n" +
+	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"x\n" +
 	"\x13CreateGroupResponse\x12(\n" +
-	"\x05group\x18\x01 \x01(\v2\x12.tidemark.v1.GroupR\x05group\"\x8f\x02\n" +
+	"\x05group\x18\x01 \x01(\v2\x12.tidemark.v1.GroupR\x05group\x127\n" +
+	"\aremoves\x18\x02 \x01(\v2\x1d.tidemark.v1.RetentionPreviewR\aremoves\"\x8f\x02\n" +
 	"\x12ChangeGroupRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12$\n" +
@@ -2580,11 +2638,13 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\x0eafter_position\x18\x03 \x01(\v2\x15.tidemark.v1.PositionR\rafterPosition\x120\n" +
 	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"?\n" +
 	"\x13RewindGroupResponse\x12(\n" +
-	"\x05group\x18\x01 \x01(\v2\x12.tidemark.v1.GroupR\x05group\"D\n" +
+	"\x05group\x18\x01 \x01(\v2\x12.tidemark.v1.GroupR\x05group\"^\n" +
 	"\x12DeleteGroupRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\x15\n" +
-	"\x13DeleteGroupResponse\"\x81\x01\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
+	"\aconfirm\x18\x03 \x01(\bR\aconfirm\"N\n" +
+	"\x13DeleteGroupResponse\x127\n" +
+	"\aremoves\x18\x01 \x01(\v2\x1d.tidemark.v1.RetentionPreviewR\aremoves\"\x81\x01\n" +
 	"\x0fGetGroupRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12>\n" +
@@ -2648,14 +2708,16 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\x04last\x18\x04 \x01(\v2\x15.tidemark.v1.PositionR\x04last\"n\n" +
 	"\x14ReplayParkedResponse\x12\x1a\n" +
 	"\breplayed\x18\x01 \x01(\x04R\breplayed\x12:\n" +
-	"\rnext_position\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\fnextPosition\"\x9e\x01\n" +
+	"\rnext_position\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\fnextPosition\"\xb8\x01\n" +
 	"\x12PurgeParkedRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12+\n" +
 	"\x05first\x18\x03 \x01(\v2\x15.tidemark.v1.PositionR\x05first\x12)\n" +
-	"\x04last\x18\x04 \x01(\v2\x15.tidemark.v1.PositionR\x04last\"-\n" +
+	"\x04last\x18\x04 \x01(\v2\x15.tidemark.v1.PositionR\x04last\x12\x18\n" +
+	"\aconfirm\x18\x05 \x01(\bR\aconfirm\"f\n" +
 	"\x13PurgeParkedResponse\x12\x16\n" +
-	"\x06purged\x18\x01 \x01(\x04R\x06purged\"\x98\x01\n" +
+	"\x06purged\x18\x01 \x01(\x04R\x06purged\x127\n" +
+	"\aremoves\x18\x02 \x01(\v2\x1d.tidemark.v1.RetentionPreviewR\aremoves\"\x98\x01\n" +
 	"\x0eConsumeRequest\x12.\n" +
 	"\x04open\x18\x01 \x01(\v2\x18.tidemark.v1.ConsumeOpenH\x00R\x04open\x12\x18\n" +
 	"\x06credit\x18\x02 \x01(\rH\x00R\x06credit\x124\n" +
@@ -2794,82 +2856,86 @@ var file_tidemark_v1_groups_proto_goTypes = []any{
 	(*ConsumeHeartbeat)(nil),      // 37: tidemark.v1.ConsumeHeartbeat
 	(*Query)(nil),                 // 38: tidemark.v1.Query
 	(*Position)(nil),              // 39: tidemark.v1.Position
-	(*timestamppb.Timestamp)(nil), // 40: google.protobuf.Timestamp
-	(*ReadConsistency)(nil),       // 41: tidemark.v1.ReadConsistency
-	(*Event)(nil),                 // 42: tidemark.v1.Event
+	(*RetentionPreview)(nil),      // 40: tidemark.v1.RetentionPreview
+	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
+	(*ReadConsistency)(nil),       // 42: tidemark.v1.ReadConsistency
+	(*Event)(nil),                 // 43: tidemark.v1.Event
 }
 var file_tidemark_v1_groups_proto_depIdxs = []int32{
 	38, // 0: tidemark.v1.GroupDefinition.query:type_name -> tidemark.v1.Query
 	1,  // 1: tidemark.v1.CreateGroupRequest.definition:type_name -> tidemark.v1.GroupDefinition
 	39, // 2: tidemark.v1.CreateGroupRequest.after_position:type_name -> tidemark.v1.Position
 	14, // 3: tidemark.v1.CreateGroupResponse.group:type_name -> tidemark.v1.Group
-	14, // 4: tidemark.v1.ChangeGroupResponse.group:type_name -> tidemark.v1.Group
-	39, // 5: tidemark.v1.RewindGroupRequest.after_position:type_name -> tidemark.v1.Position
-	40, // 6: tidemark.v1.RewindGroupRequest.since:type_name -> google.protobuf.Timestamp
-	14, // 7: tidemark.v1.RewindGroupResponse.group:type_name -> tidemark.v1.Group
-	41, // 8: tidemark.v1.GetGroupRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	14, // 9: tidemark.v1.GetGroupResponse.group:type_name -> tidemark.v1.Group
-	41, // 10: tidemark.v1.ListGroupsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	14, // 11: tidemark.v1.ListGroupsResponse.groups:type_name -> tidemark.v1.Group
-	1,  // 12: tidemark.v1.Group.definition:type_name -> tidemark.v1.GroupDefinition
-	40, // 13: tidemark.v1.Group.created_at:type_name -> google.protobuf.Timestamp
-	39, // 14: tidemark.v1.Group.floor:type_name -> tidemark.v1.Position
-	15, // 15: tidemark.v1.Group.consumers:type_name -> tidemark.v1.Consumer
-	39, // 16: tidemark.v1.ListParkedRequest.from_position:type_name -> tidemark.v1.Position
-	41, // 17: tidemark.v1.ListParkedRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	18, // 18: tidemark.v1.ListParkedResponse.events:type_name -> tidemark.v1.ParkedEvent
-	39, // 19: tidemark.v1.ListParkedResponse.next_position:type_name -> tidemark.v1.Position
-	42, // 20: tidemark.v1.ParkedEvent.event:type_name -> tidemark.v1.Event
-	39, // 21: tidemark.v1.ParkedEvent.position:type_name -> tidemark.v1.Position
-	40, // 22: tidemark.v1.ParkedEvent.parked_at:type_name -> google.protobuf.Timestamp
-	39, // 23: tidemark.v1.ReplayParkedRequest.first:type_name -> tidemark.v1.Position
-	39, // 24: tidemark.v1.ReplayParkedRequest.last:type_name -> tidemark.v1.Position
-	39, // 25: tidemark.v1.ReplayParkedResponse.next_position:type_name -> tidemark.v1.Position
-	39, // 26: tidemark.v1.PurgeParkedRequest.first:type_name -> tidemark.v1.Position
-	39, // 27: tidemark.v1.PurgeParkedRequest.last:type_name -> tidemark.v1.Position
-	24, // 28: tidemark.v1.ConsumeRequest.open:type_name -> tidemark.v1.ConsumeOpen
-	25, // 29: tidemark.v1.ConsumeRequest.settle:type_name -> tidemark.v1.SettleRequest
-	1,  // 30: tidemark.v1.ConsumeOpen.create:type_name -> tidemark.v1.GroupDefinition
-	39, // 31: tidemark.v1.ConsumeOpen.after_position:type_name -> tidemark.v1.Position
-	26, // 32: tidemark.v1.SettleRequest.deliveries:type_name -> tidemark.v1.DeliveryTag
-	27, // 33: tidemark.v1.SettleRequest.ack:type_name -> tidemark.v1.Ack
-	28, // 34: tidemark.v1.SettleRequest.nack:type_name -> tidemark.v1.Nack
-	29, // 35: tidemark.v1.SettleRequest.extend:type_name -> tidemark.v1.Extend
-	31, // 36: tidemark.v1.SettleRequest.park:type_name -> tidemark.v1.Park
-	30, // 37: tidemark.v1.SettleRequest.release:type_name -> tidemark.v1.Release
-	33, // 38: tidemark.v1.ConsumeResponse.started:type_name -> tidemark.v1.ConsumeStarted
-	34, // 39: tidemark.v1.ConsumeResponse.deliveries:type_name -> tidemark.v1.Deliveries
-	36, // 40: tidemark.v1.ConsumeResponse.settled:type_name -> tidemark.v1.SettleResponse
-	37, // 41: tidemark.v1.ConsumeResponse.heartbeat:type_name -> tidemark.v1.ConsumeHeartbeat
-	14, // 42: tidemark.v1.ConsumeStarted.group:type_name -> tidemark.v1.Group
-	35, // 43: tidemark.v1.Deliveries.deliveries:type_name -> tidemark.v1.Delivery
-	42, // 44: tidemark.v1.Delivery.event:type_name -> tidemark.v1.Event
-	0,  // 45: tidemark.v1.SettleResponse.results:type_name -> tidemark.v1.SettleResult
-	2,  // 46: tidemark.v1.Groups.CreateGroup:input_type -> tidemark.v1.CreateGroupRequest
-	8,  // 47: tidemark.v1.Groups.DeleteGroup:input_type -> tidemark.v1.DeleteGroupRequest
-	10, // 48: tidemark.v1.Groups.GetGroup:input_type -> tidemark.v1.GetGroupRequest
-	12, // 49: tidemark.v1.Groups.ListGroups:input_type -> tidemark.v1.ListGroupsRequest
-	16, // 50: tidemark.v1.Groups.ListParked:input_type -> tidemark.v1.ListParkedRequest
-	19, // 51: tidemark.v1.Groups.ReplayParked:input_type -> tidemark.v1.ReplayParkedRequest
-	21, // 52: tidemark.v1.Groups.PurgeParked:input_type -> tidemark.v1.PurgeParkedRequest
-	23, // 53: tidemark.v1.Groups.Consume:input_type -> tidemark.v1.ConsumeRequest
-	4,  // 54: tidemark.v1.Groups.ChangeGroup:input_type -> tidemark.v1.ChangeGroupRequest
-	6,  // 55: tidemark.v1.Groups.RewindGroup:input_type -> tidemark.v1.RewindGroupRequest
-	3,  // 56: tidemark.v1.Groups.CreateGroup:output_type -> tidemark.v1.CreateGroupResponse
-	9,  // 57: tidemark.v1.Groups.DeleteGroup:output_type -> tidemark.v1.DeleteGroupResponse
-	11, // 58: tidemark.v1.Groups.GetGroup:output_type -> tidemark.v1.GetGroupResponse
-	13, // 59: tidemark.v1.Groups.ListGroups:output_type -> tidemark.v1.ListGroupsResponse
-	17, // 60: tidemark.v1.Groups.ListParked:output_type -> tidemark.v1.ListParkedResponse
-	20, // 61: tidemark.v1.Groups.ReplayParked:output_type -> tidemark.v1.ReplayParkedResponse
-	22, // 62: tidemark.v1.Groups.PurgeParked:output_type -> tidemark.v1.PurgeParkedResponse
-	32, // 63: tidemark.v1.Groups.Consume:output_type -> tidemark.v1.ConsumeResponse
-	5,  // 64: tidemark.v1.Groups.ChangeGroup:output_type -> tidemark.v1.ChangeGroupResponse
-	7,  // 65: tidemark.v1.Groups.RewindGroup:output_type -> tidemark.v1.RewindGroupResponse
-	56, // [56:66] is the sub-list for method output_type
-	46, // [46:56] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	40, // 4: tidemark.v1.CreateGroupResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	14, // 5: tidemark.v1.ChangeGroupResponse.group:type_name -> tidemark.v1.Group
+	39, // 6: tidemark.v1.RewindGroupRequest.after_position:type_name -> tidemark.v1.Position
+	41, // 7: tidemark.v1.RewindGroupRequest.since:type_name -> google.protobuf.Timestamp
+	14, // 8: tidemark.v1.RewindGroupResponse.group:type_name -> tidemark.v1.Group
+	40, // 9: tidemark.v1.DeleteGroupResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	42, // 10: tidemark.v1.GetGroupRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	14, // 11: tidemark.v1.GetGroupResponse.group:type_name -> tidemark.v1.Group
+	42, // 12: tidemark.v1.ListGroupsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	14, // 13: tidemark.v1.ListGroupsResponse.groups:type_name -> tidemark.v1.Group
+	1,  // 14: tidemark.v1.Group.definition:type_name -> tidemark.v1.GroupDefinition
+	41, // 15: tidemark.v1.Group.created_at:type_name -> google.protobuf.Timestamp
+	39, // 16: tidemark.v1.Group.floor:type_name -> tidemark.v1.Position
+	15, // 17: tidemark.v1.Group.consumers:type_name -> tidemark.v1.Consumer
+	39, // 18: tidemark.v1.ListParkedRequest.from_position:type_name -> tidemark.v1.Position
+	42, // 19: tidemark.v1.ListParkedRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	18, // 20: tidemark.v1.ListParkedResponse.events:type_name -> tidemark.v1.ParkedEvent
+	39, // 21: tidemark.v1.ListParkedResponse.next_position:type_name -> tidemark.v1.Position
+	43, // 22: tidemark.v1.ParkedEvent.event:type_name -> tidemark.v1.Event
+	39, // 23: tidemark.v1.ParkedEvent.position:type_name -> tidemark.v1.Position
+	41, // 24: tidemark.v1.ParkedEvent.parked_at:type_name -> google.protobuf.Timestamp
+	39, // 25: tidemark.v1.ReplayParkedRequest.first:type_name -> tidemark.v1.Position
+	39, // 26: tidemark.v1.ReplayParkedRequest.last:type_name -> tidemark.v1.Position
+	39, // 27: tidemark.v1.ReplayParkedResponse.next_position:type_name -> tidemark.v1.Position
+	39, // 28: tidemark.v1.PurgeParkedRequest.first:type_name -> tidemark.v1.Position
+	39, // 29: tidemark.v1.PurgeParkedRequest.last:type_name -> tidemark.v1.Position
+	40, // 30: tidemark.v1.PurgeParkedResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	24, // 31: tidemark.v1.ConsumeRequest.open:type_name -> tidemark.v1.ConsumeOpen
+	25, // 32: tidemark.v1.ConsumeRequest.settle:type_name -> tidemark.v1.SettleRequest
+	1,  // 33: tidemark.v1.ConsumeOpen.create:type_name -> tidemark.v1.GroupDefinition
+	39, // 34: tidemark.v1.ConsumeOpen.after_position:type_name -> tidemark.v1.Position
+	26, // 35: tidemark.v1.SettleRequest.deliveries:type_name -> tidemark.v1.DeliveryTag
+	27, // 36: tidemark.v1.SettleRequest.ack:type_name -> tidemark.v1.Ack
+	28, // 37: tidemark.v1.SettleRequest.nack:type_name -> tidemark.v1.Nack
+	29, // 38: tidemark.v1.SettleRequest.extend:type_name -> tidemark.v1.Extend
+	31, // 39: tidemark.v1.SettleRequest.park:type_name -> tidemark.v1.Park
+	30, // 40: tidemark.v1.SettleRequest.release:type_name -> tidemark.v1.Release
+	33, // 41: tidemark.v1.ConsumeResponse.started:type_name -> tidemark.v1.ConsumeStarted
+	34, // 42: tidemark.v1.ConsumeResponse.deliveries:type_name -> tidemark.v1.Deliveries
+	36, // 43: tidemark.v1.ConsumeResponse.settled:type_name -> tidemark.v1.SettleResponse
+	37, // 44: tidemark.v1.ConsumeResponse.heartbeat:type_name -> tidemark.v1.ConsumeHeartbeat
+	14, // 45: tidemark.v1.ConsumeStarted.group:type_name -> tidemark.v1.Group
+	35, // 46: tidemark.v1.Deliveries.deliveries:type_name -> tidemark.v1.Delivery
+	43, // 47: tidemark.v1.Delivery.event:type_name -> tidemark.v1.Event
+	0,  // 48: tidemark.v1.SettleResponse.results:type_name -> tidemark.v1.SettleResult
+	2,  // 49: tidemark.v1.Groups.CreateGroup:input_type -> tidemark.v1.CreateGroupRequest
+	8,  // 50: tidemark.v1.Groups.DeleteGroup:input_type -> tidemark.v1.DeleteGroupRequest
+	10, // 51: tidemark.v1.Groups.GetGroup:input_type -> tidemark.v1.GetGroupRequest
+	12, // 52: tidemark.v1.Groups.ListGroups:input_type -> tidemark.v1.ListGroupsRequest
+	16, // 53: tidemark.v1.Groups.ListParked:input_type -> tidemark.v1.ListParkedRequest
+	19, // 54: tidemark.v1.Groups.ReplayParked:input_type -> tidemark.v1.ReplayParkedRequest
+	21, // 55: tidemark.v1.Groups.PurgeParked:input_type -> tidemark.v1.PurgeParkedRequest
+	23, // 56: tidemark.v1.Groups.Consume:input_type -> tidemark.v1.ConsumeRequest
+	4,  // 57: tidemark.v1.Groups.ChangeGroup:input_type -> tidemark.v1.ChangeGroupRequest
+	6,  // 58: tidemark.v1.Groups.RewindGroup:input_type -> tidemark.v1.RewindGroupRequest
+	3,  // 59: tidemark.v1.Groups.CreateGroup:output_type -> tidemark.v1.CreateGroupResponse
+	9,  // 60: tidemark.v1.Groups.DeleteGroup:output_type -> tidemark.v1.DeleteGroupResponse
+	11, // 61: tidemark.v1.Groups.GetGroup:output_type -> tidemark.v1.GetGroupResponse
+	13, // 62: tidemark.v1.Groups.ListGroups:output_type -> tidemark.v1.ListGroupsResponse
+	17, // 63: tidemark.v1.Groups.ListParked:output_type -> tidemark.v1.ListParkedResponse
+	20, // 64: tidemark.v1.Groups.ReplayParked:output_type -> tidemark.v1.ReplayParkedResponse
+	22, // 65: tidemark.v1.Groups.PurgeParked:output_type -> tidemark.v1.PurgeParkedResponse
+	32, // 66: tidemark.v1.Groups.Consume:output_type -> tidemark.v1.ConsumeResponse
+	5,  // 67: tidemark.v1.Groups.ChangeGroup:output_type -> tidemark.v1.ChangeGroupResponse
+	7,  // 68: tidemark.v1.Groups.RewindGroup:output_type -> tidemark.v1.RewindGroupResponse
+	59, // [59:69] is the sub-list for method output_type
+	49, // [49:59] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_groups_proto_init() }
@@ -2877,6 +2943,7 @@ func file_tidemark_v1_groups_proto_init() {
 	if File_tidemark_v1_groups_proto != nil {
 		return
 	}
+	file_tidemark_v1_boundaries_proto_init()
 	file_tidemark_v1_event_store_proto_init()
 	file_tidemark_v1_types_proto_init()
 	file_tidemark_v1_groups_proto_msgTypes[22].OneofWrappers = []any{

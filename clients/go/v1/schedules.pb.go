@@ -225,7 +225,9 @@ func (x *CancelScheduledRequest) GetHandle() uint64 {
 }
 
 type CancelScheduledResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Set if a conditional event held events that retention now removes.
+	Removes       *RetentionPreview `protobuf:"bytes,1,opt,name=removes,proto3" json:"removes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -258,6 +260,13 @@ func (x *CancelScheduledResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use CancelScheduledResponse.ProtoReflect.Descriptor instead.
 func (*CancelScheduledResponse) Descriptor() ([]byte, []int) {
 	return file_tidemark_v1_schedules_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *CancelScheduledResponse) GetRemoves() *RetentionPreview {
+	if x != nil {
+		return x.Removes
+	}
+	return nil
 }
 
 // Names the event by its position or by its handle.
@@ -602,7 +611,7 @@ var File_tidemark_v1_schedules_proto protoreflect.FileDescriptor
 
 const file_tidemark_v1_schedules_proto_rawDesc = "" +
 	"\n" +
-	"\x1btidemark/v1/schedules.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xc4\x01\n" +
+	"\x1btidemark/v1/schedules.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xc4\x01\n" +
 	"\x14ListScheduledRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12:\n" +
 	"\rfrom_position\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\ffromPosition\x12\x14\n" +
@@ -617,8 +626,9 @@ const file_tidemark_v1_schedules_proto_rawDesc = "" +
 	"\x16CancelScheduledRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x121\n" +
 	"\bposition\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\bposition\x12\x16\n" +
-	"\x06handle\x18\x03 \x01(\x04R\x06handle\"\x19\n" +
-	"\x17CancelScheduledResponse\"\xa7\x01\n" +
+	"\x06handle\x18\x03 \x01(\x04R\x06handle\"R\n" +
+	"\x17CancelScheduledResponse\x127\n" +
+	"\aremoves\x18\x01 \x01(\v2\x1d.tidemark.v1.RetentionPreviewR\aremoves\"\xa7\x01\n" +
 	"\x1aRescheduleScheduledRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x121\n" +
 	"\bposition\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\bposition\x12\"\n" +
@@ -672,8 +682,9 @@ var file_tidemark_v1_schedules_proto_goTypes = []any{
 	(*ReadConsistency)(nil),             // 10: tidemark.v1.ReadConsistency
 	(*Event)(nil),                       // 11: tidemark.v1.Event
 	(*ReadState)(nil),                   // 12: tidemark.v1.ReadState
-	(*timestamppb.Timestamp)(nil),       // 13: google.protobuf.Timestamp
-	(*ContextConflict)(nil),             // 14: tidemark.v1.ContextConflict
+	(*RetentionPreview)(nil),            // 13: tidemark.v1.RetentionPreview
+	(*timestamppb.Timestamp)(nil),       // 14: google.protobuf.Timestamp
+	(*ContextConflict)(nil),             // 15: tidemark.v1.ContextConflict
 }
 var file_tidemark_v1_schedules_proto_depIdxs = []int32{
 	9,  // 0: tidemark.v1.ListScheduledRequest.from_position:type_name -> tidemark.v1.Position
@@ -682,27 +693,28 @@ var file_tidemark_v1_schedules_proto_depIdxs = []int32{
 	9,  // 3: tidemark.v1.ListScheduledResponse.next_position:type_name -> tidemark.v1.Position
 	12, // 4: tidemark.v1.ListScheduledResponse.read_state:type_name -> tidemark.v1.ReadState
 	9,  // 5: tidemark.v1.CancelScheduledRequest.position:type_name -> tidemark.v1.Position
-	9,  // 6: tidemark.v1.RescheduleScheduledRequest.position:type_name -> tidemark.v1.Position
-	9,  // 7: tidemark.v1.RescheduleScheduledResponse.position:type_name -> tidemark.v1.Position
-	10, // 8: tidemark.v1.GetScheduledOutcomeRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	13, // 9: tidemark.v1.GetScheduledOutcomeResponse.pending:type_name -> google.protobuf.Timestamp
-	9,  // 10: tidemark.v1.GetScheduledOutcomeResponse.happened:type_name -> tidemark.v1.Position
-	14, // 11: tidemark.v1.GetScheduledOutcomeResponse.dropped:type_name -> tidemark.v1.ContextConflict
-	8,  // 12: tidemark.v1.GetScheduledOutcomeResponse.cancelled:type_name -> tidemark.v1.Cancelled
-	12, // 13: tidemark.v1.GetScheduledOutcomeResponse.read_state:type_name -> tidemark.v1.ReadState
-	0,  // 14: tidemark.v1.Schedules.ListScheduled:input_type -> tidemark.v1.ListScheduledRequest
-	2,  // 15: tidemark.v1.Schedules.CancelScheduled:input_type -> tidemark.v1.CancelScheduledRequest
-	4,  // 16: tidemark.v1.Schedules.RescheduleScheduled:input_type -> tidemark.v1.RescheduleScheduledRequest
-	6,  // 17: tidemark.v1.Schedules.GetScheduledOutcome:input_type -> tidemark.v1.GetScheduledOutcomeRequest
-	1,  // 18: tidemark.v1.Schedules.ListScheduled:output_type -> tidemark.v1.ListScheduledResponse
-	3,  // 19: tidemark.v1.Schedules.CancelScheduled:output_type -> tidemark.v1.CancelScheduledResponse
-	5,  // 20: tidemark.v1.Schedules.RescheduleScheduled:output_type -> tidemark.v1.RescheduleScheduledResponse
-	7,  // 21: tidemark.v1.Schedules.GetScheduledOutcome:output_type -> tidemark.v1.GetScheduledOutcomeResponse
-	18, // [18:22] is the sub-list for method output_type
-	14, // [14:18] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	13, // 6: tidemark.v1.CancelScheduledResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	9,  // 7: tidemark.v1.RescheduleScheduledRequest.position:type_name -> tidemark.v1.Position
+	9,  // 8: tidemark.v1.RescheduleScheduledResponse.position:type_name -> tidemark.v1.Position
+	10, // 9: tidemark.v1.GetScheduledOutcomeRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	14, // 10: tidemark.v1.GetScheduledOutcomeResponse.pending:type_name -> google.protobuf.Timestamp
+	9,  // 11: tidemark.v1.GetScheduledOutcomeResponse.happened:type_name -> tidemark.v1.Position
+	15, // 12: tidemark.v1.GetScheduledOutcomeResponse.dropped:type_name -> tidemark.v1.ContextConflict
+	8,  // 13: tidemark.v1.GetScheduledOutcomeResponse.cancelled:type_name -> tidemark.v1.Cancelled
+	12, // 14: tidemark.v1.GetScheduledOutcomeResponse.read_state:type_name -> tidemark.v1.ReadState
+	0,  // 15: tidemark.v1.Schedules.ListScheduled:input_type -> tidemark.v1.ListScheduledRequest
+	2,  // 16: tidemark.v1.Schedules.CancelScheduled:input_type -> tidemark.v1.CancelScheduledRequest
+	4,  // 17: tidemark.v1.Schedules.RescheduleScheduled:input_type -> tidemark.v1.RescheduleScheduledRequest
+	6,  // 18: tidemark.v1.Schedules.GetScheduledOutcome:input_type -> tidemark.v1.GetScheduledOutcomeRequest
+	1,  // 19: tidemark.v1.Schedules.ListScheduled:output_type -> tidemark.v1.ListScheduledResponse
+	3,  // 20: tidemark.v1.Schedules.CancelScheduled:output_type -> tidemark.v1.CancelScheduledResponse
+	5,  // 21: tidemark.v1.Schedules.RescheduleScheduled:output_type -> tidemark.v1.RescheduleScheduledResponse
+	7,  // 22: tidemark.v1.Schedules.GetScheduledOutcome:output_type -> tidemark.v1.GetScheduledOutcomeResponse
+	19, // [19:23] is the sub-list for method output_type
+	15, // [15:19] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_schedules_proto_init() }
@@ -710,6 +722,7 @@ func file_tidemark_v1_schedules_proto_init() {
 	if File_tidemark_v1_schedules_proto != nil {
 		return
 	}
+	file_tidemark_v1_boundaries_proto_init()
 	file_tidemark_v1_event_store_proto_init()
 	file_tidemark_v1_types_proto_init()
 	file_tidemark_v1_schedules_proto_msgTypes[7].OneofWrappers = []any{

@@ -566,7 +566,10 @@ type DeletePositionRequest struct {
 	//	*DeletePositionRequest_SubscriberName
 	//	*DeletePositionRequest_Relay
 	//	*DeletePositionRequest_Source
-	Owner         isDeletePositionRequest_Owner `protobuf_oneof:"owner"`
+	Owner isDeletePositionRequest_Owner `protobuf_oneof:"owner"`
+	// Allows retention to remove undelivered events as a consequence. Without it, such a request gets INVALID_REQUEST for this field,
+	// with their number, and changes nothing.
+	Confirm       bool `protobuf:"varint,5,opt,name=confirm,proto3" json:"confirm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -642,6 +645,13 @@ func (x *DeletePositionRequest) GetSource() string {
 	return ""
 }
 
+func (x *DeletePositionRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
 type isDeletePositionRequest_Owner interface {
 	isDeletePositionRequest_Owner()
 }
@@ -667,7 +677,9 @@ func (*DeletePositionRequest_Relay) isDeletePositionRequest_Owner() {}
 func (*DeletePositionRequest_Source) isDeletePositionRequest_Owner() {}
 
 type DeletePositionResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Set if the request lets retention remove events.
+	Removes       *RetentionPreview `protobuf:"bytes,1,opt,name=removes,proto3" json:"removes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -700,6 +712,13 @@ func (x *DeletePositionResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DeletePositionResponse.ProtoReflect.Descriptor instead.
 func (*DeletePositionResponse) Descriptor() ([]byte, []int) {
 	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DeletePositionResponse) GetRemoves() *RetentionPreview {
+	if x != nil {
+		return x.Removes
+	}
+	return nil
 }
 
 type RewindPositionRequest struct {
@@ -1159,7 +1178,7 @@ var File_tidemark_v1_subscriptions_proto protoreflect.FileDescriptor
 
 const file_tidemark_v1_subscriptions_proto_rawDesc = "" +
 	"\n" +
-	"\x1ftidemark/v1/subscriptions.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xc9\x02\n" +
+	"\x1ftidemark/v1/subscriptions.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xc9\x02\n" +
 	"\x1fCatchUpSubscribeToEventsRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12(\n" +
 	"\x05query\x18\x02 \x01(\v2\x12.tidemark.v1.QueryR\x05query\x12<\n" +
@@ -1193,14 +1212,16 @@ const file_tidemark_v1_subscriptions_proto_rawDesc = "" +
 	"\x0fsubscriber_name\x18\x02 \x01(\tR\x0esubscriberName\x121\n" +
 	"\bposition\x18\x03 \x01(\v2\x15.tidemark.v1.PositionR\bposition\"K\n" +
 	"\x16CommitPositionResponse\x121\n" +
-	"\bposition\x18\x01 \x01(\v2\x15.tidemark.v1.PositionR\bposition\"\x99\x01\n" +
+	"\bposition\x18\x01 \x01(\v2\x15.tidemark.v1.PositionR\bposition\"\xb3\x01\n" +
 	"\x15DeletePositionRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12)\n" +
 	"\x0fsubscriber_name\x18\x02 \x01(\tH\x00R\x0esubscriberName\x12\x16\n" +
 	"\x05relay\x18\x03 \x01(\bH\x00R\x05relay\x12\x18\n" +
-	"\x06source\x18\x04 \x01(\tH\x00R\x06sourceB\a\n" +
-	"\x05owner\"\x18\n" +
-	"\x16DeletePositionResponse\"\xcc\x01\n" +
+	"\x06source\x18\x04 \x01(\tH\x00R\x06source\x12\x18\n" +
+	"\aconfirm\x18\x05 \x01(\bR\aconfirmB\a\n" +
+	"\x05owner\"Q\n" +
+	"\x16DeletePositionResponse\x127\n" +
+	"\aremoves\x18\x01 \x01(\v2\x1d.tidemark.v1.RetentionPreviewR\aremoves\"\xcc\x01\n" +
 	"\x15RewindPositionRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12'\n" +
 	"\x0fsubscriber_name\x18\x02 \x01(\tR\x0esubscriberName\x12<\n" +
@@ -1284,7 +1305,8 @@ var file_tidemark_v1_subscriptions_proto_goTypes = []any{
 	(*Position)(nil),                         // 17: tidemark.v1.Position
 	(*ReadConsistency)(nil),                  // 18: tidemark.v1.ReadConsistency
 	(*Event)(nil),                            // 19: tidemark.v1.Event
-	(*timestamppb.Timestamp)(nil),            // 20: google.protobuf.Timestamp
+	(*RetentionPreview)(nil),                 // 20: tidemark.v1.RetentionPreview
+	(*timestamppb.Timestamp)(nil),            // 21: google.protobuf.Timestamp
 }
 var file_tidemark_v1_subscriptions_proto_depIdxs = []int32{
 	16, // 0: tidemark.v1.CatchUpSubscribeToEventsRequest.query:type_name -> tidemark.v1.Query
@@ -1301,31 +1323,32 @@ var file_tidemark_v1_subscriptions_proto_depIdxs = []int32{
 	17, // 11: tidemark.v1.Heartbeat.position:type_name -> tidemark.v1.Position
 	17, // 12: tidemark.v1.CommitPositionRequest.position:type_name -> tidemark.v1.Position
 	17, // 13: tidemark.v1.CommitPositionResponse.position:type_name -> tidemark.v1.Position
-	17, // 14: tidemark.v1.RewindPositionRequest.after_position:type_name -> tidemark.v1.Position
-	20, // 15: tidemark.v1.RewindPositionRequest.since:type_name -> google.protobuf.Timestamp
-	17, // 16: tidemark.v1.RewindPositionResponse.position:type_name -> tidemark.v1.Position
-	15, // 17: tidemark.v1.ListSubscriptionsResponse.subscriptions:type_name -> tidemark.v1.Subscription
-	14, // 18: tidemark.v1.ListSubscriptionsResponse.unanswered:type_name -> tidemark.v1.UnansweredNode
-	20, // 19: tidemark.v1.Subscription.started_at:type_name -> google.protobuf.Timestamp
-	17, // 20: tidemark.v1.Subscription.position:type_name -> tidemark.v1.Position
-	17, // 21: tidemark.v1.Subscription.committed_position:type_name -> tidemark.v1.Position
-	20, // 22: tidemark.v1.Subscription.committed_at:type_name -> google.protobuf.Timestamp
-	16, // 23: tidemark.v1.Subscription.query:type_name -> tidemark.v1.Query
-	0,  // 24: tidemark.v1.Subscriptions.CatchUpSubscribeToEvents:input_type -> tidemark.v1.CatchUpSubscribeToEventsRequest
-	6,  // 25: tidemark.v1.Subscriptions.CommitPosition:input_type -> tidemark.v1.CommitPositionRequest
-	12, // 26: tidemark.v1.Subscriptions.ListSubscriptions:input_type -> tidemark.v1.ListSubscriptionsRequest
-	8,  // 27: tidemark.v1.Subscriptions.DeletePosition:input_type -> tidemark.v1.DeletePositionRequest
-	10, // 28: tidemark.v1.Subscriptions.RewindPosition:input_type -> tidemark.v1.RewindPositionRequest
-	1,  // 29: tidemark.v1.Subscriptions.CatchUpSubscribeToEvents:output_type -> tidemark.v1.CatchUpSubscribeToEventsResponse
-	7,  // 30: tidemark.v1.Subscriptions.CommitPosition:output_type -> tidemark.v1.CommitPositionResponse
-	13, // 31: tidemark.v1.Subscriptions.ListSubscriptions:output_type -> tidemark.v1.ListSubscriptionsResponse
-	9,  // 32: tidemark.v1.Subscriptions.DeletePosition:output_type -> tidemark.v1.DeletePositionResponse
-	11, // 33: tidemark.v1.Subscriptions.RewindPosition:output_type -> tidemark.v1.RewindPositionResponse
-	29, // [29:34] is the sub-list for method output_type
-	24, // [24:29] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	20, // 14: tidemark.v1.DeletePositionResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	17, // 15: tidemark.v1.RewindPositionRequest.after_position:type_name -> tidemark.v1.Position
+	21, // 16: tidemark.v1.RewindPositionRequest.since:type_name -> google.protobuf.Timestamp
+	17, // 17: tidemark.v1.RewindPositionResponse.position:type_name -> tidemark.v1.Position
+	15, // 18: tidemark.v1.ListSubscriptionsResponse.subscriptions:type_name -> tidemark.v1.Subscription
+	14, // 19: tidemark.v1.ListSubscriptionsResponse.unanswered:type_name -> tidemark.v1.UnansweredNode
+	21, // 20: tidemark.v1.Subscription.started_at:type_name -> google.protobuf.Timestamp
+	17, // 21: tidemark.v1.Subscription.position:type_name -> tidemark.v1.Position
+	17, // 22: tidemark.v1.Subscription.committed_position:type_name -> tidemark.v1.Position
+	21, // 23: tidemark.v1.Subscription.committed_at:type_name -> google.protobuf.Timestamp
+	16, // 24: tidemark.v1.Subscription.query:type_name -> tidemark.v1.Query
+	0,  // 25: tidemark.v1.Subscriptions.CatchUpSubscribeToEvents:input_type -> tidemark.v1.CatchUpSubscribeToEventsRequest
+	6,  // 26: tidemark.v1.Subscriptions.CommitPosition:input_type -> tidemark.v1.CommitPositionRequest
+	12, // 27: tidemark.v1.Subscriptions.ListSubscriptions:input_type -> tidemark.v1.ListSubscriptionsRequest
+	8,  // 28: tidemark.v1.Subscriptions.DeletePosition:input_type -> tidemark.v1.DeletePositionRequest
+	10, // 29: tidemark.v1.Subscriptions.RewindPosition:input_type -> tidemark.v1.RewindPositionRequest
+	1,  // 30: tidemark.v1.Subscriptions.CatchUpSubscribeToEvents:output_type -> tidemark.v1.CatchUpSubscribeToEventsResponse
+	7,  // 31: tidemark.v1.Subscriptions.CommitPosition:output_type -> tidemark.v1.CommitPositionResponse
+	13, // 32: tidemark.v1.Subscriptions.ListSubscriptions:output_type -> tidemark.v1.ListSubscriptionsResponse
+	9,  // 33: tidemark.v1.Subscriptions.DeletePosition:output_type -> tidemark.v1.DeletePositionResponse
+	11, // 34: tidemark.v1.Subscriptions.RewindPosition:output_type -> tidemark.v1.RewindPositionResponse
+	30, // [30:35] is the sub-list for method output_type
+	25, // [25:30] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_subscriptions_proto_init() }
@@ -1333,6 +1356,7 @@ func file_tidemark_v1_subscriptions_proto_init() {
 	if File_tidemark_v1_subscriptions_proto != nil {
 		return
 	}
+	file_tidemark_v1_boundaries_proto_init()
 	file_tidemark_v1_event_store_proto_init()
 	file_tidemark_v1_types_proto_init()
 	file_tidemark_v1_subscriptions_proto_msgTypes[1].OneofWrappers = []any{

@@ -141,6 +141,8 @@ const (
 	Reason_OTHER_CLUSTER Reason = 34
 	// The request needs events that retention has removed or may remove; detail HistoryRemoved.
 	Reason_HISTORY_REMOVED Reason = 35
+	// The request names a position that a restore has lost; detail HistoryLost.
+	Reason_HISTORY_LOST Reason = 36
 )
 
 // Enum value maps for Reason.
@@ -182,6 +184,7 @@ var (
 		33: "UNAUTHENTICATED",
 		34: "OTHER_CLUSTER",
 		35: "HISTORY_REMOVED",
+		36: "HISTORY_LOST",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":      0,
@@ -220,6 +223,7 @@ var (
 		"UNAUTHENTICATED":         33,
 		"OTHER_CLUSTER":           34,
 		"HISTORY_REMOVED":         35,
+		"HISTORY_LOST":            36,
 	}
 )
 
@@ -935,6 +939,7 @@ type Error struct {
 	//	*Error_SubscriberBusy
 	//	*Error_MemberOutdated
 	//	*Error_HistoryRemoved
+	//	*Error_HistoryLost
 	Detail        isError_Detail `protobuf_oneof:"detail"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1115,6 +1120,15 @@ func (x *Error) GetHistoryRemoved() *HistoryRemoved {
 	return nil
 }
 
+func (x *Error) GetHistoryLost() *HistoryLost {
+	if x != nil {
+		if x, ok := x.Detail.(*Error_HistoryLost); ok {
+			return x.HistoryLost
+		}
+	}
+	return nil
+}
+
 type isError_Detail interface {
 	isError_Detail()
 }
@@ -1171,6 +1185,10 @@ type Error_HistoryRemoved struct {
 	HistoryRemoved *HistoryRemoved `protobuf:"bytes,16,opt,name=history_removed,json=historyRemoved,proto3,oneof"`
 }
 
+type Error_HistoryLost struct {
+	HistoryLost *HistoryLost `protobuf:"bytes,17,opt,name=history_lost,json=historyLost,proto3,oneof"`
+}
+
 func (*Error_InvalidArgument) isError_Detail() {}
 
 func (*Error_ContextConflict) isError_Detail() {}
@@ -1196,6 +1214,8 @@ func (*Error_SubscriberBusy) isError_Detail() {}
 func (*Error_MemberOutdated) isError_Detail() {}
 
 func (*Error_HistoryRemoved) isError_Detail() {}
+
+func (*Error_HistoryLost) isError_Detail() {}
 
 type InvalidArgument struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1391,6 +1411,51 @@ func (x *HistoryRemoved) GetRemovedTo() *Position {
 	return nil
 }
 
+type HistoryLost struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Everything up to here has survived.
+	LastPosition  *Position `protobuf:"bytes,1,opt,name=last_position,json=lastPosition,proto3" json:"last_position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryLost) Reset() {
+	*x = HistoryLost{}
+	mi := &file_tidemark_v1_types_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryLost) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryLost) ProtoMessage() {}
+
+func (x *HistoryLost) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_types_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryLost.ProtoReflect.Descriptor instead.
+func (*HistoryLost) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *HistoryLost) GetLastPosition() *Position {
+	if x != nil {
+		return x.LastPosition
+	}
+	return nil
+}
+
 type BoundaryUnavailable struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
@@ -1404,7 +1469,7 @@ type BoundaryUnavailable struct {
 
 func (x *BoundaryUnavailable) Reset() {
 	*x = BoundaryUnavailable{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[13]
+	mi := &file_tidemark_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1416,7 +1481,7 @@ func (x *BoundaryUnavailable) String() string {
 func (*BoundaryUnavailable) ProtoMessage() {}
 
 func (x *BoundaryUnavailable) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[13]
+	mi := &file_tidemark_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1429,7 +1494,7 @@ func (x *BoundaryUnavailable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BoundaryUnavailable.ProtoReflect.Descriptor instead.
 func (*BoundaryUnavailable) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *BoundaryUnavailable) GetBoundary() string {
@@ -1464,7 +1529,7 @@ type LeaderHint struct {
 
 func (x *LeaderHint) Reset() {
 	*x = LeaderHint{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[14]
+	mi := &file_tidemark_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1541,7 @@ func (x *LeaderHint) String() string {
 func (*LeaderHint) ProtoMessage() {}
 
 func (x *LeaderHint) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[14]
+	mi := &file_tidemark_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1554,7 @@ func (x *LeaderHint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderHint.ProtoReflect.Descriptor instead.
 func (*LeaderHint) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeaderHint) GetNodeId() uint64 {
@@ -1521,7 +1586,7 @@ type LimitExceeded struct {
 
 func (x *LimitExceeded) Reset() {
 	*x = LimitExceeded{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[15]
+	mi := &file_tidemark_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1533,7 +1598,7 @@ func (x *LimitExceeded) String() string {
 func (*LimitExceeded) ProtoMessage() {}
 
 func (x *LimitExceeded) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[15]
+	mi := &file_tidemark_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1546,7 +1611,7 @@ func (x *LimitExceeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitExceeded.ProtoReflect.Descriptor instead.
 func (*LimitExceeded) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LimitExceeded) GetLimit() string {
@@ -1594,7 +1659,7 @@ type NotCaughtUp struct {
 
 func (x *NotCaughtUp) Reset() {
 	*x = NotCaughtUp{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[16]
+	mi := &file_tidemark_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1606,7 +1671,7 @@ func (x *NotCaughtUp) String() string {
 func (*NotCaughtUp) ProtoMessage() {}
 
 func (x *NotCaughtUp) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[16]
+	mi := &file_tidemark_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1619,7 +1684,7 @@ func (x *NotCaughtUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotCaughtUp.ProtoReflect.Descriptor instead.
 func (*NotCaughtUp) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *NotCaughtUp) GetAppliedEventId() uint64 {
@@ -1645,7 +1710,7 @@ type OutcomeUnknown struct {
 
 func (x *OutcomeUnknown) Reset() {
 	*x = OutcomeUnknown{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[17]
+	mi := &file_tidemark_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1657,7 +1722,7 @@ func (x *OutcomeUnknown) String() string {
 func (*OutcomeUnknown) ProtoMessage() {}
 
 func (x *OutcomeUnknown) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[17]
+	mi := &file_tidemark_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1670,7 +1735,7 @@ func (x *OutcomeUnknown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutcomeUnknown.ProtoReflect.Descriptor instead.
 func (*OutcomeUnknown) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *OutcomeUnknown) GetCause() UnknownCause {
@@ -1693,7 +1758,7 @@ type MemberOutdated struct {
 
 func (x *MemberOutdated) Reset() {
 	*x = MemberOutdated{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[18]
+	mi := &file_tidemark_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1705,7 +1770,7 @@ func (x *MemberOutdated) String() string {
 func (*MemberOutdated) ProtoMessage() {}
 
 func (x *MemberOutdated) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[18]
+	mi := &file_tidemark_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1718,7 +1783,7 @@ func (x *MemberOutdated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberOutdated.ProtoReflect.Descriptor instead.
 func (*MemberOutdated) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *MemberOutdated) GetNodeId() uint64 {
@@ -1752,7 +1817,7 @@ type Subject struct {
 
 func (x *Subject) Reset() {
 	*x = Subject{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[19]
+	mi := &file_tidemark_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1764,7 +1829,7 @@ func (x *Subject) String() string {
 func (*Subject) ProtoMessage() {}
 
 func (x *Subject) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[19]
+	mi := &file_tidemark_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1777,7 +1842,7 @@ func (x *Subject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subject.ProtoReflect.Descriptor instead.
 func (*Subject) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Subject) GetWhat() string {
@@ -1799,7 +1864,7 @@ type TrackingNotAdvanced struct {
 
 func (x *TrackingNotAdvanced) Reset() {
 	*x = TrackingNotAdvanced{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[20]
+	mi := &file_tidemark_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1811,7 +1876,7 @@ func (x *TrackingNotAdvanced) String() string {
 func (*TrackingNotAdvanced) ProtoMessage() {}
 
 func (x *TrackingNotAdvanced) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[20]
+	mi := &file_tidemark_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1824,7 +1889,7 @@ func (x *TrackingNotAdvanced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingNotAdvanced.ProtoReflect.Descriptor instead.
 func (*TrackingNotAdvanced) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TrackingNotAdvanced) GetSource() string {
@@ -1861,7 +1926,7 @@ type SubscriberBusy struct {
 
 func (x *SubscriberBusy) Reset() {
 	*x = SubscriberBusy{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[21]
+	mi := &file_tidemark_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1873,7 +1938,7 @@ func (x *SubscriberBusy) String() string {
 func (*SubscriberBusy) ProtoMessage() {}
 
 func (x *SubscriberBusy) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[21]
+	mi := &file_tidemark_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1886,7 +1951,7 @@ func (x *SubscriberBusy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriberBusy.ProtoReflect.Descriptor instead.
 func (*SubscriberBusy) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SubscriberBusy) GetSubscriberName() string {
@@ -1925,7 +1990,7 @@ type ScanBudgetExceeded struct {
 
 func (x *ScanBudgetExceeded) Reset() {
 	*x = ScanBudgetExceeded{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[22]
+	mi := &file_tidemark_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1937,7 +2002,7 @@ func (x *ScanBudgetExceeded) String() string {
 func (*ScanBudgetExceeded) ProtoMessage() {}
 
 func (x *ScanBudgetExceeded) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[22]
+	mi := &file_tidemark_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1950,7 +2015,7 @@ func (x *ScanBudgetExceeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanBudgetExceeded.ProtoReflect.Descriptor instead.
 func (*ScanBudgetExceeded) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ScanBudgetExceeded) GetLimit() string {
@@ -2014,7 +2079,7 @@ const file_tidemark_v1_types_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1a\n" +
 	"\boperator\x18\x02 \x01(\tR\boperator\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\tR\x05value\x12\x14\n" +
-	"\x05field\x18\x04 \x01(\tR\x05field\"\x99\b\n" +
+	"\x05field\x18\x04 \x01(\tR\x05field\"\xd8\b\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12+\n" +
@@ -2033,7 +2098,8 @@ const file_tidemark_v1_types_proto_rawDesc = "" +
 	"\x14scan_budget_exceeded\x18\r \x01(\v2\x1f.tidemark.v1.ScanBudgetExceededH\x00R\x12scanBudgetExceeded\x12F\n" +
 	"\x0fsubscriber_busy\x18\x0e \x01(\v2\x1b.tidemark.v1.SubscriberBusyH\x00R\x0esubscriberBusy\x12F\n" +
 	"\x0fmember_outdated\x18\x0f \x01(\v2\x1b.tidemark.v1.MemberOutdatedH\x00R\x0ememberOutdated\x12F\n" +
-	"\x0fhistory_removed\x18\x10 \x01(\v2\x1b.tidemark.v1.HistoryRemovedH\x00R\x0ehistoryRemovedB\b\n" +
+	"\x0fhistory_removed\x18\x10 \x01(\v2\x1b.tidemark.v1.HistoryRemovedH\x00R\x0ehistoryRemoved\x12=\n" +
+	"\fhistory_lost\x18\x11 \x01(\v2\x18.tidemark.v1.HistoryLostH\x00R\vhistoryLostB\b\n" +
 	"\x06detail\"\x83\x01\n" +
 	"\x0fInvalidArgument\x12\x14\n" +
 	"\x05field\x18\x01 \x01(\tR\x05field\x12\x10\n" +
@@ -2049,7 +2115,9 @@ const file_tidemark_v1_types_proto_rawDesc = "" +
 	"\aremoved\x18\x04 \x01(\bR\aremoved\"F\n" +
 	"\x0eHistoryRemoved\x124\n" +
 	"\n" +
-	"removed_to\x18\x01 \x01(\v2\x15.tidemark.v1.PositionR\tremovedTo\"a\n" +
+	"removed_to\x18\x01 \x01(\v2\x15.tidemark.v1.PositionR\tremovedTo\"I\n" +
+	"\vHistoryLost\x12:\n" +
+	"\rlast_position\x18\x01 \x01(\v2\x15.tidemark.v1.PositionR\flastPosition\"a\n" +
 	"\x13BoundaryUnavailable\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x18\n" +
 	"\afailure\x18\x02 \x01(\tR\afailure\x12\x14\n" +
@@ -2091,7 +2159,7 @@ const file_tidemark_v1_types_proto_rawDesc = "" +
 	"\tDirection\x12\x19\n" +
 	"\x15DIRECTION_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13DIRECTION_ASCENDING\x10\x01\x12\x18\n" +
-	"\x14DIRECTION_DESCENDING\x10\x02*\xfa\x05\n" +
+	"\x14DIRECTION_DESCENDING\x10\x02*\x8c\x06\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fINVALID_REQUEST\x10\x01\x12\x1a\n" +
@@ -2132,7 +2200,8 @@ const file_tidemark_v1_types_proto_rawDesc = "" +
 	"\x0fMEMBER_OUTDATED\x10 \x12\x13\n" +
 	"\x0fUNAUTHENTICATED\x10!\x12\x11\n" +
 	"\rOTHER_CLUSTER\x10\"\x12\x13\n" +
-	"\x0fHISTORY_REMOVED\x10#*R\n" +
+	"\x0fHISTORY_REMOVED\x10#\x12\x10\n" +
+	"\fHISTORY_LOST\x10$*R\n" +
 	"\tLimitKind\x12\x1a\n" +
 	"\x16LIMIT_KIND_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fLIMIT_KIND_SIZE\x10\x01\x12\x14\n" +
@@ -2156,7 +2225,7 @@ func file_tidemark_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemark_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_tidemark_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_tidemark_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_tidemark_v1_types_proto_goTypes = []any{
 	(Direction)(0),              // 0: tidemark.v1.Direction
 	(Reason)(0),                 // 1: tidemark.v1.Reason
@@ -2175,16 +2244,17 @@ var file_tidemark_v1_types_proto_goTypes = []any{
 	(*InvalidArgument)(nil),     // 14: tidemark.v1.InvalidArgument
 	(*ContextConflict)(nil),     // 15: tidemark.v1.ContextConflict
 	(*HistoryRemoved)(nil),      // 16: tidemark.v1.HistoryRemoved
-	(*BoundaryUnavailable)(nil), // 17: tidemark.v1.BoundaryUnavailable
-	(*LeaderHint)(nil),          // 18: tidemark.v1.LeaderHint
-	(*LimitExceeded)(nil),       // 19: tidemark.v1.LimitExceeded
-	(*NotCaughtUp)(nil),         // 20: tidemark.v1.NotCaughtUp
-	(*OutcomeUnknown)(nil),      // 21: tidemark.v1.OutcomeUnknown
-	(*MemberOutdated)(nil),      // 22: tidemark.v1.MemberOutdated
-	(*Subject)(nil),             // 23: tidemark.v1.Subject
-	(*TrackingNotAdvanced)(nil), // 24: tidemark.v1.TrackingNotAdvanced
-	(*SubscriberBusy)(nil),      // 25: tidemark.v1.SubscriberBusy
-	(*ScanBudgetExceeded)(nil),  // 26: tidemark.v1.ScanBudgetExceeded
+	(*HistoryLost)(nil),         // 17: tidemark.v1.HistoryLost
+	(*BoundaryUnavailable)(nil), // 18: tidemark.v1.BoundaryUnavailable
+	(*LeaderHint)(nil),          // 19: tidemark.v1.LeaderHint
+	(*LimitExceeded)(nil),       // 20: tidemark.v1.LimitExceeded
+	(*NotCaughtUp)(nil),         // 21: tidemark.v1.NotCaughtUp
+	(*OutcomeUnknown)(nil),      // 22: tidemark.v1.OutcomeUnknown
+	(*MemberOutdated)(nil),      // 23: tidemark.v1.MemberOutdated
+	(*Subject)(nil),             // 24: tidemark.v1.Subject
+	(*TrackingNotAdvanced)(nil), // 25: tidemark.v1.TrackingNotAdvanced
+	(*SubscriberBusy)(nil),      // 26: tidemark.v1.SubscriberBusy
+	(*ScanBudgetExceeded)(nil),  // 27: tidemark.v1.ScanBudgetExceeded
 }
 var file_tidemark_v1_types_proto_depIdxs = []int32{
 	7,  // 0: tidemark.v1.ReadConsistency.linearizable:type_name -> tidemark.v1.Linearizable
@@ -2198,27 +2268,29 @@ var file_tidemark_v1_types_proto_depIdxs = []int32{
 	1,  // 8: tidemark.v1.Error.reason:type_name -> tidemark.v1.Reason
 	14, // 9: tidemark.v1.Error.invalid_argument:type_name -> tidemark.v1.InvalidArgument
 	15, // 10: tidemark.v1.Error.context_conflict:type_name -> tidemark.v1.ContextConflict
-	17, // 11: tidemark.v1.Error.boundary_unavailable:type_name -> tidemark.v1.BoundaryUnavailable
-	18, // 12: tidemark.v1.Error.leader_hint:type_name -> tidemark.v1.LeaderHint
-	19, // 13: tidemark.v1.Error.limit_exceeded:type_name -> tidemark.v1.LimitExceeded
-	20, // 14: tidemark.v1.Error.not_caught_up:type_name -> tidemark.v1.NotCaughtUp
-	21, // 15: tidemark.v1.Error.outcome_unknown:type_name -> tidemark.v1.OutcomeUnknown
-	23, // 16: tidemark.v1.Error.subject:type_name -> tidemark.v1.Subject
-	24, // 17: tidemark.v1.Error.tracking_not_advanced:type_name -> tidemark.v1.TrackingNotAdvanced
-	26, // 18: tidemark.v1.Error.scan_budget_exceeded:type_name -> tidemark.v1.ScanBudgetExceeded
-	25, // 19: tidemark.v1.Error.subscriber_busy:type_name -> tidemark.v1.SubscriberBusy
-	22, // 20: tidemark.v1.Error.member_outdated:type_name -> tidemark.v1.MemberOutdated
+	18, // 11: tidemark.v1.Error.boundary_unavailable:type_name -> tidemark.v1.BoundaryUnavailable
+	19, // 12: tidemark.v1.Error.leader_hint:type_name -> tidemark.v1.LeaderHint
+	20, // 13: tidemark.v1.Error.limit_exceeded:type_name -> tidemark.v1.LimitExceeded
+	21, // 14: tidemark.v1.Error.not_caught_up:type_name -> tidemark.v1.NotCaughtUp
+	22, // 15: tidemark.v1.Error.outcome_unknown:type_name -> tidemark.v1.OutcomeUnknown
+	24, // 16: tidemark.v1.Error.subject:type_name -> tidemark.v1.Subject
+	25, // 17: tidemark.v1.Error.tracking_not_advanced:type_name -> tidemark.v1.TrackingNotAdvanced
+	27, // 18: tidemark.v1.Error.scan_budget_exceeded:type_name -> tidemark.v1.ScanBudgetExceeded
+	26, // 19: tidemark.v1.Error.subscriber_busy:type_name -> tidemark.v1.SubscriberBusy
+	23, // 20: tidemark.v1.Error.member_outdated:type_name -> tidemark.v1.MemberOutdated
 	16, // 21: tidemark.v1.Error.history_removed:type_name -> tidemark.v1.HistoryRemoved
-	4,  // 22: tidemark.v1.ContextConflict.expected:type_name -> tidemark.v1.Position
-	4,  // 23: tidemark.v1.ContextConflict.actual:type_name -> tidemark.v1.Position
-	4,  // 24: tidemark.v1.HistoryRemoved.removed_to:type_name -> tidemark.v1.Position
-	2,  // 25: tidemark.v1.LimitExceeded.kind:type_name -> tidemark.v1.LimitKind
-	3,  // 26: tidemark.v1.OutcomeUnknown.cause:type_name -> tidemark.v1.UnknownCause
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	17, // 22: tidemark.v1.Error.history_lost:type_name -> tidemark.v1.HistoryLost
+	4,  // 23: tidemark.v1.ContextConflict.expected:type_name -> tidemark.v1.Position
+	4,  // 24: tidemark.v1.ContextConflict.actual:type_name -> tidemark.v1.Position
+	4,  // 25: tidemark.v1.HistoryRemoved.removed_to:type_name -> tidemark.v1.Position
+	4,  // 26: tidemark.v1.HistoryLost.last_position:type_name -> tidemark.v1.Position
+	2,  // 27: tidemark.v1.LimitExceeded.kind:type_name -> tidemark.v1.LimitKind
+	3,  // 28: tidemark.v1.OutcomeUnknown.cause:type_name -> tidemark.v1.UnknownCause
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_types_proto_init() }
@@ -2249,6 +2321,7 @@ func file_tidemark_v1_types_proto_init() {
 		(*Error_SubscriberBusy)(nil),
 		(*Error_MemberOutdated)(nil),
 		(*Error_HistoryRemoved)(nil),
+		(*Error_HistoryLost)(nil),
 	}
 	file_tidemark_v1_types_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
@@ -2257,7 +2330,7 @@ func file_tidemark_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_types_proto_rawDesc), len(file_tidemark_v1_types_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/erasures.proto.
  */
 export const file_tidemark_v1_erasures: GenFile = /*@__PURE__*/
-  fileDesc("Chp0aWRlbWFyay92MS9lcmFzdXJlcy5wcm90bxILdGlkZW1hcmsudjEivQEKDEVyYXNlUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5Eg4KBmZpZWxkcxgDIAMoCRISCgphbGxfZXhjZXB0GAQgAygJEg8KB3JlbGVhc2UYBSADKAkSEQoJcmVmZXJlbmNlGAYgASgJEgoKAmlkGAcgASgJEg8KB2NvbmZpcm0YCCABKAgSEwoLcmVsZWFzZV9hbGwYCSABKAgiYgoNRXJhc2VSZXNwb25zZRIlCgdlcmFzdXJlGAEgASgLMhQudGlkZW1hcmsudjEuRXJhc3VyZRIqCgZyZXBvcnQYAiABKAsyGi50aWRlbWFyay52MS5FcmFzdXJlUmVwb3J0IscCCgdFcmFzdXJlEgoKAmlkGAEgASgJEhAKCGJvdW5kYXJ5GAIgASgJEhEKCXJlZmVyZW5jZRgDIAEoCRIOCgZmaWVsZHMYBCADKAkSEgoKYWxsX2V4Y2VwdBgFIAMoCRIPCgdyZWxlYXNlGAYgAygJEigKBXN0YXRlGAcgASgOMhkudGlkZW1hcmsudjEuRXJhc3VyZVN0YXRlEikKBXVudGlsGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGZXZlbnRzGAogASgEEhAKCGNvbnRleHRzGAsgASgEEhYKDmRyb3BwZWRfZXZlbnRzGAwgASgEEhYKDnBhcmtlZF9yZWFzb25zGA0gASgEIloKDUVyYXN1cmVSZXBvcnQSDwoHbWF0Y2hlcxgBIAEoBBIqCgdyZW1vdmVkGAIgAygLMhkudGlkZW1hcmsudjEuUmVtb3ZlZEZpZWxkEgwKBGtlcHQYAyADKAkiSQoMUmVtb3ZlZEZpZWxkEgwKBG5hbWUYASABKAkSDgoGZXZlbnRzGAIgASgEEhsKE2V2ZW50c193aXRoX3NldmVyYWwYAyABKAQiegoTTGlzdEVyYXN1cmVzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIPCgdmcm9tX2lkGAIgASgJEg0KBWNvdW50GAMgASgNEjEKC2NvbnNpc3RlbmN5GAQgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5Ik8KFExpc3RFcmFzdXJlc1Jlc3BvbnNlEiYKCGVyYXN1cmVzGAEgAygLMhQudGlkZW1hcmsudjEuRXJhc3VyZRIPCgduZXh0X2lkGAIgASgJKtcBCgxFcmFzdXJlU3RhdGUSHQoZRVJBU1VSRV9TVEFURV9VTlNQRUNJRklFRBAAEhkKFUVSQVNVUkVfU1RBVEVfUExBTk5FRBABEhkKFUVSQVNVUkVfU1RBVEVfUlVOTklORxACEh0KGUVSQVNVUkVfU1RBVEVfSU5URVJSVVBURUQQAxIaChZFUkFTVVJFX1NUQVRFX0ZJTklTSEVEEAQSGwoXRVJBU1VSRV9TVEFURV9TQ1JVQkJJTkcQBRIaChZFUkFTVVJFX1NUQVRFX1NDUlVCQkVEEAYynwEKCEVyYXN1cmVzEj4KBUVyYXNlEhkudGlkZW1hcmsudjEuRXJhc2VSZXF1ZXN0GhoudGlkZW1hcmsudjEuRXJhc2VSZXNwb25zZRJTCgxMaXN0RXJhc3VyZXMSIC50aWRlbWFyay52MS5MaXN0RXJhc3VyZXNSZXF1ZXN0GiEudGlkZW1hcmsudjEuTGlzdEVyYXN1cmVzUmVzcG9uc2ViBnByb3RvMw", [file_google_protobuf_timestamp, file_tidemark_v1_types]);
+  fileDesc("Chp0aWRlbWFyay92MS9lcmFzdXJlcy5wcm90bxILdGlkZW1hcmsudjEivQEKDEVyYXNlUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5Eg4KBmZpZWxkcxgDIAMoCRISCgphbGxfZXhjZXB0GAQgAygJEg8KB3JlbGVhc2UYBSADKAkSEQoJcmVmZXJlbmNlGAYgASgJEgoKAmlkGAcgASgJEg8KB2NvbmZpcm0YCCABKAgSEwoLcmVsZWFzZV9hbGwYCSABKAgiYgoNRXJhc2VSZXNwb25zZRIlCgdlcmFzdXJlGAEgASgLMhQudGlkZW1hcmsudjEuRXJhc3VyZRIqCgZyZXBvcnQYAiABKAsyGi50aWRlbWFyay52MS5FcmFzdXJlUmVwb3J0IscCCgdFcmFzdXJlEgoKAmlkGAEgASgJEhAKCGJvdW5kYXJ5GAIgASgJEhEKCXJlZmVyZW5jZRgDIAEoCRIOCgZmaWVsZHMYBCADKAkSEgoKYWxsX2V4Y2VwdBgFIAMoCRIPCgdyZWxlYXNlGAYgAygJEigKBXN0YXRlGAcgASgOMhkudGlkZW1hcmsudjEuRXJhc3VyZVN0YXRlEikKBXVudGlsGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGZXZlbnRzGAogASgEEhAKCGNvbnRleHRzGAsgASgEEhYKDmRyb3BwZWRfZXZlbnRzGAwgASgEEhYKDnBhcmtlZF9yZWFzb25zGA0gASgEIpcBCg1FcmFzdXJlUmVwb3J0Eg8KB21hdGNoZXMYASABKAQSKgoHcmVtb3ZlZBgCIAMoCzIZLnRpZGVtYXJrLnYxLlJlbW92ZWRGaWVsZBIMCgRrZXB0GAMgAygJEg4KBnNwYXJlZBgEIAEoBBIrCgdjaGFuZ2VkGAUgASgLMhoudGlkZW1hcmsudjEuRXJhc3VyZUNvdW50cyJhCg1FcmFzdXJlQ291bnRzEg4KBmV2ZW50cxgBIAEoBBIQCghjb250ZXh0cxgCIAEoBBIWCg5kcm9wcGVkX2V2ZW50cxgDIAEoBBIWCg5wYXJrZWRfcmVhc29ucxgEIAEoBCJJCgxSZW1vdmVkRmllbGQSDAoEbmFtZRgBIAEoCRIOCgZldmVudHMYAiABKAQSGwoTZXZlbnRzX3dpdGhfc2V2ZXJhbBgDIAEoBCJ6ChNMaXN0RXJhc3VyZXNSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEg8KB2Zyb21faWQYAiABKAkSDQoFY291bnQYAyABKA0SMQoLY29uc2lzdGVuY3kYBCABKAsyHC50aWRlbWFyay52MS5SZWFkQ29uc2lzdGVuY3kiTwoUTGlzdEVyYXN1cmVzUmVzcG9uc2USJgoIZXJhc3VyZXMYASADKAsyFC50aWRlbWFyay52MS5FcmFzdXJlEg8KB25leHRfaWQYAiABKAkq1wEKDEVyYXN1cmVTdGF0ZRIdChlFUkFTVVJFX1NUQVRFX1VOU1BFQ0lGSUVEEAASGQoVRVJBU1VSRV9TVEFURV9QTEFOTkVEEAESGQoVRVJBU1VSRV9TVEFURV9SVU5OSU5HEAISHQoZRVJBU1VSRV9TVEFURV9JTlRFUlJVUFRFRBADEhoKFkVSQVNVUkVfU1RBVEVfRklOSVNIRUQQBBIbChdFUkFTVVJFX1NUQVRFX1NDUlVCQklORxAFEhoKFkVSQVNVUkVfU1RBVEVfU0NSVUJCRUQQBjKfAQoIRXJhc3VyZXMSPgoFRXJhc2USGS50aWRlbWFyay52MS5FcmFzZVJlcXVlc3QaGi50aWRlbWFyay52MS5FcmFzZVJlc3BvbnNlElMKDExpc3RFcmFzdXJlcxIgLnRpZGVtYXJrLnYxLkxpc3RFcmFzdXJlc1JlcXVlc3QaIS50aWRlbWFyay52MS5MaXN0RXJhc3VyZXNSZXNwb25zZWIGcHJvdG8z", [file_google_protobuf_timestamp, file_tidemark_v1_types]);
 
 /**
  * @generated from message tidemark.v1.EraseRequest
@@ -61,7 +61,8 @@ export type EraseRequest = Message<"tidemark.v1.EraseRequest"> & {
   reference: string;
 
   /**
-   * From the dry run, and required with `confirm`. It includes the time of the dry run: later saves are spared.
+   * From the dry run, and required with `confirm`. It includes the time of the dry run: later saves are spared. It confirms only
+   * a request that changes the fields and the events that the dry run has reported.
    *
    * @generated from field: string id = 7;
    */
@@ -73,7 +74,7 @@ export type EraseRequest = Message<"tidemark.v1.EraseRequest"> & {
   confirm: boolean;
 
   /**
-   * Releases all names, for the replay of an erasure that was accepted before.
+   * For the replay of an erasure that was accepted before: releases all names, and takes other events than the dry run had.
    *
    * @generated from field: bool release_all = 9;
    */
@@ -175,7 +176,7 @@ export type Erasure = Message<"tidemark.v1.Erasure"> & {
   contexts: bigint;
 
   /**
-   * Pending events whose `fire_if` uses an erased name.
+   * Pending events that match and compare an erased name in their `fire_if`, or whose `fire_if` would match other events.
    *
    * @generated from field: uint64 dropped_events = 12;
    */
@@ -218,6 +219,20 @@ export type ErasureReport = Message<"tidemark.v1.ErasureReport"> & {
    * @generated from field: repeated string kept = 3;
    */
   kept: string[];
+
+  /**
+   * Matching events that keep their fields, because they were saved after `Erasure.until`.
+   *
+   * @generated from field: uint64 spared = 4;
+   */
+  spared: bigint;
+
+  /**
+   * What this call has changed; in a dry run, what it would.
+   *
+   * @generated from field: tidemark.v1.ErasureCounts changed = 5;
+   */
+  changed?: ErasureCounts | undefined;
 };
 
 /**
@@ -226,6 +241,40 @@ export type ErasureReport = Message<"tidemark.v1.ErasureReport"> & {
  */
 export const ErasureReportSchema: GenMessage<ErasureReport> = /*@__PURE__*/
   messageDesc(file_tidemark_v1_erasures, 3);
+
+/**
+ * As the fields of `Erasure`.
+ *
+ * @generated from message tidemark.v1.ErasureCounts
+ */
+export type ErasureCounts = Message<"tidemark.v1.ErasureCounts"> & {
+  /**
+   * @generated from field: uint64 events = 1;
+   */
+  events: bigint;
+
+  /**
+   * @generated from field: uint64 contexts = 2;
+   */
+  contexts: bigint;
+
+  /**
+   * @generated from field: uint64 dropped_events = 3;
+   */
+  droppedEvents: bigint;
+
+  /**
+   * @generated from field: uint64 parked_reasons = 4;
+   */
+  parkedReasons: bigint;
+};
+
+/**
+ * Describes the message tidemark.v1.ErasureCounts.
+ * Use `create(ErasureCountsSchema)` to create a new message.
+ */
+export const ErasureCountsSchema: GenMessage<ErasureCounts> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_erasures, 4);
 
 /**
  * @generated from message tidemark.v1.RemovedField
@@ -254,7 +303,7 @@ export type RemovedField = Message<"tidemark.v1.RemovedField"> & {
  * Use `create(RemovedFieldSchema)` to create a new message.
  */
 export const RemovedFieldSchema: GenMessage<RemovedField> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_erasures, 4);
+  messageDesc(file_tidemark_v1_erasures, 5);
 
 /**
  * @generated from message tidemark.v1.ListErasuresRequest
@@ -292,7 +341,7 @@ export type ListErasuresRequest = Message<"tidemark.v1.ListErasuresRequest"> & {
  * Use `create(ListErasuresRequestSchema)` to create a new message.
  */
 export const ListErasuresRequestSchema: GenMessage<ListErasuresRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_erasures, 5);
+  messageDesc(file_tidemark_v1_erasures, 6);
 
 /**
  * @generated from message tidemark.v1.ListErasuresResponse
@@ -316,7 +365,7 @@ export type ListErasuresResponse = Message<"tidemark.v1.ListErasuresResponse"> &
  * Use `create(ListErasuresResponseSchema)` to create a new message.
  */
 export const ListErasuresResponseSchema: GenMessage<ListErasuresResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_erasures, 6);
+  messageDesc(file_tidemark_v1_erasures, 7);
 
 /**
  * @generated from enum tidemark.v1.ErasureState

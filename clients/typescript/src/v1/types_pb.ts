@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/types.proto.
  */
 export const file_tidemark_v1_types: GenFile = /*@__PURE__*/
-  fileDesc("Chd0aWRlbWFyay92MS90eXBlcy5wcm90bxILdGlkZW1hcmsudjEiPQoIUG9zaXRpb24SFwoPY29tbWl0X3Bvc2l0aW9uGAEgASgDEhgKEHByZXBhcmVfcG9zaXRpb24YAiABKAMiRAoJQXR0cmlidXRlEgsKA2tleRgBIAEoCRIOCgR0ZXh0GAIgASgJSAASEQoHaW50ZWdlchgDIAEoA0gAQgcKBXZhbHVlIp0BCg9SZWFkQ29uc2lzdGVuY3kSMQoMbGluZWFyaXphYmxlGAEgASgLMhkudGlkZW1hcmsudjEuTGluZWFyaXphYmxlSAASKQoIYXRfbGVhc3QYAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbkgAEiMKBWxvY2FsGAMgASgLMhIudGlkZW1hcmsudjEuTG9jYWxIAEIHCgVsZXZlbCIOCgxMaW5lYXJpemFibGUiBwoFTG9jYWwifwoLT2JzZXJ2YXRpb24SIQoFcXVlcnkYASABKAsyEi50aWRlbWFyay52MS5RdWVyeRInCghwb3NpdGlvbhgCIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEiQKBWFmdGVyGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iPwoFUXVlcnkSKAoIY3JpdGVyaWEYASADKAsyFi50aWRlbWFyay52MS5Dcml0ZXJpb24SDAoEdGV4dBgCIAEoCSIrCglDcml0ZXJpb24SHgoEdGFncxgBIAMoCzIQLnRpZGVtYXJrLnYxLlRhZyJCCgNUYWcSCwoDa2V5GAEgASgJEhAKCG9wZXJhdG9yGAIgASgJEg0KBXZhbHVlGAMgASgJEg0KBWZpZWxkGAQgASgJIrEGCgVFcnJvchIMCgRjb2RlGAEgASgFEg8KB21lc3NhZ2UYAiABKAkSIwoGcmVhc29uGAMgASgOMhMudGlkZW1hcmsudjEuUmVhc29uEjgKEGludmFsaWRfYXJndW1lbnQYBCABKAsyHC50aWRlbWFyay52MS5JbnZhbGlkQXJndW1lbnRIABI4ChBjb250ZXh0X2NvbmZsaWN0GAUgASgLMhwudGlkZW1hcmsudjEuQ29udGV4dENvbmZsaWN0SAASQAoUYm91bmRhcnlfdW5hdmFpbGFibGUYBiABKAsyIC50aWRlbWFyay52MS5Cb3VuZGFyeVVuYXZhaWxhYmxlSAASLgoLbGVhZGVyX2hpbnQYByABKAsyFy50aWRlbWFyay52MS5MZWFkZXJIaW50SAASNAoObGltaXRfZXhjZWVkZWQYCCABKAsyGi50aWRlbWFyay52MS5MaW1pdEV4Y2VlZGVkSAASMQoNbm90X2NhdWdodF91cBgJIAEoCzIYLnRpZGVtYXJrLnYxLk5vdENhdWdodFVwSAASNgoPb3V0Y29tZV91bmtub3duGAogASgLMhsudGlkZW1hcmsudjEuT3V0Y29tZVVua25vd25IABInCgdzdWJqZWN0GAsgASgLMhQudGlkZW1hcmsudjEuU3ViamVjdEgAEkEKFXRyYWNraW5nX25vdF9hZHZhbmNlZBgMIAEoCzIgLnRpZGVtYXJrLnYxLlRyYWNraW5nTm90QWR2YW5jZWRIABI/ChRzY2FuX2J1ZGdldF9leGNlZWRlZBgNIAEoCzIfLnRpZGVtYXJrLnYxLlNjYW5CdWRnZXRFeGNlZWRlZEgAEjYKD3N1YnNjcmliZXJfYnVzeRgOIAEoCzIbLnRpZGVtYXJrLnYxLlN1YnNjcmliZXJCdXN5SAASNgoPbWVtYmVyX291dGRhdGVkGA8gASgLMhsudGlkZW1hcmsudjEuTWVtYmVyT3V0ZGF0ZWRIABI2Cg9oaXN0b3J5X3JlbW92ZWQYECABKAsyGy50aWRlbWFyay52MS5IaXN0b3J5UmVtb3ZlZEgAQggKBmRldGFpbCJkCg9JbnZhbGlkQXJndW1lbnQSDQoFZmllbGQYASABKAkSCwoDd2h5GAIgASgJEg8KAmF0GAMgASgNSACIAQESDAoEa2luZBgEIAEoCRIPCgdpbnN0ZWFkGAUgASgJQgUKA19hdCKNAQoPQ29udGV4dENvbmZsaWN0EhkKEW9ic2VydmF0aW9uX2luZGV4GAEgASgNEicKCGV4cGVjdGVkGAIgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SJQoGYWN0dWFsGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SDwoHcmVtb3ZlZBgEIAEoCCI7Cg5IaXN0b3J5UmVtb3ZlZBIpCgpyZW1vdmVkX3RvGAEgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iRwoTQm91bmRhcnlVbmF2YWlsYWJsZRIQCghib3VuZGFyeRgBIAEoCRIPCgdmYWlsdXJlGAIgASgJEg0KBW90aGVyGAMgASgJIi4KCkxlYWRlckhpbnQSDwoHbm9kZV9pZBgBIAEoBBIPCgdhZGRyZXNzGAIgASgJInQKDUxpbWl0RXhjZWVkZWQSDQoFbGltaXQYASABKAkSDwoHbWF4aW11bRgCIAEoBBIOCgZhY3R1YWwYAyABKAQSJAoEa2luZBgEIAEoDjIWLnRpZGVtYXJrLnYxLkxpbWl0S2luZBINCgVmaWVsZBgFIAEoCSJACgtOb3RDYXVnaHRVcBIYChBhcHBsaWVkX2V2ZW50X2lkGAEgASgEEhcKD3dhbnRlZF9ldmVudF9pZBgCIAEoBCI6Cg5PdXRjb21lVW5rbm93bhIoCgVjYXVzZRgBIAEoDjIZLnRpZGVtYXJrLnYxLlVua25vd25DYXVzZSJOCg5NZW1iZXJPdXRkYXRlZBIPCgdub2RlX2lkGAEgASgEEhUKDWZlYXR1cmVfbGV2ZWwYAiABKA0SFAoMbmVlZGVkX2xldmVsGAMgASgNIhcKB1N1YmplY3QSDAoEd2hhdBgBIAEoCSJFChNUcmFja2luZ05vdEFkdmFuY2VkEg4KBnNvdXJjZRgBIAEoCRINCgVnaXZlbhgCIAEoBBIPCgdjdXJyZW50GAMgASgEIlAKDlN1YnNjcmliZXJCdXN5EhcKD3N1YnNjcmliZXJfbmFtZRgBIAEoCRIPCgdub2RlX2lkGAIgASgEEhQKDHJlbWFpbmluZ19tcxgDIAEoBCJTChJTY2FuQnVkZ2V0RXhjZWVkZWQSDQoFbGltaXQYASABKAkSDwoHbWF4aW11bRgCIAEoBBINCgVpbmRleBgDIAEoDRIOCgZmaWVsZHMYBCADKAkqWQoJRGlyZWN0aW9uEhkKFURJUkVDVElPTl9VTlNQRUNJRklFRBAAEhcKE0RJUkVDVElPTl9BU0NFTkRJTkcQARIYChRESVJFQ1RJT05fREVTQ0VORElORxACKvoFCgZSZWFzb24SFgoSUkVBU09OX1VOU1BFQ0lGSUVEEAASEwoPSU5WQUxJRF9SRVFVRVNUEAESGgoWSURFTVBPVEVOQ1lfS0VZX1JFVVNFRBACEhQKEENPTlRFWFRfQ09ORkxJQ1QQAxIUChBCT1VOREFSWV9VTktOT1dOEAQSGQoVQk9VTkRBUllfUFJPVklTSU9OSU5HEAUSEwoPQk9VTkRBUllfRkFJTEVEEAYSGgoWQk9VTkRBUllfTk9UX0lOU1RBTExFRBAHEhMKD0JPVU5EQVJZX0VYSVNUUxAIEhsKF0JPVU5EQVJZX0hBU0hfQ09MTElTSU9OEAkSDgoKTk9UX0xFQURFUhAKEg0KCU5PX1FVT1JVTRALEgwKCFNUT1BQSU5HEAwSDgoKUkVDT1ZFUklORxANEhMKD09VVENPTUVfVU5LTk9XThAOEhIKDkxJTUlUX0VYQ0VFREVEEA8SEQoNTk9UX0NBVUdIVF9VUBAQEhUKEURFQURMSU5FX0VYQ0VFREVEEBESEQoNTk9UX1NVUFBPUlRFRBASEgwKCElOVEVSTkFMEBMSDQoJTk9UX0ZPVU5EEBQSGQoVVFJBQ0tJTkdfTk9UX0FEVkFOQ0VEEBUSEAoMSU5ERVhfRVhJU1RTEBYSGAoUU0NBTl9CVURHRVRfRVhDRUVERUQQFxIVChFCT1VOREFSWV9JTkFDVElWRRAYEhUKEVBFUk1JU1NJT05fREVOSUVEEBkSDgoKTEVBU0VfTE9TVBAaEhQKEEJPVU5EQVJZX0RFTEVURUQQGxITCg9TVUJTQ1JJQkVSX0JVU1kQHBISCg5FVkVOVF9IQVBQRU5FRBAdEhAKDEdST1VQX0VYSVNUUxAeEhUKEU1FTUJFUlNfVU5DSEFOR0VEEB8SEwoPTUVNQkVSX09VVERBVEVEECASEwoPVU5BVVRIRU5USUNBVEVEECESEQoNT1RIRVJfQ0xVU1RFUhAiEhMKD0hJU1RPUllfUkVNT1ZFRBAjKlIKCUxpbWl0S2luZBIaChZMSU1JVF9LSU5EX1VOU1BFQ0lGSUVEEAASEwoPTElNSVRfS0lORF9TSVpFEAESFAoQTElNSVRfS0lORF9RVUVVRRACKogBCgxVbmtub3duQ2F1c2USHQoZVU5LTk9XTl9DQVVTRV9VTlNQRUNJRklFRBAAEiEKHVVOS05PV05fQ0FVU0VfTEVBREVSU0hJUF9MT1NUEAESGgoWVU5LTk9XTl9DQVVTRV9ERUFETElORRACEhoKFlVOS05PV05fQ0FVU0VfU1RPUFBJTkcQA2IGcHJvdG8z");
+  fileDesc("Chd0aWRlbWFyay92MS90eXBlcy5wcm90bxILdGlkZW1hcmsudjEiPQoIUG9zaXRpb24SFwoPY29tbWl0X3Bvc2l0aW9uGAEgASgDEhgKEHByZXBhcmVfcG9zaXRpb24YAiABKAMiRAoJQXR0cmlidXRlEgsKA2tleRgBIAEoCRIOCgR0ZXh0GAIgASgJSAASEQoHaW50ZWdlchgDIAEoA0gAQgcKBXZhbHVlIp0BCg9SZWFkQ29uc2lzdGVuY3kSMQoMbGluZWFyaXphYmxlGAEgASgLMhkudGlkZW1hcmsudjEuTGluZWFyaXphYmxlSAASKQoIYXRfbGVhc3QYAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbkgAEiMKBWxvY2FsGAMgASgLMhIudGlkZW1hcmsudjEuTG9jYWxIAEIHCgVsZXZlbCIOCgxMaW5lYXJpemFibGUiBwoFTG9jYWwifwoLT2JzZXJ2YXRpb24SIQoFcXVlcnkYASABKAsyEi50aWRlbWFyay52MS5RdWVyeRInCghwb3NpdGlvbhgCIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEiQKBWFmdGVyGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iPwoFUXVlcnkSKAoIY3JpdGVyaWEYASADKAsyFi50aWRlbWFyay52MS5Dcml0ZXJpb24SDAoEdGV4dBgCIAEoCSIrCglDcml0ZXJpb24SHgoEdGFncxgBIAMoCzIQLnRpZGVtYXJrLnYxLlRhZyJCCgNUYWcSCwoDa2V5GAEgASgJEhAKCG9wZXJhdG9yGAIgASgJEg0KBXZhbHVlGAMgASgJEg0KBWZpZWxkGAQgASgJIuMGCgVFcnJvchIMCgRjb2RlGAEgASgFEg8KB21lc3NhZ2UYAiABKAkSIwoGcmVhc29uGAMgASgOMhMudGlkZW1hcmsudjEuUmVhc29uEjgKEGludmFsaWRfYXJndW1lbnQYBCABKAsyHC50aWRlbWFyay52MS5JbnZhbGlkQXJndW1lbnRIABI4ChBjb250ZXh0X2NvbmZsaWN0GAUgASgLMhwudGlkZW1hcmsudjEuQ29udGV4dENvbmZsaWN0SAASQAoUYm91bmRhcnlfdW5hdmFpbGFibGUYBiABKAsyIC50aWRlbWFyay52MS5Cb3VuZGFyeVVuYXZhaWxhYmxlSAASLgoLbGVhZGVyX2hpbnQYByABKAsyFy50aWRlbWFyay52MS5MZWFkZXJIaW50SAASNAoObGltaXRfZXhjZWVkZWQYCCABKAsyGi50aWRlbWFyay52MS5MaW1pdEV4Y2VlZGVkSAASMQoNbm90X2NhdWdodF91cBgJIAEoCzIYLnRpZGVtYXJrLnYxLk5vdENhdWdodFVwSAASNgoPb3V0Y29tZV91bmtub3duGAogASgLMhsudGlkZW1hcmsudjEuT3V0Y29tZVVua25vd25IABInCgdzdWJqZWN0GAsgASgLMhQudGlkZW1hcmsudjEuU3ViamVjdEgAEkEKFXRyYWNraW5nX25vdF9hZHZhbmNlZBgMIAEoCzIgLnRpZGVtYXJrLnYxLlRyYWNraW5nTm90QWR2YW5jZWRIABI/ChRzY2FuX2J1ZGdldF9leGNlZWRlZBgNIAEoCzIfLnRpZGVtYXJrLnYxLlNjYW5CdWRnZXRFeGNlZWRlZEgAEjYKD3N1YnNjcmliZXJfYnVzeRgOIAEoCzIbLnRpZGVtYXJrLnYxLlN1YnNjcmliZXJCdXN5SAASNgoPbWVtYmVyX291dGRhdGVkGA8gASgLMhsudGlkZW1hcmsudjEuTWVtYmVyT3V0ZGF0ZWRIABI2Cg9oaXN0b3J5X3JlbW92ZWQYECABKAsyGy50aWRlbWFyay52MS5IaXN0b3J5UmVtb3ZlZEgAEjAKDGhpc3RvcnlfbG9zdBgRIAEoCzIYLnRpZGVtYXJrLnYxLkhpc3RvcnlMb3N0SABCCAoGZGV0YWlsImQKD0ludmFsaWRBcmd1bWVudBINCgVmaWVsZBgBIAEoCRILCgN3aHkYAiABKAkSDwoCYXQYAyABKA1IAIgBARIMCgRraW5kGAQgASgJEg8KB2luc3RlYWQYBSABKAlCBQoDX2F0Io0BCg9Db250ZXh0Q29uZmxpY3QSGQoRb2JzZXJ2YXRpb25faW5kZXgYASABKA0SJwoIZXhwZWN0ZWQYAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIlCgZhY3R1YWwYAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIPCgdyZW1vdmVkGAQgASgIIjsKDkhpc3RvcnlSZW1vdmVkEikKCnJlbW92ZWRfdG8YASABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbiI7CgtIaXN0b3J5TG9zdBIsCg1sYXN0X3Bvc2l0aW9uGAEgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iRwoTQm91bmRhcnlVbmF2YWlsYWJsZRIQCghib3VuZGFyeRgBIAEoCRIPCgdmYWlsdXJlGAIgASgJEg0KBW90aGVyGAMgASgJIi4KCkxlYWRlckhpbnQSDwoHbm9kZV9pZBgBIAEoBBIPCgdhZGRyZXNzGAIgASgJInQKDUxpbWl0RXhjZWVkZWQSDQoFbGltaXQYASABKAkSDwoHbWF4aW11bRgCIAEoBBIOCgZhY3R1YWwYAyABKAQSJAoEa2luZBgEIAEoDjIWLnRpZGVtYXJrLnYxLkxpbWl0S2luZBINCgVmaWVsZBgFIAEoCSJACgtOb3RDYXVnaHRVcBIYChBhcHBsaWVkX2V2ZW50X2lkGAEgASgEEhcKD3dhbnRlZF9ldmVudF9pZBgCIAEoBCI6Cg5PdXRjb21lVW5rbm93bhIoCgVjYXVzZRgBIAEoDjIZLnRpZGVtYXJrLnYxLlVua25vd25DYXVzZSJOCg5NZW1iZXJPdXRkYXRlZBIPCgdub2RlX2lkGAEgASgEEhUKDWZlYXR1cmVfbGV2ZWwYAiABKA0SFAoMbmVlZGVkX2xldmVsGAMgASgNIhcKB1N1YmplY3QSDAoEd2hhdBgBIAEoCSJFChNUcmFja2luZ05vdEFkdmFuY2VkEg4KBnNvdXJjZRgBIAEoCRINCgVnaXZlbhgCIAEoBBIPCgdjdXJyZW50GAMgASgEIlAKDlN1YnNjcmliZXJCdXN5EhcKD3N1YnNjcmliZXJfbmFtZRgBIAEoCRIPCgdub2RlX2lkGAIgASgEEhQKDHJlbWFpbmluZ19tcxgDIAEoBCJTChJTY2FuQnVkZ2V0RXhjZWVkZWQSDQoFbGltaXQYASABKAkSDwoHbWF4aW11bRgCIAEoBBINCgVpbmRleBgDIAEoDRIOCgZmaWVsZHMYBCADKAkqWQoJRGlyZWN0aW9uEhkKFURJUkVDVElPTl9VTlNQRUNJRklFRBAAEhcKE0RJUkVDVElPTl9BU0NFTkRJTkcQARIYChRESVJFQ1RJT05fREVTQ0VORElORxACKowGCgZSZWFzb24SFgoSUkVBU09OX1VOU1BFQ0lGSUVEEAASEwoPSU5WQUxJRF9SRVFVRVNUEAESGgoWSURFTVBPVEVOQ1lfS0VZX1JFVVNFRBACEhQKEENPTlRFWFRfQ09ORkxJQ1QQAxIUChBCT1VOREFSWV9VTktOT1dOEAQSGQoVQk9VTkRBUllfUFJPVklTSU9OSU5HEAUSEwoPQk9VTkRBUllfRkFJTEVEEAYSGgoWQk9VTkRBUllfTk9UX0lOU1RBTExFRBAHEhMKD0JPVU5EQVJZX0VYSVNUUxAIEhsKF0JPVU5EQVJZX0hBU0hfQ09MTElTSU9OEAkSDgoKTk9UX0xFQURFUhAKEg0KCU5PX1FVT1JVTRALEgwKCFNUT1BQSU5HEAwSDgoKUkVDT1ZFUklORxANEhMKD09VVENPTUVfVU5LTk9XThAOEhIKDkxJTUlUX0VYQ0VFREVEEA8SEQoNTk9UX0NBVUdIVF9VUBAQEhUKEURFQURMSU5FX0VYQ0VFREVEEBESEQoNTk9UX1NVUFBPUlRFRBASEgwKCElOVEVSTkFMEBMSDQoJTk9UX0ZPVU5EEBQSGQoVVFJBQ0tJTkdfTk9UX0FEVkFOQ0VEEBUSEAoMSU5ERVhfRVhJU1RTEBYSGAoUU0NBTl9CVURHRVRfRVhDRUVERUQQFxIVChFCT1VOREFSWV9JTkFDVElWRRAYEhUKEVBFUk1JU1NJT05fREVOSUVEEBkSDgoKTEVBU0VfTE9TVBAaEhQKEEJPVU5EQVJZX0RFTEVURUQQGxITCg9TVUJTQ1JJQkVSX0JVU1kQHBISCg5FVkVOVF9IQVBQRU5FRBAdEhAKDEdST1VQX0VYSVNUUxAeEhUKEU1FTUJFUlNfVU5DSEFOR0VEEB8SEwoPTUVNQkVSX09VVERBVEVEECASEwoPVU5BVVRIRU5USUNBVEVEECESEQoNT1RIRVJfQ0xVU1RFUhAiEhMKD0hJU1RPUllfUkVNT1ZFRBAjEhAKDEhJU1RPUllfTE9TVBAkKlIKCUxpbWl0S2luZBIaChZMSU1JVF9LSU5EX1VOU1BFQ0lGSUVEEAASEwoPTElNSVRfS0lORF9TSVpFEAESFAoQTElNSVRfS0lORF9RVUVVRRACKogBCgxVbmtub3duQ2F1c2USHQoZVU5LTk9XTl9DQVVTRV9VTlNQRUNJRklFRBAAEiEKHVVOS05PV05fQ0FVU0VfTEVBREVSU0hJUF9MT1NUEAESGgoWVU5LTk9XTl9DQVVTRV9ERUFETElORRACEhoKFlVOS05PV05fQ0FVU0VfU1RPUFBJTkcQA2IGcHJvdG8z");
 
 /**
  * An opaque, ordered token, comparable within one boundary only. (0,0) is the start and is never assigned to
@@ -364,6 +364,12 @@ export type Error = Message<"tidemark.v1.Error"> & {
      */
     value: HistoryRemoved;
     case: "historyRemoved";
+  } | {
+    /**
+     * @generated from field: tidemark.v1.HistoryLost history_lost = 17;
+     */
+    value: HistoryLost;
+    case: "historyLost";
   } | { case: undefined; value?: undefined };
 };
 
@@ -473,6 +479,25 @@ export const HistoryRemovedSchema: GenMessage<HistoryRemoved> = /*@__PURE__*/
   messageDesc(file_tidemark_v1_types, 12);
 
 /**
+ * @generated from message tidemark.v1.HistoryLost
+ */
+export type HistoryLost = Message<"tidemark.v1.HistoryLost"> & {
+  /**
+   * Everything up to here has survived.
+   *
+   * @generated from field: tidemark.v1.Position last_position = 1;
+   */
+  lastPosition?: Position | undefined;
+};
+
+/**
+ * Describes the message tidemark.v1.HistoryLost.
+ * Use `create(HistoryLostSchema)` to create a new message.
+ */
+export const HistoryLostSchema: GenMessage<HistoryLost> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_types, 13);
+
+/**
  * @generated from message tidemark.v1.BoundaryUnavailable
  */
 export type BoundaryUnavailable = Message<"tidemark.v1.BoundaryUnavailable"> & {
@@ -501,7 +526,7 @@ export type BoundaryUnavailable = Message<"tidemark.v1.BoundaryUnavailable"> & {
  * Use `create(BoundaryUnavailableSchema)` to create a new message.
  */
 export const BoundaryUnavailableSchema: GenMessage<BoundaryUnavailable> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 13);
+  messageDesc(file_tidemark_v1_types, 14);
 
 /**
  * @generated from message tidemark.v1.LeaderHint
@@ -525,7 +550,7 @@ export type LeaderHint = Message<"tidemark.v1.LeaderHint"> & {
  * Use `create(LeaderHintSchema)` to create a new message.
  */
 export const LeaderHintSchema: GenMessage<LeaderHint> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 14);
+  messageDesc(file_tidemark_v1_types, 15);
 
 /**
  * @generated from message tidemark.v1.LimitExceeded
@@ -566,7 +591,7 @@ export type LimitExceeded = Message<"tidemark.v1.LimitExceeded"> & {
  * Use `create(LimitExceededSchema)` to create a new message.
  */
 export const LimitExceededSchema: GenMessage<LimitExceeded> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 15);
+  messageDesc(file_tidemark_v1_types, 16);
 
 /**
  * @generated from message tidemark.v1.NotCaughtUp
@@ -588,7 +613,7 @@ export type NotCaughtUp = Message<"tidemark.v1.NotCaughtUp"> & {
  * Use `create(NotCaughtUpSchema)` to create a new message.
  */
 export const NotCaughtUpSchema: GenMessage<NotCaughtUp> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 16);
+  messageDesc(file_tidemark_v1_types, 17);
 
 /**
  * @generated from message tidemark.v1.OutcomeUnknown
@@ -605,7 +630,7 @@ export type OutcomeUnknown = Message<"tidemark.v1.OutcomeUnknown"> & {
  * Use `create(OutcomeUnknownSchema)` to create a new message.
  */
 export const OutcomeUnknownSchema: GenMessage<OutcomeUnknown> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 17);
+  messageDesc(file_tidemark_v1_types, 18);
 
 /**
  * @generated from message tidemark.v1.MemberOutdated
@@ -636,7 +661,7 @@ export type MemberOutdated = Message<"tidemark.v1.MemberOutdated"> & {
  * Use `create(MemberOutdatedSchema)` to create a new message.
  */
 export const MemberOutdatedSchema: GenMessage<MemberOutdated> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 18);
+  messageDesc(file_tidemark_v1_types, 19);
 
 /**
  * The subject of an error that has no detail type of its own.
@@ -655,7 +680,7 @@ export type Subject = Message<"tidemark.v1.Subject"> & {
  * Use `create(SubjectSchema)` to create a new message.
  */
 export const SubjectSchema: GenMessage<Subject> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 19);
+  messageDesc(file_tidemark_v1_types, 20);
 
 /**
  * @generated from message tidemark.v1.TrackingNotAdvanced
@@ -684,7 +709,7 @@ export type TrackingNotAdvanced = Message<"tidemark.v1.TrackingNotAdvanced"> & {
  * Use `create(TrackingNotAdvancedSchema)` to create a new message.
  */
 export const TrackingNotAdvancedSchema: GenMessage<TrackingNotAdvanced> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 20);
+  messageDesc(file_tidemark_v1_types, 21);
 
 /**
  * @generated from message tidemark.v1.SubscriberBusy
@@ -715,7 +740,7 @@ export type SubscriberBusy = Message<"tidemark.v1.SubscriberBusy"> & {
  * Use `create(SubscriberBusySchema)` to create a new message.
  */
 export const SubscriberBusySchema: GenMessage<SubscriberBusy> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 21);
+  messageDesc(file_tidemark_v1_types, 22);
 
 /**
  * @generated from message tidemark.v1.ScanBudgetExceeded
@@ -753,7 +778,7 @@ export type ScanBudgetExceeded = Message<"tidemark.v1.ScanBudgetExceeded"> & {
  * Use `create(ScanBudgetExceededSchema)` to create a new message.
  */
 export const ScanBudgetExceededSchema: GenMessage<ScanBudgetExceeded> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 22);
+  messageDesc(file_tidemark_v1_types, 23);
 
 /**
  * @generated from enum tidemark.v1.Direction
@@ -1028,6 +1053,13 @@ export enum Reason {
    * @generated from enum value: HISTORY_REMOVED = 35;
    */
   HISTORY_REMOVED = 35,
+
+  /**
+   * The request names a position that a restore has lost; detail HistoryLost.
+   *
+   * @generated from enum value: HISTORY_LOST = 36;
+   */
+  HISTORY_LOST = 36,
 }
 
 /**

@@ -26,7 +26,7 @@ from tidemark_client.v1 import boundaries_pb2 as tidemark_dot_v1_dot_boundaries_
 from tidemark_client.v1 import types_pb2 as tidemark_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19tidemark/v1/backups.proto\x12\x0btidemark.v1\x1a\x1ctidemark/v1/boundaries.proto\x1a\x17tidemark/v1/types.proto\"m\n\x11TakeBackupRequest\x12\x31\n\x0b\x63onsistency\x18\x01 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\x12\x10\n\x08\x62oundary\x18\x02 \x01(\t\x12\x13\n\x0b\x63redentials\x18\x03 \x01(\x08\"H\n\x12TakeBackupResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\x12\x0e\n\x06\x65vents\x18\x02 \x01(\x04\x12\x14\n\x0c\x65vents_total\x18\x03 \x01(\x04\"I\n\x12\x42\x65ginImportRequest\x12\x33\n\ndefinition\x18\x01 \x01(\x0b\x32\x1f.tidemark.v1.BoundaryDefinition\">\n\x13\x42\x65ginImportResponse\x12\'\n\x08\x62oundary\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Boundary\"y\n\x11ImportRowsRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x13\n\x0bincarnation\x18\x02 \x01(\x04\x12\x15\n\rlast_event_id\x18\x03 \x01(\x04\x12&\n\x04rows\x18\x04 \x03(\x0b\x32\x18.tidemark.v1.ImportedRow\")\n\x0bImportedRow\x12\x0b\n\x03key\x18\x01 \x01(\x0c\x12\r\n\x05value\x18\x02 \x01(\x0c\"\x14\n\x12ImportRowsResponse\"y\n\x13\x46inishImportRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x13\n\x0bincarnation\x18\x02 \x01(\x04\x12\x10\n\x08\x63lock_ms\x18\x03 \x01(\x04\x12)\n\nremoved_to\x18\x04 \x01(\x0b\x32\x15.tidemark.v1.Position\"P\n\x14\x46inishImportResponse\x12\x0f\n\x07wait_ms\x18\x01 \x01(\x04\x12\'\n\x08\x62oundary\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Boundary2\xd0\x02\n\x07\x42\x61\x63kups\x12O\n\nTakeBackup\x12\x1e.tidemark.v1.TakeBackupRequest\x1a\x1f.tidemark.v1.TakeBackupResponse0\x01\x12P\n\x0b\x42\x65ginImport\x12\x1f.tidemark.v1.BeginImportRequest\x1a .tidemark.v1.BeginImportResponse\x12M\n\nImportRows\x12\x1e.tidemark.v1.ImportRowsRequest\x1a\x1f.tidemark.v1.ImportRowsResponse\x12S\n\x0c\x46inishImport\x12 .tidemark.v1.FinishImportRequest\x1a!.tidemark.v1.FinishImportResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19tidemark/v1/backups.proto\x12\x0btidemark.v1\x1a\x1ctidemark/v1/boundaries.proto\x1a\x17tidemark/v1/types.proto\"m\n\x11TakeBackupRequest\x12\x31\n\x0b\x63onsistency\x18\x01 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\x12\x10\n\x08\x62oundary\x18\x02 \x01(\t\x12\x13\n\x0b\x63redentials\x18\x03 \x01(\x08\"H\n\x12TakeBackupResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\x12\x0e\n\x06\x65vents\x18\x02 \x01(\x04\x12\x14\n\x0c\x65vents_total\x18\x03 \x01(\x04\"I\n\x12\x42\x65ginImportRequest\x12\x33\n\ndefinition\x18\x01 \x01(\x0b\x32\x1f.tidemark.v1.BoundaryDefinition\">\n\x13\x42\x65ginImportResponse\x12\'\n\x08\x62oundary\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Boundary\"y\n\x11ImportRowsRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x13\n\x0bincarnation\x18\x02 \x01(\x04\x12\x15\n\rlast_event_id\x18\x03 \x01(\x04\x12&\n\x04rows\x18\x04 \x03(\x0b\x32\x18.tidemark.v1.ImportedRow\")\n\x0bImportedRow\x12\x0b\n\x03key\x18\x01 \x01(\x0c\x12\r\n\x05value\x18\x02 \x01(\x0c\"\x14\n\x12ImportRowsResponse\"\x90\x01\n\x13\x46inishImportRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x13\n\x0bincarnation\x18\x02 \x01(\x04\x12\x10\n\x08\x63lock_ms\x18\x03 \x01(\x04\x12)\n\nremoved_to\x18\x04 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x15\n\rlast_event_id\x18\x05 \x01(\x04\"P\n\x14\x46inishImportResponse\x12\x0f\n\x07wait_ms\x18\x01 \x01(\x04\x12\'\n\x08\x62oundary\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Boundary2\xd0\x02\n\x07\x42\x61\x63kups\x12O\n\nTakeBackup\x12\x1e.tidemark.v1.TakeBackupRequest\x1a\x1f.tidemark.v1.TakeBackupResponse0\x01\x12P\n\x0b\x42\x65ginImport\x12\x1f.tidemark.v1.BeginImportRequest\x1a .tidemark.v1.BeginImportResponse\x12M\n\nImportRows\x12\x1e.tidemark.v1.ImportRowsRequest\x1a\x1f.tidemark.v1.ImportRowsResponse\x12S\n\x0c\x46inishImport\x12 .tidemark.v1.FinishImportRequest\x1a!.tidemark.v1.FinishImportResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -47,10 +47,10 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_IMPORTEDROW']._serialized_end=585
   _globals['_IMPORTROWSRESPONSE']._serialized_start=587
   _globals['_IMPORTROWSRESPONSE']._serialized_end=607
-  _globals['_FINISHIMPORTREQUEST']._serialized_start=609
-  _globals['_FINISHIMPORTREQUEST']._serialized_end=730
-  _globals['_FINISHIMPORTRESPONSE']._serialized_start=732
-  _globals['_FINISHIMPORTRESPONSE']._serialized_end=812
-  _globals['_BACKUPS']._serialized_start=815
-  _globals['_BACKUPS']._serialized_end=1151
+  _globals['_FINISHIMPORTREQUEST']._serialized_start=610
+  _globals['_FINISHIMPORTREQUEST']._serialized_end=754
+  _globals['_FINISHIMPORTRESPONSE']._serialized_start=756
+  _globals['_FINISHIMPORTRESPONSE']._serialized_end=836
+  _globals['_BACKUPS']._serialized_start=839
+  _globals['_BACKUPS']._serialized_end=1175
 # @@protoc_insertion_point(module_scope)

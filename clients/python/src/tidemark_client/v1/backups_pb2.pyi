@@ -65,16 +65,18 @@ class ImportRowsResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class FinishImportRequest(_message.Message):
-    __slots__ = ("boundary", "incarnation", "clock_ms", "removed_to")
+    __slots__ = ("boundary", "incarnation", "clock_ms", "removed_to", "last_event_id")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     CLOCK_MS_FIELD_NUMBER: _ClassVar[int]
     REMOVED_TO_FIELD_NUMBER: _ClassVar[int]
+    LAST_EVENT_ID_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     incarnation: int
     clock_ms: int
     removed_to: _types_pb2.Position
-    def __init__(self, boundary: _Optional[str] = ..., incarnation: _Optional[int] = ..., clock_ms: _Optional[int] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
+    last_event_id: int
+    def __init__(self, boundary: _Optional[str] = ..., incarnation: _Optional[int] = ..., clock_ms: _Optional[int] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., last_event_id: _Optional[int] = ...) -> None: ...
 
 class FinishImportResponse(_message.Message):
     __slots__ = ("wait_ms", "boundary")

@@ -80,7 +80,7 @@ class BoundaryDefinition(_message.Message):
     def __init__(self, name: _Optional[str] = ..., description: _Optional[str] = ..., placement: _Optional[_Union[Placement, _Mapping]] = ..., time_bucket_ms: _Optional[int] = ..., retention: _Optional[_Union[Retention, _Mapping]] = ..., idempotency_retention_ms: _Optional[int] = ...) -> None: ...
 
 class Boundary(_message.Message):
-    __slots__ = ("definition", "state", "incarnation", "created_at", "failure", "quota", "removed_to", "held_since", "paused_by_clock")
+    __slots__ = ("definition", "state", "incarnation", "created_at", "failure", "quota", "removed_to", "held_since", "paused_by_clock", "paused_by_restore")
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
@@ -90,6 +90,7 @@ class Boundary(_message.Message):
     REMOVED_TO_FIELD_NUMBER: _ClassVar[int]
     HELD_SINCE_FIELD_NUMBER: _ClassVar[int]
     PAUSED_BY_CLOCK_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_BY_RESTORE_FIELD_NUMBER: _ClassVar[int]
     definition: BoundaryDefinition
     state: BoundaryState
     incarnation: int
@@ -99,7 +100,8 @@ class Boundary(_message.Message):
     removed_to: _types_pb2.Position
     held_since: _timestamp_pb2.Timestamp
     paused_by_clock: bool
-    def __init__(self, definition: _Optional[_Union[BoundaryDefinition, _Mapping]] = ..., state: _Optional[_Union[BoundaryState, str]] = ..., incarnation: _Optional[int] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., failure: _Optional[str] = ..., quota: _Optional[_Union[Quota, _Mapping]] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., held_since: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., paused_by_clock: bool = ...) -> None: ...
+    paused_by_restore: bool
+    def __init__(self, definition: _Optional[_Union[BoundaryDefinition, _Mapping]] = ..., state: _Optional[_Union[BoundaryState, str]] = ..., incarnation: _Optional[int] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., failure: _Optional[str] = ..., quota: _Optional[_Union[Quota, _Mapping]] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., held_since: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., paused_by_clock: bool = ..., paused_by_restore: bool = ...) -> None: ...
 
 class CreateBoundaryRequest(_message.Message):
     __slots__ = ("definition", "wait_ms")
@@ -154,10 +156,12 @@ class DeleteBoundaryRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ...) -> None: ...
 
 class DeleteBoundaryResponse(_message.Message):
-    __slots__ = ("boundary",)
+    __slots__ = ("boundary", "events")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    EVENTS_FIELD_NUMBER: _ClassVar[int]
     boundary: Boundary
-    def __init__(self, boundary: _Optional[_Union[Boundary, _Mapping]] = ...) -> None: ...
+    events: int
+    def __init__(self, boundary: _Optional[_Union[Boundary, _Mapping]] = ..., events: _Optional[int] = ...) -> None: ...
 
 class RetryBoundaryRequest(_message.Message):
     __slots__ = ("name", "wait_ms")
@@ -242,22 +246,32 @@ class ChangeBoundaryRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ..., description: _Optional[str] = ..., idempotency_retention_ms: _Optional[int] = ..., max_age_ms: _Optional[int] = ..., max_events: _Optional[int] = ..., max_bytes: _Optional[int] = ..., until_settled: bool = ..., partial_history: bool = ..., paused: bool = ..., confirm: bool = ...) -> None: ...
 
 class ChangeBoundaryResponse(_message.Message):
-    __slots__ = ("boundary", "preview")
+    __slots__ = ("boundary", "preview", "wanted", "removes")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     PREVIEW_FIELD_NUMBER: _ClassVar[int]
+    WANTED_FIELD_NUMBER: _ClassVar[int]
+    REMOVES_FIELD_NUMBER: _ClassVar[int]
     boundary: Boundary
     preview: RetentionPreview
-    def __init__(self, boundary: _Optional[_Union[Boundary, _Mapping]] = ..., preview: _Optional[_Union[RetentionPreview, _Mapping]] = ...) -> None: ...
+    wanted: Retention
+    removes: RetentionPreview
+    def __init__(self, boundary: _Optional[_Union[Boundary, _Mapping]] = ..., preview: _Optional[_Union[RetentionPreview, _Mapping]] = ..., wanted: _Optional[_Union[Retention, _Mapping]] = ..., removes: _Optional[_Union[RetentionPreview, _Mapping]] = ...) -> None: ...
 
 class RetentionPreview(_message.Message):
-    __slots__ = ("events", "bytes", "is_exact")
+    __slots__ = ("events", "bytes", "is_exact", "undelivered", "has_conditions", "clock_ms")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
     IS_EXACT_FIELD_NUMBER: _ClassVar[int]
+    UNDELIVERED_FIELD_NUMBER: _ClassVar[int]
+    HAS_CONDITIONS_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_MS_FIELD_NUMBER: _ClassVar[int]
     events: int
     bytes: int
     is_exact: bool
-    def __init__(self, events: _Optional[int] = ..., bytes: _Optional[int] = ..., is_exact: bool = ...) -> None: ...
+    undelivered: int
+    has_conditions: bool
+    clock_ms: int
+    def __init__(self, events: _Optional[int] = ..., bytes: _Optional[int] = ..., is_exact: bool = ..., undelivered: _Optional[int] = ..., has_conditions: bool = ..., clock_ms: _Optional[int] = ...) -> None: ...
 
 class ListHoldsRequest(_message.Message):
     __slots__ = ("boundary", "consistency")

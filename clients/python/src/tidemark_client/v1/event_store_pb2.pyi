@@ -439,7 +439,7 @@ class GetServerInfoRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class GetServerInfoResponse(_message.Message):
-    __slots__ = ("version", "node_id", "cluster_id", "engine", "uptime_ms", "limits", "cluster_identity")
+    __slots__ = ("version", "node_id", "cluster_id", "engine", "uptime_ms", "limits", "cluster_identity", "ancestors")
     VERSION_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -447,6 +447,7 @@ class GetServerInfoResponse(_message.Message):
     UPTIME_MS_FIELD_NUMBER: _ClassVar[int]
     LIMITS_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_IDENTITY_FIELD_NUMBER: _ClassVar[int]
+    ANCESTORS_FIELD_NUMBER: _ClassVar[int]
     version: str
     node_id: int
     cluster_id: bytes
@@ -454,7 +455,18 @@ class GetServerInfoResponse(_message.Message):
     uptime_ms: int
     limits: Limits
     cluster_identity: str
-    def __init__(self, version: _Optional[str] = ..., node_id: _Optional[int] = ..., cluster_id: _Optional[bytes] = ..., engine: _Optional[str] = ..., uptime_ms: _Optional[int] = ..., limits: _Optional[_Union[Limits, _Mapping]] = ..., cluster_identity: _Optional[str] = ...) -> None: ...
+    ancestors: _containers.RepeatedCompositeFieldContainer[Ancestor]
+    def __init__(self, version: _Optional[str] = ..., node_id: _Optional[int] = ..., cluster_id: _Optional[bytes] = ..., engine: _Optional[str] = ..., uptime_ms: _Optional[int] = ..., limits: _Optional[_Union[Limits, _Mapping]] = ..., cluster_identity: _Optional[str] = ..., ancestors: _Optional[_Iterable[_Union[Ancestor, _Mapping]]] = ...) -> None: ...
+
+class Ancestor(_message.Message):
+    __slots__ = ("cluster_identity", "last_event_id", "clock_ms")
+    CLUSTER_IDENTITY_FIELD_NUMBER: _ClassVar[int]
+    LAST_EVENT_ID_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_MS_FIELD_NUMBER: _ClassVar[int]
+    cluster_identity: str
+    last_event_id: int
+    clock_ms: int
+    def __init__(self, cluster_identity: _Optional[str] = ..., last_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ...) -> None: ...
 
 class Limits(_message.Message):
     __slots__ = ("max_event_bytes", "max_save_bytes", "max_events_per_save", "max_page_bytes", "max_count", "max_observations", "max_criteria", "max_tags", "max_answer_bytes")

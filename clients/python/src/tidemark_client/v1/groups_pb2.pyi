@@ -1,6 +1,7 @@
 import datetime
 
 from google.protobuf import timestamp_pb2 as _timestamp_pb2
+from tidemark_client.v1 import boundaries_pb2 as _boundaries_pb2
 from tidemark_client.v1 import event_store_pb2 as _event_store_pb2
 from tidemark_client.v1 import types_pb2 as _types_pb2
 from google.protobuf.internal import containers as _containers
@@ -50,20 +51,24 @@ class GroupDefinition(_message.Message):
     def __init__(self, name: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., ack_timeout_ms: _Optional[int] = ..., max_attempts: _Optional[int] = ..., shortest_backoff_ms: _Optional[int] = ..., longest_backoff_ms: _Optional[int] = ..., max_in_flight: _Optional[int] = ..., ordered_by: _Optional[str] = ...) -> None: ...
 
 class CreateGroupRequest(_message.Message):
-    __slots__ = ("boundary", "definition", "after_position")
+    __slots__ = ("boundary", "definition", "after_position", "confirm")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     AFTER_POSITION_FIELD_NUMBER: _ClassVar[int]
+    CONFIRM_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     definition: GroupDefinition
     after_position: _types_pb2.Position
-    def __init__(self, boundary: _Optional[str] = ..., definition: _Optional[_Union[GroupDefinition, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
+    confirm: bool
+    def __init__(self, boundary: _Optional[str] = ..., definition: _Optional[_Union[GroupDefinition, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., confirm: bool = ...) -> None: ...
 
 class CreateGroupResponse(_message.Message):
-    __slots__ = ("group",)
+    __slots__ = ("group", "removes")
     GROUP_FIELD_NUMBER: _ClassVar[int]
+    REMOVES_FIELD_NUMBER: _ClassVar[int]
     group: Group
-    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ...) -> None: ...
+    removes: _boundaries_pb2.RetentionPreview
+    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., removes: _Optional[_Union[_boundaries_pb2.RetentionPreview, _Mapping]] = ...) -> None: ...
 
 class ChangeGroupRequest(_message.Message):
     __slots__ = ("boundary", "name", "ack_timeout_ms", "max_attempts", "shortest_backoff_ms", "longest_backoff_ms", "max_in_flight")
@@ -108,16 +113,20 @@ class RewindGroupResponse(_message.Message):
     def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ...) -> None: ...
 
 class DeleteGroupRequest(_message.Message):
-    __slots__ = ("boundary", "name")
+    __slots__ = ("boundary", "name", "confirm")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
+    CONFIRM_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     name: str
-    def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ...) -> None: ...
+    confirm: bool
+    def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ..., confirm: bool = ...) -> None: ...
 
 class DeleteGroupResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("removes",)
+    REMOVES_FIELD_NUMBER: _ClassVar[int]
+    removes: _boundaries_pb2.RetentionPreview
+    def __init__(self, removes: _Optional[_Union[_boundaries_pb2.RetentionPreview, _Mapping]] = ...) -> None: ...
 
 class GetGroupRequest(_message.Message):
     __slots__ = ("boundary", "name", "consistency")
@@ -262,22 +271,26 @@ class ReplayParkedResponse(_message.Message):
     def __init__(self, replayed: _Optional[int] = ..., next_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class PurgeParkedRequest(_message.Message):
-    __slots__ = ("boundary", "group", "first", "last")
+    __slots__ = ("boundary", "group", "first", "last", "confirm")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     FIRST_FIELD_NUMBER: _ClassVar[int]
     LAST_FIELD_NUMBER: _ClassVar[int]
+    CONFIRM_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     group: str
     first: _types_pb2.Position
     last: _types_pb2.Position
-    def __init__(self, boundary: _Optional[str] = ..., group: _Optional[str] = ..., first: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., last: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
+    confirm: bool
+    def __init__(self, boundary: _Optional[str] = ..., group: _Optional[str] = ..., first: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., last: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., confirm: bool = ...) -> None: ...
 
 class PurgeParkedResponse(_message.Message):
-    __slots__ = ("purged",)
+    __slots__ = ("purged", "removes")
     PURGED_FIELD_NUMBER: _ClassVar[int]
+    REMOVES_FIELD_NUMBER: _ClassVar[int]
     purged: int
-    def __init__(self, purged: _Optional[int] = ...) -> None: ...
+    removes: _boundaries_pb2.RetentionPreview
+    def __init__(self, purged: _Optional[int] = ..., removes: _Optional[_Union[_boundaries_pb2.RetentionPreview, _Mapping]] = ...) -> None: ...
 
 class ConsumeRequest(_message.Message):
     __slots__ = ("open", "credit", "settle")

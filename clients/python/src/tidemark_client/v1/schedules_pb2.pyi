@@ -1,6 +1,7 @@
 import datetime
 
 from google.protobuf import timestamp_pb2 as _timestamp_pb2
+from tidemark_client.v1 import boundaries_pb2 as _boundaries_pb2
 from tidemark_client.v1 import event_store_pb2 as _event_store_pb2
 from tidemark_client.v1 import types_pb2 as _types_pb2
 from google.protobuf.internal import containers as _containers
@@ -46,8 +47,10 @@ class CancelScheduledRequest(_message.Message):
     def __init__(self, boundary: _Optional[str] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., handle: _Optional[int] = ...) -> None: ...
 
 class CancelScheduledResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("removes",)
+    REMOVES_FIELD_NUMBER: _ClassVar[int]
+    removes: _boundaries_pb2.RetentionPreview
+    def __init__(self, removes: _Optional[_Union[_boundaries_pb2.RetentionPreview, _Mapping]] = ...) -> None: ...
 
 class RescheduleScheduledRequest(_message.Message):
     __slots__ = ("boundary", "position", "deliver_at_ms", "handle")

@@ -1,6 +1,7 @@
 import datetime
 
 from google.protobuf import timestamp_pb2 as _timestamp_pb2
+from tidemark_client.v1 import boundaries_pb2 as _boundaries_pb2
 from tidemark_client.v1 import event_store_pb2 as _event_store_pb2
 from tidemark_client.v1 import types_pb2 as _types_pb2
 from google.protobuf.internal import containers as _containers
@@ -90,20 +91,24 @@ class CommitPositionResponse(_message.Message):
     def __init__(self, position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class DeletePositionRequest(_message.Message):
-    __slots__ = ("boundary", "subscriber_name", "relay", "source")
+    __slots__ = ("boundary", "subscriber_name", "relay", "source", "confirm")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     SUBSCRIBER_NAME_FIELD_NUMBER: _ClassVar[int]
     RELAY_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
+    CONFIRM_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     subscriber_name: str
     relay: bool
     source: str
-    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., relay: bool = ..., source: _Optional[str] = ...) -> None: ...
+    confirm: bool
+    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., relay: bool = ..., source: _Optional[str] = ..., confirm: bool = ...) -> None: ...
 
 class DeletePositionResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("removes",)
+    REMOVES_FIELD_NUMBER: _ClassVar[int]
+    removes: _boundaries_pb2.RetentionPreview
+    def __init__(self, removes: _Optional[_Union[_boundaries_pb2.RetentionPreview, _Mapping]] = ...) -> None: ...
 
 class RewindPositionRequest(_message.Message):
     __slots__ = ("boundary", "subscriber_name", "after_position", "since")

@@ -24,21 +24,21 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17tidemark/v1/types.proto\x12\x0btidemark.v1\"=\n\x08Position\x12\x17\n\x0f\x63ommit_position\x18\x01 \x01(\x03\x12\x18\n\x10prepare_position\x18\x02 \x01(\x03\"D\n\tAttribute\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x0e\n\x04text\x18\x02 \x01(\tH\x00\x12\x11\n\x07integer\x18\x03 \x01(\x03H\x00\x42\x07\n\x05value\"\x9d\x01\n\x0fReadConsistency\x12\x31\n\x0clinearizable\x18\x01 \x01(\x0b\x32\x19.tidemark.v1.LinearizableH\x00\x12)\n\x08\x61t_least\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.PositionH\x00\x12#\n\x05local\x18\x03 \x01(\x0b\x32\x12.tidemark.v1.LocalH\x00\x42\x07\n\x05level\"\x0e\n\x0cLinearizable\"\x07\n\x05Local\"\x7f\n\x0bObservation\x12!\n\x05query\x18\x01 \x01(\x0b\x32\x12.tidemark.v1.Query\x12\'\n\x08position\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12$\n\x05\x61\x66ter\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.Position\"?\n\x05Query\x12(\n\x08\x63riteria\x18\x01 \x03(\x0b\x32\x16.tidemark.v1.Criterion\x12\x0c\n\x04text\x18\x02 \x01(\t\"+\n\tCriterion\x12\x1e\n\x04tags\x18\x01 \x03(\x0b\x32\x10.tidemark.v1.Tag\"B\n\x03Tag\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x10\n\x08operator\x18\x02 \x01(\t\x12\r\n\x05value\x18\x03 \x01(\t\x12\r\n\x05\x66ield\x18\x04 \x01(\t\"\xb1\x06\n\x05\x45rror\x12\x0c\n\x04\x63ode\x18\x01 \x01(\x05\x12\x0f\n\x07message\x18\x02 \x01(\t\x12#\n\x06reason\x18\x03 \x01(\x0e\x32\x13.tidemark.v1.Reason\x12\x38\n\x10invalid_argument\x18\x04 \x01(\x0b\x32\x1c.tidemark.v1.InvalidArgumentH\x00\x12\x38\n\x10\x63ontext_conflict\x18\x05 \x01(\x0b\x32\x1c.tidemark.v1.ContextConflictH\x00\x12@\n\x14\x62oundary_unavailable\x18\x06 \x01(\x0b\x32 .tidemark.v1.BoundaryUnavailableH\x00\x12.\n\x0bleader_hint\x18\x07 \x01(\x0b\x32\x17.tidemark.v1.LeaderHintH\x00\x12\x34\n\x0elimit_exceeded\x18\x08 \x01(\x0b\x32\x1a.tidemark.v1.LimitExceededH\x00\x12\x31\n\rnot_caught_up\x18\t \x01(\x0b\x32\x18.tidemark.v1.NotCaughtUpH\x00\x12\x36\n\x0foutcome_unknown\x18\n \x01(\x0b\x32\x1b.tidemark.v1.OutcomeUnknownH\x00\x12\'\n\x07subject\x18\x0b \x01(\x0b\x32\x14.tidemark.v1.SubjectH\x00\x12\x41\n\x15tracking_not_advanced\x18\x0c \x01(\x0b\x32 .tidemark.v1.TrackingNotAdvancedH\x00\x12?\n\x14scan_budget_exceeded\x18\r \x01(\x0b\x32\x1f.tidemark.v1.ScanBudgetExceededH\x00\x12\x36\n\x0fsubscriber_busy\x18\x0e \x01(\x0b\x32\x1b.tidemark.v1.SubscriberBusyH\x00\x12\x36\n\x0fmember_outdated\x18\x0f \x01(\x0b\x32\x1b.tidemark.v1.MemberOutdatedH\x00\x12\x36\n\x0fhistory_removed\x18\x10 \x01(\x0b\x32\x1b.tidemark.v1.HistoryRemovedH\x00\x42\x08\n\x06\x64\x65tail\"d\n\x0fInvalidArgument\x12\r\n\x05\x66ield\x18\x01 \x01(\t\x12\x0b\n\x03why\x18\x02 \x01(\t\x12\x0f\n\x02\x61t\x18\x03 \x01(\rH\x00\x88\x01\x01\x12\x0c\n\x04kind\x18\x04 \x01(\t\x12\x0f\n\x07instead\x18\x05 \x01(\tB\x05\n\x03_at\"\x8d\x01\n\x0f\x43ontextConflict\x12\x19\n\x11observation_index\x18\x01 \x01(\r\x12\'\n\x08\x65xpected\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12%\n\x06\x61\x63tual\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x0f\n\x07removed\x18\x04 \x01(\x08\";\n\x0eHistoryRemoved\x12)\n\nremoved_to\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Position\"G\n\x13\x42oundaryUnavailable\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x0f\n\x07\x66\x61ilure\x18\x02 \x01(\t\x12\r\n\x05other\x18\x03 \x01(\t\".\n\nLeaderHint\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\"t\n\rLimitExceeded\x12\r\n\x05limit\x18\x01 \x01(\t\x12\x0f\n\x07maximum\x18\x02 \x01(\x04\x12\x0e\n\x06\x61\x63tual\x18\x03 \x01(\x04\x12$\n\x04kind\x18\x04 \x01(\x0e\x32\x16.tidemark.v1.LimitKind\x12\r\n\x05\x66ield\x18\x05 \x01(\t\"@\n\x0bNotCaughtUp\x12\x18\n\x10\x61pplied_event_id\x18\x01 \x01(\x04\x12\x17\n\x0fwanted_event_id\x18\x02 \x01(\x04\":\n\x0eOutcomeUnknown\x12(\n\x05\x63\x61use\x18\x01 \x01(\x0e\x32\x19.tidemark.v1.UnknownCause\"N\n\x0eMemberOutdated\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12\x15\n\rfeature_level\x18\x02 \x01(\r\x12\x14\n\x0cneeded_level\x18\x03 \x01(\r\"\x17\n\x07Subject\x12\x0c\n\x04what\x18\x01 \x01(\t\"E\n\x13TrackingNotAdvanced\x12\x0e\n\x06source\x18\x01 \x01(\t\x12\r\n\x05given\x18\x02 \x01(\x04\x12\x0f\n\x07\x63urrent\x18\x03 \x01(\x04\"P\n\x0eSubscriberBusy\x12\x17\n\x0fsubscriber_name\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\x04\x12\x14\n\x0cremaining_ms\x18\x03 \x01(\x04\"S\n\x12ScanBudgetExceeded\x12\r\n\x05limit\x18\x01 \x01(\t\x12\x0f\n\x07maximum\x18\x02 \x01(\x04\x12\r\n\x05index\x18\x03 \x01(\r\x12\x0e\n\x06\x66ields\x18\x04 \x03(\t*Y\n\tDirection\x12\x19\n\x15\x44IRECTION_UNSPECIFIED\x10\x00\x12\x17\n\x13\x44IRECTION_ASCENDING\x10\x01\x12\x18\n\x14\x44IRECTION_DESCENDING\x10\x02*\xfa\x05\n\x06Reason\x12\x16\n\x12REASON_UNSPECIFIED\x10\x00\x12\x13\n\x0fINVALID_REQUEST\x10\x01\x12\x1a\n\x16IDEMPOTENCY_KEY_REUSED\x10\x02\x12\x14\n\x10\x43ONTEXT_CONFLICT\x10\x03\x12\x14\n\x10\x42OUNDARY_UNKNOWN\x10\x04\x12\x19\n\x15\x42OUNDARY_PROVISIONING\x10\x05\x12\x13\n\x0f\x42OUNDARY_FAILED\x10\x06\x12\x1a\n\x16\x42OUNDARY_NOT_INSTALLED\x10\x07\x12\x13\n\x0f\x42OUNDARY_EXISTS\x10\x08\x12\x1b\n\x17\x42OUNDARY_HASH_COLLISION\x10\t\x12\x0e\n\nNOT_LEADER\x10\n\x12\r\n\tNO_QUORUM\x10\x0b\x12\x0c\n\x08STOPPING\x10\x0c\x12\x0e\n\nRECOVERING\x10\r\x12\x13\n\x0fOUTCOME_UNKNOWN\x10\x0e\x12\x12\n\x0eLIMIT_EXCEEDED\x10\x0f\x12\x11\n\rNOT_CAUGHT_UP\x10\x10\x12\x15\n\x11\x44\x45\x41\x44LINE_EXCEEDED\x10\x11\x12\x11\n\rNOT_SUPPORTED\x10\x12\x12\x0c\n\x08INTERNAL\x10\x13\x12\r\n\tNOT_FOUND\x10\x14\x12\x19\n\x15TRACKING_NOT_ADVANCED\x10\x15\x12\x10\n\x0cINDEX_EXISTS\x10\x16\x12\x18\n\x14SCAN_BUDGET_EXCEEDED\x10\x17\x12\x15\n\x11\x42OUNDARY_INACTIVE\x10\x18\x12\x15\n\x11PERMISSION_DENIED\x10\x19\x12\x0e\n\nLEASE_LOST\x10\x1a\x12\x14\n\x10\x42OUNDARY_DELETED\x10\x1b\x12\x13\n\x0fSUBSCRIBER_BUSY\x10\x1c\x12\x12\n\x0e\x45VENT_HAPPENED\x10\x1d\x12\x10\n\x0cGROUP_EXISTS\x10\x1e\x12\x15\n\x11MEMBERS_UNCHANGED\x10\x1f\x12\x13\n\x0fMEMBER_OUTDATED\x10 \x12\x13\n\x0fUNAUTHENTICATED\x10!\x12\x11\n\rOTHER_CLUSTER\x10\"\x12\x13\n\x0fHISTORY_REMOVED\x10#*R\n\tLimitKind\x12\x1a\n\x16LIMIT_KIND_UNSPECIFIED\x10\x00\x12\x13\n\x0fLIMIT_KIND_SIZE\x10\x01\x12\x14\n\x10LIMIT_KIND_QUEUE\x10\x02*\x88\x01\n\x0cUnknownCause\x12\x1d\n\x19UNKNOWN_CAUSE_UNSPECIFIED\x10\x00\x12!\n\x1dUNKNOWN_CAUSE_LEADERSHIP_LOST\x10\x01\x12\x1a\n\x16UNKNOWN_CAUSE_DEADLINE\x10\x02\x12\x1a\n\x16UNKNOWN_CAUSE_STOPPING\x10\x03\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17tidemark/v1/types.proto\x12\x0btidemark.v1\"=\n\x08Position\x12\x17\n\x0f\x63ommit_position\x18\x01 \x01(\x03\x12\x18\n\x10prepare_position\x18\x02 \x01(\x03\"D\n\tAttribute\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x0e\n\x04text\x18\x02 \x01(\tH\x00\x12\x11\n\x07integer\x18\x03 \x01(\x03H\x00\x42\x07\n\x05value\"\x9d\x01\n\x0fReadConsistency\x12\x31\n\x0clinearizable\x18\x01 \x01(\x0b\x32\x19.tidemark.v1.LinearizableH\x00\x12)\n\x08\x61t_least\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.PositionH\x00\x12#\n\x05local\x18\x03 \x01(\x0b\x32\x12.tidemark.v1.LocalH\x00\x42\x07\n\x05level\"\x0e\n\x0cLinearizable\"\x07\n\x05Local\"\x7f\n\x0bObservation\x12!\n\x05query\x18\x01 \x01(\x0b\x32\x12.tidemark.v1.Query\x12\'\n\x08position\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12$\n\x05\x61\x66ter\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.Position\"?\n\x05Query\x12(\n\x08\x63riteria\x18\x01 \x03(\x0b\x32\x16.tidemark.v1.Criterion\x12\x0c\n\x04text\x18\x02 \x01(\t\"+\n\tCriterion\x12\x1e\n\x04tags\x18\x01 \x03(\x0b\x32\x10.tidemark.v1.Tag\"B\n\x03Tag\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x10\n\x08operator\x18\x02 \x01(\t\x12\r\n\x05value\x18\x03 \x01(\t\x12\r\n\x05\x66ield\x18\x04 \x01(\t\"\xe3\x06\n\x05\x45rror\x12\x0c\n\x04\x63ode\x18\x01 \x01(\x05\x12\x0f\n\x07message\x18\x02 \x01(\t\x12#\n\x06reason\x18\x03 \x01(\x0e\x32\x13.tidemark.v1.Reason\x12\x38\n\x10invalid_argument\x18\x04 \x01(\x0b\x32\x1c.tidemark.v1.InvalidArgumentH\x00\x12\x38\n\x10\x63ontext_conflict\x18\x05 \x01(\x0b\x32\x1c.tidemark.v1.ContextConflictH\x00\x12@\n\x14\x62oundary_unavailable\x18\x06 \x01(\x0b\x32 .tidemark.v1.BoundaryUnavailableH\x00\x12.\n\x0bleader_hint\x18\x07 \x01(\x0b\x32\x17.tidemark.v1.LeaderHintH\x00\x12\x34\n\x0elimit_exceeded\x18\x08 \x01(\x0b\x32\x1a.tidemark.v1.LimitExceededH\x00\x12\x31\n\rnot_caught_up\x18\t \x01(\x0b\x32\x18.tidemark.v1.NotCaughtUpH\x00\x12\x36\n\x0foutcome_unknown\x18\n \x01(\x0b\x32\x1b.tidemark.v1.OutcomeUnknownH\x00\x12\'\n\x07subject\x18\x0b \x01(\x0b\x32\x14.tidemark.v1.SubjectH\x00\x12\x41\n\x15tracking_not_advanced\x18\x0c \x01(\x0b\x32 .tidemark.v1.TrackingNotAdvancedH\x00\x12?\n\x14scan_budget_exceeded\x18\r \x01(\x0b\x32\x1f.tidemark.v1.ScanBudgetExceededH\x00\x12\x36\n\x0fsubscriber_busy\x18\x0e \x01(\x0b\x32\x1b.tidemark.v1.SubscriberBusyH\x00\x12\x36\n\x0fmember_outdated\x18\x0f \x01(\x0b\x32\x1b.tidemark.v1.MemberOutdatedH\x00\x12\x36\n\x0fhistory_removed\x18\x10 \x01(\x0b\x32\x1b.tidemark.v1.HistoryRemovedH\x00\x12\x30\n\x0chistory_lost\x18\x11 \x01(\x0b\x32\x18.tidemark.v1.HistoryLostH\x00\x42\x08\n\x06\x64\x65tail\"d\n\x0fInvalidArgument\x12\r\n\x05\x66ield\x18\x01 \x01(\t\x12\x0b\n\x03why\x18\x02 \x01(\t\x12\x0f\n\x02\x61t\x18\x03 \x01(\rH\x00\x88\x01\x01\x12\x0c\n\x04kind\x18\x04 \x01(\t\x12\x0f\n\x07instead\x18\x05 \x01(\tB\x05\n\x03_at\"\x8d\x01\n\x0f\x43ontextConflict\x12\x19\n\x11observation_index\x18\x01 \x01(\r\x12\'\n\x08\x65xpected\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12%\n\x06\x61\x63tual\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x0f\n\x07removed\x18\x04 \x01(\x08\";\n\x0eHistoryRemoved\x12)\n\nremoved_to\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Position\";\n\x0bHistoryLost\x12,\n\rlast_position\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Position\"G\n\x13\x42oundaryUnavailable\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x0f\n\x07\x66\x61ilure\x18\x02 \x01(\t\x12\r\n\x05other\x18\x03 \x01(\t\".\n\nLeaderHint\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\"t\n\rLimitExceeded\x12\r\n\x05limit\x18\x01 \x01(\t\x12\x0f\n\x07maximum\x18\x02 \x01(\x04\x12\x0e\n\x06\x61\x63tual\x18\x03 \x01(\x04\x12$\n\x04kind\x18\x04 \x01(\x0e\x32\x16.tidemark.v1.LimitKind\x12\r\n\x05\x66ield\x18\x05 \x01(\t\"@\n\x0bNotCaughtUp\x12\x18\n\x10\x61pplied_event_id\x18\x01 \x01(\x04\x12\x17\n\x0fwanted_event_id\x18\x02 \x01(\x04\":\n\x0eOutcomeUnknown\x12(\n\x05\x63\x61use\x18\x01 \x01(\x0e\x32\x19.tidemark.v1.UnknownCause\"N\n\x0eMemberOutdated\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12\x15\n\rfeature_level\x18\x02 \x01(\r\x12\x14\n\x0cneeded_level\x18\x03 \x01(\r\"\x17\n\x07Subject\x12\x0c\n\x04what\x18\x01 \x01(\t\"E\n\x13TrackingNotAdvanced\x12\x0e\n\x06source\x18\x01 \x01(\t\x12\r\n\x05given\x18\x02 \x01(\x04\x12\x0f\n\x07\x63urrent\x18\x03 \x01(\x04\"P\n\x0eSubscriberBusy\x12\x17\n\x0fsubscriber_name\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\x04\x12\x14\n\x0cremaining_ms\x18\x03 \x01(\x04\"S\n\x12ScanBudgetExceeded\x12\r\n\x05limit\x18\x01 \x01(\t\x12\x0f\n\x07maximum\x18\x02 \x01(\x04\x12\r\n\x05index\x18\x03 \x01(\r\x12\x0e\n\x06\x66ields\x18\x04 \x03(\t*Y\n\tDirection\x12\x19\n\x15\x44IRECTION_UNSPECIFIED\x10\x00\x12\x17\n\x13\x44IRECTION_ASCENDING\x10\x01\x12\x18\n\x14\x44IRECTION_DESCENDING\x10\x02*\x8c\x06\n\x06Reason\x12\x16\n\x12REASON_UNSPECIFIED\x10\x00\x12\x13\n\x0fINVALID_REQUEST\x10\x01\x12\x1a\n\x16IDEMPOTENCY_KEY_REUSED\x10\x02\x12\x14\n\x10\x43ONTEXT_CONFLICT\x10\x03\x12\x14\n\x10\x42OUNDARY_UNKNOWN\x10\x04\x12\x19\n\x15\x42OUNDARY_PROVISIONING\x10\x05\x12\x13\n\x0f\x42OUNDARY_FAILED\x10\x06\x12\x1a\n\x16\x42OUNDARY_NOT_INSTALLED\x10\x07\x12\x13\n\x0f\x42OUNDARY_EXISTS\x10\x08\x12\x1b\n\x17\x42OUNDARY_HASH_COLLISION\x10\t\x12\x0e\n\nNOT_LEADER\x10\n\x12\r\n\tNO_QUORUM\x10\x0b\x12\x0c\n\x08STOPPING\x10\x0c\x12\x0e\n\nRECOVERING\x10\r\x12\x13\n\x0fOUTCOME_UNKNOWN\x10\x0e\x12\x12\n\x0eLIMIT_EXCEEDED\x10\x0f\x12\x11\n\rNOT_CAUGHT_UP\x10\x10\x12\x15\n\x11\x44\x45\x41\x44LINE_EXCEEDED\x10\x11\x12\x11\n\rNOT_SUPPORTED\x10\x12\x12\x0c\n\x08INTERNAL\x10\x13\x12\r\n\tNOT_FOUND\x10\x14\x12\x19\n\x15TRACKING_NOT_ADVANCED\x10\x15\x12\x10\n\x0cINDEX_EXISTS\x10\x16\x12\x18\n\x14SCAN_BUDGET_EXCEEDED\x10\x17\x12\x15\n\x11\x42OUNDARY_INACTIVE\x10\x18\x12\x15\n\x11PERMISSION_DENIED\x10\x19\x12\x0e\n\nLEASE_LOST\x10\x1a\x12\x14\n\x10\x42OUNDARY_DELETED\x10\x1b\x12\x13\n\x0fSUBSCRIBER_BUSY\x10\x1c\x12\x12\n\x0e\x45VENT_HAPPENED\x10\x1d\x12\x10\n\x0cGROUP_EXISTS\x10\x1e\x12\x15\n\x11MEMBERS_UNCHANGED\x10\x1f\x12\x13\n\x0fMEMBER_OUTDATED\x10 \x12\x13\n\x0fUNAUTHENTICATED\x10!\x12\x11\n\rOTHER_CLUSTER\x10\"\x12\x13\n\x0fHISTORY_REMOVED\x10#\x12\x10\n\x0cHISTORY_LOST\x10$*R\n\tLimitKind\x12\x1a\n\x16LIMIT_KIND_UNSPECIFIED\x10\x00\x12\x13\n\x0fLIMIT_KIND_SIZE\x10\x01\x12\x14\n\x10LIMIT_KIND_QUEUE\x10\x02*\x88\x01\n\x0cUnknownCause\x12\x1d\n\x19UNKNOWN_CAUSE_UNSPECIFIED\x10\x00\x12!\n\x1dUNKNOWN_CAUSE_LEADERSHIP_LOST\x10\x01\x12\x1a\n\x16UNKNOWN_CAUSE_DEADLINE\x10\x02\x12\x1a\n\x16UNKNOWN_CAUSE_STOPPING\x10\x03\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'tidemark_client.v1.types_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_DIRECTION']._serialized_start=2500
-  _globals['_DIRECTION']._serialized_end=2589
-  _globals['_REASON']._serialized_start=2592
-  _globals['_REASON']._serialized_end=3354
-  _globals['_LIMITKIND']._serialized_start=3356
-  _globals['_LIMITKIND']._serialized_end=3438
-  _globals['_UNKNOWNCAUSE']._serialized_start=3441
-  _globals['_UNKNOWNCAUSE']._serialized_end=3577
+  _globals['_DIRECTION']._serialized_start=2611
+  _globals['_DIRECTION']._serialized_end=2700
+  _globals['_REASON']._serialized_start=2703
+  _globals['_REASON']._serialized_end=3483
+  _globals['_LIMITKIND']._serialized_start=3485
+  _globals['_LIMITKIND']._serialized_end=3567
+  _globals['_UNKNOWNCAUSE']._serialized_start=3570
+  _globals['_UNKNOWNCAUSE']._serialized_end=3706
   _globals['_POSITION']._serialized_start=40
   _globals['_POSITION']._serialized_end=101
   _globals['_ATTRIBUTE']._serialized_start=103
@@ -58,31 +58,33 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_TAG']._serialized_start=597
   _globals['_TAG']._serialized_end=663
   _globals['_ERROR']._serialized_start=666
-  _globals['_ERROR']._serialized_end=1483
-  _globals['_INVALIDARGUMENT']._serialized_start=1485
-  _globals['_INVALIDARGUMENT']._serialized_end=1585
-  _globals['_CONTEXTCONFLICT']._serialized_start=1588
-  _globals['_CONTEXTCONFLICT']._serialized_end=1729
-  _globals['_HISTORYREMOVED']._serialized_start=1731
-  _globals['_HISTORYREMOVED']._serialized_end=1790
-  _globals['_BOUNDARYUNAVAILABLE']._serialized_start=1792
-  _globals['_BOUNDARYUNAVAILABLE']._serialized_end=1863
-  _globals['_LEADERHINT']._serialized_start=1865
-  _globals['_LEADERHINT']._serialized_end=1911
-  _globals['_LIMITEXCEEDED']._serialized_start=1913
-  _globals['_LIMITEXCEEDED']._serialized_end=2029
-  _globals['_NOTCAUGHTUP']._serialized_start=2031
-  _globals['_NOTCAUGHTUP']._serialized_end=2095
-  _globals['_OUTCOMEUNKNOWN']._serialized_start=2097
-  _globals['_OUTCOMEUNKNOWN']._serialized_end=2155
-  _globals['_MEMBEROUTDATED']._serialized_start=2157
-  _globals['_MEMBEROUTDATED']._serialized_end=2235
-  _globals['_SUBJECT']._serialized_start=2237
-  _globals['_SUBJECT']._serialized_end=2260
-  _globals['_TRACKINGNOTADVANCED']._serialized_start=2262
-  _globals['_TRACKINGNOTADVANCED']._serialized_end=2331
-  _globals['_SUBSCRIBERBUSY']._serialized_start=2333
-  _globals['_SUBSCRIBERBUSY']._serialized_end=2413
-  _globals['_SCANBUDGETEXCEEDED']._serialized_start=2415
-  _globals['_SCANBUDGETEXCEEDED']._serialized_end=2498
+  _globals['_ERROR']._serialized_end=1533
+  _globals['_INVALIDARGUMENT']._serialized_start=1535
+  _globals['_INVALIDARGUMENT']._serialized_end=1635
+  _globals['_CONTEXTCONFLICT']._serialized_start=1638
+  _globals['_CONTEXTCONFLICT']._serialized_end=1779
+  _globals['_HISTORYREMOVED']._serialized_start=1781
+  _globals['_HISTORYREMOVED']._serialized_end=1840
+  _globals['_HISTORYLOST']._serialized_start=1842
+  _globals['_HISTORYLOST']._serialized_end=1901
+  _globals['_BOUNDARYUNAVAILABLE']._serialized_start=1903
+  _globals['_BOUNDARYUNAVAILABLE']._serialized_end=1974
+  _globals['_LEADERHINT']._serialized_start=1976
+  _globals['_LEADERHINT']._serialized_end=2022
+  _globals['_LIMITEXCEEDED']._serialized_start=2024
+  _globals['_LIMITEXCEEDED']._serialized_end=2140
+  _globals['_NOTCAUGHTUP']._serialized_start=2142
+  _globals['_NOTCAUGHTUP']._serialized_end=2206
+  _globals['_OUTCOMEUNKNOWN']._serialized_start=2208
+  _globals['_OUTCOMEUNKNOWN']._serialized_end=2266
+  _globals['_MEMBEROUTDATED']._serialized_start=2268
+  _globals['_MEMBEROUTDATED']._serialized_end=2346
+  _globals['_SUBJECT']._serialized_start=2348
+  _globals['_SUBJECT']._serialized_end=2371
+  _globals['_TRACKINGNOTADVANCED']._serialized_start=2373
+  _globals['_TRACKINGNOTADVANCED']._serialized_end=2442
+  _globals['_SUBSCRIBERBUSY']._serialized_start=2444
+  _globals['_SUBSCRIBERBUSY']._serialized_end=2524
+  _globals['_SCANBUDGETEXCEEDED']._serialized_start=2526
+  _globals['_SCANBUDGETEXCEEDED']._serialized_end=2609
 # @@protoc_insertion_point(module_scope)

@@ -51,6 +51,7 @@ class Reason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     UNAUTHENTICATED: _ClassVar[Reason]
     OTHER_CLUSTER: _ClassVar[Reason]
     HISTORY_REMOVED: _ClassVar[Reason]
+    HISTORY_LOST: _ClassVar[Reason]
 
 class LimitKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -103,6 +104,7 @@ MEMBER_OUTDATED: Reason
 UNAUTHENTICATED: Reason
 OTHER_CLUSTER: Reason
 HISTORY_REMOVED: Reason
+HISTORY_LOST: Reason
 LIMIT_KIND_UNSPECIFIED: LimitKind
 LIMIT_KIND_SIZE: LimitKind
 LIMIT_KIND_QUEUE: LimitKind
@@ -184,7 +186,7 @@ class Tag(_message.Message):
     def __init__(self, key: _Optional[str] = ..., operator: _Optional[str] = ..., value: _Optional[str] = ..., field: _Optional[str] = ...) -> None: ...
 
 class Error(_message.Message):
-    __slots__ = ("code", "message", "reason", "invalid_argument", "context_conflict", "boundary_unavailable", "leader_hint", "limit_exceeded", "not_caught_up", "outcome_unknown", "subject", "tracking_not_advanced", "scan_budget_exceeded", "subscriber_busy", "member_outdated", "history_removed")
+    __slots__ = ("code", "message", "reason", "invalid_argument", "context_conflict", "boundary_unavailable", "leader_hint", "limit_exceeded", "not_caught_up", "outcome_unknown", "subject", "tracking_not_advanced", "scan_budget_exceeded", "subscriber_busy", "member_outdated", "history_removed", "history_lost")
     CODE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
@@ -201,6 +203,7 @@ class Error(_message.Message):
     SUBSCRIBER_BUSY_FIELD_NUMBER: _ClassVar[int]
     MEMBER_OUTDATED_FIELD_NUMBER: _ClassVar[int]
     HISTORY_REMOVED_FIELD_NUMBER: _ClassVar[int]
+    HISTORY_LOST_FIELD_NUMBER: _ClassVar[int]
     code: int
     message: str
     reason: Reason
@@ -217,7 +220,8 @@ class Error(_message.Message):
     subscriber_busy: SubscriberBusy
     member_outdated: MemberOutdated
     history_removed: HistoryRemoved
-    def __init__(self, code: _Optional[int] = ..., message: _Optional[str] = ..., reason: _Optional[_Union[Reason, str]] = ..., invalid_argument: _Optional[_Union[InvalidArgument, _Mapping]] = ..., context_conflict: _Optional[_Union[ContextConflict, _Mapping]] = ..., boundary_unavailable: _Optional[_Union[BoundaryUnavailable, _Mapping]] = ..., leader_hint: _Optional[_Union[LeaderHint, _Mapping]] = ..., limit_exceeded: _Optional[_Union[LimitExceeded, _Mapping]] = ..., not_caught_up: _Optional[_Union[NotCaughtUp, _Mapping]] = ..., outcome_unknown: _Optional[_Union[OutcomeUnknown, _Mapping]] = ..., subject: _Optional[_Union[Subject, _Mapping]] = ..., tracking_not_advanced: _Optional[_Union[TrackingNotAdvanced, _Mapping]] = ..., scan_budget_exceeded: _Optional[_Union[ScanBudgetExceeded, _Mapping]] = ..., subscriber_busy: _Optional[_Union[SubscriberBusy, _Mapping]] = ..., member_outdated: _Optional[_Union[MemberOutdated, _Mapping]] = ..., history_removed: _Optional[_Union[HistoryRemoved, _Mapping]] = ...) -> None: ...
+    history_lost: HistoryLost
+    def __init__(self, code: _Optional[int] = ..., message: _Optional[str] = ..., reason: _Optional[_Union[Reason, str]] = ..., invalid_argument: _Optional[_Union[InvalidArgument, _Mapping]] = ..., context_conflict: _Optional[_Union[ContextConflict, _Mapping]] = ..., boundary_unavailable: _Optional[_Union[BoundaryUnavailable, _Mapping]] = ..., leader_hint: _Optional[_Union[LeaderHint, _Mapping]] = ..., limit_exceeded: _Optional[_Union[LimitExceeded, _Mapping]] = ..., not_caught_up: _Optional[_Union[NotCaughtUp, _Mapping]] = ..., outcome_unknown: _Optional[_Union[OutcomeUnknown, _Mapping]] = ..., subject: _Optional[_Union[Subject, _Mapping]] = ..., tracking_not_advanced: _Optional[_Union[TrackingNotAdvanced, _Mapping]] = ..., scan_budget_exceeded: _Optional[_Union[ScanBudgetExceeded, _Mapping]] = ..., subscriber_busy: _Optional[_Union[SubscriberBusy, _Mapping]] = ..., member_outdated: _Optional[_Union[MemberOutdated, _Mapping]] = ..., history_removed: _Optional[_Union[HistoryRemoved, _Mapping]] = ..., history_lost: _Optional[_Union[HistoryLost, _Mapping]] = ...) -> None: ...
 
 class InvalidArgument(_message.Message):
     __slots__ = ("field", "why", "at", "kind", "instead")
@@ -250,6 +254,12 @@ class HistoryRemoved(_message.Message):
     REMOVED_TO_FIELD_NUMBER: _ClassVar[int]
     removed_to: Position
     def __init__(self, removed_to: _Optional[_Union[Position, _Mapping]] = ...) -> None: ...
+
+class HistoryLost(_message.Message):
+    __slots__ = ("last_position",)
+    LAST_POSITION_FIELD_NUMBER: _ClassVar[int]
+    last_position: Position
+    def __init__(self, last_position: _Optional[_Union[Position, _Mapping]] = ...) -> None: ...
 
 class BoundaryUnavailable(_message.Message):
     __slots__ = ("boundary", "failure", "other")
