@@ -68,7 +68,7 @@ async fn a_founder_with_an_empty_directory_takes_over_its_own_vote() {
 async fn a_founder_that_returns_empty_at_a_new_address_takes_over_its_own_vote() {
     let (mut cluster, _shell) = founded().await;
     wipe(&mut cluster, 2).await;
-    cluster.config(2).cluster.moved_members.insert(3, Address::new(&own_host(), 7_503));
+    cluster.config(2).cluster.moved_members.insert(3, Address::new(own_host(), 7_503));
     cluster.start_node(2).await;
     voters_become(&cluster, &[1, 2, 4]).await;
 }

@@ -156,7 +156,8 @@ mod tests {
         let pairs = variables.split(' ').filter_map(|pair| pair.split_once('='));
         let name = |name: &str| name.replace("OTLP_", "OTEL_EXPORTER_OTLP_");
         let environment = pairs.map(|(short, value)| (name(short), value.to_owned())).collect();
-        Config::load(&Sources { environment, ..Sources::default() }).unwrap()
+        Config::load(&Sources { environment, ..Sources::default() })
+            .expect("these variables never stop a start")
     }
 
     #[test]

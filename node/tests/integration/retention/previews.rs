@@ -12,7 +12,7 @@ impl Operator {
 
     async fn append(&self, boundary: &str, count: usize) {
         let events = vec![EventToSave::new("Clicked", "{}"); count];
-        self.client.save(SaveRequest::new(boundary).events(events)).await.unwrap();
+        self.client.save(SaveRequest::new(boundary).events(events)).await.expect("saved");
     }
 
     /// Waits until the leader has planned the trims of all boundaries from now on.
