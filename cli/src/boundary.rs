@@ -39,7 +39,10 @@ pub enum BoundaryCommand {
         name: String,
     },
     /// Deletes a boundary with everything in it and waits until its data is removed. This cannot be undone.
-    #[command(visible_alias = "drop")]
+    #[command(
+        visible_alias = "drop",
+        override_usage = "tidemark boundary delete [OPTIONS] --confirm <NAME> <NAME>"
+    )]
     Delete(DeleteArgs),
     /// Shows or sets a boundary's quota. The leader refuses saves beyond it; clients retry those that exceed a rate.
     Quota(quota::QuotaArgs),
