@@ -294,7 +294,7 @@ pub(super) async fn finish(client: &Client, head: &Head, incarnation: u64) -> Re
         match boundary.state() {
             BoundaryState::Active => {
                 if let Some((what, next)) = retention::problem(&boundary, &[]) {
-                    warn(format!("{what}. To see what it would remove: {next}"));
+                    warn(format!("{what}. To end the pause: {next}"));
                 }
                 return Ok(());
             }
