@@ -74,10 +74,12 @@ async fn run(args: &Args) -> Result<Vec<Problem>, Error> {
     let mut stage = Stage::start(args).await?;
     let admin = stage.admin().await?;
 
-    let (faulty, calm): (Vec<_>, Vec<_>) = scenarios.iter().partition(|scenario| scenario.has_faults());
+    let (mut alone, calm): (Vec<_>, Vec<_>) = scenarios.iter().partition(|scenario| scenario.is_alone || scenario.has_faults());
+    // After a fault, the leader may still move.
+    alone.sort_by_key(|scenario| scenario.has_faults());
     let calm = stream::iter(calm).map(|scenario| play(scenario, &drivers, &admin, None));
     let mut outcomes: Vec<_> = calm.buffer_unordered(SCENARIOS_AT_ONCE).collect().await;
-    for scenario in faulty {
+    for scenario in alone {
         outcomes.push(play(scenario, &drivers, &admin, Some(&mut stage)).await);
         stage.restore().await?;
     }

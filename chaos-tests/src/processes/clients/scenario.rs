@@ -10,6 +10,8 @@ use super::{Error, unusable, vectors};
 pub(super) struct Scenario {
     pub(super) name: String,
     pub(super) proves: String,
+    /// It has a timeout that must not end, so no other scenario may keep the drivers busy.
+    pub(super) is_alone: bool,
     /// With those that prepare the boundary and the client.
     pub(super) steps: Vec<Step>,
 }
@@ -24,6 +26,8 @@ pub(super) struct Step {
 #[serde(deny_unknown_fields)]
 struct File {
     proves: String,
+    #[serde(default)]
+    alone: bool,
     steps: Vec<Value>,
 }
 
@@ -68,7 +72,7 @@ impl Scenario {
         for (number, json) in (1..).zip(file.steps) {
             steps.extend(vectors::expand(repository, json)?.into_iter().map(|json| Step { number, json }));
         }
-        Ok(Self { name, proves: file.proves, steps })
+        Ok(Self { name, proves: file.proves, is_alone: file.alone, steps })
     }
 
     pub(super) fn has_faults(&self) -> bool {
