@@ -9,7 +9,7 @@
 #   disks     tools that give each node its own disk without root
 #   http      curl, jq, OpenSSL and Python, which the examples for HTTP and the tests of TLS use
 #   clients   Python with venv, and git, for the clients in other languages
-#   postgres  PostgreSQL, for the tests of the Python client's projections
+#   postgres  PostgreSQL and pgbouncer, for the tests of the clients' projections
 #   lint      Python with venv, and ShellCheck, for the checks of scripts
 #   browser   Chromium, its driver and nginx, for the tests of the console
 #   alerts    promtool, which tests the alerting rules
@@ -93,6 +93,7 @@ if [ "${1:-base}" = clients ]; then
 fi
 if [ "${1:-base}" = postgres ]; then
     command -v pg_ctl >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/pg_ctl' >/dev/null || missing+=(postgresql)
+    command -v pgbouncer >/dev/null || [ -x /usr/sbin/pgbouncer ] || missing+=(pgbouncer)
 fi
 if [ "${1:-base}" = lint ]; then
     python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)

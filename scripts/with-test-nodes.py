@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the tests of a client beside two nodes: `with-test-nodes.py PROGRAM COMMAND…`.
+"""Runs the tests of a client beside two nodes and PostgreSQL: `with-test-nodes.py PROGRAM COMMAND…`.
 
 The command gets these variables:
 
@@ -8,6 +8,9 @@ The command gets these variables:
   TEST_SECURE_ADDRESS  a node with TLS that enforces access, and has the boundary `shop`
   TEST_SECRETS         a directory with `ca.pem`, the node's `admin.token`, and for the user `anna`, who may read and
                        append there: `anna.token`, `anna.password`, and `client-anna.pem` with its `.key`
+  TEST_POSTGRES        the URL of PostgreSQL, for a superuser
+  TEST_PGBOUNCER       the same through pgbouncer, in transaction mode
+  TEST_POSTGRES_RESTART  a program that restarts PostgreSQL
 """
 
 import subprocess
@@ -16,6 +19,7 @@ import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
+import local_postgres
 from local_nodes import Program, free_addresses, stop, user_environment, wait_until
 
 PASSWORD = "a password of anna"
@@ -49,6 +53,7 @@ def main(path: Path, command: list[str]) -> int:
         wait_until("the plain node answers", lambda: tidemark.run("boundary", "list", "--url", plain).returncode == 0)
         secure(admin)
         given = {"TEST_ADDRESS": plain, "TEST_SECURE_ADDRESS": secured, "TEST_SECRETS": str(directory)}
+        given |= at_end.enter_context(local_postgres.running()).variables()
         return subprocess.run(command, env=user_environment(path, directory) | given, check=False).returncode
 
 
