@@ -129,8 +129,11 @@ func (a *attempts) nextPause(f *failure) (time.Duration, error) {
 
 // remember ignores the timeout of a last attempt that the deadline cut short, which would hide why the others failed.
 func (a *attempts) remember(err *APIError) {
-	isTimeout := err.Code == codes.DeadlineExceeded || err.Code == codes.Canceled
-	if !isTimeout || a.last == nil || a.deadline.Sub(a.lastAt) >= timeToRespond {
+	if !isTimeout(err) || a.last == nil || a.deadline.Sub(a.lastAt) >= timeToRespond {
 		a.last, a.lastAt = err, time.Now()
 	}
+}
+
+func isTimeout(err *APIError) bool {
+	return err.Code == codes.DeadlineExceeded || err.Code == codes.Canceled
 }

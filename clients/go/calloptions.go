@@ -9,7 +9,8 @@ import (
 // SaveOption configures [Client.Save]: [Observe], or a [WriteOption].
 type SaveOption interface{ applyToSave(*saveSettings) }
 
-// DecideOption configures [Client.Decide] and [Client.Execute]: [MaxAttempts], [MaxEvents], or a [WriteOption].
+// DecideOption configures [Client.Decide] and [Client.Execute]: [Fingerprint], [MaxAttempts], [MaxEvents], or a
+// [WriteOption].
 type DecideOption interface{ applyToDecision(*decideSettings) }
 
 // WriteOption is both a [SaveOption] and a [DecideOption].
@@ -22,6 +23,7 @@ type saveSettings struct {
 	observations []Observation
 	tracking     *v1.Tracking
 	key          string
+	fingerprint  string
 	err          error
 }
 
@@ -53,6 +55,17 @@ func IdempotencyKey(key string) WriteOption {
 	}
 }
 
+// Fingerprint stands for the request that the [IdempotencyKey] of a decision names, for example its name and arguments.
+// A known key with another fingerprint is refused with the reason IDEMPOTENCY_KEY_REUSED. Without a fingerprint, such a
+// decision returns the first result, and the client warns if that was based on other facts.
+func Fingerprint(request string) DecideOption {
+	return decideOption(func(s *decideSettings) {
+		if s.fingerprint = request; request == "" {
+			s.err = invalidf("the fingerprint is empty: describe the request, or leave the option out")
+		}
+	})
+}
+
 // Tracking stores with the events how far another log has been read. The save must move this source forward.
 func Tracking(source string, position uint64) WriteOption {
 	return func(s *saveSettings) { s.tracking = &v1.Tracking{Source: source, Position: position} }
@@ -73,6 +86,9 @@ func decideSettingsOf(options []DecideOption) decideSettings {
 	settings := decideSettings{maxEvents: 100_000}
 	for _, option := range options {
 		option.applyToDecision(&settings)
+	}
+	if settings.fingerprint != "" && settings.key == "" {
+		settings.err = cmp.Or(settings.err, invalidf("a fingerprint belongs to a key: add the option IdempotencyKey"))
 	}
 	return settings
 }

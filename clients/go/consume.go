@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	v1 "tidemark/v1"
@@ -20,6 +21,7 @@ type consumer struct {
 	*workerRun
 	attempts   *attempts // Nil while nothing is wrong.
 	hasStarted bool
+	warnings   []string // Those that were logged.
 }
 
 // consume returns when a node refuses the worker, or ctx ends.
@@ -54,6 +56,7 @@ func (c *consumer) serve(ctx context.Context, n *node, deadline time.Time) error
 	// If the group is gone after a start, somebody has deleted it, and it must stay so.
 	if c.definition != nil && !c.hasStarted {
 		open.Create, open.AfterPosition = c.definition, optionalPosition(c.options.Create.After)
+		open.ChangeQuery = c.options.ChangeQuery
 	}
 	request := &v1.ConsumeRequest{Item: &v1.ConsumeRequest_Open{Open: open}}
 	stream, err := n.openStream(ctx, deadline, bidirectional, call{method: v1.Groups_Consume_FullMethodName}, request)
@@ -71,6 +74,7 @@ func (c *consumer) serve(ctx context.Context, n *node, deadline time.Time) error
 	}
 	n.succeeded()
 	c.hasStarted = true
+	c.warnOfDifference(open, response.GetStarted())
 	startedAt := time.Now()
 
 	s := newSession(group, int(open.Credit))
@@ -93,6 +97,17 @@ func (c *consumer) serve(ctx context.Context, n *node, deadline time.Time) error
 				c.take(s, delivery)
 			}
 		})
+	}
+}
+
+func (c *consumer) warnOfDifference(open *v1.ConsumeOpen, started *v1.ConsumeStarted) {
+	warning := started.GetDifference()
+	if open.ChangeQuery && started.Difference == nil {
+		warning = "the node is too old to change the query of a group: upgrade it, and start the worker again"
+	}
+	if warning != "" && !slices.Contains(c.warnings, warning) {
+		c.warnings = append(c.warnings, warning)
+		c.logger.Warn("tidemark: " + warning)
 	}
 }
 

@@ -64,6 +64,8 @@ type decision struct {
 	boundary string
 	facts    []fact
 	decide   DecideFunc
+	// hasRefused is set when the function has returned an error.
+	hasRefused bool
 }
 
 func (d *decision) run(ctx context.Context) (Decided, error) {
@@ -74,18 +76,22 @@ func (d *decision) run(ctx context.Context) (Decided, error) {
 		mine = c.waitForTurn(ctx, c.turns.join(d.queryKeys(), false), time.Now().Add(c.options.RequestTimeout))
 	}
 	var giveUpAt time.Time
+	var last *ConflictError
 	factor := time.Duration(1)
 	for attempt := 1; ; attempt++ {
 		began := time.Now()
 		written, conflict, err := d.attempt(ctx, attempt)
-		if conflict == nil {
+		if last != nil && !d.hasRefused && lackedTime(ctx, err, began) {
+			return Decided{Attempts: attempt - 1}, &ContendedError{Attempts: attempt - 1, Last: last, hasTimedOut: true}
+		}
+		if last = conflict; conflict == nil {
 			return Decided{written, attempt}, err
 		}
 		if giveUpAt.IsZero() || d.maxAttempts > 0 {
 			giveUpAt = time.Now().Add(c.options.RequestTimeout)
 		}
 		if attempt == d.maxAttempts || d.maxAttempts == 0 && time.Now().After(giveUpAt) {
-			return Decided{Attempts: attempt}, &ContendedError{attempt, conflict}
+			return Decided{Attempts: attempt}, &ContendedError{Attempts: attempt, Last: conflict}
 		}
 		if mine.isActive() {
 			// The rival is in another client.
@@ -98,6 +104,18 @@ func (d *decision) run(ctx context.Context) (Decided, error) {
 		eventKey := fmt.Sprintf("%s event %s", d.boundary, conflict.Actual)
 		mine = c.waitForTurn(ctx, c.turns.join([]string{queryKey, eventKey}, true), giveUpAt)
 	}
+}
+
+// lackedTime reports whether the deadline of the context has ended an attempt, and no node is to blame.
+func lackedTime(ctx context.Context, err error, began time.Time) bool {
+	unavailable, isUnavailable := errors.AsType[*UnavailableError](err)
+	if deadline, ok := ctx.Deadline(); !ok || time.Now().Before(deadline) {
+		return false
+	}
+	if !isUnavailable {
+		return err == context.DeadlineExceeded
+	}
+	return unavailable.Last == nil || isTimeout(unavailable.Last) && time.Since(began) < timeToRespond
 }
 
 // attempt returns its conflict separately, so that a conflict that the function returns is not taken for it.
@@ -116,7 +134,7 @@ func (d *decision) attempt(ctx context.Context, attempt int) (*Written, *Conflic
 		settings.observations = append(settings.observations, f.query.LatestAt(found[i].Position))
 	}
 	events, err := d.decide(&DecisionContext{eventsOf(found), found, attempt})
-	if err != nil || len(events) == 0 {
+	if d.hasRefused = err != nil; err != nil || len(events) == 0 {
 		return nil, nil, err
 	}
 	written, err := d.client.save(ctx, d.boundary, events, settings, reader.bond)
@@ -138,7 +156,7 @@ func (d *decision) lookUp(ctx context.Context, b *bond) (*Written, error) {
 		return nil, nil
 	}
 	var response v1.GetWriteResultResponse
-	request := &v1.GetWriteResultRequest{Boundary: d.boundary, IdempotencyKey: d.key}
+	request := &v1.GetWriteResultRequest{Boundary: d.boundary, IdempotencyKey: d.key, Fingerprint: d.fingerprint}
 	err := d.client.newAttempts(ctx).unary(ctx, call{method: v1.EventStore_GetWriteResult_FullMethodName, bond: b}, request, &response)
 	if status.Code(err) == codes.Unimplemented {
 		// An older node. The key of the save still lets the decision take effect only once.
@@ -146,6 +164,10 @@ func (d *decision) lookUp(ctx context.Context, b *bond) (*Written, error) {
 	}
 	if err != nil || response.Written == nil {
 		return nil, err
+	}
+	if !response.FingerprintMatches && d.hadOtherFacts(ctx, response.Written.WriteId) {
+		d.client.options.Logger.Warn("tidemark: a decision returns the result of an earlier one with its key, which had other facts: "+
+			"if two requests can share a key, pass a fingerprint", "boundary", d.boundary, "key", d.key)
 	}
 	response.Written.AlreadyApplied = true
 	return new(writtenOf(response.Written)), nil

@@ -18,8 +18,12 @@ var (
 	ErrClosed = errors.New("tidemark: the client or the subscription is closed")
 	// ErrTooManyEvents means that more events match the facts of a decision than it may read. Nothing was written.
 	ErrTooManyEvents = errors.New("tidemark: too many events match")
-	// ErrOtherLog means that the checkpoint of a projection belongs to another cluster or to a former boundary.
+	// ErrOtherLog means that the checkpoint of a projection belongs to another cluster or to another boundary.
 	ErrOtherLog = errors.New("tidemark: the checkpoint belongs to another log")
+	// ErrSelectionChanged means that a read model was built with a selection that has other events up to its checkpoint.
+	ErrSelectionChanged = errors.New("tidemark: the checkpoint belongs to another selection")
+	// ErrPartialRebuild means that a reset was refused, because retention has removed events. Nothing was changed.
+	ErrPartialRebuild = errors.New("tidemark: a rebuild would lack the events that retention has removed")
 )
 
 // APIError means that a node has refused the request, or that the client has found it invalid. A save was not written.
@@ -68,11 +72,10 @@ type UnavailableError struct {
 }
 
 func (e *UnavailableError) Error() string {
-	const text = "tidemark: no node could serve the call in time"
 	if e.Last == nil {
-		return text
+		return "tidemark: the time ran out before a node was asked: check the deadline of the context, and what has used it up"
 	}
-	return text + ": " + e.Last.Message
+	return "tidemark: no node could serve the call in time: " + e.Last.Message
 }
 
 // Is matches [context.DeadlineExceeded].
@@ -119,6 +122,13 @@ type ContendedError struct {
 	Attempts int
 	// Last is the last conflict.
 	Last *ConflictError
+
+	hasTimedOut bool
+}
+
+// Is matches [context.DeadlineExceeded] if the deadline of the context has ended the attempts.
+func (e *ContendedError) Is(target error) bool {
+	return e.hasTimedOut && target == context.DeadlineExceeded
 }
 
 func (e *ContendedError) Error() string {

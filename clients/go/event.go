@@ -98,13 +98,16 @@ func EventFromProto(message *v1.Event) *Event {
 		e.Attributes = map[string][]any{}
 	}
 	for _, attribute := range message.Attributes {
-		var value any = attribute.GetText()
-		if integer, ok := attribute.Value.(*v1.Attribute_Integer); ok {
-			value = integer.Integer
-		}
-		e.Attributes[attribute.Key] = append(e.Attributes[attribute.Key], value)
+		e.Attributes[attribute.Key] = append(e.Attributes[attribute.Key], attributeValue(attribute))
 	}
 	return e
+}
+
+func attributeValue(attribute *v1.Attribute) any {
+	if integer, ok := attribute.Value.(*v1.Attribute_Integer); ok {
+		return integer.Integer
+	}
+	return attribute.GetText()
 }
 
 func eventsFromProto(messages []*v1.Event) []*Event {

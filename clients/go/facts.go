@@ -49,11 +49,7 @@ type Found struct {
 
 // Latest reads the latest match of each alternative of the query, all from one view.
 func (c *Client) Latest(ctx context.Context, boundary string, query Query) (Found, error) {
-	message, err := query.Proto()
-	if err != nil {
-		return Found{}, err
-	}
-	found, _, err := (&factReader{client: c, boundary: boundary}).readLatest(ctx, message, nil)
+	found, _, err := (&factReader{client: c, boundary: boundary}).readLatest(ctx, query, nil)
 	return found, err
 }
 
@@ -100,16 +96,13 @@ func (r *factReader) readOneState(ctx context.Context, facts []fact) ([]Found, e
 	var clock int64
 	room := r.maxEvents
 	for count, i := range slices.Concat(latest, others) {
-		query, err := facts[i].query.Proto()
-		if err != nil {
-			return nil, err
-		}
 		var found Found
 		var view *v1.ReadState
+		var err error
 		if facts[i].isLatest {
-			found, view, err = r.readLatest(ctx, query, until)
+			found, view, err = r.readLatest(ctx, facts[i].query, until)
 		} else {
-			found, view, err = r.readAll(ctx, query, until, room)
+			found, view, err = r.readAll(ctx, facts[i].query, until, room)
 		}
 		if err != nil {
 			return nil, err
@@ -132,7 +125,11 @@ func (r *factReader) readOneState(ctx context.Context, facts []fact) ([]Found, e
 	return all, nil
 }
 
-func (r *factReader) readLatest(ctx context.Context, query *v1.Query, until *Position) (Found, *v1.ReadState, error) {
+func (r *factReader) readLatest(ctx context.Context, q Query, until *Position) (Found, *v1.ReadState, error) {
+	query, err := q.Proto()
+	if err != nil {
+		return Found{}, nil, err
+	}
 	c := call{method: v1.EventStore_GetLatestByCriteria_FullMethodName, bond: &r.bond}
 	request := &v1.GetLatestByCriteriaRequest{
 		Boundary:      r.boundary,
@@ -156,18 +153,45 @@ func (r *factReader) readLatest(ctx context.Context, query *v1.Query, until *Pos
 		}
 		found.Position = position
 		for _, result := range page.Results {
-			event := EventFromProto(result.Event)
-			if found.ByAlternative = append(found.ByAlternative, event); event != nil {
-				found.Events = append(found.Events, event)
-			}
+			found.ByAlternative = append(found.ByAlternative, EventFromProto(result.Event))
 		}
 		if request.FromIndex = page.NextIndex; page.NextIndex == 0 {
+			if len(query.Criteria) > len(q.alternatives) && len(query.Criteria) == len(found.ByAlternative) {
+				found.ByAlternative = latestOfEach(q.alternatives, found.ByAlternative)
+			}
+			found.Events = withoutNil(found.ByAlternative)
 			return found, page.ReadState, nil
 		}
 	}
 }
 
-func (r *factReader) readAll(ctx context.Context, query *v1.Query, until *Position, room int) (Found, *v1.ReadState, error) {
+// latestOfEach joins the matches of the criteria that stand for one alternative.
+func latestOfEach(alternatives [][]term, byCriterion []*Event) []*Event {
+	latest := make([]*Event, len(alternatives))
+	for i, terms := range alternatives {
+		count := len(criteriaOf(terms))
+		if matches := withoutNil(byCriterion[:count]); len(matches) > 0 {
+			latest[i] = slices.MaxFunc(matches, byPosition)
+		}
+		byCriterion = byCriterion[count:]
+	}
+	return latest
+}
+
+func withoutNil(events []*Event) (present []*Event) {
+	for _, event := range events {
+		if event != nil {
+			present = append(present, event)
+		}
+	}
+	return present
+}
+
+func (r *factReader) readAll(ctx context.Context, q Query, until *Position, room int) (Found, *v1.ReadState, error) {
+	query, err := q.Proto()
+	if err != nil {
+		return Found{}, nil, err
+	}
 	request := &v1.ReadEventsRequest{Boundary: r.boundary, Query: query, Consistency: Linearizable().proto()}
 	all := &reader{client: r.client, request: request, bond: &r.bond}
 	found := Found{Position: Nothing}

@@ -22,6 +22,8 @@ type feed struct {
 	client   *Client
 	boundary string
 	options  SubscribeOptions
+	// reportsPosition lets the lag count from the committed position.
+	reportsPosition bool
 
 	mu     sync.Mutex
 	stream *stream
@@ -50,6 +52,7 @@ func (o origin) headers() []string {
 // An update is one message of a node, or the error that has ended the attempts.
 type update struct {
 	events     []*Event
+	hasMore    *bool // As in [v1.EventBatch].
 	isCaughtUp bool
 	position   *Position // After this message. Nil if none is known yet.
 	origin     origin
@@ -112,13 +115,14 @@ func (f *feed) receive(ctx context.Context, n *node, response *v1.CatchUpSubscri
 		return err
 	}
 	request := &v1.CatchUpSubscribeToEventsRequest{
-		Boundary:       f.boundary,
-		Query:          query,
-		AfterPosition:  optionalPosition(cmp.Or(f.position, f.options.After)),
-		SubscriberName: f.options.Name,
-		Resume:         f.options.Resume && f.position == nil,
-		Consistency:    f.options.Consistency.proto(),
-		HeartbeatMs:    uint32(milliseconds(heartbeatInterval)),
+		Boundary:        f.boundary,
+		Query:           query,
+		AfterPosition:   optionalPosition(cmp.Or(f.position, f.options.After)),
+		SubscriberName:  f.options.Name,
+		Resume:          f.options.Resume && f.position == nil,
+		Consistency:     f.options.Consistency.proto(),
+		HeartbeatMs:     uint32(milliseconds(heartbeatInterval)),
+		ReportsPosition: f.reportsPosition,
 	}
 	c := call{method: v1.Subscriptions_CatchUpSubscribeToEvents_FullMethodName, headers: f.origin.headers()}
 	// In another cluster, that epoch may be another subscriber's.
@@ -143,7 +147,7 @@ func (f *feed) take(response *v1.CatchUpSubscribeToEventsResponse) (u update) {
 			position = item.Started.AfterPosition
 		}
 	case *v1.CatchUpSubscribeToEventsResponse_Events:
-		u.events = eventsFromProto(item.Events.Events)
+		u.events, u.hasMore = eventsFromProto(item.Events.Events), item.Events.HasMore
 		if count := len(u.events); count > 0 {
 			position = item.Events.Events[count-1].Position
 		}

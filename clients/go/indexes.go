@@ -29,26 +29,22 @@ var (
 // EnsureIndexes creates the indexes that the queries lack, waits until they are ready, and returns their names. The
 // values in the queries do not matter. Call it at every start: it needs the permission MANAGE only if an index is missing.
 func (c *Client) EnsureIndexes(ctx context.Context, boundary string, queries ...Query) ([]string, error) {
-	missing := map[string][]string{}
+	missing := map[string]*v1.IndexDefinition{}
 	for _, query := range queries {
 		plans, err := c.explain(ctx, boundary, query)
 		if err != nil {
 			return nil, err
 		}
 		for _, plan := range plans {
-			for _, fields := range lackingIndexes(plan) {
-				missing[indexName(fields)] = fields
+			for _, definition := range lackingIndexes(plan) {
+				missing[definition.Name] = definition
 			}
 		}
 	}
 	names := slices.Sorted(maps.Keys(missing))
 	indexes := v1.NewIndexesClient(c.Conn())
 	for _, name := range names {
-		definition := &v1.IndexDefinition{Name: name}
-		for _, field := range missing[name] {
-			definition.Fields = append(definition.Fields, &v1.IndexField{JsonKey: field})
-		}
-		if _, err := indexes.CreateIndex(ctx, &v1.CreateIndexRequest{Boundary: boundary, Definition: definition}); err != nil {
+		if _, err := indexes.CreateIndex(ctx, &v1.CreateIndexRequest{Boundary: boundary, Definition: missing[name]}); err != nil {
 			return nil, err
 		}
 	}
@@ -96,14 +92,14 @@ func (c *Client) warnOfScans(ctx context.Context, boundary string, query Query) 
 	for _, tags := range query.alternatives {
 		var parts []string
 		for _, tag := range tags {
-			parts = append(parts, nameIn(tag)+" "+tag.Operator)
+			parts = append(parts, nameIn(tag.Tag)+" "+tag.Operator)
 		}
 		slices.Sort(parts)
 		shape := boundary + "," + strings.Join(slices.Compact(parts), ",")
 		if !c.explained.claim(shape) {
 			continue
 		}
-		plans, err := c.explain(ctx, boundary, Query{isSet: true, alternatives: [][]*v1.Tag{tags}})
+		plans, err := c.explain(ctx, boundary, Query{isSet: true, alternatives: [][]term{tags}})
 		if err != nil {
 			c.explained.forget(shape)
 			return err
@@ -111,7 +107,7 @@ func (c *Client) warnOfScans(ctx context.Context, boundary string, query Query) 
 		for _, plan := range plans {
 			if lacking := lackingIndexes(plan); scans(plan) && len(lacking) > 0 {
 				c.options.Logger.Warn("tidemark: a decision scans its boundary for lack of an index: call EnsureIndexes at startup",
-					"boundary", boundary, "fields", lacking)
+					"boundary", boundary, "fields", fieldsIn(lacking))
 			}
 		}
 	}
@@ -133,23 +129,69 @@ func scans(plan *v1.CriterionPlan) bool {
 	return !slices.ContainsFunc(plan.Indexes, func(index string) bool { return index != typeField })
 }
 
-// lackingIndexes returns the fields of each index that would help.
-func lackingIndexes(plan *v1.CriterionPlan) (equalities [][]string) {
+// lackingIndexes returns each index that would help.
+func lackingIndexes(plan *v1.CriterionPlan) (lacking []*v1.IndexDefinition) {
 	var firstRange string
+	var absences []*v1.Tag
 	for _, tag := range plan.Filters {
 		switch name := nameIn(tag); {
 		case slices.Contains(servedFields, name):
 		case isEquality(tag):
-			equalities = append(equalities, []string{name})
+			lacking = append(lacking, indexOn(name))
 		case isRange(tag.Operator) || tag.Operator == "prefix":
 			firstRange = cmp.Or(firstRange, name)
+		case tag.Operator == "not exists":
+			absences = append(absences, tag)
 		}
 	}
-	// A node prefers the index of the type to a range, unless one index has both.
-	if firstRange != "" && len(equalities) == 0 && scans(plan) {
-		return [][]string{append(slices.Clone(plan.Indexes), firstRange)}
+	tags := plan.GetCriterion().GetTags()
+	typeAt := slices.IndexFunc(tags, func(tag *v1.Tag) bool { return nameIn(tag) == typeField && isEquality(tag) })
+	switch {
+	case len(lacking) > 0 || !scans(plan):
+	case firstRange != "":
+		// A node prefers the index of the type to a range, unless one index has both.
+		lacking = append(lacking, indexOn(append(slices.Clone(plan.Indexes), firstRange)...))
+	case len(absences) > 0 && typeAt >= 0:
+		lacking = append(lacking, indexWithout(tags[typeAt], absences))
 	}
-	return equalities
+	return lacking
+}
+
+func indexOn(fields ...string) *v1.IndexDefinition {
+	definition := &v1.IndexDefinition{Name: indexName(fields)}
+	for _, field := range fields {
+		definition.Fields = append(definition.Fields, &v1.IndexField{JsonKey: field})
+	}
+	return definition
+}
+
+// indexWithout returns a partial index of the events of one type that lack some fields.
+func indexWithout(eventType *v1.Tag, absences []*v1.Tag) *v1.IndexDefinition {
+	slices.SortFunc(absences, func(a, b *v1.Tag) int { return cmp.Compare(nameIn(a), nameIn(b)) })
+	absences = slices.CompactFunc(absences, func(a, b *v1.Tag) bool { return nameIn(a) == nameIn(b) })
+	words := []string{"without"}
+	for _, tag := range absences {
+		words = append(words, nameIn(tag))
+	}
+	definition := indexOn(typeField)
+	definition.Name = indexName(append(words, eventType.Value))
+	definition.Where = &v1.Query{Criteria: []*v1.Criterion{{Tags: append([]*v1.Tag{eventType}, absences...)}}}
+	return definition
+}
+
+func fieldsIn(definitions []*v1.IndexDefinition) [][]string {
+	all := make([][]string, len(definitions))
+	for i, definition := range definitions {
+		for _, field := range definition.Fields {
+			all[i] = append(all[i], field.JsonKey)
+		}
+		for _, criterion := range definition.GetWhere().GetCriteria() {
+			for _, tag := range criterion.Tags[1:] {
+				all[i] = append(all[i], "without "+nameIn(tag))
+			}
+		}
+	}
+	return all
 }
 
 // indexName is the same in all clients (ADR 038).

@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,19 +17,14 @@ import (
 //
 // A value is compared in the form in which encoding/json writes it, which must be a string, a number or a boolean.
 // Numbers are compared as exact decimals, and strings by their bytes. If a field has several values, one match is enough.
+// A value that an attribute or a typed event stores in another form, such as an enum with MarshalText, is equal to each.
 type Key struct {
-	name string
-	kind keyKind
-	err  error
+	name   string
+	isTime bool
+	// field is set in a [Selection], which compares decoded values.
+	field *comparedField
+	err   error
 }
-
-type keyKind int
-
-const (
-	untypedKey keyKind = iota
-	typedKey           // Only typed events store a time in one known form.
-	timeKey
-)
 
 var (
 	storeNames   = map[string]string{"@type": typeField, "@id": "__eventId", "@write_id": "__writeId", "@time": "__dateCreated"}
@@ -48,7 +45,7 @@ const typeField = "__eventType"
 // 2026-01-31T10:15:00Z.
 func Tag(name string) Key {
 	if name == "@time" {
-		return Key{name: storeNames[name], kind: timeKey}
+		return Key{name: storeNames[name], isTime: true}
 	}
 	if known, ok := storeNames[name]; ok {
 		return Key{name: known}
@@ -114,18 +111,47 @@ func (k Key) compare(operator string, value any) Query {
 	if k.err != nil {
 		return Query{isSet: true, err: k.err}
 	}
-	if k.kind == timeKey && !isRange(operator) {
+	if k.isTime && !isRange(operator) {
 		return Query{isSet: true, err: invalidf("@time has only Gt, Gte, Lt and Lte")}
+	}
+	if k.field != nil {
+		return k.field.compare(operator, value)
 	}
 	text, err := k.textOf(value)
 	if err != nil {
-		return Query{isSet: true, err: invalidf("cannot compare %s with this %T: %v", k.name, value, err)}
+		return cannotCompare(k.name, value, err)
 	}
-	tag := &v1.Tag{Field: k.name, Operator: operator, Value: text}
-	if strings.HasPrefix(k.name, "__") {
-		tag.Key, tag.Field = k.name, ""
+	return storedComparison(k.name, operator, text, otherForms(operator, value, text))
+}
+
+func cannotCompare(name string, value any, why error) Query {
+	return Query{isSet: true, err: invalidf("cannot compare %s with this %T: %v", name, value, why)}
+}
+
+func storedComparison(name, operator, text string, otherForms []string) Query {
+	tag := &v1.Tag{Field: name, Operator: operator, Value: text}
+	if strings.HasPrefix(name, "__") {
+		tag.Key, tag.Field, otherForms = name, "", nil
 	}
-	return Query{isSet: true, alternatives: [][]*v1.Tag{{tag}}}
+	return Query{isSet: true, alternatives: [][]term{{{tag, otherForms}}}}
+}
+
+// otherForms returns the texts, other than the given one, as which an attribute or a typed event stores the value.
+func otherForms(operator string, value any, text string) (forms []string) {
+	v := reflect.Indirect(reflect.ValueOf(value))
+	if operator != "" && operator != "ne" || shapeOf(v.Type()).kind != opaqueShape {
+		return nil
+	}
+	add := func(form string, err error) {
+		if err == nil && form != text && !slices.Contains(forms, form) {
+			forms = append(forms, form)
+		}
+	}
+	add(scalarText(pointerTo(v).Interface()))
+	if attributes, err := appendAttribute(nil, "", v); err == nil && v.Kind() != reflect.Slice {
+		add(fmt.Sprint(attributeValue(attributes[0])), nil)
+	}
+	return forms
 }
 
 func isRange(operator string) bool {
@@ -136,18 +162,19 @@ func (k Key) textOf(value any) (string, error) {
 	if pointer, ok := value.(*time.Time); ok && pointer != nil {
 		value = *pointer
 	}
-	if k.kind == timeKey {
+	if k.isTime {
 		return eventTimeText(value)
 	}
 	switch value := value.(type) {
 	case string:
 		return value, nil
 	case time.Time:
-		if k.kind != typedKey {
-			return "", errors.New("only typed events store times in one form: use a Selection, or give the stored string")
-		}
-		return formatTime(value, typedTimeLayout)
+		return "", errors.New("only typed events store times in one form: use a Selection, or give the stored string")
 	}
+	return scalarText(value)
+}
+
+func scalarText(value any) (string, error) {
 	encoded, err := marshalJSON(value)
 	if err != nil {
 		return "", err

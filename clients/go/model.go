@@ -3,6 +3,7 @@ package tidemark
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"slices"
 )
 
@@ -12,7 +13,7 @@ import (
 type Model[S any] struct {
 	facts []fact
 	// state gets one Found for each fact.
-	state func([]Found) (S, error)
+	state func([]Found, *slog.Logger) (S, error)
 }
 
 // Command is a model whose state is the events to save. Make one with [Map] or [Combine], whose function refuses by
@@ -30,8 +31,8 @@ func (m Model[S]) Query() Query {
 
 // Fold returns a model whose state begins as the zero value, and evolves with each event in the order of the log.
 func Fold[S any, E DomainEvent](events Selection[E], evolve func(state S, event Decoded[E]) S) Model[S] {
-	return Model[S]{[]fact{{query: events.Query()}}, func(found []Found) (state S, err error) {
-		decoded, err := events.decodeAll(found[0].Events)
+	return Model[S]{[]fact{{query: events.Query()}}, func(found []Found, logger *slog.Logger) (state S, err error) {
+		decoded, err := events.decodeAll(found[0].Events, logger)
 		for _, event := range decoded {
 			state = evolve(state, event)
 		}
@@ -41,12 +42,12 @@ func Fold[S any, E DomainEvent](events Selection[E], evolve func(state S, event 
 
 // Latest returns a model whose state is the latest event, or nil. It reads no history.
 func (s Selection[E]) Latest() Model[*Decoded[E]] {
-	return Model[*Decoded[E]]{[]fact{{s.Query(), true}}, func(found []Found) (*Decoded[E], error) {
+	return Model[*Decoded[E]]{[]fact{{s.Query(), true}}, func(found []Found, logger *slog.Logger) (*Decoded[E], error) {
 		if len(found[0].Events) == 0 {
 			return nil, nil
 		}
 		stored := slices.MaxFunc(found[0].Events, byPosition)
-		data, err := s.Decode(stored)
+		data, err := s.decode(stored, logger)
 		if err != nil {
 			return nil, err
 		}
@@ -56,8 +57,8 @@ func (s Selection[E]) Latest() Model[*Decoded[E]] {
 
 // Map returns a model whose state is derived from that of another.
 func Map[A, S any](a Model[A], derive func(A) (S, error)) Model[S] {
-	return Model[S]{a.facts, func(found []Found) (state S, err error) {
-		stateA, err := a.state(found)
+	return Model[S]{a.facts, func(found []Found, logger *slog.Logger) (state S, err error) {
+		stateA, err := a.state(found, logger)
 		if err != nil {
 			return state, err
 		}
@@ -67,9 +68,9 @@ func Map[A, S any](a Model[A], derive func(A) (S, error)) Model[S] {
 
 // Combine returns a model whose state is derived from those of two others. For more, combine the result again.
 func Combine[A, B, S any](a Model[A], b Model[B], derive func(A, B) (S, error)) Model[S] {
-	return Model[S]{slices.Concat(a.facts, b.facts), func(found []Found) (state S, err error) {
-		stateA, errA := a.state(found[:len(a.facts)])
-		stateB, errB := b.state(found[len(a.facts):])
+	return Model[S]{slices.Concat(a.facts, b.facts), func(found []Found, logger *slog.Logger) (state S, err error) {
+		stateA, errA := a.state(found[:len(a.facts)], logger)
+		stateB, errB := b.state(found[len(a.facts):], logger)
 		if err := cmp.Or(errA, errB); err != nil {
 			return state, err
 		}
@@ -79,7 +80,7 @@ func Combine[A, B, S any](a Model[A], b Model[B], derive func(A, B) (S, error)) 
 
 // All returns a model whose state has the states of any number of models of one type.
 func All[S any](models ...Model[S]) Model[[]S] {
-	all := Model[[]S]{state: func([]Found) ([]S, error) { return nil, nil }}
+	all := Model[[]S]{state: func([]Found, *slog.Logger) ([]S, error) { return nil, nil }}
 	for _, model := range models {
 		all = Combine(all, model, func(states []S, state S) ([]S, error) { return append(states, state), nil })
 	}
@@ -96,7 +97,7 @@ func (m Model[S]) State(ctx context.Context, client *Client, boundary string, op
 	if err != nil {
 		return state, err
 	}
-	return m.state(found)
+	return m.state(found, client.options.Logger)
 }
 
 // Execute runs a command as [Client.Decide] does, with the queries of its models as the facts. A stored event that does
@@ -109,5 +110,6 @@ func (c *Client) Execute(ctx context.Context, boundary string, command Command, 
 	for _, f := range command.facts {
 		facts = append(facts, f)
 	}
-	return c.Decide(ctx, boundary, facts, func(seen *DecisionContext) ([]NewEvent, error) { return command.state(seen.Found) }, options...)
+	decide := func(seen *DecisionContext) ([]NewEvent, error) { return command.state(seen.Found, c.options.Logger) }
+	return c.Decide(ctx, boundary, facts, decide, options...)
 }

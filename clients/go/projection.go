@@ -5,23 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"log/slog"
+	"sync/atomic"
 	"time"
+
+	v1 "tidemark/v1"
 )
 
-const (
-	// An idle projection looks for a reset of its checkpoint this often.
-	projectionIdle = 500 * time.Millisecond
-	standbyPause   = 250 * time.Millisecond
-	reportInterval = 5 * time.Second
-	maxWaitPoll    = 50 * time.Millisecond
-)
-
-// errSuperseded means that another instance has the subscriber name, or has changed the checkpoint.
-var errSuperseded = errors.New("tidemark: another instance of the projection is active")
+const maxWaitPoll = 50 * time.Millisecond
 
 // Store is a database with the tables of a projection and its checkpoint, which is an opaque string. Tx is the type of
-// its transactions. The package tidemark/sqlstore has a store for database/sql.
+// its transactions. The package tidemark/sqlstore has a store for database/sql. See also [TransientErrors].
 type Store[Tx any] interface {
 	// Checkpoint returns the committed checkpoint of a projection, which is empty at first.
 	Checkpoint(ctx context.Context, name string) (string, error)
@@ -30,8 +24,28 @@ type Store[Tx any] interface {
 	Update(ctx context.Context, name string, change func(tx Tx, checkpoint string) (string, error)) error
 }
 
+// TransientErrors is a [Store] whose outages a projection outlasts.
+type TransientErrors interface {
+	// IsTransient reports whether an error of Checkpoint or Update may pass by itself, as after a lost connection or a
+	// deadlock. The projection then pauses, reads its checkpoint again, and goes on.
+	IsTransient(err error) bool
+}
+
+type activeKey struct{}
+
+// ActiveInstance tells a [Store] whether the active instance of a projection calls Update, and returns its logger. Any
+// other instance that holds the lock on the checkpoint has been superseded then, so the store may end its session.
+func ActiveInstance(ctx context.Context) (logger *slog.Logger, isActive bool) {
+	logger, isActive = ctx.Value(activeKey{}).(*slog.Logger)
+	return logger, isActive
+}
+
 // Projection applies events to a read model exactly once. Of the instances with one name, which must share one database,
-// one is active and the others stand by. All fields are required.
+// one is active and the others stand by. All fields but Skip are required.
+//
+// Its checkpoint names the boundary, the log and the selection. A projection ends with [ErrOtherLog] if the log is
+// another one, which also has the reason HISTORY_LOST if a restore has lost events that it has applied. It ends with
+// [ErrSelectionChanged] if its selection has other events up to the checkpoint.
 type Projection[E DomainEvent, Tx any] struct {
 	Client   *Client
 	Boundary string
@@ -39,30 +53,53 @@ type Projection[E DomainEvent, Tx any] struct {
 	Name   string
 	Events Selection[E]
 	Store  Store[Tx]
-	// Apply runs in the transaction that stores the checkpoint. If it fails, the batch is rolled back, and its error ends
-	// Run or CatchUp.
+	// Apply runs in the transaction that stores the checkpoint, and gets whole saves. If it fails, the batch is rolled
+	// back, and its error ends Run or CatchUp, unless the store calls it transient. To find the position of the failure,
+	// Apply first gets the saves of the batch one by one, in a transaction that is rolled back too.
 	Apply func(ctx context.Context, tx Tx, batch []Decoded[E]) error
+	// Skip has the positions of events that are neither decoded nor applied. It is the way past an event that always fails.
+	Skip []Position
+
+	isStandingBy atomic.Bool
+	compared     atomic.Pointer[comparedSelections]
 }
 
-// Run applies events until ctx ends, and then returns nil. It waits for an unavailable cluster forever. If the checkpoint
-// belongs to another log, as after a restore, it returns [ErrOtherLog].
+// Run applies events until ctx ends, and then returns nil. It waits forever for an unavailable cluster, and after
+// transient errors of the store. It reports any other error to the cluster before it returns it.
 func (p *Projection[E, Tx]) Run(ctx context.Context) error {
+	r := p.newRun()
+	defer r.end()
 	for {
-		err := p.follow(ctx, nil)
+		err := r.follow(ctx, nil)
 		if ctx.Err() != nil {
 			return nil
 		}
-		if _, isUnavailable := errors.AsType[*UnavailableError](err); isUnavailable {
-			p.Client.options.Logger.Warn("tidemark: a projection waits for its cluster", "name", p.Name, "error", err)
-		} else if err != nil {
-			return err
+		switch _, isUnavailable := errors.AsType[*UnavailableError](err); {
+		case isUnavailable:
+			r.logger.Warn("tidemark: a projection waits for its cluster", "error", err)
+		case r.isTransient(err):
+			r.outlast(ctx, err)
+		case err != nil:
+			return r.fail(ctx, err)
 		}
 	}
 }
 
-// CatchUp applies the events that were saved before this call, or waits until the active instance has.
+// CatchUp applies the events that were saved before this call, or waits until the active instance has. It outlasts
+// transient errors of the store for up to the request timeout.
 func (p *Projection[E, Tx]) CatchUp(ctx context.Context) error {
-	return p.reachLatestMatch(ctx, func(target Position) error { return p.follow(ctx, &target) })
+	r := p.newRun()
+	defer r.end()
+	target, err := p.latestMatch(ctx)
+	for isReached := false; err == nil && !isReached; {
+		if err = r.follow(ctx, &target); err == nil {
+			isReached, err = r.hasReached(ctx, target)
+		}
+		if ctx.Err() == nil && r.isTransient(err) && r.outlast(ctx, err) < p.Client.options.RequestTimeout {
+			err = nil
+		}
+	}
+	return r.fail(ctx, err)
 }
 
 // Wait returns when the read model shows all events that were saved before this call. The projection may run in another
@@ -73,143 +110,96 @@ func (p *Projection[E, Tx]) Wait(ctx context.Context) error {
 		ctx, cancel = context.WithTimeout(ctx, p.Client.options.RequestTimeout)
 		defer cancel()
 	}
-	polls := 0
-	err := p.reachLatestMatch(ctx, func(Position) error {
-		if polls++; polls > 1 {
-			p.Client.sleep(ctx, backoff(polls-1, time.Millisecond, maxWaitPoll))
+	target, err := p.latestMatch(ctx)
+	if err != nil {
+		return err
+	}
+	r := p.newRun()
+	advice := errors.New("check that it is running")
+	for polls := 1; ; polls++ {
+		isReached, err := r.hasReached(ctx, target)
+		if ctx.Err() == nil && r.isTransient(err) {
+			advice, err = err, nil
 		}
-		return cmp.Or(ctx.Err(), p.Client.enter())
+		if err == nil && !isReached {
+			p.Client.sleep(ctx, backoff(polls, time.Millisecond, maxWaitPoll))
+			err = cmp.Or(ctx.Err(), p.Client.enter())
+		}
+		if err != nil && ctx.Err() == context.DeadlineExceeded {
+			return fmt.Errorf("tidemark: the projection %s has not caught up; %w: %w", p.Name, advice, ctx.Err())
+		}
+		if err != nil || isReached {
+			return err
+		}
+	}
+}
+
+// IsStandingBy reports whether Run or CatchUp waits, because another instance is active.
+func (p *Projection[E, Tx]) IsStandingBy() bool { return p.isStandingBy.Load() }
+
+// Reset calls clearTables and empties the checkpoint in one transaction. The active instance then rebuilds the read model.
+//
+// If retention has removed events of the boundary, and the checkpoint is not empty, it returns [ErrPartialRebuild].
+func (p *Projection[E, Tx]) Reset(ctx context.Context, clearTables func(context.Context, Tx) error) error {
+	response, err := v1.NewBoundariesClient(p.Client.Conn()).GetBoundary(ctx, &v1.GetBoundaryRequest{Name: p.Boundary})
+	if err != nil && ReasonOf(err) != v1.Reason_BOUNDARY_UNKNOWN {
+		return err
+	}
+	return p.reset(ctx, PositionFromProto(response.GetBoundary().GetRemovedTo()), clearTables)
+}
+
+// ResetPartial is like Reset, but accepts that the rebuild gets only the events that remain. It needs no cluster.
+func (p *Projection[E, Tx]) ResetPartial(ctx context.Context, clearTables func(context.Context, Tx) error) error {
+	return p.reset(ctx, Nothing, clearTables)
+}
+
+func (p *Projection[E, Tx]) reset(ctx context.Context, cut Position, clearTables func(context.Context, Tx) error) error {
+	err := p.Store.Update(ctx, p.Name, func(tx Tx, stored string) (string, error) {
+		if stored != "" && cut != Nothing {
+			return "", fmt.Errorf("%w, up to %s in %s: keep the projection %s, or call ResetPartial", ErrPartialRebuild, cut, p.Boundary, p.Name)
+		}
+		return "", clearTables(ctx, tx)
 	})
-	if err != nil && polls > 0 && ctx.Err() == context.DeadlineExceeded {
-		return fmt.Errorf("tidemark: the projection %s has not caught up; check that it is running: %w", p.Name, ctx.Err())
+	if err == nil {
+		// So that retention keeps what the rebuild needs. The instance that rebuilds says so too.
+		ctx, cancel := context.WithTimeout(ctx, bestEffortTimeout)
+		defer cancel()
+		_ = p.newRun().report(ctx, &v1.CommitPositionRequest{Rewind: true})
 	}
 	return err
 }
 
-// Reset calls clearTables and empties the checkpoint in one transaction. The active instance then rebuilds the read model.
-func (p *Projection[E, Tx]) Reset(ctx context.Context, clearTables func(context.Context, Tx) error) error {
-	return p.Store.Update(ctx, p.Name, func(tx Tx, _ string) (string, error) { return "", clearTables(ctx, tx) })
+// AcceptSelection stores the selection in the checkpoint, so that the projection goes on after [ErrSelectionChanged]. The
+// read model keeps what the former selection has made of the events up to the checkpoint.
+func (p *Projection[E, Tx]) AcceptSelection(ctx context.Context) error {
+	_, query, err := p.query()
+	if err != nil {
+		return err
+	}
+	return p.Store.Update(ctx, p.Name, func(_ Tx, stored string) (string, error) {
+		c, err := parseCheckpoint(stored, p.Name)
+		if err = cmp.Or(err, c.checkBoundary(p.Boundary, p.Name)); err != nil || c.isEmpty() {
+			return stored, err
+		}
+		c.query, c.boundary = query, p.Boundary
+		return c.String(), nil
+	})
 }
 
-// reachLatestMatch calls step at least once, and until the checkpoint has reached the event that is now the latest.
-func (p *Projection[E, Tx]) reachLatestMatch(ctx context.Context, step func(target Position) error) error {
-	target := Start
+// query also returns the selection in the form that a checkpoint has.
+func (p *Projection[E, Tx]) query() (message *v1.Query, encoded string, err error) {
+	if message, err = p.Events.Query().Proto(); err == nil {
+		encoded, err = encodeQuery(message)
+	}
+	return message, encoded, err
+}
+
+func (p *Projection[E, Tx]) latestMatch(ctx context.Context) (Position, error) {
 	for event, err := range p.Client.Read(ctx, p.Boundary, p.Events.Query(), Descending(), Limit(1)) {
 		if err != nil {
-			return err
+			return Start, err
 		}
-		target = event.Position
+		return event.Position, nil
 	}
-	for {
-		if err := step(target); err != nil {
-			return err
-		}
-		if current, err := p.checkpoint(ctx); err != nil || current.position.Compare(target) >= 0 {
-			return err
-		}
-	}
-}
-
-// A checkpoint is stored as "POSITION INCARNATION@CLUSTER", in all clients (ADR 038).
-type checkpoint struct {
-	text     string
-	position Position
-	log      string
-}
-
-func (p *Projection[E, Tx]) checkpoint(ctx context.Context) (c checkpoint, err error) {
-	if c.text, err = p.Store.Checkpoint(ctx, p.Name); err != nil || c.text == "" {
-		return c, err
-	}
-	position, log, _ := strings.Cut(c.text, " ")
-	c.log = log
-	c.position, err = ParsePosition(position)
-	return c, err
-}
-
-// follow ends at the target, or when it is superseded. The subscriber name only keeps other instances on standby:
-// correctness rests on the comparison of the checkpoint.
-func (p *Projection[E, Tx]) follow(ctx context.Context, target *Position) error {
-	if p.Name == "" {
-		return errors.New("tidemark: a projection needs a name")
-	}
-	current, err := p.checkpoint(ctx)
-	if err != nil {
-		return err
-	}
-	subscription := p.Client.Subscribe(p.Boundary, SubscribeOptions{Query: p.Events.Query(), After: &current.position, Name: p.Name})
-	defer subscription.Close()
-	var reported string
-	var reportedAt time.Time
-	for isDone := false; !isDone; {
-		switch current, err = p.step(ctx, subscription, current); {
-		case errors.Is(err, errSuperseded):
-			return nil
-		case err != nil:
-			return err
-		case subscription.Position() == Nothing:
-			continue // It has not started yet.
-		}
-		isDone = target != nil && current.position.Compare(*target) >= 0
-		// The cluster's copy of the position holds retention back, and shows the lag.
-		if current.text != reported && (isDone || time.Since(reportedAt) >= reportInterval) {
-			if err := subscription.Commit(ctx); err != nil {
-				return err
-			}
-			reported, reportedAt = current.text, time.Now()
-		}
-	}
-	return nil
-}
-
-// step applies the next batch, or waits for a while if there is none. It returns the new checkpoint.
-func (p *Projection[E, Tx]) step(ctx context.Context, subscription *Subscription, current checkpoint) (checkpoint, error) {
-	idle, cancel := context.WithTimeout(ctx, projectionIdle)
-	defer cancel()
-	u, err := subscription.wait(idle)
-	next := current
-	switch {
-	case ctx.Err() != nil:
-		return current, ctx.Err()
-	case isNameTaken(ReasonOf(err)):
-		p.Client.sleep(ctx, standbyPause)
-		return current, errSuperseded
-	case err != nil && err != idle.Err():
-		return current, err
-	case u.position != nil:
-		// The identity of a cluster may grow.
-		if log := u.origin.incarnation + "@" + u.origin.pin.latestText(); strings.HasPrefix(log, current.log) {
-			next.log = log
-		} else if !strings.HasPrefix(current.log, log) {
-			return current, fmt.Errorf("%w, such as the one before a restore: reset the projection %s", ErrOtherLog, p.Name)
-		}
-		next.position, next.text = *u.position, u.position.String()+" "+next.log
-		subscription.advance(next.position)
-	}
-	if next != current {
-		return next, p.apply(ctx, u.events, current, next)
-	}
-	stored, err := p.checkpoint(ctx)
-	if err == nil && stored != current {
-		err = errSuperseded
-	}
-	return current, err
-}
-
-func (p *Projection[E, Tx]) apply(ctx context.Context, events []*Event, current, next checkpoint) error {
-	batch, err := p.Events.decodeAll(events)
-	if err != nil {
-		return err
-	}
-	return p.Client.WithProcessSpan(ctx, events, func(ctx context.Context) error {
-		return p.Store.Update(ctx, p.Name, func(tx Tx, stored string) (string, error) {
-			if stored != current.text {
-				return "", errSuperseded
-			}
-			if len(batch) == 0 {
-				return next.text, nil
-			}
-			return next.text, p.Apply(ctx, tx, batch)
-		})
-	})
+	return Start, nil
 }

@@ -16,9 +16,16 @@ const maxAlternatives = 1024
 type Query struct {
 	isSet bool
 	// An event must match all tags of one alternative.
-	alternatives [][]*v1.Tag
+	alternatives [][]term
 	text         string
 	err          error
+}
+
+// A term is one comparison of an alternative.
+type term struct {
+	*v1.Tag
+	// otherForms are further texts as which the value may be stored. Only equalities and Ne have any.
+	otherForms []string
 }
 
 // QueryText returns the query of a text such as "@type=OrderPlaced and total>=10". Never put values from outside into
@@ -74,7 +81,7 @@ func Not(q Query) Query {
 	for i, tags := range q.alternatives {
 		parts[i].isSet = true
 		for _, tag := range tags {
-			parts[i].alternatives = append(parts[i].alternatives, []*v1.Tag{negated(tag)})
+			parts[i].alternatives = append(parts[i].alternatives, []term{{negated(tag.Tag), tag.otherForms}})
 		}
 	}
 	return parts[0].And(parts[1:]...)
@@ -107,13 +114,34 @@ func (q Query) Proto() (*v1.Query, error) {
 	}
 	message := &v1.Query{Text: q.text}
 	for _, tags := range q.alternatives {
-		criterion := &v1.Criterion{}
-		for _, tag := range tags {
-			criterion.Tags = append(criterion.Tags, withOperator(tag, tag.Operator))
-		}
-		message.Criteria = append(message.Criteria, criterion)
+		message.Criteria = append(message.Criteria, criteriaOf(tags)...)
 	}
 	return message, nil
+}
+
+// criteriaOf returns one criterion for an alternative, unless a value in it has several forms.
+func criteriaOf(terms []term) []*v1.Criterion {
+	criteria := []*v1.Criterion{{}}
+	for _, t := range terms {
+		tags := []*v1.Tag{withOperator(t.Tag, t.Operator)}
+		for _, form := range t.otherForms {
+			tags = append(tags, &v1.Tag{Key: t.Key, Field: t.Field, Operator: t.Operator, Value: form})
+		}
+		if len(tags) == 1 || t.Operator == "ne" || t.Operator == "not eq" {
+			for _, criterion := range criteria {
+				criterion.Tags = append(criterion.Tags, tags...)
+			}
+			continue
+		}
+		var split []*v1.Criterion
+		for _, criterion := range criteria {
+			for _, tag := range tags {
+				split = append(split, &v1.Criterion{Tags: append(slices.Clone(criterion.Tags), tag)})
+			}
+		}
+		criteria = split
+	}
+	return criteria
 }
 
 func (q Query) optionalProto() (*v1.Query, error) {
@@ -138,31 +166,36 @@ func errZeroQuery() error {
 	return invalidf("the zero Query is not allowed here: begin with AnyOf() for no event, or with EveryEvent()")
 }
 
-func product(left, right [][]*v1.Tag) ([][]*v1.Tag, error) {
+func errTooManyAlternatives() error {
+	return invalidf("multiplied out, this query has more than %d alternatives: simplify it", maxAlternatives)
+}
+
+func product(left, right [][]term) ([][]term, error) {
 	if len(left)*len(right) > maxAlternatives {
-		return nil, invalidf("multiplied out, this query has more than %d alternatives: simplify it", maxAlternatives)
+		return nil, errTooManyAlternatives()
 	}
-	var all, possible [][]*v1.Tag
+	var all [][]term
 	for _, one := range left {
 		for _, other := range right {
-			tags := slices.Concat(one, other)
-			if all = append(all, tags); isPossible(tags) {
-				possible = append(possible, tags)
-			}
+			all = append(all, slices.Concat(one, other))
 		}
 	}
-	// A node refuses an impossible alternative, which is right only if there is no other.
-	if len(possible) == 0 {
-		return all, nil
+	return withoutImpossible(all), nil
+}
+
+// withoutImpossible keeps all if none is possible. A node refuses an impossible alternative, which is right only then.
+func withoutImpossible(alternatives [][]term) [][]term {
+	if !slices.ContainsFunc(alternatives, isPossible) {
+		return alternatives
 	}
-	return possible, nil
+	return slices.DeleteFunc(alternatives, func(terms []term) bool { return !isPossible(terms) })
 }
 
 // isPossible is false if the tags ask for two values of one field of the store, such as two types.
-func isPossible(tags []*v1.Tag) bool {
+func isPossible(tags []term) bool {
 	wanted := map[string]string{}
 	for _, tag := range tags {
-		if tag.Key == "" || !isEquality(tag) {
+		if tag.Key == "" || !isEquality(tag.Tag) {
 			continue
 		}
 		if value, ok := wanted[tag.Key]; ok && value != tag.Value {

@@ -145,6 +145,11 @@ func (c *Client) Count(ctx context.Context, boundary string, query Query) (count
 	if request.Query, err = query.optionalProto(); err != nil {
 		return 0, err
 	}
+	return c.count(ctx, request)
+}
+
+// count changes the request.
+func (c *Client) count(ctx context.Context, request *v1.CountEventsRequest) (count uint64, _ error) {
 	for {
 		page, err := v1.NewEventStoreClient(c.Conn()).CountEvents(ctx, request)
 		if err != nil {

@@ -59,6 +59,7 @@ func (c *Client) save(ctx context.Context, boundary string, events []NewEvent, s
 		Boundary:       boundary,
 		Events:         make([]*v1.EventToSave, len(events)),
 		IdempotencyKey: settings.key,
+		Fingerprint:    settings.fingerprint,
 		Tracking:       settings.tracking,
 	}
 	for i, event := range events {

@@ -2,6 +2,7 @@ package tidemark
 
 import (
 	"errors"
+	"log/slog"
 	"maps"
 	"reflect"
 	"slices"
@@ -12,6 +13,8 @@ import (
 type Selection[E DomainEvent] struct {
 	query Query
 	types map[string]reflect.Type // By stored type.
+	// compared are the fields whose stored form Decode looks at.
+	compared []*comparedField
 }
 
 // Decoded is the data of an event, with the stored event that it was decoded from.
@@ -67,24 +70,48 @@ func (s Selection[E]) Query() Query {
 	return s.query
 }
 
-// Where keeps the events whose field has this value. The name is that in JSON, with dots for nested objects, and all
-// selected types must have it. A zero value that omitempty or omitzero has left out does not match.
+// Where keeps the events whose decoded field has this value. The name is that in JSON, with dots for nested objects, and
+// all selected types must have it. A slice stands for its elements.
+//
+// The value is written as the field would be. Events without the field match if they decode to the value: to the zero
+// value, to nil, or to a default that UnmarshalJSON sets. A comparison that a node could not make exactly, or that could
+// never match, is a mistake. An [Upcaster] is not taken into account.
 func (s Selection[E]) Where(name string, value any) Selection[E] {
 	return s.Compare(name, Key.Eq, value)
 }
 
-// Compare is like Where, with another comparison: Compare("price", tidemark.Key.Gt, 20).
+// Compare is like Where, with another comparison: Compare("price", tidemark.Key.Gt, 20). [Key.Ne] also keeps the events
+// whose field is nil. [Key.Exists] asks whether a value is stored. The comparison is called for each selected type.
 func (s Selection[E]) Compare(name string, comparison func(Key, any) Query, value any) Selection[E] {
-	for _, t := range s.types {
-		if !shapeOf(t).has(name) {
-			const advice = "correct the name, or use And for an attribute or a former field"
-			return s.failing(invalidf("%v has no JSON field %s to compare: %s", t, name, advice))
+	if err := s.Query().checkBuilt(); err != nil {
+		return s.failing(err)
+	}
+	byType := map[reflect.Type]Query{}
+	var alternatives [][]term
+	for _, terms := range s.query.alternatives {
+		// Each alternative of a selection begins with its type.
+		t := s.types[terms[0].Value]
+		if !byType[t].isSet {
+			field, err := comparedFieldOf(t, name)
+			if err != nil {
+				return s.failing(err)
+			}
+			byType[t] = AnyOf(comparison(Key{name: name, field: field}, value))
+			s.compared = append(slices.Clip(s.compared), field)
+		}
+		narrowed := Query{isSet: true, alternatives: [][]term{terms}}.And(byType[t])
+		if narrowed.err != nil {
+			return s.failing(narrowed.err)
+		}
+		if alternatives = append(alternatives, narrowed.alternatives...); len(alternatives) > maxAlternatives {
+			return s.failing(errTooManyAlternatives())
 		}
 	}
-	return s.And(comparison(Key{name: name, kind: typedKey}, value))
+	s.query.alternatives = withoutImpossible(alternatives)
+	return s
 }
 
-// And keeps the events that also match a query, whose names are not checked.
+// And keeps the events that also match a query, which compares the stored data. Its names are not checked.
 func (s Selection[E]) And(query Query) Selection[E] {
 	s.query = s.Query().And(query)
 	return s
@@ -92,7 +119,7 @@ func (s Selection[E]) And(query Query) Selection[E] {
 
 // Or returns these events and the other ones.
 func (s Selection[E]) Or(other Selection[E]) Selection[E] {
-	union := Selection[E]{s.Query().Or(other.Query()), map[string]reflect.Type{}}
+	union := Selection[E]{s.Query().Or(other.Query()), map[string]reflect.Type{}, slices.Concat(s.compared, other.compared)}
 	maps.Copy(union.types, s.types)
 	for name, t := range other.types {
 		if err := union.add(name, t); err != nil {
@@ -104,21 +131,34 @@ func (s Selection[E]) Or(other Selection[E]) Selection[E] {
 
 // Decode returns the data of a stored event. Its error is a [*DecodeError].
 func (s Selection[E]) Decode(stored *Event) (data E, err error) {
+	return s.decode(stored, slog.Default())
+}
+
+func (s Selection[E]) decode(stored *Event, logger *slog.Logger) (data E, err error) {
 	t := s.types[stored.Type]
 	if t == nil {
 		return data, &DecodeError{stored.Position, stored.Type, errors.New("this type is not selected")}
 	}
-	value, err := decodeTyped(t, stored)
+	object, err := unmarshalObject(stored.Data)
+	if err != nil {
+		return data, &DecodeError{stored.Position, stored.Type, err}
+	}
+	for _, field := range s.compared {
+		if field.event == t {
+			field.warnOfOtherForm(object, stored, logger)
+		}
+	}
+	value, err := decodeTyped(t, object, stored)
 	if err != nil {
 		return data, &DecodeError{stored.Position, stored.Type, err}
 	}
 	return value.(E), nil
 }
 
-func (s Selection[E]) decodeAll(events []*Event) ([]Decoded[E], error) {
+func (s Selection[E]) decodeAll(events []*Event, logger *slog.Logger) ([]Decoded[E], error) {
 	decoded := make([]Decoded[E], len(events))
 	for i, stored := range events {
-		data, err := s.Decode(stored)
+		data, err := s.decode(stored, logger)
 		if err != nil {
 			return nil, err
 		}

@@ -20,10 +20,13 @@ const typedTimeLayout = "2006-01-02T15:04:05.000000000Z"
 // A shape is what the client knows of the JSON that encoding/json writes for a Go type.
 type shape struct {
 	kind   shapeKind
+	goType reflect.Type // Without pointers.
 	elem   *shape       // Of a list or a map.
 	fields []shapeField // Of a struct.
 	// unexported names a field of a struct that encoding/json would silently drop.
 	unexported string
+	// plain is the shape that a struct with its own encoding would have without it.
+	plain *shape
 }
 
 type shapeKind int
@@ -39,18 +42,25 @@ const (
 )
 
 type shapeField struct {
-	name       string
-	shape      *shape
-	isRequired bool // It must be present, and not null.
+	name        string
+	formerNames []string
+	shape       *shape
+	index       []int // As for [reflect.Value.FieldByIndex].
+	isTagged    bool  // Its tag gives the name.
+	isQuoted    bool  // It has the option string.
+	isRequired  bool  // It must be present, and not null.
 }
 
 var (
-	shapes          sync.Map // From reflect.Type to *shape.
-	customEncodings = []reflect.Type{
-		reflect.TypeFor[json.Marshaler](), reflect.TypeFor[json.Unmarshaler](),
-		reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[encoding.TextUnmarshaler](),
-	}
+	shapes   sync.Map // From reflect.Type to *shape.
+	encoders = []reflect.Type{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextMarshaler]()}
+	decoders = []reflect.Type{reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[encoding.TextUnmarshaler]()}
+	timeType = reflect.TypeFor[time.Time]()
 )
+
+func hasMethod(t reflect.Type, interfaces []reflect.Type) bool {
+	return slices.ContainsFunc(interfaces, reflect.PointerTo(t).Implements)
+}
 
 func shapeOf(t reflect.Type) *shape {
 	known, ok := shapes.Load(t)
@@ -72,12 +82,18 @@ func buildShape(t reflect.Type, begun map[reflect.Type]*shape) *shape {
 	if t = withoutPointers(t); begun[t] != nil {
 		return begun[t]
 	}
-	s := &shape{}
+	s := &shape{goType: t}
 	begun[t] = s
 	switch kind := t.Kind(); {
-	case t == reflect.TypeFor[time.Time]():
+	case t == timeType:
 		s.kind = timeShape
-	case kind == reflect.Interface || slices.ContainsFunc(customEncodings, reflect.PointerTo(t).Implements):
+	case kind == reflect.Interface || hasMethod(t, encoders) || hasMethod(t, decoders):
+		if kind == reflect.Struct {
+			s.plain = &shape{kind: structShape, goType: t}
+			s.plain.addFields(begun)
+		}
+	case kind == reflect.Slice && t.Elem() == reflect.TypeFor[byte]():
+		s.kind = scalarShape
 	case kind == reflect.Float32 || kind == reflect.Float64:
 		s.kind = floatShape
 	case kind == reflect.Slice || kind == reflect.Array:
@@ -86,61 +102,66 @@ func buildShape(t reflect.Type, begun map[reflect.Type]*shape) *shape {
 		s.kind, s.elem = mapShape, buildShape(t.Elem(), begun)
 	case kind == reflect.Struct:
 		s.kind = structShape
-		s.addFields(t, begun)
+		s.addFields(begun)
 	default:
 		s.kind = scalarShape
 	}
 	return s
 }
 
-// addFields follows the rules of encoding/json: the fields of embedded structs count, unless others hide them.
-func (s *shape) addFields(t reflect.Type, begun map[reflect.Type]*shape) {
-	var embedded []reflect.Type
-	for field := range t.Fields() {
-		tag := field.Tag.Get("json")
-		parts := strings.Split(tag, ",")
-		isEmbeddedStruct := field.Anonymous && withoutPointers(field.Type).Kind() == reflect.Struct
-		switch {
-		case tag == "-" || field.Name == "_":
-		case isEmbeddedStruct && parts[0] == "":
-			embedded = append(embedded, field.Type)
-		case !field.IsExported() && !isEmbeddedStruct:
-			s.unexported = t.String() + "." + field.Name
-		default:
-			mayBeNil := slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface}, field.Type.Kind())
-			mayBeOmitted := slices.Contains(parts[1:], "omitempty") || slices.Contains(parts[1:], "omitzero")
-			s.fields = append(s.fields, shapeField{cmp.Or(parts[0], field.Name), buildShape(field.Type, begun), !mayBeNil && !mayBeOmitted})
+// addFields follows the rules of encoding/json: the fields of embedded structs count, unless others hide them. Fields
+// of one name and rank hide each other.
+func (s *shape) addFields(begun map[reflect.Type]*shape) {
+	all := s.candidates([]reflect.Type{s.goType}, nil, begun)
+	for i, field := range all {
+		hides := func(other shapeField) bool {
+			depth := cmp.Compare(len(other.index), len(field.index))
+			return other.name == field.name && (depth < 0 || depth == 0 && (other.isTagged || !field.isTagged))
 		}
-	}
-	for _, t := range embedded {
-		inner := buildShape(t, begun)
-		s.unexported = cmp.Or(s.unexported, inner.unexported)
-		for _, field := range inner.fields {
-			if !slices.ContainsFunc(s.fields, func(other shapeField) bool { return other.name == field.name }) {
-				field.isRequired = field.isRequired && t.Kind() != reflect.Pointer
-				s.fields = append(s.fields, field)
-			}
+		if !slices.ContainsFunc(all[:i], hides) && !slices.ContainsFunc(all[i+1:], hides) {
+			s.fields = append(s.fields, field)
 		}
 	}
 }
 
-// has reports whether the JSON may have a value to compare at a name of a query. The empty name is the value itself.
-func (s *shape) has(name string) bool {
-	switch s.kind {
-	case opaqueShape:
-		return true
-	case mapShape:
-		return name != ""
-	case listShape:
-		return s.elem.has(name)
-	case structShape:
-		return slices.ContainsFunc(s.fields, func(field shapeField) bool {
-			rest, found := strings.CutPrefix(name+".", field.name+".")
-			return found && field.shape.has(strings.TrimSuffix(rest, "."))
-		})
-	default:
-		return name == ""
+// candidates returns the fields of the last of these structs, each of which embeds the next.
+func (s *shape) candidates(structs []reflect.Type, at []int, begun map[reflect.Type]*shape) (all []shapeField) {
+	t := structs[len(structs)-1]
+	for field := range t.Fields() {
+		tag, index, inner := field.Tag.Get("json"), slices.Concat(at, field.Index), withoutPointers(field.Type)
+		name, rest, _ := strings.Cut(tag, ",")
+		options := strings.Split(rest, ",")
+		isEmbeddedStruct := field.Anonymous && inner.Kind() == reflect.Struct
+		switch {
+		case tag == "-" || field.Name == "_":
+		case isEmbeddedStruct && name == "":
+			if slices.Contains(structs, inner) {
+				continue
+			}
+			for _, embedded := range s.candidates(append(slices.Clip(structs), inner), index, begun) {
+				embedded.isRequired = embedded.isRequired && field.Type.Kind() != reflect.Pointer
+				all = append(all, embedded)
+			}
+		case !field.IsExported() && !isEmbeddedStruct:
+			s.unexported = t.String() + "." + field.Name
+		default:
+			mayBeOmitted := slices.Contains(options, "omitempty") || slices.Contains(options, "omitzero")
+			all = append(all, shapeField{
+				name:        cmp.Or(name, field.Name),
+				formerNames: strings.FieldsFunc(field.Tag.Get("formerly"), func(r rune) bool { return r == ',' || r == ' ' }),
+				shape:       buildShape(field.Type, begun),
+				index:       index,
+				isTagged:    name != "",
+				isQuoted:    slices.Contains(options, "string"),
+				isRequired:  !mayBeNil(field.Type) && !mayBeOmitted,
+			})
+		}
 	}
+	return all
+}
+
+func mayBeNil(t reflect.Type) bool {
+	return slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface}, t.Kind())
 }
 
 // walk calls visit for a decoded JSON value and for all values in it, and replaces each by the result.
@@ -169,6 +190,35 @@ func (s *shape) walk(value any, visit func(*shape, any) (any, error)) (_ any, er
 		}
 	}
 	return value, err
+}
+
+// moveFormerFields gives each field the first value among its name and its former names. It reports whether it has
+// changed anything.
+func (s *shape) moveFormerFields(value any) (hasChanged bool, err error) {
+	_, err = s.walk(value, func(s *shape, value any) (any, error) {
+		if s.plain != nil {
+			inner, err := s.plain.moveFormerFields(value)
+			hasChanged = hasChanged || inner
+			return value, err
+		}
+		object, _ := value.(map[string]any)
+		for _, field := range s.fields {
+			for _, former := range field.formerNames {
+				if slices.ContainsFunc(s.fields, func(other shapeField) bool { return other.name == former }) {
+					return nil, fmt.Errorf("%s was formerly %s, which is also a field of %v: rename that", field.name, former, s.goType)
+				}
+				if old, isPresent := object[former]; isPresent {
+					if current := object[field.name]; current == nil || !hasValue(current) && hasValue(old) {
+						object[field.name] = old
+					}
+					delete(object, former)
+					hasChanged = true
+				}
+			}
+		}
+		return value, nil
+	})
+	return hasChanged, err
 }
 
 // checkRequired finds the missing fields that encoding/json would silently leave at their zero value.

@@ -19,7 +19,10 @@ import (
 //   - A [time.Time] is stored in UTC with nine decimals, so that times sort as strings. For exact decimals use
 //     [encoding/json.Number], or any type that is written as a JSON number.
 //   - A stored event that lacks a field is a [*DecodeError], unless that field can be nil or has omitempty or omitzero.
-//   - An event that has unexported fields, or that its own type could not read back, is refused before it is sent.
+//   - The tag formerly:"client,buyer" gives the names under which a field was stored before. It is read from the first
+//     of its names that has a value, and [Selection.Where] finds each.
+//   - An event that has unexported fields, or that would not be read back as the same value, is refused before it is
+//     sent. Fields with the tag json:"-" do not count.
 //
 // Values in interface fields, and types with their own JSON methods, are stored as they are written.
 type DomainEvent interface {
@@ -37,7 +40,8 @@ type Renamed interface {
 type Upcaster interface {
 	DomainEvent
 	// Upcast changes the data of any stored version into the current form. Numbers in it are of the type
-	// [encoding/json.Number]. Queries match the stored data, so never rename a field that they compare.
+	// [encoding/json.Number]. Queries match the data before this, so never change a field that they compare here. To
+	// rename one, give it the tag formerly.
 	Upcast(data map[string]any, stored *Event) error
 }
 
@@ -56,9 +60,17 @@ func encodeTyped(event DomainEvent) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	read, err := unmarshalTyped(reflect.TypeOf(event), data)
+	object, err := unmarshalObject(data)
+	if err != nil {
+		return nil, err
+	}
+	read, err := unmarshalTyped(reflect.TypeOf(event), object, data)
 	if err != nil {
 		return nil, fmt.Errorf("it could not be read back: %w", err)
+	}
+	if where, differs := difference(event, read); differs {
+		const advice = `check its JSON methods and the names in embedded structs, or tag what is not to be stored with json:"-"`
+		return nil, fmt.Errorf("it would be read back with other values%s: %s", where, advice)
 	}
 	if again, err := marshalTyped(read); err != nil || !bytes.Equal(again, data) {
 		return nil, errors.New("it would be read back with other values: check its JSON methods")
@@ -68,9 +80,7 @@ func encodeTyped(event DomainEvent) ([]byte, error) {
 
 // marshalTyped sorts the keys of all objects.
 func marshalTyped(event any) ([]byte, error) {
-	// Through a pointer, so that JSON methods with a pointer receiver are called.
-	pointer := reflect.New(reflect.TypeOf(event))
-	pointer.Elem().Set(reflect.ValueOf(event))
+	pointer := pointerTo(reflect.ValueOf(event))
 	data, err := marshalJSON(pointer.Interface())
 	if err != nil {
 		return nil, err
@@ -85,13 +95,27 @@ func marshalTyped(event any) ([]byte, error) {
 	return marshalJSON(object)
 }
 
-func unmarshalTyped(t reflect.Type, data []byte) (any, error) {
-	object, err := unmarshalObject(data)
+// pointerTo returns a pointer to a copy, through which encoding/json also calls methods with a pointer receiver.
+func pointerTo(value reflect.Value) reflect.Value {
+	pointer := reflect.New(value.Type())
+	pointer.Elem().Set(value)
+	return pointer
+}
+
+// unmarshalTyped may change the object, whose JSON the data is.
+func unmarshalTyped(t reflect.Type, object map[string]any, data []byte) (any, error) {
+	s := shapeOf(t)
+	hasChanged, err := s.moveFormerFields(object)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := shapeOf(t).walk(object, checkRequired); err != nil {
+	if _, err := s.walk(object, checkRequired); err != nil {
 		return nil, err
+	}
+	if hasChanged {
+		if data, err = marshalJSON(object); err != nil {
+			return nil, err
+		}
 	}
 	target := reflect.New(t)
 	err = unmarshalJSON(data, target.Interface())
@@ -110,23 +134,24 @@ func unmarshalObject(data []byte) (map[string]any, error) {
 	return object, nil
 }
 
-func decodeTyped(t reflect.Type, stored *Event) (any, error) {
+// decodeTyped may change the object, which is the data of the stored event.
+func decodeTyped(t reflect.Type, object map[string]any, stored *Event) (any, error) {
 	upcaster, ok := prototypeOf(t).(Upcaster)
 	if !ok {
-		return unmarshalTyped(t, stored.Data)
-	}
-	object, err := unmarshalObject(stored.Data)
-	if err != nil {
-		return nil, err
+		return unmarshalTyped(t, object, stored.Data)
 	}
 	if err := upcaster.Upcast(object, stored); err != nil {
 		return nil, err
 	}
+	// The upcast may have put values of any Go type into it.
 	data, err := marshalJSON(object)
+	if err == nil {
+		object, err = unmarshalObject(data)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return unmarshalTyped(t, data)
+	return unmarshalTyped(t, object, data)
 }
 
 // prototypeOf returns a pointer to a zero value, which has the methods of both kinds of receiver.

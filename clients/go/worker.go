@@ -11,7 +11,10 @@ import (
 
 const maxConcurrency = 10_000
 
-// Group defines a consumer group. A group that exists must have the same definition. A zero field means its default.
+// Group defines a consumer group. A zero field means its default.
+//
+// A group that exists keeps its definition. If it has another Query or OrderedBy, the worker logs a warning, and gets the
+// events of the group as it is. See [WorkerOptions].ChangeQuery.
 type Group struct {
 	// Query selects the events. By default the group has every event.
 	Query Query
@@ -35,6 +38,9 @@ type Group struct {
 type WorkerOptions struct {
 	// Create creates the group if it does not exist.
 	Create *Group
+	// ChangeQuery gives an existing group the query of Create when the worker starts, and keeps its progress. That needs
+	// the permission to change groups, and is refused if it would drop events of the backlog.
+	ChangeQuery bool
 	// Concurrency is the number of handlers that run at a time, at most 10,000. The default is 16.
 	Concurrency int
 	// Grace is how long handlers have to finish when the worker stops. The default is 20 s.
@@ -136,6 +142,8 @@ func (w *Worker) definition() (*v1.GroupDefinition, error) {
 	switch {
 	case w.group == "":
 		return nil, invalidf("a worker needs the name of a group")
+	case g == nil && w.options.ChangeQuery:
+		return nil, invalidf("ChangeQuery needs Create, which has the new query of the group %s", w.group)
 	case g == nil:
 		return nil, nil
 	case min(g.AckTimeout, g.ShortestBackoff, g.LongestBackoff) < 0:

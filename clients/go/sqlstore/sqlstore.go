@@ -1,12 +1,20 @@
 // Package sqlstore keeps the checkpoints of projections beside their read models, in the table tidemark_checkpoints of a
 // SQLite or PostgreSQL database.
+//
+// The store keeps nothing in a session, so it works through PgBouncer in transaction mode if the driver does. Unless
+// PgBouncer keeps prepared statements, pgx needs default_query_exec_mode=exec for that, and lib/pq binary_parameters=yes.
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"strings"
+	"time"
+
+	"tidemark"
 )
 
 const (
@@ -27,52 +35,95 @@ type Tx interface {
 	StmtContext(ctx context.Context, stmt *sql.Stmt) *sql.Stmt
 }
 
-// Store implements tidemark.Store[Tx].
+// Store implements [tidemark.Store] and [tidemark.TransientErrors]. Set its fields before it is used.
+//
+// PostgreSQL keeps the locks of a machine that has died until TCP gives up, which takes hours. So the active instance of a
+// projection ends the sessions of its predecessors, if it has the privilege. It never ends that of a reset.
 type Store struct {
-	db *sql.DB
+	// LockTimeout is how long the active instance waits for the checkpoint before it warns, and looks for such sessions.
+	// The default is 5 s.
+	LockTimeout time.Duration
+	// DeadAfter is how long such a session must have waited for its client. The default is 10 s.
+	DeadAfter time.Duration
+
+	db         *sql.DB
+	isPostgres bool
 }
 
 // New creates the table of checkpoints, unless it exists. SQLite must have version 3.35 or newer, and a busy timeout in
-// the data source name if the driver sets none.
+// the data source name if the driver sets none. To wait for a database that is down, repeat it while [IsTransient] holds.
 func New(ctx context.Context, db *sql.DB) (*Store, error) {
-	s := &Store{db}
+	s := &Store{db: db}
 	if _, err := db.ExecContext(ctx, createTable); err != nil {
 		// PostgreSQL fails if another instance creates the table at the same time, or without the permission to create one.
 		if _, missing := s.Checkpoint(ctx, ""); missing != nil {
-			return nil, fmt.Errorf("sqlstore: cannot create the table tidemark_checkpoints: %w", err)
+			return nil, fmt.Errorf("sqlstore: cannot create the table tidemark_checkpoints: %w", marked(err))
 		}
 	}
+	// SQLite has no such function.
+	var version string
+	if err := marked(db.QueryRowContext(ctx, "SELECT version()").Scan(&version)); IsTransient(err) || ctx.Err() != nil {
+		return nil, fmt.Errorf("sqlstore: cannot ask the database for its version: %w", cmp.Or(err, ctx.Err()))
+	}
+	s.isPostgres = strings.HasPrefix(version, "PostgreSQL")
 	return s, nil
 }
+
+// IsTransient is the function [IsTransient].
+func (s *Store) IsTransient(err error) bool { return IsTransient(err) }
 
 // Checkpoint returns the committed checkpoint of a projection, which is empty at first.
 func (s *Store) Checkpoint(ctx context.Context, name string) (checkpoint string, err error) {
 	err = s.db.QueryRowContext(ctx, selectCheckpoint, name).Scan(&checkpoint)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return "", fmt.Errorf("sqlstore: cannot read the checkpoint of %s: %w", name, err)
+		return "", fmt.Errorf("sqlstore: cannot read the checkpoint of %s: %w", name, marked(err))
 	}
 	return checkpoint, nil
 }
 
 // Update calls change in a transaction that holds the lock on the checkpoint, and commits the checkpoint that it returns.
 func (s *Store) Update(ctx context.Context, name string, change func(tx Tx, checkpoint string) (string, error)) error {
-	tx, err := s.db.BeginTx(ctx, nil)
+	tx, checkpoint, err := s.lock(ctx, name)
+	// From repeatable read on, PostgreSQL refuses the lock if its last holder has changed the row.
+	for sqlState(err) == serializationFailure {
+		tx, checkpoint, err = s.lock(ctx, name)
+	}
 	if err != nil {
-		return fmt.Errorf("sqlstore: cannot begin a transaction for %s: %w", name, err)
+		return fmt.Errorf("sqlstore: cannot lock the checkpoint of %s: %w", name, marked(err))
 	}
 	defer tx.Rollback()
-	var checkpoint string
-	if err := tx.QueryRowContext(ctx, lockCheckpoint, name).Scan(&checkpoint); err != nil {
-		return fmt.Errorf("sqlstore: cannot lock the checkpoint of %s: %w", name, err)
-	}
 	if checkpoint, err = change(tx, checkpoint); err != nil {
+		// The error may be about any connection of the application. The rollback shows whether it is about this one.
+		if tx.Rollback() != nil && s.isPostgres && ctx.Err() == nil {
+			return connectionError{err}
+		}
 		return err
 	}
 	if _, err = tx.ExecContext(ctx, updateCheckpoint, checkpoint, name); err == nil {
 		err = tx.Commit()
 	}
 	if err != nil {
-		return fmt.Errorf("sqlstore: cannot commit the checkpoint of %s: %w", name, err)
+		return fmt.Errorf("sqlstore: cannot commit the checkpoint of %s: %w", name, marked(err))
 	}
 	return nil
+}
+
+// lock begins a transaction, which it ends if it fails.
+func (s *Store) lock(ctx context.Context, name string) (tx *sql.Tx, checkpoint string, err error) {
+	if tx, err = s.db.BeginTx(ctx, nil); err != nil {
+		return nil, "", err
+	}
+	logger, isActive := tidemark.ActiveInstance(ctx)
+	if isActive = isActive && s.isPostgres; isActive {
+		checkpoint, err = s.lockWithMark(ctx, tx, name)
+	} else {
+		err = tx.QueryRowContext(ctx, lockCheckpoint, name).Scan(&checkpoint)
+	}
+	if err != nil {
+		_ = tx.Rollback()
+	}
+	if isActive && sqlState(err) == lockNotAvailable {
+		s.endDeadSessions(ctx, name, logger)
+	}
+	return tx, checkpoint, err
 }

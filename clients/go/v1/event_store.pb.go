@@ -190,8 +190,10 @@ type SaveEventsRequest struct {
 	Tracking *Tracking `protobuf:"bytes,5,opt,name=tracking,proto3" json:"tracking,omitempty"`
 	// The caller's span, as in W3C Trace Context. A unary call may use the headers of these names instead. A value that is not valid
 	// is ignored, and so is a `tracestate` above 512 bytes.
-	Traceparent   string `protobuf:"bytes,6,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
-	Tracestate    string `protobuf:"bytes,7,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
+	Traceparent string `protobuf:"bytes,6,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	Tracestate  string `protobuf:"bytes,7,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
+	// Stands for the caller's own request, at most 64 KiB. Its hash is kept with the idempotency key, for `GetWriteResult`.
+	Fingerprint   string `protobuf:"bytes,8,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -271,6 +273,13 @@ func (x *SaveEventsRequest) GetTraceparent() string {
 func (x *SaveEventsRequest) GetTracestate() string {
 	if x != nil {
 		return x.Tracestate
+	}
+	return ""
+}
+
+func (x *SaveEventsRequest) GetFingerprint() string {
+	if x != nil {
+		return x.Fingerprint
 	}
 	return ""
 }
@@ -1633,8 +1642,10 @@ type GetWriteResultRequest struct {
 	Boundary       string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
 	IdempotencyKey string                 `protobuf:"bytes,2,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	Consistency    *ReadConsistency       `protobuf:"bytes,3,opt,name=consistency,proto3" json:"consistency,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// If the save had another fingerprint, the call fails with IDEMPOTENCY_KEY_REUSED. Empty: any.
+	Fingerprint   string `protobuf:"bytes,4,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetWriteResultRequest) Reset() {
@@ -1688,13 +1699,22 @@ func (x *GetWriteResultRequest) GetConsistency() *ReadConsistency {
 	return nil
 }
 
+func (x *GetWriteResultRequest) GetFingerprint() string {
+	if x != nil {
+		return x.Fingerprint
+	}
+	return ""
+}
+
 type GetWriteResultResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What a repeat of that save returns. Absent: no save has committed with this key, or the key has expired.
-	Written       *WriteResult `protobuf:"bytes,1,opt,name=written,proto3" json:"written,omitempty"`
-	ReadState     *ReadState   `protobuf:"bytes,2,opt,name=read_state,json=readState,proto3" json:"read_state,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Written   *WriteResult `protobuf:"bytes,1,opt,name=written,proto3" json:"written,omitempty"`
+	ReadState *ReadState   `protobuf:"bytes,2,opt,name=read_state,json=readState,proto3" json:"read_state,omitempty"`
+	// The save had the request's fingerprint. False if either has none.
+	FingerprintMatches bool `protobuf:"varint,3,opt,name=fingerprint_matches,json=fingerprintMatches,proto3" json:"fingerprint_matches,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *GetWriteResultResponse) Reset() {
@@ -1739,6 +1759,13 @@ func (x *GetWriteResultResponse) GetReadState() *ReadState {
 		return x.ReadState
 	}
 	return nil
+}
+
+func (x *GetWriteResultResponse) GetFingerprintMatches() bool {
+	if x != nil {
+		return x.FingerprintMatches
+	}
+	return false
 }
 
 type GetDependentsRequest struct {
@@ -2850,7 +2877,7 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	" \x03(\v2\x18.tidemark.v1.ObservationR\x06fireIfB\n" +
 	"\n" +
 	"\bdeliveryB\t\n" +
-	"\a_ttl_ms\"\xbb\x02\n" +
+	"\a_ttl_ms\"\xdd\x02\n" +
 	"\x11SaveEventsRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x120\n" +
 	"\x06events\x18\x02 \x03(\v2\x18.tidemark.v1.EventToSaveR\x06events\x12:\n" +
@@ -2860,7 +2887,8 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\vtraceparent\x18\x06 \x01(\tR\vtraceparent\x12\x1e\n" +
 	"\n" +
 	"tracestate\x18\a \x01(\tR\n" +
-	"tracestate\">\n" +
+	"tracestate\x12 \n" +
+	"\vfingerprint\x18\b \x01(\tR\vfingerprint\">\n" +
 	"\bTracking\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x04R\bposition\"\xa5\x01\n" +
@@ -2980,15 +3008,17 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"read_state\x18\x02 \x01(\v2\x16.tidemark.v1.ReadStateR\treadState\x12\x1d\n" +
 	"\n" +
 	"next_index\x18\x03 \x01(\rR\tnextIndex\x12#\n" +
-	"\rerased_fields\x18\x04 \x03(\tR\ferasedFields\"\x9c\x01\n" +
+	"\rerased_fields\x18\x04 \x03(\tR\ferasedFields\"\xbe\x01\n" +
 	"\x15GetWriteResultRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\x12>\n" +
-	"\vconsistency\x18\x03 \x01(\v2\x1c.tidemark.v1.ReadConsistencyR\vconsistency\"\x83\x01\n" +
+	"\vconsistency\x18\x03 \x01(\v2\x1c.tidemark.v1.ReadConsistencyR\vconsistency\x12 \n" +
+	"\vfingerprint\x18\x04 \x01(\tR\vfingerprint\"\xb4\x01\n" +
 	"\x16GetWriteResultResponse\x122\n" +
 	"\awritten\x18\x01 \x01(\v2\x18.tidemark.v1.WriteResultR\awritten\x125\n" +
 	"\n" +
-	"read_state\x18\x02 \x01(\v2\x16.tidemark.v1.ReadStateR\treadState\"\xf7\x01\n" +
+	"read_state\x18\x02 \x01(\v2\x16.tidemark.v1.ReadStateR\treadState\x12/\n" +
+	"\x13fingerprint_matches\x18\x03 \x01(\bR\x12fingerprintMatches\"\xf7\x01\n" +
 	"\x14GetDependentsRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x121\n" +
 	"\bposition\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\bposition\x12:\n" +

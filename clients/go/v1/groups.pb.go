@@ -572,6 +572,297 @@ func (x *RewindGroupResponse) GetGroup() *Group {
 	return nil
 }
 
+type ChangeGroupQueryRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
+	Name     string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// Absent: every event.
+	Query *Query `protobuf:"bytes,3,opt,name=query,proto3" json:"query,omitempty"`
+	// Allows the change although it drops events of the backlog. Without it, such a request gets INVALID_REQUEST for this field,
+	// with their number, and changes nothing.
+	Confirm       bool `protobuf:"varint,4,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeGroupQueryRequest) Reset() {
+	*x = ChangeGroupQueryRequest{}
+	mi := &file_tidemark_v1_groups_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeGroupQueryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeGroupQueryRequest) ProtoMessage() {}
+
+func (x *ChangeGroupQueryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_groups_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeGroupQueryRequest.ProtoReflect.Descriptor instead.
+func (*ChangeGroupQueryRequest) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ChangeGroupQueryRequest) GetBoundary() string {
+	if x != nil {
+		return x.Boundary
+	}
+	return ""
+}
+
+func (x *ChangeGroupQueryRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ChangeGroupQueryRequest) GetQuery() *Query {
+	if x != nil {
+		return x.Query
+	}
+	return nil
+}
+
+func (x *ChangeGroupQueryRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
+type ChangeGroupQueryResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// Events of the backlog that the new query does not match. They are not delivered.
+	Dropped uint64 `protobuf:"varint,2,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	// Events up to the floor that only the new query matches. Only a rewind delivers them.
+	Passed uint64 `protobuf:"varint,3,opt,name=passed,proto3" json:"passed,omitempty"`
+	// False if counting would have taken more than one page of a read may. Both numbers are lower bounds then.
+	IsExact       bool `protobuf:"varint,4,opt,name=is_exact,json=isExact,proto3" json:"is_exact,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeGroupQueryResponse) Reset() {
+	*x = ChangeGroupQueryResponse{}
+	mi := &file_tidemark_v1_groups_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeGroupQueryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeGroupQueryResponse) ProtoMessage() {}
+
+func (x *ChangeGroupQueryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_groups_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeGroupQueryResponse.ProtoReflect.Descriptor instead.
+func (*ChangeGroupQueryResponse) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ChangeGroupQueryResponse) GetGroup() *Group {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *ChangeGroupQueryResponse) GetDropped() uint64 {
+	if x != nil {
+		return x.Dropped
+	}
+	return 0
+}
+
+func (x *ChangeGroupQueryResponse) GetPassed() uint64 {
+	if x != nil {
+		return x.Passed
+	}
+	return 0
+}
+
+func (x *ChangeGroupQueryResponse) GetIsExact() bool {
+	if x != nil {
+		return x.IsExact
+	}
+	return false
+}
+
+type SkipBacklogRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
+	Name     string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// Inclusive. Absent: the newest visible event.
+	UntilPosition *Position `protobuf:"bytes,3,opt,name=until_position,json=untilPosition,proto3" json:"until_position,omitempty"`
+	// Without it, the response is a preview, and nothing changes.
+	Confirm       bool `protobuf:"varint,4,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SkipBacklogRequest) Reset() {
+	*x = SkipBacklogRequest{}
+	mi := &file_tidemark_v1_groups_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SkipBacklogRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SkipBacklogRequest) ProtoMessage() {}
+
+func (x *SkipBacklogRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_groups_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SkipBacklogRequest.ProtoReflect.Descriptor instead.
+func (*SkipBacklogRequest) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *SkipBacklogRequest) GetBoundary() string {
+	if x != nil {
+		return x.Boundary
+	}
+	return ""
+}
+
+func (x *SkipBacklogRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SkipBacklogRequest) GetUntilPosition() *Position {
+	if x != nil {
+		return x.UntilPosition
+	}
+	return nil
+}
+
+func (x *SkipBacklogRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
+type SkipBacklogResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The unsettled events up to `until_position`; a lower bound unless `is_exact`.
+	Skipped uint64 `protobuf:"varint,2,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	IsExact bool   `protobuf:"varint,3,opt,name=is_exact,json=isExact,proto3" json:"is_exact,omitempty"`
+	// Send it with the confirmation to skip no more than the preview has counted.
+	UntilPosition *Position `protobuf:"bytes,4,opt,name=until_position,json=untilPosition,proto3" json:"until_position,omitempty"`
+	// Set if the request lets retention remove events.
+	Removes       *RetentionPreview `protobuf:"bytes,5,opt,name=removes,proto3" json:"removes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SkipBacklogResponse) Reset() {
+	*x = SkipBacklogResponse{}
+	mi := &file_tidemark_v1_groups_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SkipBacklogResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SkipBacklogResponse) ProtoMessage() {}
+
+func (x *SkipBacklogResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_groups_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SkipBacklogResponse.ProtoReflect.Descriptor instead.
+func (*SkipBacklogResponse) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *SkipBacklogResponse) GetGroup() *Group {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *SkipBacklogResponse) GetSkipped() uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+func (x *SkipBacklogResponse) GetIsExact() bool {
+	if x != nil {
+		return x.IsExact
+	}
+	return false
+}
+
+func (x *SkipBacklogResponse) GetUntilPosition() *Position {
+	if x != nil {
+		return x.UntilPosition
+	}
+	return nil
+}
+
+func (x *SkipBacklogResponse) GetRemoves() *RetentionPreview {
+	if x != nil {
+		return x.Removes
+	}
+	return nil
+}
+
 type DeleteGroupRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
@@ -584,7 +875,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[7]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -596,7 +887,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[7]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -609,7 +900,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{7}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DeleteGroupRequest) GetBoundary() string {
@@ -643,7 +934,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[8]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -655,7 +946,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[8]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -668,7 +959,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{8}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DeleteGroupResponse) GetRemoves() *RetentionPreview {
@@ -690,7 +981,7 @@ type GetGroupRequest struct {
 
 func (x *GetGroupRequest) Reset() {
 	*x = GetGroupRequest{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[9]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -702,7 +993,7 @@ func (x *GetGroupRequest) String() string {
 func (*GetGroupRequest) ProtoMessage() {}
 
 func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[9]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -715,7 +1006,7 @@ func (x *GetGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{9}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetGroupRequest) GetBoundary() string {
@@ -748,7 +1039,7 @@ type GetGroupResponse struct {
 
 func (x *GetGroupResponse) Reset() {
 	*x = GetGroupResponse{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[10]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -760,7 +1051,7 @@ func (x *GetGroupResponse) String() string {
 func (*GetGroupResponse) ProtoMessage() {}
 
 func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[10]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -773,7 +1064,7 @@ func (x *GetGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{10}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetGroupResponse) GetGroup() *Group {
@@ -804,7 +1095,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[11]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -816,7 +1107,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[11]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -829,7 +1120,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{11}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListGroupsRequest) GetBoundary() string {
@@ -887,7 +1178,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[12]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -899,7 +1190,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[12]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -912,7 +1203,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{12}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*Group {
@@ -971,7 +1262,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[13]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -983,7 +1274,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[13]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -996,7 +1287,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{13}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Group) GetDefinition() *GroupDefinition {
@@ -1109,15 +1400,17 @@ type Consumer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The node that the consumer is connected to.
-	NodeId        uint64 `protobuf:"varint,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	InFlight      uint64 `protobuf:"varint,3,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
+	NodeId   uint64 `protobuf:"varint,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	InFlight uint64 `protobuf:"varint,3,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
+	// As in `ConsumeStarted`.
+	Difference    string `protobuf:"bytes,4,opt,name=difference,proto3" json:"difference,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Consumer) Reset() {
 	*x = Consumer{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[14]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1129,7 +1422,7 @@ func (x *Consumer) String() string {
 func (*Consumer) ProtoMessage() {}
 
 func (x *Consumer) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[14]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1142,7 +1435,7 @@ func (x *Consumer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumer.ProtoReflect.Descriptor instead.
 func (*Consumer) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{14}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Consumer) GetName() string {
@@ -1166,6 +1459,13 @@ func (x *Consumer) GetInFlight() uint64 {
 	return 0
 }
 
+func (x *Consumer) GetDifference() string {
+	if x != nil {
+		return x.Difference
+	}
+	return ""
+}
+
 type ListParkedRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
@@ -1181,7 +1481,7 @@ type ListParkedRequest struct {
 
 func (x *ListParkedRequest) Reset() {
 	*x = ListParkedRequest{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[15]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1193,7 +1493,7 @@ func (x *ListParkedRequest) String() string {
 func (*ListParkedRequest) ProtoMessage() {}
 
 func (x *ListParkedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[15]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1206,7 +1506,7 @@ func (x *ListParkedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListParkedRequest.ProtoReflect.Descriptor instead.
 func (*ListParkedRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{15}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListParkedRequest) GetBoundary() string {
@@ -1255,7 +1555,7 @@ type ListParkedResponse struct {
 
 func (x *ListParkedResponse) Reset() {
 	*x = ListParkedResponse{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[16]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1267,7 +1567,7 @@ func (x *ListParkedResponse) String() string {
 func (*ListParkedResponse) ProtoMessage() {}
 
 func (x *ListParkedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[16]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1280,7 +1580,7 @@ func (x *ListParkedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListParkedResponse.ProtoReflect.Descriptor instead.
 func (*ListParkedResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{16}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListParkedResponse) GetEvents() []*ParkedEvent {
@@ -1311,7 +1611,7 @@ type ParkedEvent struct {
 
 func (x *ParkedEvent) Reset() {
 	*x = ParkedEvent{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[17]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1623,7 @@ func (x *ParkedEvent) String() string {
 func (*ParkedEvent) ProtoMessage() {}
 
 func (x *ParkedEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[17]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1636,7 @@ func (x *ParkedEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ParkedEvent.ProtoReflect.Descriptor instead.
 func (*ParkedEvent) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{17}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ParkedEvent) GetEvent() *Event {
@@ -1387,7 +1687,7 @@ type ReplayParkedRequest struct {
 
 func (x *ReplayParkedRequest) Reset() {
 	*x = ReplayParkedRequest{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[18]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1399,7 +1699,7 @@ func (x *ReplayParkedRequest) String() string {
 func (*ReplayParkedRequest) ProtoMessage() {}
 
 func (x *ReplayParkedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[18]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1412,7 +1712,7 @@ func (x *ReplayParkedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayParkedRequest.ProtoReflect.Descriptor instead.
 func (*ReplayParkedRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{18}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReplayParkedRequest) GetBoundary() string {
@@ -1454,7 +1754,7 @@ type ReplayParkedResponse struct {
 
 func (x *ReplayParkedResponse) Reset() {
 	*x = ReplayParkedResponse{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[19]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1466,7 +1766,7 @@ func (x *ReplayParkedResponse) String() string {
 func (*ReplayParkedResponse) ProtoMessage() {}
 
 func (x *ReplayParkedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[19]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1479,7 +1779,7 @@ func (x *ReplayParkedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayParkedResponse.ProtoReflect.Descriptor instead.
 func (*ReplayParkedResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{19}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReplayParkedResponse) GetReplayed() uint64 {
@@ -1511,7 +1811,7 @@ type PurgeParkedRequest struct {
 
 func (x *PurgeParkedRequest) Reset() {
 	*x = PurgeParkedRequest{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[20]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1523,7 +1823,7 @@ func (x *PurgeParkedRequest) String() string {
 func (*PurgeParkedRequest) ProtoMessage() {}
 
 func (x *PurgeParkedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[20]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1536,7 +1836,7 @@ func (x *PurgeParkedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeParkedRequest.ProtoReflect.Descriptor instead.
 func (*PurgeParkedRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{20}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PurgeParkedRequest) GetBoundary() string {
@@ -1585,7 +1885,7 @@ type PurgeParkedResponse struct {
 
 func (x *PurgeParkedResponse) Reset() {
 	*x = PurgeParkedResponse{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[21]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1597,7 +1897,7 @@ func (x *PurgeParkedResponse) String() string {
 func (*PurgeParkedResponse) ProtoMessage() {}
 
 func (x *PurgeParkedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[21]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1610,7 +1910,7 @@ func (x *PurgeParkedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeParkedResponse.ProtoReflect.Descriptor instead.
 func (*PurgeParkedResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{21}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PurgeParkedResponse) GetPurged() uint64 {
@@ -1641,7 +1941,7 @@ type ConsumeRequest struct {
 
 func (x *ConsumeRequest) Reset() {
 	*x = ConsumeRequest{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[22]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1653,7 +1953,7 @@ func (x *ConsumeRequest) String() string {
 func (*ConsumeRequest) ProtoMessage() {}
 
 func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[22]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1666,7 +1966,7 @@ func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeRequest.ProtoReflect.Descriptor instead.
 func (*ConsumeRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{22}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ConsumeRequest) GetItem() isConsumeRequest_Item {
@@ -1741,13 +2041,16 @@ type ConsumeOpen struct {
 	Create *GroupDefinition `protobuf:"bytes,5,opt,name=create,proto3" json:"create,omitempty"`
 	// Where a newly created group or a fan-out starts, as in CreateGroupRequest.
 	AfterPosition *Position `protobuf:"bytes,6,opt,name=after_position,json=afterPosition,proto3" json:"after_position,omitempty"`
+	// If the group has another query than `create`, first change it as ChangeGroupQuery does without `confirm`, and with its
+	// permission. Do not set it when you reconnect, or the consumers of two releases would undo each other's change.
+	ChangeQuery   bool `protobuf:"varint,7,opt,name=change_query,json=changeQuery,proto3" json:"change_query,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConsumeOpen) Reset() {
 	*x = ConsumeOpen{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[23]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1759,7 +2062,7 @@ func (x *ConsumeOpen) String() string {
 func (*ConsumeOpen) ProtoMessage() {}
 
 func (x *ConsumeOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[23]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1772,7 +2075,7 @@ func (x *ConsumeOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeOpen.ProtoReflect.Descriptor instead.
 func (*ConsumeOpen) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{23}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ConsumeOpen) GetBoundary() string {
@@ -1817,6 +2120,13 @@ func (x *ConsumeOpen) GetAfterPosition() *Position {
 	return nil
 }
 
+func (x *ConsumeOpen) GetChangeQuery() bool {
+	if x != nil {
+		return x.ChangeQuery
+	}
+	return false
+}
+
 // Reports the result of one or more deliveries.
 type SettleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1837,7 +2147,7 @@ type SettleRequest struct {
 
 func (x *SettleRequest) Reset() {
 	*x = SettleRequest{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[24]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1849,7 +2159,7 @@ func (x *SettleRequest) String() string {
 func (*SettleRequest) ProtoMessage() {}
 
 func (x *SettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[24]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1862,7 +2172,7 @@ func (x *SettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRequest.ProtoReflect.Descriptor instead.
 func (*SettleRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{24}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SettleRequest) GetRequestId() uint64 {
@@ -1982,7 +2292,7 @@ type DeliveryTag struct {
 
 func (x *DeliveryTag) Reset() {
 	*x = DeliveryTag{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[25]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1994,7 +2304,7 @@ func (x *DeliveryTag) String() string {
 func (*DeliveryTag) ProtoMessage() {}
 
 func (x *DeliveryTag) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[25]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2007,7 +2317,7 @@ func (x *DeliveryTag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryTag.ProtoReflect.Descriptor instead.
 func (*DeliveryTag) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{25}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeliveryTag) GetDeliveryTag() []byte {
@@ -2032,7 +2342,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[26]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +2354,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[26]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +2367,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{26}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{30}
 }
 
 type Nack struct {
@@ -2072,7 +2382,7 @@ type Nack struct {
 
 func (x *Nack) Reset() {
 	*x = Nack{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[27]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2084,7 +2394,7 @@ func (x *Nack) String() string {
 func (*Nack) ProtoMessage() {}
 
 func (x *Nack) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[27]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2097,7 +2407,7 @@ func (x *Nack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Nack.ProtoReflect.Descriptor instead.
 func (*Nack) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{27}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Nack) GetDelayMs() uint64 {
@@ -2122,7 +2432,7 @@ type Extend struct {
 
 func (x *Extend) Reset() {
 	*x = Extend{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[28]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2134,7 +2444,7 @@ func (x *Extend) String() string {
 func (*Extend) ProtoMessage() {}
 
 func (x *Extend) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[28]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2147,7 +2457,7 @@ func (x *Extend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extend.ProtoReflect.Descriptor instead.
 func (*Extend) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{28}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{32}
 }
 
 // Releasing also sets the consumer's credit to 0. Unless the consumer gives new credit, the end of its stream releases
@@ -2160,7 +2470,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[29]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2172,7 +2482,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[29]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2185,7 +2495,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{29}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{33}
 }
 
 type Park struct {
@@ -2197,7 +2507,7 @@ type Park struct {
 
 func (x *Park) Reset() {
 	*x = Park{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[30]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2209,7 +2519,7 @@ func (x *Park) String() string {
 func (*Park) ProtoMessage() {}
 
 func (x *Park) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[30]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2222,7 +2532,7 @@ func (x *Park) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Park.ProtoReflect.Descriptor instead.
 func (*Park) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{30}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Park) GetReason() string {
@@ -2247,7 +2557,7 @@ type ConsumeResponse struct {
 
 func (x *ConsumeResponse) Reset() {
 	*x = ConsumeResponse{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[31]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2259,7 +2569,7 @@ func (x *ConsumeResponse) String() string {
 func (*ConsumeResponse) ProtoMessage() {}
 
 func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[31]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2272,7 +2582,7 @@ func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeResponse.ProtoReflect.Descriptor instead.
 func (*ConsumeResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{31}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ConsumeResponse) GetItem() isConsumeResponse_Item {
@@ -2354,14 +2664,17 @@ type ConsumeStarted struct {
 	// The node that serves the stream.
 	NodeId uint64 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// Absent for a fan-out.
-	Group         *Group `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	Group *Group `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	// For people: how the group's query or `ordered_by` differs from `create`, or which events a change of the query has passed.
+	// Empty: in no way. Absent: the node runs an earlier release, which also ignores `change_query`.
+	Difference    *string `protobuf:"bytes,3,opt,name=difference,proto3,oneof" json:"difference,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConsumeStarted) Reset() {
 	*x = ConsumeStarted{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[32]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2373,7 +2686,7 @@ func (x *ConsumeStarted) String() string {
 func (*ConsumeStarted) ProtoMessage() {}
 
 func (x *ConsumeStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[32]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2386,7 +2699,7 @@ func (x *ConsumeStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStarted.ProtoReflect.Descriptor instead.
 func (*ConsumeStarted) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{32}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ConsumeStarted) GetNodeId() uint64 {
@@ -2403,6 +2716,13 @@ func (x *ConsumeStarted) GetGroup() *Group {
 	return nil
 }
 
+func (x *ConsumeStarted) GetDifference() string {
+	if x != nil && x.Difference != nil {
+		return *x.Difference
+	}
+	return ""
+}
+
 type Deliveries struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Deliveries    []*Delivery            `protobuf:"bytes,1,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
@@ -2412,7 +2732,7 @@ type Deliveries struct {
 
 func (x *Deliveries) Reset() {
 	*x = Deliveries{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[33]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2424,7 +2744,7 @@ func (x *Deliveries) String() string {
 func (*Deliveries) ProtoMessage() {}
 
 func (x *Deliveries) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[33]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2437,7 +2757,7 @@ func (x *Deliveries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deliveries.ProtoReflect.Descriptor instead.
 func (*Deliveries) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{33}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Deliveries) GetDeliveries() []*Delivery {
@@ -2459,7 +2779,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[34]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2471,7 +2791,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[34]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2484,7 +2804,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{34}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Delivery) GetEvent() *Event {
@@ -2519,7 +2839,7 @@ type SettleResponse struct {
 
 func (x *SettleResponse) Reset() {
 	*x = SettleResponse{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[35]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2531,7 +2851,7 @@ func (x *SettleResponse) String() string {
 func (*SettleResponse) ProtoMessage() {}
 
 func (x *SettleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[35]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2544,7 +2864,7 @@ func (x *SettleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResponse.ProtoReflect.Descriptor instead.
 func (*SettleResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{35}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SettleResponse) GetRequestId() uint64 {
@@ -2569,7 +2889,7 @@ type ConsumeHeartbeat struct {
 
 func (x *ConsumeHeartbeat) Reset() {
 	*x = ConsumeHeartbeat{}
-	mi := &file_tidemark_v1_groups_proto_msgTypes[36]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2581,7 +2901,7 @@ func (x *ConsumeHeartbeat) String() string {
 func (*ConsumeHeartbeat) ProtoMessage() {}
 
 func (x *ConsumeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_groups_proto_msgTypes[36]
+	mi := &file_tidemark_v1_groups_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2594,7 +2914,7 @@ func (x *ConsumeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeHeartbeat.ProtoReflect.Descriptor instead.
 func (*ConsumeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{36}
+	return file_tidemark_v1_groups_proto_rawDescGZIP(), []int{40}
 }
 
 var File_tidemark_v1_groups_proto protoreflect.FileDescriptor
@@ -2638,7 +2958,28 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\x0eafter_position\x18\x03 \x01(\v2\x15.tidemark.v1.PositionR\rafterPosition\x120\n" +
 	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"?\n" +
 	"\x13RewindGroupResponse\x12(\n" +
-	"\x05group\x18\x01 \x01(\v2\x12.tidemark.v1.GroupR\x05group\"^\n" +
+	"\x05group\x18\x01 \x01(\v2\x12.tidemark.v1.GroupR\x05group\"\x8d\x01\n" +
+	"\x17ChangeGroupQueryRequest\x12\x1a\n" +
+	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12(\n" +
+	"\x05query\x18\x03 \x01(\v2\x12.tidemark.v1.QueryR\x05query\x12\x18\n" +
+	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"\x91\x01\n" +
+	"\x18ChangeGroupQueryResponse\x12(\n" +
+	"\x05group\x18\x01 \x01(\v2\x12.tidemark.v1.GroupR\x05group\x12\x18\n" +
+	"\adropped\x18\x02 \x01(\x04R\adropped\x12\x16\n" +
+	"\x06passed\x18\x03 \x01(\x04R\x06passed\x12\x19\n" +
+	"\bis_exact\x18\x04 \x01(\bR\aisExact\"\x9c\x01\n" +
+	"\x12SkipBacklogRequest\x12\x1a\n" +
+	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12<\n" +
+	"\x0euntil_position\x18\x03 \x01(\v2\x15.tidemark.v1.PositionR\runtilPosition\x12\x18\n" +
+	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"\xeb\x01\n" +
+	"\x13SkipBacklogResponse\x12(\n" +
+	"\x05group\x18\x01 \x01(\v2\x12.tidemark.v1.GroupR\x05group\x12\x18\n" +
+	"\askipped\x18\x02 \x01(\x04R\askipped\x12\x19\n" +
+	"\bis_exact\x18\x03 \x01(\bR\aisExact\x12<\n" +
+	"\x0euntil_position\x18\x04 \x01(\v2\x15.tidemark.v1.PositionR\runtilPosition\x127\n" +
+	"\aremoves\x18\x05 \x01(\v2\x1d.tidemark.v1.RetentionPreviewR\aremoves\"^\n" +
 	"\x12DeleteGroupRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -2681,11 +3022,14 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\tconsumers\x18\f \x03(\v2\x15.tidemark.v1.ConsumerR\tconsumers\x12 \n" +
 	"\vincarnation\x18\r \x01(\x04R\vincarnation\x12(\n" +
 	"\x10backlog_is_exact\x18\x0e \x01(\bR\x0ebacklogIsExact\x12\x1a\n" +
-	"\bboundary\x18\x0f \x01(\tR\bboundary\"T\n" +
+	"\bboundary\x18\x0f \x01(\tR\bboundary\"t\n" +
 	"\bConsumer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12\x1b\n" +
-	"\tin_flight\x18\x03 \x01(\x04R\binFlight\"\xd7\x01\n" +
+	"\tin_flight\x18\x03 \x01(\x04R\binFlight\x12\x1e\n" +
+	"\n" +
+	"difference\x18\x04 \x01(\tR\n" +
+	"difference\"\xd7\x01\n" +
 	"\x11ListParkedRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12:\n" +
@@ -2722,14 +3066,15 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\x04open\x18\x01 \x01(\v2\x18.tidemark.v1.ConsumeOpenH\x00R\x04open\x12\x18\n" +
 	"\x06credit\x18\x02 \x01(\rH\x00R\x06credit\x124\n" +
 	"\x06settle\x18\x03 \x01(\v2\x1a.tidemark.v1.SettleRequestH\x00R\x06settleB\x06\n" +
-	"\x04item\"\xf0\x01\n" +
+	"\x04item\"\x93\x02\n" +
 	"\vConsumeOpen\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12#\n" +
 	"\rconsumer_name\x18\x03 \x01(\tR\fconsumerName\x12\x16\n" +
 	"\x06credit\x18\x04 \x01(\rR\x06credit\x124\n" +
 	"\x06create\x18\x05 \x01(\v2\x1c.tidemark.v1.GroupDefinitionR\x06create\x12<\n" +
-	"\x0eafter_position\x18\x06 \x01(\v2\x15.tidemark.v1.PositionR\rafterPosition\"\xcc\x02\n" +
+	"\x0eafter_position\x18\x06 \x01(\v2\x15.tidemark.v1.PositionR\rafterPosition\x12!\n" +
+	"\fchange_query\x18\a \x01(\bR\vchangeQuery\"\xcc\x02\n" +
 	"\rSettleRequest\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\x04R\trequestId\x128\n" +
@@ -2761,10 +3106,14 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"deliveries\x127\n" +
 	"\asettled\x18\x03 \x01(\v2\x1b.tidemark.v1.SettleResponseH\x00R\asettled\x12=\n" +
 	"\theartbeat\x18\x04 \x01(\v2\x1d.tidemark.v1.ConsumeHeartbeatH\x00R\theartbeatB\x06\n" +
-	"\x04item\"S\n" +
+	"\x04item\"\x87\x01\n" +
 	"\x0eConsumeStarted\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12(\n" +
-	"\x05group\x18\x02 \x01(\v2\x12.tidemark.v1.GroupR\x05group\"C\n" +
+	"\x05group\x18\x02 \x01(\v2\x12.tidemark.v1.GroupR\x05group\x12#\n" +
+	"\n" +
+	"difference\x18\x03 \x01(\tH\x00R\n" +
+	"difference\x88\x01\x01B\r\n" +
+	"\v_difference\"C\n" +
 	"\n" +
 	"Deliveries\x125\n" +
 	"\n" +
@@ -2786,7 +3135,7 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\x13SETTLE_RESULT_STALE\x10\x03\x12\x1d\n" +
 	"\x19SETTLE_RESULT_UNKNOWN_TAG\x10\x04\x12\x1c\n" +
 	"\x18SETTLE_RESULT_GROUP_GONE\x10\x05\x12!\n" +
-	"\x1dSETTLE_RESULT_UNKNOWN_OUTCOME\x10\x062\xa8\x06\n" +
+	"\x1dSETTLE_RESULT_UNKNOWN_OUTCOME\x10\x062\xdb\a\n" +
 	"\x06Groups\x12P\n" +
 	"\vCreateGroup\x12\x1f.tidemark.v1.CreateGroupRequest\x1a .tidemark.v1.CreateGroupResponse\x12P\n" +
 	"\vDeleteGroup\x12\x1f.tidemark.v1.DeleteGroupRequest\x1a .tidemark.v1.DeleteGroupResponse\x12G\n" +
@@ -2799,7 +3148,9 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\vPurgeParked\x12\x1f.tidemark.v1.PurgeParkedRequest\x1a .tidemark.v1.PurgeParkedResponse\x12H\n" +
 	"\aConsume\x12\x1b.tidemark.v1.ConsumeRequest\x1a\x1c.tidemark.v1.ConsumeResponse(\x010\x01\x12P\n" +
 	"\vChangeGroup\x12\x1f.tidemark.v1.ChangeGroupRequest\x1a .tidemark.v1.ChangeGroupResponse\x12P\n" +
-	"\vRewindGroup\x12\x1f.tidemark.v1.RewindGroupRequest\x1a .tidemark.v1.RewindGroupResponseb\x06proto3"
+	"\vRewindGroup\x12\x1f.tidemark.v1.RewindGroupRequest\x1a .tidemark.v1.RewindGroupResponse\x12_\n" +
+	"\x10ChangeGroupQuery\x12$.tidemark.v1.ChangeGroupQueryRequest\x1a%.tidemark.v1.ChangeGroupQueryResponse\x12P\n" +
+	"\vSkipBacklog\x12\x1f.tidemark.v1.SkipBacklogRequest\x1a .tidemark.v1.SkipBacklogResponseb\x06proto3"
 
 var (
 	file_tidemark_v1_groups_proto_rawDescOnce sync.Once
@@ -2814,128 +3165,142 @@ func file_tidemark_v1_groups_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemark_v1_groups_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tidemark_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_tidemark_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_tidemark_v1_groups_proto_goTypes = []any{
-	(SettleResult)(0),             // 0: tidemark.v1.SettleResult
-	(*GroupDefinition)(nil),       // 1: tidemark.v1.GroupDefinition
-	(*CreateGroupRequest)(nil),    // 2: tidemark.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),   // 3: tidemark.v1.CreateGroupResponse
-	(*ChangeGroupRequest)(nil),    // 4: tidemark.v1.ChangeGroupRequest
-	(*ChangeGroupResponse)(nil),   // 5: tidemark.v1.ChangeGroupResponse
-	(*RewindGroupRequest)(nil),    // 6: tidemark.v1.RewindGroupRequest
-	(*RewindGroupResponse)(nil),   // 7: tidemark.v1.RewindGroupResponse
-	(*DeleteGroupRequest)(nil),    // 8: tidemark.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),   // 9: tidemark.v1.DeleteGroupResponse
-	(*GetGroupRequest)(nil),       // 10: tidemark.v1.GetGroupRequest
-	(*GetGroupResponse)(nil),      // 11: tidemark.v1.GetGroupResponse
-	(*ListGroupsRequest)(nil),     // 12: tidemark.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),    // 13: tidemark.v1.ListGroupsResponse
-	(*Group)(nil),                 // 14: tidemark.v1.Group
-	(*Consumer)(nil),              // 15: tidemark.v1.Consumer
-	(*ListParkedRequest)(nil),     // 16: tidemark.v1.ListParkedRequest
-	(*ListParkedResponse)(nil),    // 17: tidemark.v1.ListParkedResponse
-	(*ParkedEvent)(nil),           // 18: tidemark.v1.ParkedEvent
-	(*ReplayParkedRequest)(nil),   // 19: tidemark.v1.ReplayParkedRequest
-	(*ReplayParkedResponse)(nil),  // 20: tidemark.v1.ReplayParkedResponse
-	(*PurgeParkedRequest)(nil),    // 21: tidemark.v1.PurgeParkedRequest
-	(*PurgeParkedResponse)(nil),   // 22: tidemark.v1.PurgeParkedResponse
-	(*ConsumeRequest)(nil),        // 23: tidemark.v1.ConsumeRequest
-	(*ConsumeOpen)(nil),           // 24: tidemark.v1.ConsumeOpen
-	(*SettleRequest)(nil),         // 25: tidemark.v1.SettleRequest
-	(*DeliveryTag)(nil),           // 26: tidemark.v1.DeliveryTag
-	(*Ack)(nil),                   // 27: tidemark.v1.Ack
-	(*Nack)(nil),                  // 28: tidemark.v1.Nack
-	(*Extend)(nil),                // 29: tidemark.v1.Extend
-	(*Release)(nil),               // 30: tidemark.v1.Release
-	(*Park)(nil),                  // 31: tidemark.v1.Park
-	(*ConsumeResponse)(nil),       // 32: tidemark.v1.ConsumeResponse
-	(*ConsumeStarted)(nil),        // 33: tidemark.v1.ConsumeStarted
-	(*Deliveries)(nil),            // 34: tidemark.v1.Deliveries
-	(*Delivery)(nil),              // 35: tidemark.v1.Delivery
-	(*SettleResponse)(nil),        // 36: tidemark.v1.SettleResponse
-	(*ConsumeHeartbeat)(nil),      // 37: tidemark.v1.ConsumeHeartbeat
-	(*Query)(nil),                 // 38: tidemark.v1.Query
-	(*Position)(nil),              // 39: tidemark.v1.Position
-	(*RetentionPreview)(nil),      // 40: tidemark.v1.RetentionPreview
-	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
-	(*ReadConsistency)(nil),       // 42: tidemark.v1.ReadConsistency
-	(*Event)(nil),                 // 43: tidemark.v1.Event
+	(SettleResult)(0),                // 0: tidemark.v1.SettleResult
+	(*GroupDefinition)(nil),          // 1: tidemark.v1.GroupDefinition
+	(*CreateGroupRequest)(nil),       // 2: tidemark.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),      // 3: tidemark.v1.CreateGroupResponse
+	(*ChangeGroupRequest)(nil),       // 4: tidemark.v1.ChangeGroupRequest
+	(*ChangeGroupResponse)(nil),      // 5: tidemark.v1.ChangeGroupResponse
+	(*RewindGroupRequest)(nil),       // 6: tidemark.v1.RewindGroupRequest
+	(*RewindGroupResponse)(nil),      // 7: tidemark.v1.RewindGroupResponse
+	(*ChangeGroupQueryRequest)(nil),  // 8: tidemark.v1.ChangeGroupQueryRequest
+	(*ChangeGroupQueryResponse)(nil), // 9: tidemark.v1.ChangeGroupQueryResponse
+	(*SkipBacklogRequest)(nil),       // 10: tidemark.v1.SkipBacklogRequest
+	(*SkipBacklogResponse)(nil),      // 11: tidemark.v1.SkipBacklogResponse
+	(*DeleteGroupRequest)(nil),       // 12: tidemark.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),      // 13: tidemark.v1.DeleteGroupResponse
+	(*GetGroupRequest)(nil),          // 14: tidemark.v1.GetGroupRequest
+	(*GetGroupResponse)(nil),         // 15: tidemark.v1.GetGroupResponse
+	(*ListGroupsRequest)(nil),        // 16: tidemark.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),       // 17: tidemark.v1.ListGroupsResponse
+	(*Group)(nil),                    // 18: tidemark.v1.Group
+	(*Consumer)(nil),                 // 19: tidemark.v1.Consumer
+	(*ListParkedRequest)(nil),        // 20: tidemark.v1.ListParkedRequest
+	(*ListParkedResponse)(nil),       // 21: tidemark.v1.ListParkedResponse
+	(*ParkedEvent)(nil),              // 22: tidemark.v1.ParkedEvent
+	(*ReplayParkedRequest)(nil),      // 23: tidemark.v1.ReplayParkedRequest
+	(*ReplayParkedResponse)(nil),     // 24: tidemark.v1.ReplayParkedResponse
+	(*PurgeParkedRequest)(nil),       // 25: tidemark.v1.PurgeParkedRequest
+	(*PurgeParkedResponse)(nil),      // 26: tidemark.v1.PurgeParkedResponse
+	(*ConsumeRequest)(nil),           // 27: tidemark.v1.ConsumeRequest
+	(*ConsumeOpen)(nil),              // 28: tidemark.v1.ConsumeOpen
+	(*SettleRequest)(nil),            // 29: tidemark.v1.SettleRequest
+	(*DeliveryTag)(nil),              // 30: tidemark.v1.DeliveryTag
+	(*Ack)(nil),                      // 31: tidemark.v1.Ack
+	(*Nack)(nil),                     // 32: tidemark.v1.Nack
+	(*Extend)(nil),                   // 33: tidemark.v1.Extend
+	(*Release)(nil),                  // 34: tidemark.v1.Release
+	(*Park)(nil),                     // 35: tidemark.v1.Park
+	(*ConsumeResponse)(nil),          // 36: tidemark.v1.ConsumeResponse
+	(*ConsumeStarted)(nil),           // 37: tidemark.v1.ConsumeStarted
+	(*Deliveries)(nil),               // 38: tidemark.v1.Deliveries
+	(*Delivery)(nil),                 // 39: tidemark.v1.Delivery
+	(*SettleResponse)(nil),           // 40: tidemark.v1.SettleResponse
+	(*ConsumeHeartbeat)(nil),         // 41: tidemark.v1.ConsumeHeartbeat
+	(*Query)(nil),                    // 42: tidemark.v1.Query
+	(*Position)(nil),                 // 43: tidemark.v1.Position
+	(*RetentionPreview)(nil),         // 44: tidemark.v1.RetentionPreview
+	(*timestamppb.Timestamp)(nil),    // 45: google.protobuf.Timestamp
+	(*ReadConsistency)(nil),          // 46: tidemark.v1.ReadConsistency
+	(*Event)(nil),                    // 47: tidemark.v1.Event
 }
 var file_tidemark_v1_groups_proto_depIdxs = []int32{
-	38, // 0: tidemark.v1.GroupDefinition.query:type_name -> tidemark.v1.Query
+	42, // 0: tidemark.v1.GroupDefinition.query:type_name -> tidemark.v1.Query
 	1,  // 1: tidemark.v1.CreateGroupRequest.definition:type_name -> tidemark.v1.GroupDefinition
-	39, // 2: tidemark.v1.CreateGroupRequest.after_position:type_name -> tidemark.v1.Position
-	14, // 3: tidemark.v1.CreateGroupResponse.group:type_name -> tidemark.v1.Group
-	40, // 4: tidemark.v1.CreateGroupResponse.removes:type_name -> tidemark.v1.RetentionPreview
-	14, // 5: tidemark.v1.ChangeGroupResponse.group:type_name -> tidemark.v1.Group
-	39, // 6: tidemark.v1.RewindGroupRequest.after_position:type_name -> tidemark.v1.Position
-	41, // 7: tidemark.v1.RewindGroupRequest.since:type_name -> google.protobuf.Timestamp
-	14, // 8: tidemark.v1.RewindGroupResponse.group:type_name -> tidemark.v1.Group
-	40, // 9: tidemark.v1.DeleteGroupResponse.removes:type_name -> tidemark.v1.RetentionPreview
-	42, // 10: tidemark.v1.GetGroupRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	14, // 11: tidemark.v1.GetGroupResponse.group:type_name -> tidemark.v1.Group
-	42, // 12: tidemark.v1.ListGroupsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	14, // 13: tidemark.v1.ListGroupsResponse.groups:type_name -> tidemark.v1.Group
-	1,  // 14: tidemark.v1.Group.definition:type_name -> tidemark.v1.GroupDefinition
-	41, // 15: tidemark.v1.Group.created_at:type_name -> google.protobuf.Timestamp
-	39, // 16: tidemark.v1.Group.floor:type_name -> tidemark.v1.Position
-	15, // 17: tidemark.v1.Group.consumers:type_name -> tidemark.v1.Consumer
-	39, // 18: tidemark.v1.ListParkedRequest.from_position:type_name -> tidemark.v1.Position
-	42, // 19: tidemark.v1.ListParkedRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	18, // 20: tidemark.v1.ListParkedResponse.events:type_name -> tidemark.v1.ParkedEvent
-	39, // 21: tidemark.v1.ListParkedResponse.next_position:type_name -> tidemark.v1.Position
-	43, // 22: tidemark.v1.ParkedEvent.event:type_name -> tidemark.v1.Event
-	39, // 23: tidemark.v1.ParkedEvent.position:type_name -> tidemark.v1.Position
-	41, // 24: tidemark.v1.ParkedEvent.parked_at:type_name -> google.protobuf.Timestamp
-	39, // 25: tidemark.v1.ReplayParkedRequest.first:type_name -> tidemark.v1.Position
-	39, // 26: tidemark.v1.ReplayParkedRequest.last:type_name -> tidemark.v1.Position
-	39, // 27: tidemark.v1.ReplayParkedResponse.next_position:type_name -> tidemark.v1.Position
-	39, // 28: tidemark.v1.PurgeParkedRequest.first:type_name -> tidemark.v1.Position
-	39, // 29: tidemark.v1.PurgeParkedRequest.last:type_name -> tidemark.v1.Position
-	40, // 30: tidemark.v1.PurgeParkedResponse.removes:type_name -> tidemark.v1.RetentionPreview
-	24, // 31: tidemark.v1.ConsumeRequest.open:type_name -> tidemark.v1.ConsumeOpen
-	25, // 32: tidemark.v1.ConsumeRequest.settle:type_name -> tidemark.v1.SettleRequest
-	1,  // 33: tidemark.v1.ConsumeOpen.create:type_name -> tidemark.v1.GroupDefinition
-	39, // 34: tidemark.v1.ConsumeOpen.after_position:type_name -> tidemark.v1.Position
-	26, // 35: tidemark.v1.SettleRequest.deliveries:type_name -> tidemark.v1.DeliveryTag
-	27, // 36: tidemark.v1.SettleRequest.ack:type_name -> tidemark.v1.Ack
-	28, // 37: tidemark.v1.SettleRequest.nack:type_name -> tidemark.v1.Nack
-	29, // 38: tidemark.v1.SettleRequest.extend:type_name -> tidemark.v1.Extend
-	31, // 39: tidemark.v1.SettleRequest.park:type_name -> tidemark.v1.Park
-	30, // 40: tidemark.v1.SettleRequest.release:type_name -> tidemark.v1.Release
-	33, // 41: tidemark.v1.ConsumeResponse.started:type_name -> tidemark.v1.ConsumeStarted
-	34, // 42: tidemark.v1.ConsumeResponse.deliveries:type_name -> tidemark.v1.Deliveries
-	36, // 43: tidemark.v1.ConsumeResponse.settled:type_name -> tidemark.v1.SettleResponse
-	37, // 44: tidemark.v1.ConsumeResponse.heartbeat:type_name -> tidemark.v1.ConsumeHeartbeat
-	14, // 45: tidemark.v1.ConsumeStarted.group:type_name -> tidemark.v1.Group
-	35, // 46: tidemark.v1.Deliveries.deliveries:type_name -> tidemark.v1.Delivery
-	43, // 47: tidemark.v1.Delivery.event:type_name -> tidemark.v1.Event
-	0,  // 48: tidemark.v1.SettleResponse.results:type_name -> tidemark.v1.SettleResult
-	2,  // 49: tidemark.v1.Groups.CreateGroup:input_type -> tidemark.v1.CreateGroupRequest
-	8,  // 50: tidemark.v1.Groups.DeleteGroup:input_type -> tidemark.v1.DeleteGroupRequest
-	10, // 51: tidemark.v1.Groups.GetGroup:input_type -> tidemark.v1.GetGroupRequest
-	12, // 52: tidemark.v1.Groups.ListGroups:input_type -> tidemark.v1.ListGroupsRequest
-	16, // 53: tidemark.v1.Groups.ListParked:input_type -> tidemark.v1.ListParkedRequest
-	19, // 54: tidemark.v1.Groups.ReplayParked:input_type -> tidemark.v1.ReplayParkedRequest
-	21, // 55: tidemark.v1.Groups.PurgeParked:input_type -> tidemark.v1.PurgeParkedRequest
-	23, // 56: tidemark.v1.Groups.Consume:input_type -> tidemark.v1.ConsumeRequest
-	4,  // 57: tidemark.v1.Groups.ChangeGroup:input_type -> tidemark.v1.ChangeGroupRequest
-	6,  // 58: tidemark.v1.Groups.RewindGroup:input_type -> tidemark.v1.RewindGroupRequest
-	3,  // 59: tidemark.v1.Groups.CreateGroup:output_type -> tidemark.v1.CreateGroupResponse
-	9,  // 60: tidemark.v1.Groups.DeleteGroup:output_type -> tidemark.v1.DeleteGroupResponse
-	11, // 61: tidemark.v1.Groups.GetGroup:output_type -> tidemark.v1.GetGroupResponse
-	13, // 62: tidemark.v1.Groups.ListGroups:output_type -> tidemark.v1.ListGroupsResponse
-	17, // 63: tidemark.v1.Groups.ListParked:output_type -> tidemark.v1.ListParkedResponse
-	20, // 64: tidemark.v1.Groups.ReplayParked:output_type -> tidemark.v1.ReplayParkedResponse
-	22, // 65: tidemark.v1.Groups.PurgeParked:output_type -> tidemark.v1.PurgeParkedResponse
-	32, // 66: tidemark.v1.Groups.Consume:output_type -> tidemark.v1.ConsumeResponse
-	5,  // 67: tidemark.v1.Groups.ChangeGroup:output_type -> tidemark.v1.ChangeGroupResponse
-	7,  // 68: tidemark.v1.Groups.RewindGroup:output_type -> tidemark.v1.RewindGroupResponse
-	59, // [59:69] is the sub-list for method output_type
-	49, // [49:59] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	43, // 2: tidemark.v1.CreateGroupRequest.after_position:type_name -> tidemark.v1.Position
+	18, // 3: tidemark.v1.CreateGroupResponse.group:type_name -> tidemark.v1.Group
+	44, // 4: tidemark.v1.CreateGroupResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	18, // 5: tidemark.v1.ChangeGroupResponse.group:type_name -> tidemark.v1.Group
+	43, // 6: tidemark.v1.RewindGroupRequest.after_position:type_name -> tidemark.v1.Position
+	45, // 7: tidemark.v1.RewindGroupRequest.since:type_name -> google.protobuf.Timestamp
+	18, // 8: tidemark.v1.RewindGroupResponse.group:type_name -> tidemark.v1.Group
+	42, // 9: tidemark.v1.ChangeGroupQueryRequest.query:type_name -> tidemark.v1.Query
+	18, // 10: tidemark.v1.ChangeGroupQueryResponse.group:type_name -> tidemark.v1.Group
+	43, // 11: tidemark.v1.SkipBacklogRequest.until_position:type_name -> tidemark.v1.Position
+	18, // 12: tidemark.v1.SkipBacklogResponse.group:type_name -> tidemark.v1.Group
+	43, // 13: tidemark.v1.SkipBacklogResponse.until_position:type_name -> tidemark.v1.Position
+	44, // 14: tidemark.v1.SkipBacklogResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	44, // 15: tidemark.v1.DeleteGroupResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	46, // 16: tidemark.v1.GetGroupRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	18, // 17: tidemark.v1.GetGroupResponse.group:type_name -> tidemark.v1.Group
+	46, // 18: tidemark.v1.ListGroupsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	18, // 19: tidemark.v1.ListGroupsResponse.groups:type_name -> tidemark.v1.Group
+	1,  // 20: tidemark.v1.Group.definition:type_name -> tidemark.v1.GroupDefinition
+	45, // 21: tidemark.v1.Group.created_at:type_name -> google.protobuf.Timestamp
+	43, // 22: tidemark.v1.Group.floor:type_name -> tidemark.v1.Position
+	19, // 23: tidemark.v1.Group.consumers:type_name -> tidemark.v1.Consumer
+	43, // 24: tidemark.v1.ListParkedRequest.from_position:type_name -> tidemark.v1.Position
+	46, // 25: tidemark.v1.ListParkedRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	22, // 26: tidemark.v1.ListParkedResponse.events:type_name -> tidemark.v1.ParkedEvent
+	43, // 27: tidemark.v1.ListParkedResponse.next_position:type_name -> tidemark.v1.Position
+	47, // 28: tidemark.v1.ParkedEvent.event:type_name -> tidemark.v1.Event
+	43, // 29: tidemark.v1.ParkedEvent.position:type_name -> tidemark.v1.Position
+	45, // 30: tidemark.v1.ParkedEvent.parked_at:type_name -> google.protobuf.Timestamp
+	43, // 31: tidemark.v1.ReplayParkedRequest.first:type_name -> tidemark.v1.Position
+	43, // 32: tidemark.v1.ReplayParkedRequest.last:type_name -> tidemark.v1.Position
+	43, // 33: tidemark.v1.ReplayParkedResponse.next_position:type_name -> tidemark.v1.Position
+	43, // 34: tidemark.v1.PurgeParkedRequest.first:type_name -> tidemark.v1.Position
+	43, // 35: tidemark.v1.PurgeParkedRequest.last:type_name -> tidemark.v1.Position
+	44, // 36: tidemark.v1.PurgeParkedResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	28, // 37: tidemark.v1.ConsumeRequest.open:type_name -> tidemark.v1.ConsumeOpen
+	29, // 38: tidemark.v1.ConsumeRequest.settle:type_name -> tidemark.v1.SettleRequest
+	1,  // 39: tidemark.v1.ConsumeOpen.create:type_name -> tidemark.v1.GroupDefinition
+	43, // 40: tidemark.v1.ConsumeOpen.after_position:type_name -> tidemark.v1.Position
+	30, // 41: tidemark.v1.SettleRequest.deliveries:type_name -> tidemark.v1.DeliveryTag
+	31, // 42: tidemark.v1.SettleRequest.ack:type_name -> tidemark.v1.Ack
+	32, // 43: tidemark.v1.SettleRequest.nack:type_name -> tidemark.v1.Nack
+	33, // 44: tidemark.v1.SettleRequest.extend:type_name -> tidemark.v1.Extend
+	35, // 45: tidemark.v1.SettleRequest.park:type_name -> tidemark.v1.Park
+	34, // 46: tidemark.v1.SettleRequest.release:type_name -> tidemark.v1.Release
+	37, // 47: tidemark.v1.ConsumeResponse.started:type_name -> tidemark.v1.ConsumeStarted
+	38, // 48: tidemark.v1.ConsumeResponse.deliveries:type_name -> tidemark.v1.Deliveries
+	40, // 49: tidemark.v1.ConsumeResponse.settled:type_name -> tidemark.v1.SettleResponse
+	41, // 50: tidemark.v1.ConsumeResponse.heartbeat:type_name -> tidemark.v1.ConsumeHeartbeat
+	18, // 51: tidemark.v1.ConsumeStarted.group:type_name -> tidemark.v1.Group
+	39, // 52: tidemark.v1.Deliveries.deliveries:type_name -> tidemark.v1.Delivery
+	47, // 53: tidemark.v1.Delivery.event:type_name -> tidemark.v1.Event
+	0,  // 54: tidemark.v1.SettleResponse.results:type_name -> tidemark.v1.SettleResult
+	2,  // 55: tidemark.v1.Groups.CreateGroup:input_type -> tidemark.v1.CreateGroupRequest
+	12, // 56: tidemark.v1.Groups.DeleteGroup:input_type -> tidemark.v1.DeleteGroupRequest
+	14, // 57: tidemark.v1.Groups.GetGroup:input_type -> tidemark.v1.GetGroupRequest
+	16, // 58: tidemark.v1.Groups.ListGroups:input_type -> tidemark.v1.ListGroupsRequest
+	20, // 59: tidemark.v1.Groups.ListParked:input_type -> tidemark.v1.ListParkedRequest
+	23, // 60: tidemark.v1.Groups.ReplayParked:input_type -> tidemark.v1.ReplayParkedRequest
+	25, // 61: tidemark.v1.Groups.PurgeParked:input_type -> tidemark.v1.PurgeParkedRequest
+	27, // 62: tidemark.v1.Groups.Consume:input_type -> tidemark.v1.ConsumeRequest
+	4,  // 63: tidemark.v1.Groups.ChangeGroup:input_type -> tidemark.v1.ChangeGroupRequest
+	6,  // 64: tidemark.v1.Groups.RewindGroup:input_type -> tidemark.v1.RewindGroupRequest
+	8,  // 65: tidemark.v1.Groups.ChangeGroupQuery:input_type -> tidemark.v1.ChangeGroupQueryRequest
+	10, // 66: tidemark.v1.Groups.SkipBacklog:input_type -> tidemark.v1.SkipBacklogRequest
+	3,  // 67: tidemark.v1.Groups.CreateGroup:output_type -> tidemark.v1.CreateGroupResponse
+	13, // 68: tidemark.v1.Groups.DeleteGroup:output_type -> tidemark.v1.DeleteGroupResponse
+	15, // 69: tidemark.v1.Groups.GetGroup:output_type -> tidemark.v1.GetGroupResponse
+	17, // 70: tidemark.v1.Groups.ListGroups:output_type -> tidemark.v1.ListGroupsResponse
+	21, // 71: tidemark.v1.Groups.ListParked:output_type -> tidemark.v1.ListParkedResponse
+	24, // 72: tidemark.v1.Groups.ReplayParked:output_type -> tidemark.v1.ReplayParkedResponse
+	26, // 73: tidemark.v1.Groups.PurgeParked:output_type -> tidemark.v1.PurgeParkedResponse
+	36, // 74: tidemark.v1.Groups.Consume:output_type -> tidemark.v1.ConsumeResponse
+	5,  // 75: tidemark.v1.Groups.ChangeGroup:output_type -> tidemark.v1.ChangeGroupResponse
+	7,  // 76: tidemark.v1.Groups.RewindGroup:output_type -> tidemark.v1.RewindGroupResponse
+	9,  // 77: tidemark.v1.Groups.ChangeGroupQuery:output_type -> tidemark.v1.ChangeGroupQueryResponse
+	11, // 78: tidemark.v1.Groups.SkipBacklog:output_type -> tidemark.v1.SkipBacklogResponse
+	67, // [67:79] is the sub-list for method output_type
+	55, // [55:67] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_groups_proto_init() }
@@ -2946,32 +3311,33 @@ func file_tidemark_v1_groups_proto_init() {
 	file_tidemark_v1_boundaries_proto_init()
 	file_tidemark_v1_event_store_proto_init()
 	file_tidemark_v1_types_proto_init()
-	file_tidemark_v1_groups_proto_msgTypes[22].OneofWrappers = []any{
+	file_tidemark_v1_groups_proto_msgTypes[26].OneofWrappers = []any{
 		(*ConsumeRequest_Open)(nil),
 		(*ConsumeRequest_Credit)(nil),
 		(*ConsumeRequest_Settle)(nil),
 	}
-	file_tidemark_v1_groups_proto_msgTypes[24].OneofWrappers = []any{
+	file_tidemark_v1_groups_proto_msgTypes[28].OneofWrappers = []any{
 		(*SettleRequest_Ack)(nil),
 		(*SettleRequest_Nack)(nil),
 		(*SettleRequest_Extend)(nil),
 		(*SettleRequest_Park)(nil),
 		(*SettleRequest_Release)(nil),
 	}
-	file_tidemark_v1_groups_proto_msgTypes[27].OneofWrappers = []any{}
-	file_tidemark_v1_groups_proto_msgTypes[31].OneofWrappers = []any{
+	file_tidemark_v1_groups_proto_msgTypes[31].OneofWrappers = []any{}
+	file_tidemark_v1_groups_proto_msgTypes[35].OneofWrappers = []any{
 		(*ConsumeResponse_Started)(nil),
 		(*ConsumeResponse_Deliveries)(nil),
 		(*ConsumeResponse_Settled)(nil),
 		(*ConsumeResponse_Heartbeat)(nil),
 	}
+	file_tidemark_v1_groups_proto_msgTypes[36].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_groups_proto_rawDesc), len(file_tidemark_v1_groups_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   37,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

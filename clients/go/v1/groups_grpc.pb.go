@@ -19,16 +19,18 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Groups_CreateGroup_FullMethodName  = "/tidemark.v1.Groups/CreateGroup"
-	Groups_DeleteGroup_FullMethodName  = "/tidemark.v1.Groups/DeleteGroup"
-	Groups_GetGroup_FullMethodName     = "/tidemark.v1.Groups/GetGroup"
-	Groups_ListGroups_FullMethodName   = "/tidemark.v1.Groups/ListGroups"
-	Groups_ListParked_FullMethodName   = "/tidemark.v1.Groups/ListParked"
-	Groups_ReplayParked_FullMethodName = "/tidemark.v1.Groups/ReplayParked"
-	Groups_PurgeParked_FullMethodName  = "/tidemark.v1.Groups/PurgeParked"
-	Groups_Consume_FullMethodName      = "/tidemark.v1.Groups/Consume"
-	Groups_ChangeGroup_FullMethodName  = "/tidemark.v1.Groups/ChangeGroup"
-	Groups_RewindGroup_FullMethodName  = "/tidemark.v1.Groups/RewindGroup"
+	Groups_CreateGroup_FullMethodName      = "/tidemark.v1.Groups/CreateGroup"
+	Groups_DeleteGroup_FullMethodName      = "/tidemark.v1.Groups/DeleteGroup"
+	Groups_GetGroup_FullMethodName         = "/tidemark.v1.Groups/GetGroup"
+	Groups_ListGroups_FullMethodName       = "/tidemark.v1.Groups/ListGroups"
+	Groups_ListParked_FullMethodName       = "/tidemark.v1.Groups/ListParked"
+	Groups_ReplayParked_FullMethodName     = "/tidemark.v1.Groups/ReplayParked"
+	Groups_PurgeParked_FullMethodName      = "/tidemark.v1.Groups/PurgeParked"
+	Groups_Consume_FullMethodName          = "/tidemark.v1.Groups/Consume"
+	Groups_ChangeGroup_FullMethodName      = "/tidemark.v1.Groups/ChangeGroup"
+	Groups_RewindGroup_FullMethodName      = "/tidemark.v1.Groups/RewindGroup"
+	Groups_ChangeGroupQuery_FullMethodName = "/tidemark.v1.Groups/ChangeGroupQuery"
+	Groups_SkipBacklog_FullMethodName      = "/tidemark.v1.Groups/SkipBacklog"
 )
 
 // GroupsClient is the client API for Groups service.
@@ -56,6 +58,10 @@ type GroupsClient interface {
 	ChangeGroup(ctx context.Context, in *ChangeGroupRequest, opts ...grpc.CallOption) (*ChangeGroupResponse, error)
 	// Moves a group's floor back, and forgets what was settled, retried or parked after it. Consumers are disconnected, too.
 	RewindGroup(ctx context.Context, in *RewindGroupRequest, opts ...grpc.CallOption) (*RewindGroupResponse, error)
+	// Changes the query for the events after a group's floor. What was settled stays settled. Consumers are disconnected, too.
+	ChangeGroupQuery(ctx context.Context, in *ChangeGroupQueryRequest, opts ...grpc.CallOption) (*ChangeGroupQueryResponse, error)
+	// Moves a group's floor forward, so that its backlog is never delivered. Parked events stay. Consumers are disconnected, too.
+	SkipBacklog(ctx context.Context, in *SkipBacklogRequest, opts ...grpc.CallOption) (*SkipBacklogResponse, error)
 }
 
 type groupsClient struct {
@@ -169,6 +175,26 @@ func (c *groupsClient) RewindGroup(ctx context.Context, in *RewindGroupRequest, 
 	return out, nil
 }
 
+func (c *groupsClient) ChangeGroupQuery(ctx context.Context, in *ChangeGroupQueryRequest, opts ...grpc.CallOption) (*ChangeGroupQueryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeGroupQueryResponse)
+	err := c.cc.Invoke(ctx, Groups_ChangeGroupQuery_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) SkipBacklog(ctx context.Context, in *SkipBacklogRequest, opts ...grpc.CallOption) (*SkipBacklogResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SkipBacklogResponse)
+	err := c.cc.Invoke(ctx, Groups_SkipBacklog_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // GroupsServer is the server API for Groups service.
 // All implementations must embed UnimplementedGroupsServer
 // for forward compatibility.
@@ -194,6 +220,10 @@ type GroupsServer interface {
 	ChangeGroup(context.Context, *ChangeGroupRequest) (*ChangeGroupResponse, error)
 	// Moves a group's floor back, and forgets what was settled, retried or parked after it. Consumers are disconnected, too.
 	RewindGroup(context.Context, *RewindGroupRequest) (*RewindGroupResponse, error)
+	// Changes the query for the events after a group's floor. What was settled stays settled. Consumers are disconnected, too.
+	ChangeGroupQuery(context.Context, *ChangeGroupQueryRequest) (*ChangeGroupQueryResponse, error)
+	// Moves a group's floor forward, so that its backlog is never delivered. Parked events stay. Consumers are disconnected, too.
+	SkipBacklog(context.Context, *SkipBacklogRequest) (*SkipBacklogResponse, error)
 	mustEmbedUnimplementedGroupsServer()
 }
 
@@ -233,6 +263,12 @@ func (UnimplementedGroupsServer) ChangeGroup(context.Context, *ChangeGroupReques
 }
 func (UnimplementedGroupsServer) RewindGroup(context.Context, *RewindGroupRequest) (*RewindGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RewindGroup not implemented")
+}
+func (UnimplementedGroupsServer) ChangeGroupQuery(context.Context, *ChangeGroupQueryRequest) (*ChangeGroupQueryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChangeGroupQuery not implemented")
+}
+func (UnimplementedGroupsServer) SkipBacklog(context.Context, *SkipBacklogRequest) (*SkipBacklogResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SkipBacklog not implemented")
 }
 func (UnimplementedGroupsServer) mustEmbedUnimplementedGroupsServer() {}
 func (UnimplementedGroupsServer) testEmbeddedByValue()                {}
@@ -424,6 +460,42 @@ func _Groups_RewindGroup_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Groups_ChangeGroupQuery_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeGroupQueryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).ChangeGroupQuery(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_ChangeGroupQuery_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).ChangeGroupQuery(ctx, req.(*ChangeGroupQueryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_SkipBacklog_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SkipBacklogRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).SkipBacklog(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_SkipBacklog_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).SkipBacklog(ctx, req.(*SkipBacklogRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Groups_ServiceDesc is the grpc.ServiceDesc for Groups service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -466,6 +538,14 @@ var Groups_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RewindGroup",
 			Handler:    _Groups_RewindGroup_Handler,
+		},
+		{
+			MethodName: "ChangeGroupQuery",
+			Handler:    _Groups_ChangeGroupQuery_Handler,
+		},
+		{
+			MethodName: "SkipBacklog",
+			Handler:    _Groups_SkipBacklog_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -36,9 +36,11 @@ type CatchUpSubscribeToEventsRequest struct {
 	// Start after the stored position of `subscriber_name`. If none is stored, start after `after_position`.
 	Resume bool `protobuf:"varint,6,opt,name=resume,proto3" json:"resume,omitempty"`
 	// The node sends a heartbeat after this time without another message. At least 100 ms; 0 means 10 seconds.
-	HeartbeatMs   uint32 `protobuf:"varint,7,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	HeartbeatMs uint32 `protobuf:"varint,7,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
+	// The subscriber commits its position every few seconds. Its lag then counts from that position, and not from what was sent.
+	ReportsPosition bool `protobuf:"varint,8,opt,name=reports_position,json=reportsPosition,proto3" json:"reports_position,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *CatchUpSubscribeToEventsRequest) Reset() {
@@ -118,6 +120,13 @@ func (x *CatchUpSubscribeToEventsRequest) GetHeartbeatMs() uint32 {
 		return x.HeartbeatMs
 	}
 	return 0
+}
+
+func (x *CatchUpSubscribeToEventsRequest) GetReportsPosition() bool {
+	if x != nil {
+		return x.ReportsPosition
+	}
+	return false
 }
 
 type CatchUpSubscribeToEventsResponse struct {
@@ -309,8 +318,11 @@ func (x *SubscriptionStarted) GetRemovedTo() *Position {
 
 // Ascending by position, never empty.
 type EventBatch struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Events        []*Event               `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Events []*Event               `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
+	// Only in a subscription. False: the batch ends with a whole save. True: its last save may go on in the next batch, and
+	// `CaughtUp` follows the last of these batches. Absent: the node runs an earlier release.
+	HasMore       *bool `protobuf:"varint,2,opt,name=has_more,json=hasMore,proto3,oneof" json:"has_more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -350,6 +362,13 @@ func (x *EventBatch) GetEvents() []*Event {
 		return x.Events
 	}
 	return nil
+}
+
+func (x *EventBatch) GetHasMore() bool {
+	if x != nil && x.HasMore != nil {
+		return *x.HasMore
+	}
+	return false
 }
 
 // The node has sent every event that was visible at its last read. Sent again whenever a lagging subscriber catches up.
@@ -457,7 +476,14 @@ type CommitPositionRequest struct {
 	Boundary       string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
 	SubscriberName string                 `protobuf:"bytes,2,opt,name=subscriber_name,json=subscriberName,proto3" json:"subscriber_name,omitempty"`
 	// The subscriber has handled all events up to this position.
-	Position      *Position `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
+	Position *Position `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
+	// Store the position even if it is earlier, as after the reset of a read model.
+	// This field and the next two are ignored until all members support them.
+	Rewind bool `protobuf:"varint,4,opt,name=rewind,proto3" json:"rewind,omitempty"`
+	// Replaces the stored failure. Absent: that one stays.
+	Failure *SubscriberFailure `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
+	// The subscriber works again: remove the stored failure.
+	HasRecovered  bool `protobuf:"varint,6,opt,name=has_recovered,json=hasRecovered,proto3" json:"has_recovered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -513,6 +539,91 @@ func (x *CommitPositionRequest) GetPosition() *Position {
 	return nil
 }
 
+func (x *CommitPositionRequest) GetRewind() bool {
+	if x != nil {
+		return x.Rewind
+	}
+	return false
+}
+
+func (x *CommitPositionRequest) GetFailure() *SubscriberFailure {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
+}
+
+func (x *CommitPositionRequest) GetHasRecovered() bool {
+	if x != nil {
+		return x.HasRecovered
+	}
+	return false
+}
+
+// Why a subscriber makes no progress.
+type SubscriberFailure struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The first 512 bytes are stored. An erasure in the boundary empties it.
+	Message string `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
+	// The event that could not be handled. Absent: no event is the cause.
+	Position *Position `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
+	// Set by the node.
+	FailedAt      *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=failed_at,json=failedAt,proto3" json:"failed_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SubscriberFailure) Reset() {
+	*x = SubscriberFailure{}
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SubscriberFailure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SubscriberFailure) ProtoMessage() {}
+
+func (x *SubscriberFailure) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SubscriberFailure.ProtoReflect.Descriptor instead.
+func (*SubscriberFailure) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *SubscriberFailure) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *SubscriberFailure) GetPosition() *Position {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+func (x *SubscriberFailure) GetFailedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FailedAt
+	}
+	return nil
+}
+
 type CommitPositionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The stored position: that of the request, or a later position that was already stored.
@@ -523,7 +634,7 @@ type CommitPositionResponse struct {
 
 func (x *CommitPositionResponse) Reset() {
 	*x = CommitPositionResponse{}
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[7]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -535,7 +646,7 @@ func (x *CommitPositionResponse) String() string {
 func (*CommitPositionResponse) ProtoMessage() {}
 
 func (x *CommitPositionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[7]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -548,7 +659,7 @@ func (x *CommitPositionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitPositionResponse.ProtoReflect.Descriptor instead.
 func (*CommitPositionResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{7}
+	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CommitPositionResponse) GetPosition() *Position {
@@ -576,7 +687,7 @@ type DeletePositionRequest struct {
 
 func (x *DeletePositionRequest) Reset() {
 	*x = DeletePositionRequest{}
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[8]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -588,7 +699,7 @@ func (x *DeletePositionRequest) String() string {
 func (*DeletePositionRequest) ProtoMessage() {}
 
 func (x *DeletePositionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[8]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -601,7 +712,7 @@ func (x *DeletePositionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletePositionRequest.ProtoReflect.Descriptor instead.
 func (*DeletePositionRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{8}
+	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DeletePositionRequest) GetBoundary() string {
@@ -686,7 +797,7 @@ type DeletePositionResponse struct {
 
 func (x *DeletePositionResponse) Reset() {
 	*x = DeletePositionResponse{}
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[9]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -698,7 +809,7 @@ func (x *DeletePositionResponse) String() string {
 func (*DeletePositionResponse) ProtoMessage() {}
 
 func (x *DeletePositionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[9]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -711,7 +822,7 @@ func (x *DeletePositionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletePositionResponse.ProtoReflect.Descriptor instead.
 func (*DeletePositionResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{9}
+	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DeletePositionResponse) GetRemoves() *RetentionPreview {
@@ -735,7 +846,7 @@ type RewindPositionRequest struct {
 
 func (x *RewindPositionRequest) Reset() {
 	*x = RewindPositionRequest{}
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[10]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -747,7 +858,7 @@ func (x *RewindPositionRequest) String() string {
 func (*RewindPositionRequest) ProtoMessage() {}
 
 func (x *RewindPositionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[10]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -760,7 +871,7 @@ func (x *RewindPositionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindPositionRequest.ProtoReflect.Descriptor instead.
 func (*RewindPositionRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{10}
+	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RewindPositionRequest) GetBoundary() string {
@@ -801,7 +912,7 @@ type RewindPositionResponse struct {
 
 func (x *RewindPositionResponse) Reset() {
 	*x = RewindPositionResponse{}
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[11]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -813,7 +924,7 @@ func (x *RewindPositionResponse) String() string {
 func (*RewindPositionResponse) ProtoMessage() {}
 
 func (x *RewindPositionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[11]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -826,7 +937,7 @@ func (x *RewindPositionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindPositionResponse.ProtoReflect.Descriptor instead.
 func (*RewindPositionResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{11}
+	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RewindPositionResponse) GetPosition() *Position {
@@ -850,7 +961,7 @@ type ListSubscriptionsRequest struct {
 
 func (x *ListSubscriptionsRequest) Reset() {
 	*x = ListSubscriptionsRequest{}
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[12]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -862,7 +973,7 @@ func (x *ListSubscriptionsRequest) String() string {
 func (*ListSubscriptionsRequest) ProtoMessage() {}
 
 func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[12]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -875,7 +986,7 @@ func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsRequest.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{12}
+	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListSubscriptionsRequest) GetBoundary() string {
@@ -913,7 +1024,7 @@ type ListSubscriptionsResponse struct {
 
 func (x *ListSubscriptionsResponse) Reset() {
 	*x = ListSubscriptionsResponse{}
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[13]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -925,7 +1036,7 @@ func (x *ListSubscriptionsResponse) String() string {
 func (*ListSubscriptionsResponse) ProtoMessage() {}
 
 func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[13]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -938,7 +1049,7 @@ func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{13}
+	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListSubscriptionsResponse) GetSubscriptions() []*Subscription {
@@ -972,7 +1083,7 @@ type UnansweredNode struct {
 
 func (x *UnansweredNode) Reset() {
 	*x = UnansweredNode{}
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[14]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -984,7 +1095,7 @@ func (x *UnansweredNode) String() string {
 func (*UnansweredNode) ProtoMessage() {}
 
 func (x *UnansweredNode) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[14]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -997,7 +1108,7 @@ func (x *UnansweredNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnansweredNode.ProtoReflect.Descriptor instead.
 func (*UnansweredNode) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{14}
+	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *UnansweredNode) GetNodeId() uint64 {
@@ -1029,8 +1140,8 @@ type Subscription struct {
 	// The stored position, if there is one.
 	CommittedPosition *Position              `protobuf:"bytes,7,opt,name=committed_position,json=committedPosition,proto3" json:"committed_position,omitempty"`
 	CommittedAt       *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=committed_at,json=committedAt,proto3" json:"committed_at,omitempty"`
-	// The matching events after the subscriber's position; an upper bound unless `lag_is_exact`. A stored position has no
-	// filter, so all events count while nobody is connected.
+	// The matching events after `position`, or with `reports_position` after the stored one; an upper bound unless `lag_is_exact`.
+	// A stored position has no filter, so all events count while nobody is connected.
 	LagEvents uint64 `protobuf:"varint,9,opt,name=lag_events,json=lagEvents,proto3" json:"lag_events,omitempty"`
 	// The age of the oldest of them. 0: no event is missing.
 	LagMs uint64 `protobuf:"varint,10,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
@@ -1041,14 +1152,16 @@ type Subscription struct {
 	// Unique among the subscriptions of one node. 0: no subscriber is connected.
 	Id uint64 `protobuf:"varint,13,opt,name=id,proto3" json:"id,omitempty"`
 	// False if counting the events would have taken too long.
-	LagIsExact    bool `protobuf:"varint,14,opt,name=lag_is_exact,json=lagIsExact,proto3" json:"lag_is_exact,omitempty"`
+	LagIsExact bool `protobuf:"varint,14,opt,name=lag_is_exact,json=lagIsExact,proto3" json:"lag_is_exact,omitempty"`
+	// What the subscriber has reported last, unless it has recovered since.
+	Failure       *SubscriberFailure `protobuf:"bytes,15,opt,name=failure,proto3" json:"failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Subscription) Reset() {
 	*x = Subscription{}
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[15]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1060,7 +1173,7 @@ func (x *Subscription) String() string {
 func (*Subscription) ProtoMessage() {}
 
 func (x *Subscription) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[15]
+	mi := &file_tidemark_v1_subscriptions_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1073,7 +1186,7 @@ func (x *Subscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscription.ProtoReflect.Descriptor instead.
 func (*Subscription) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{15}
+	return file_tidemark_v1_subscriptions_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Subscription) GetBoundary() string {
@@ -1174,11 +1287,18 @@ func (x *Subscription) GetLagIsExact() bool {
 	return false
 }
 
+func (x *Subscription) GetFailure() *SubscriberFailure {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
+}
+
 var File_tidemark_v1_subscriptions_proto protoreflect.FileDescriptor
 
 const file_tidemark_v1_subscriptions_proto_rawDesc = "" +
 	"\n" +
-	"\x1ftidemark/v1/subscriptions.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xc9\x02\n" +
+	"\x1ftidemark/v1/subscriptions.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xf4\x02\n" +
 	"\x1fCatchUpSubscribeToEventsRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12(\n" +
 	"\x05query\x18\x02 \x01(\v2\x12.tidemark.v1.QueryR\x05query\x12<\n" +
@@ -1186,7 +1306,8 @@ const file_tidemark_v1_subscriptions_proto_rawDesc = "" +
 	"\x0fsubscriber_name\x18\x04 \x01(\tR\x0esubscriberName\x12>\n" +
 	"\vconsistency\x18\x05 \x01(\v2\x1c.tidemark.v1.ReadConsistencyR\vconsistency\x12\x16\n" +
 	"\x06resume\x18\x06 \x01(\bR\x06resume\x12!\n" +
-	"\fheartbeat_ms\x18\a \x01(\rR\vheartbeatMs\"\x89\x02\n" +
+	"\fheartbeat_ms\x18\a \x01(\rR\vheartbeatMs\x12)\n" +
+	"\x10reports_position\x18\b \x01(\bR\x0freportsPosition\"\x89\x02\n" +
 	" CatchUpSubscribeToEventsResponse\x12<\n" +
 	"\astarted\x18\x01 \x01(\v2 .tidemark.v1.SubscriptionStartedH\x00R\astarted\x121\n" +
 	"\x06events\x18\x02 \x01(\v2\x17.tidemark.v1.EventBatchH\x00R\x06events\x124\n" +
@@ -1198,19 +1319,28 @@ const file_tidemark_v1_subscriptions_proto_rawDesc = "" +
 	"\x0eafter_position\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\rafterPosition\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x124\n" +
 	"\n" +
-	"removed_to\x18\x04 \x01(\v2\x15.tidemark.v1.PositionR\tremovedTo\"8\n" +
+	"removed_to\x18\x04 \x01(\v2\x15.tidemark.v1.PositionR\tremovedTo\"e\n" +
 	"\n" +
 	"EventBatch\x12*\n" +
-	"\x06events\x18\x01 \x03(\v2\x12.tidemark.v1.EventR\x06events\"X\n" +
+	"\x06events\x18\x01 \x03(\v2\x12.tidemark.v1.EventR\x06events\x12\x1e\n" +
+	"\bhas_more\x18\x02 \x01(\bH\x00R\ahasMore\x88\x01\x01B\v\n" +
+	"\t_has_more\"X\n" +
 	"\bCaughtUp\x121\n" +
 	"\bposition\x18\x01 \x01(\v2\x15.tidemark.v1.PositionR\bposition\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\">\n" +
 	"\tHeartbeat\x121\n" +
-	"\bposition\x18\x01 \x01(\v2\x15.tidemark.v1.PositionR\bposition\"\x8f\x01\n" +
+	"\bposition\x18\x01 \x01(\v2\x15.tidemark.v1.PositionR\bposition\"\x86\x02\n" +
 	"\x15CommitPositionRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12'\n" +
 	"\x0fsubscriber_name\x18\x02 \x01(\tR\x0esubscriberName\x121\n" +
-	"\bposition\x18\x03 \x01(\v2\x15.tidemark.v1.PositionR\bposition\"K\n" +
+	"\bposition\x18\x03 \x01(\v2\x15.tidemark.v1.PositionR\bposition\x12\x16\n" +
+	"\x06rewind\x18\x04 \x01(\bR\x06rewind\x128\n" +
+	"\afailure\x18\x05 \x01(\v2\x1e.tidemark.v1.SubscriberFailureR\afailure\x12#\n" +
+	"\rhas_recovered\x18\x06 \x01(\bR\fhasRecovered\"\x99\x01\n" +
+	"\x11SubscriberFailure\x12\x18\n" +
+	"\amessage\x18\x01 \x01(\tR\amessage\x121\n" +
+	"\bposition\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\bposition\x127\n" +
+	"\tfailed_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bfailedAt\"K\n" +
 	"\x16CommitPositionResponse\x121\n" +
 	"\bposition\x18\x01 \x01(\v2\x15.tidemark.v1.PositionR\bposition\"\xb3\x01\n" +
 	"\x15DeletePositionRequest\x12\x1a\n" +
@@ -1243,7 +1373,7 @@ const file_tidemark_v1_subscriptions_proto_rawDesc = "" +
 	"next_token\x18\x03 \x01(\fR\tnextToken\"C\n" +
 	"\x0eUnansweredNode\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x18\n" +
-	"\aproblem\x18\x02 \x01(\tR\aproblem\"\xa8\x04\n" +
+	"\aproblem\x18\x02 \x01(\tR\aproblem\"\xe2\x04\n" +
 	"\fSubscription\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12'\n" +
 	"\x0fsubscriber_name\x18\x02 \x01(\tR\x0esubscriberName\x12\x17\n" +
@@ -1263,7 +1393,8 @@ const file_tidemark_v1_subscriptions_proto_rawDesc = "" +
 	"\x05query\x18\f \x01(\v2\x12.tidemark.v1.QueryR\x05query\x12\x0e\n" +
 	"\x02id\x18\r \x01(\x04R\x02id\x12 \n" +
 	"\flag_is_exact\x18\x0e \x01(\bR\n" +
-	"lagIsExact2\xff\x03\n" +
+	"lagIsExact\x128\n" +
+	"\afailure\x18\x0f \x01(\v2\x1e.tidemark.v1.SubscriberFailureR\afailure2\xff\x03\n" +
 	"\rSubscriptions\x12y\n" +
 	"\x18CatchUpSubscribeToEvents\x12,.tidemark.v1.CatchUpSubscribeToEventsRequest\x1a-.tidemark.v1.CatchUpSubscribeToEventsResponse0\x01\x12Y\n" +
 	"\x0eCommitPosition\x12\".tidemark.v1.CommitPositionRequest\x1a#.tidemark.v1.CommitPositionResponse\x12b\n" +
@@ -1283,7 +1414,7 @@ func file_tidemark_v1_subscriptions_proto_rawDescGZIP() []byte {
 	return file_tidemark_v1_subscriptions_proto_rawDescData
 }
 
-var file_tidemark_v1_subscriptions_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_tidemark_v1_subscriptions_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_tidemark_v1_subscriptions_proto_goTypes = []any{
 	(*CatchUpSubscribeToEventsRequest)(nil),  // 0: tidemark.v1.CatchUpSubscribeToEventsRequest
 	(*CatchUpSubscribeToEventsResponse)(nil), // 1: tidemark.v1.CatchUpSubscribeToEventsResponse
@@ -1292,63 +1423,68 @@ var file_tidemark_v1_subscriptions_proto_goTypes = []any{
 	(*CaughtUp)(nil),                         // 4: tidemark.v1.CaughtUp
 	(*Heartbeat)(nil),                        // 5: tidemark.v1.Heartbeat
 	(*CommitPositionRequest)(nil),            // 6: tidemark.v1.CommitPositionRequest
-	(*CommitPositionResponse)(nil),           // 7: tidemark.v1.CommitPositionResponse
-	(*DeletePositionRequest)(nil),            // 8: tidemark.v1.DeletePositionRequest
-	(*DeletePositionResponse)(nil),           // 9: tidemark.v1.DeletePositionResponse
-	(*RewindPositionRequest)(nil),            // 10: tidemark.v1.RewindPositionRequest
-	(*RewindPositionResponse)(nil),           // 11: tidemark.v1.RewindPositionResponse
-	(*ListSubscriptionsRequest)(nil),         // 12: tidemark.v1.ListSubscriptionsRequest
-	(*ListSubscriptionsResponse)(nil),        // 13: tidemark.v1.ListSubscriptionsResponse
-	(*UnansweredNode)(nil),                   // 14: tidemark.v1.UnansweredNode
-	(*Subscription)(nil),                     // 15: tidemark.v1.Subscription
-	(*Query)(nil),                            // 16: tidemark.v1.Query
-	(*Position)(nil),                         // 17: tidemark.v1.Position
-	(*ReadConsistency)(nil),                  // 18: tidemark.v1.ReadConsistency
-	(*Event)(nil),                            // 19: tidemark.v1.Event
-	(*RetentionPreview)(nil),                 // 20: tidemark.v1.RetentionPreview
+	(*SubscriberFailure)(nil),                // 7: tidemark.v1.SubscriberFailure
+	(*CommitPositionResponse)(nil),           // 8: tidemark.v1.CommitPositionResponse
+	(*DeletePositionRequest)(nil),            // 9: tidemark.v1.DeletePositionRequest
+	(*DeletePositionResponse)(nil),           // 10: tidemark.v1.DeletePositionResponse
+	(*RewindPositionRequest)(nil),            // 11: tidemark.v1.RewindPositionRequest
+	(*RewindPositionResponse)(nil),           // 12: tidemark.v1.RewindPositionResponse
+	(*ListSubscriptionsRequest)(nil),         // 13: tidemark.v1.ListSubscriptionsRequest
+	(*ListSubscriptionsResponse)(nil),        // 14: tidemark.v1.ListSubscriptionsResponse
+	(*UnansweredNode)(nil),                   // 15: tidemark.v1.UnansweredNode
+	(*Subscription)(nil),                     // 16: tidemark.v1.Subscription
+	(*Query)(nil),                            // 17: tidemark.v1.Query
+	(*Position)(nil),                         // 18: tidemark.v1.Position
+	(*ReadConsistency)(nil),                  // 19: tidemark.v1.ReadConsistency
+	(*Event)(nil),                            // 20: tidemark.v1.Event
 	(*timestamppb.Timestamp)(nil),            // 21: google.protobuf.Timestamp
+	(*RetentionPreview)(nil),                 // 22: tidemark.v1.RetentionPreview
 }
 var file_tidemark_v1_subscriptions_proto_depIdxs = []int32{
-	16, // 0: tidemark.v1.CatchUpSubscribeToEventsRequest.query:type_name -> tidemark.v1.Query
-	17, // 1: tidemark.v1.CatchUpSubscribeToEventsRequest.after_position:type_name -> tidemark.v1.Position
-	18, // 2: tidemark.v1.CatchUpSubscribeToEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	17, // 0: tidemark.v1.CatchUpSubscribeToEventsRequest.query:type_name -> tidemark.v1.Query
+	18, // 1: tidemark.v1.CatchUpSubscribeToEventsRequest.after_position:type_name -> tidemark.v1.Position
+	19, // 2: tidemark.v1.CatchUpSubscribeToEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
 	2,  // 3: tidemark.v1.CatchUpSubscribeToEventsResponse.started:type_name -> tidemark.v1.SubscriptionStarted
 	3,  // 4: tidemark.v1.CatchUpSubscribeToEventsResponse.events:type_name -> tidemark.v1.EventBatch
 	4,  // 5: tidemark.v1.CatchUpSubscribeToEventsResponse.caught_up:type_name -> tidemark.v1.CaughtUp
 	5,  // 6: tidemark.v1.CatchUpSubscribeToEventsResponse.heartbeat:type_name -> tidemark.v1.Heartbeat
-	17, // 7: tidemark.v1.SubscriptionStarted.after_position:type_name -> tidemark.v1.Position
-	17, // 8: tidemark.v1.SubscriptionStarted.removed_to:type_name -> tidemark.v1.Position
-	19, // 9: tidemark.v1.EventBatch.events:type_name -> tidemark.v1.Event
-	17, // 10: tidemark.v1.CaughtUp.position:type_name -> tidemark.v1.Position
-	17, // 11: tidemark.v1.Heartbeat.position:type_name -> tidemark.v1.Position
-	17, // 12: tidemark.v1.CommitPositionRequest.position:type_name -> tidemark.v1.Position
-	17, // 13: tidemark.v1.CommitPositionResponse.position:type_name -> tidemark.v1.Position
-	20, // 14: tidemark.v1.DeletePositionResponse.removes:type_name -> tidemark.v1.RetentionPreview
-	17, // 15: tidemark.v1.RewindPositionRequest.after_position:type_name -> tidemark.v1.Position
-	21, // 16: tidemark.v1.RewindPositionRequest.since:type_name -> google.protobuf.Timestamp
-	17, // 17: tidemark.v1.RewindPositionResponse.position:type_name -> tidemark.v1.Position
-	15, // 18: tidemark.v1.ListSubscriptionsResponse.subscriptions:type_name -> tidemark.v1.Subscription
-	14, // 19: tidemark.v1.ListSubscriptionsResponse.unanswered:type_name -> tidemark.v1.UnansweredNode
-	21, // 20: tidemark.v1.Subscription.started_at:type_name -> google.protobuf.Timestamp
-	17, // 21: tidemark.v1.Subscription.position:type_name -> tidemark.v1.Position
-	17, // 22: tidemark.v1.Subscription.committed_position:type_name -> tidemark.v1.Position
-	21, // 23: tidemark.v1.Subscription.committed_at:type_name -> google.protobuf.Timestamp
-	16, // 24: tidemark.v1.Subscription.query:type_name -> tidemark.v1.Query
-	0,  // 25: tidemark.v1.Subscriptions.CatchUpSubscribeToEvents:input_type -> tidemark.v1.CatchUpSubscribeToEventsRequest
-	6,  // 26: tidemark.v1.Subscriptions.CommitPosition:input_type -> tidemark.v1.CommitPositionRequest
-	12, // 27: tidemark.v1.Subscriptions.ListSubscriptions:input_type -> tidemark.v1.ListSubscriptionsRequest
-	8,  // 28: tidemark.v1.Subscriptions.DeletePosition:input_type -> tidemark.v1.DeletePositionRequest
-	10, // 29: tidemark.v1.Subscriptions.RewindPosition:input_type -> tidemark.v1.RewindPositionRequest
-	1,  // 30: tidemark.v1.Subscriptions.CatchUpSubscribeToEvents:output_type -> tidemark.v1.CatchUpSubscribeToEventsResponse
-	7,  // 31: tidemark.v1.Subscriptions.CommitPosition:output_type -> tidemark.v1.CommitPositionResponse
-	13, // 32: tidemark.v1.Subscriptions.ListSubscriptions:output_type -> tidemark.v1.ListSubscriptionsResponse
-	9,  // 33: tidemark.v1.Subscriptions.DeletePosition:output_type -> tidemark.v1.DeletePositionResponse
-	11, // 34: tidemark.v1.Subscriptions.RewindPosition:output_type -> tidemark.v1.RewindPositionResponse
-	30, // [30:35] is the sub-list for method output_type
-	25, // [25:30] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	18, // 7: tidemark.v1.SubscriptionStarted.after_position:type_name -> tidemark.v1.Position
+	18, // 8: tidemark.v1.SubscriptionStarted.removed_to:type_name -> tidemark.v1.Position
+	20, // 9: tidemark.v1.EventBatch.events:type_name -> tidemark.v1.Event
+	18, // 10: tidemark.v1.CaughtUp.position:type_name -> tidemark.v1.Position
+	18, // 11: tidemark.v1.Heartbeat.position:type_name -> tidemark.v1.Position
+	18, // 12: tidemark.v1.CommitPositionRequest.position:type_name -> tidemark.v1.Position
+	7,  // 13: tidemark.v1.CommitPositionRequest.failure:type_name -> tidemark.v1.SubscriberFailure
+	18, // 14: tidemark.v1.SubscriberFailure.position:type_name -> tidemark.v1.Position
+	21, // 15: tidemark.v1.SubscriberFailure.failed_at:type_name -> google.protobuf.Timestamp
+	18, // 16: tidemark.v1.CommitPositionResponse.position:type_name -> tidemark.v1.Position
+	22, // 17: tidemark.v1.DeletePositionResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	18, // 18: tidemark.v1.RewindPositionRequest.after_position:type_name -> tidemark.v1.Position
+	21, // 19: tidemark.v1.RewindPositionRequest.since:type_name -> google.protobuf.Timestamp
+	18, // 20: tidemark.v1.RewindPositionResponse.position:type_name -> tidemark.v1.Position
+	16, // 21: tidemark.v1.ListSubscriptionsResponse.subscriptions:type_name -> tidemark.v1.Subscription
+	15, // 22: tidemark.v1.ListSubscriptionsResponse.unanswered:type_name -> tidemark.v1.UnansweredNode
+	21, // 23: tidemark.v1.Subscription.started_at:type_name -> google.protobuf.Timestamp
+	18, // 24: tidemark.v1.Subscription.position:type_name -> tidemark.v1.Position
+	18, // 25: tidemark.v1.Subscription.committed_position:type_name -> tidemark.v1.Position
+	21, // 26: tidemark.v1.Subscription.committed_at:type_name -> google.protobuf.Timestamp
+	17, // 27: tidemark.v1.Subscription.query:type_name -> tidemark.v1.Query
+	7,  // 28: tidemark.v1.Subscription.failure:type_name -> tidemark.v1.SubscriberFailure
+	0,  // 29: tidemark.v1.Subscriptions.CatchUpSubscribeToEvents:input_type -> tidemark.v1.CatchUpSubscribeToEventsRequest
+	6,  // 30: tidemark.v1.Subscriptions.CommitPosition:input_type -> tidemark.v1.CommitPositionRequest
+	13, // 31: tidemark.v1.Subscriptions.ListSubscriptions:input_type -> tidemark.v1.ListSubscriptionsRequest
+	9,  // 32: tidemark.v1.Subscriptions.DeletePosition:input_type -> tidemark.v1.DeletePositionRequest
+	11, // 33: tidemark.v1.Subscriptions.RewindPosition:input_type -> tidemark.v1.RewindPositionRequest
+	1,  // 34: tidemark.v1.Subscriptions.CatchUpSubscribeToEvents:output_type -> tidemark.v1.CatchUpSubscribeToEventsResponse
+	8,  // 35: tidemark.v1.Subscriptions.CommitPosition:output_type -> tidemark.v1.CommitPositionResponse
+	14, // 36: tidemark.v1.Subscriptions.ListSubscriptions:output_type -> tidemark.v1.ListSubscriptionsResponse
+	10, // 37: tidemark.v1.Subscriptions.DeletePosition:output_type -> tidemark.v1.DeletePositionResponse
+	12, // 38: tidemark.v1.Subscriptions.RewindPosition:output_type -> tidemark.v1.RewindPositionResponse
+	34, // [34:39] is the sub-list for method output_type
+	29, // [29:34] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_subscriptions_proto_init() }
@@ -1365,7 +1501,8 @@ func file_tidemark_v1_subscriptions_proto_init() {
 		(*CatchUpSubscribeToEventsResponse_CaughtUp)(nil),
 		(*CatchUpSubscribeToEventsResponse_Heartbeat)(nil),
 	}
-	file_tidemark_v1_subscriptions_proto_msgTypes[8].OneofWrappers = []any{
+	file_tidemark_v1_subscriptions_proto_msgTypes[3].OneofWrappers = []any{}
+	file_tidemark_v1_subscriptions_proto_msgTypes[9].OneofWrappers = []any{
 		(*DeletePositionRequest_SubscriberName)(nil),
 		(*DeletePositionRequest_Relay)(nil),
 		(*DeletePositionRequest_Source)(nil),
@@ -1376,7 +1513,7 @@ func file_tidemark_v1_subscriptions_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_subscriptions_proto_rawDesc), len(file_tidemark_v1_subscriptions_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -35,7 +35,7 @@ type SubscriptionsClient interface {
 	// Streams all matching events after a position, in position order, and then new events. The stream ends only with an
 	// error. To resume, subscribe on any node after the last position that you received.
 	CatchUpSubscribeToEvents(ctx context.Context, in *CatchUpSubscribeToEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CatchUpSubscribeToEventsResponse], error)
-	// Stores a subscriber's position. An earlier position than the stored one changes nothing.
+	// Stores a subscriber's position. An earlier position than the stored one is ignored, unless `rewind` is set.
 	CommitPosition(ctx context.Context, in *CommitPositionRequest, opts ...grpc.CallOption) (*CommitPositionResponse, error)
 	// Lists the subscriptions of all nodes with their lag, and the stored positions.
 	ListSubscriptions(ctx context.Context, in *ListSubscriptionsRequest, opts ...grpc.CallOption) (*ListSubscriptionsResponse, error)
@@ -121,7 +121,7 @@ type SubscriptionsServer interface {
 	// Streams all matching events after a position, in position order, and then new events. The stream ends only with an
 	// error. To resume, subscribe on any node after the last position that you received.
 	CatchUpSubscribeToEvents(*CatchUpSubscribeToEventsRequest, grpc.ServerStreamingServer[CatchUpSubscribeToEventsResponse]) error
-	// Stores a subscriber's position. An earlier position than the stored one changes nothing.
+	// Stores a subscriber's position. An earlier position than the stored one is ignored, unless `rewind` is set.
 	CommitPosition(context.Context, *CommitPositionRequest) (*CommitPositionResponse, error)
 	// Lists the subscriptions of all nodes with their lag, and the stored positions.
 	ListSubscriptions(context.Context, *ListSubscriptionsRequest) (*ListSubscriptionsResponse, error)

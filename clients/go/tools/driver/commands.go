@@ -21,7 +21,10 @@ type command struct {
 		Position uint64 `json:",string"`
 	}
 	Key         *string
-	TimeoutMs   int `json:"timeout_ms"`
+	Fingerprint *string
+	Containing  string
+	ChangeQuery bool `json:"change_query"`
+	TimeoutMs   int  `json:"timeout_ms"`
 	Query       writtenQuery
 	From, After *tidemark.Position
 	Count       int
@@ -49,7 +52,9 @@ func (r refusal) Error() string { return string(r) }
 func (d *driver) run(ctx context.Context, l line) (object, error) {
 	switch l.Do {
 	case "connect":
-		client, err := tidemark.Connect(ctx, l.Options.options(l.Addresses))
+		options := l.Options.options(l.Addresses)
+		options.Logger = d.warnings.logger()
+		client, err := tidemark.Connect(ctx, options)
 		if err == nil {
 			d.clients.values.Store(l.ID, client)
 		}
@@ -79,6 +84,8 @@ func (d *driver) run(ctx context.Context, l line) (object, error) {
 		return object{"position": subscription.Position()}, subscription.Commit(ctx)
 	case "work":
 		return d.work(ctx, l)
+	case "warnings":
+		return object{"count": d.warnings.count(l.Containing)}, nil
 	case "stop", "cancel":
 		if subscription, ok := d.subscriptions.get(l.Of); ok && l.Do == "stop" {
 			return nil, subscription.Close()
@@ -152,6 +159,9 @@ func (d *driver) decide(ctx context.Context, l line) (object, error) {
 	if l.Key != nil {
 		options = append(options, tidemark.IdempotencyKey(*l.Key))
 	}
+	if l.Fingerprint != nil {
+		options = append(options, tidemark.Fingerprint(*l.Fingerprint))
+	}
 	if l.AttemptsMax != nil {
 		options = append(options, tidemark.MaxAttempts(*l.AttemptsMax))
 	}
@@ -198,7 +208,7 @@ func (d *driver) next(ctx context.Context, l line) (object, error) {
 }
 
 func (d *driver) work(ctx context.Context, l line) (object, error) {
-	options := tidemark.WorkerOptions{Create: l.Create.group(), Concurrency: l.Concurrency, Grace: ms(l.GraceMs)}
+	options := tidemark.WorkerOptions{Create: l.Create.group(), ChangeQuery: l.ChangeQuery, Concurrency: l.Concurrency, Grace: ms(l.GraceMs)}
 	s, err := d.clients.must(l.Client).Worker(l.Boundary, l.Group, options).Run(ctx, func(ctx context.Context, work tidemark.Work) error {
 		answer, err := d.ask(ctx, l.ID, object{"attempt": work.Attempt, "event": shownEvent(work.Event)})
 		if answer.Fail != nil {

@@ -52,6 +52,7 @@ type driver struct {
 	unknown       registry[*tidemark.OutcomeUnknownError]
 	running       registry[context.CancelFunc]
 	replies       registry[chan line]
+	warnings      warnings
 	lastCall      atomic.Int64
 	output        sync.Mutex
 }

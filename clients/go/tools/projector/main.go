@@ -1,4 +1,5 @@
-// Projector is the program that scripts/check-projections.py kills and measures: projector MODE FILE.
+// Projector is the program that scripts/check-projections.py kills and measures: projector MODE TARGET.
+// The target is a file of SQLite, or a postgresql:// URL.
 package main
 
 import (
@@ -7,9 +8,12 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
 	_ "github.com/mattn/go-sqlite3"
 
 	"tidemark"
@@ -30,19 +34,21 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, mode, file string) error {
+func run(ctx context.Context, mode, target string) error {
 	client, err := tidemark.Connect(ctx, tidemark.FromEnvironment())
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	// As durable as in the other languages, whatever this driver's default is.
-	db, err := sql.Open("sqlite3", file+"?_busy_timeout=60000&_synchronous=FULL")
+	db, err := open(target)
 	if err != nil {
 		return err
 	}
 	defer db.Close()
 	store, err := sqlstore.New(ctx, db)
+	for ; mode == "run" && sqlstore.IsTransient(err); store, err = sqlstore.New(ctx, db) {
+		time.Sleep(100 * time.Millisecond)
+	}
 	if err != nil {
 		return err
 	}
@@ -72,9 +78,23 @@ func run(ctx context.Context, mode, file string) error {
 	return err
 }
 
+func open(target string) (*sql.DB, error) {
+	if !strings.HasPrefix(target, "postgresql://") {
+		// As durable as in the other languages, whatever this driver's default is.
+		return sql.Open("sqlite3", target+"?_busy_timeout=60000&_synchronous=FULL")
+	}
+	config, err := pgx.ParseConfig(target)
+	if err != nil {
+		return nil, err
+	}
+	// The target may be PgBouncer.
+	config.DefaultQueryExecMode = pgx.QueryExecModeExec
+	return stdlib.OpenDB(*config), nil
+}
+
 func apply(ctx context.Context, tx sqlstore.Tx, batch []tidemark.Decoded[paid]) error {
-	add, err := tx.PrepareContext(ctx, `INSERT INTO totals VALUES ($1, 1, $2, $2) ON CONFLICT DO UPDATE
-		SET events = events + 1, total = total + excluded.total, digest = (digest * 31 + excluded.total) % 1000000007`)
+	add, err := tx.PrepareContext(ctx, `INSERT INTO totals VALUES ($1, 1, $2, $2) ON CONFLICT (account) DO UPDATE
+		SET events = totals.events + 1, total = totals.total + excluded.total, digest = (totals.digest * 31 + excluded.total) % 1000000007`)
 	if err != nil {
 		return err
 	}
