@@ -1,5 +1,7 @@
 //! `tidemark group`: manages consumer groups and their parked events.
 
+mod changes;
+
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
@@ -7,10 +9,10 @@ use serde_json::{json, value::RawValue};
 use tidemark_client::{Client, Error};
 use tidemark_proto::{
     ApiError,
+    text::groups,
     v1::{
-        ChangeGroupRequest, CreateGroupRequest, DeleteGroupRequest, Group, GroupDefinition,
-        ListParkedRequest, ParkedEvent, Position, PurgeParkedRequest, ReplayParkedRequest,
-        ReplayParkedResponse, RewindGroupRequest,
+        CreateGroupRequest, DeleteGroupRequest, Group, GroupDefinition, ListParkedRequest, ParkedEvent,
+        Position, PurgeParkedRequest, ReplayParkedRequest, ReplayParkedResponse, RewindGroupRequest,
     },
 };
 
@@ -43,13 +45,10 @@ pub enum GroupCommand {
     },
     /// Shows a group's definition, progress and connected consumers.
     Show(Name),
-    /// Changes a group's settings; its consumers reconnect. The query and the order cannot change.
-    Change {
-        #[command(flatten)]
-        name: Name,
-        #[command(flatten)]
-        settings: Settings,
-    },
+    /// Changes a group's settings or its query, and keeps its progress. Its consumers reconnect. The order cannot change.
+    Change(Box<changes::ChangeArgs>),
+    /// Gives up a group's backlog: these events are not delivered. Without --yes, it only counts them.
+    Skip(changes::SkipArgs),
     /// Delivers a group's events again, including those that were settled or parked.
     Rewind {
         #[command(flatten)]
@@ -135,27 +134,6 @@ pub struct CreateArgs {
     loss: Loss,
 }
 
-/// The settings to change. The others stay.
-#[derive(Args, Debug)]
-#[group(required = true)]
-pub struct Settings {
-    /// How long a consumer has to settle an event before it is redelivered.
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
-    ack_timeout: Option<Duration>,
-    /// An event is parked after this many failed deliveries.
-    #[arg(long, value_name = "DELIVERIES", value_parser = clap::value_parser!(u32).range(1..))]
-    max_attempts: Option<u32>,
-    /// The delay after the first failed delivery; it doubles after each further failure.
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
-    shortest_backoff: Option<Duration>,
-    /// The maximum delay between deliveries.
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
-    longest_backoff: Option<Duration>,
-    /// Maximum number of events that are delivered but not settled, or wait for redelivery.
-    #[arg(long, value_name = "EVENTS", value_parser = clap::value_parser!(u32).range(1..))]
-    max_in_flight: Option<u32>,
-}
-
 /// Some of the parked events.
 #[derive(Args, Debug)]
 pub struct ParkedRange {
@@ -219,19 +197,8 @@ pub async fn run(client: &Client, command: GroupCommand, output: Output) -> Resu
             let group = client.get_group(&name.boundary, &name.name).await;
             show(&group.map_err(|error| name.explain(error))?, output)
         }
-        GroupCommand::Change { name, settings } => {
-            let ms = |time: Option<Duration>| time.unwrap_or_default().as_millis() as u64;
-            let request = ChangeGroupRequest {
-                boundary: name.boundary.clone(),
-                name: name.name.clone(),
-                ack_timeout_ms: ms(settings.ack_timeout),
-                max_attempts: settings.max_attempts.unwrap_or(0),
-                shortest_backoff_ms: ms(settings.shortest_backoff),
-                longest_backoff_ms: ms(settings.longest_backoff),
-                max_in_flight: settings.max_in_flight.unwrap_or(0),
-            };
-            show(&client.change_group(request).await.map_err(|error| name.explain(error))?, output)
-        }
+        GroupCommand::Change(args) => changes::change(client, *args, output).await,
+        GroupCommand::Skip(args) => changes::skip(client, args, output).await,
         GroupCommand::Rewind { name, target } => {
             let (after_position, since) = target.fields();
             let request = RewindGroupRequest {
@@ -348,7 +315,7 @@ fn warn_of_start_time(group: &Group, rewound_to_ms: Option<u64>) {
     let since_ms = definition(group).query.as_ref().and_then(time_span::since_ms);
     if let Some(since_ms) = since_ms.filter(|since_ms| rewound_to_ms < Some(*since_ms)) {
         warn(format!(
-            "the group's query begins at {}, so it cannot deliver earlier events; for those, create another group with --all",
+            "the group's query begins at {}, so it cannot deliver earlier events; for those, first run `tidemark group change --query`",
             moment(since_ms)
         ));
     }
@@ -452,7 +419,8 @@ fn show(group: &Group, output: Output) -> Result<(), CliError> {
             grouped(consumer.in_flight),
         ]);
     }
-    table.print(&output)
+    table.print(&output)?;
+    groups::differences(group).try_for_each(|text| output.line(output.paint(Tone::Warning, text)))
 }
 
 fn parked_row(parked: &ParkedEvent) -> [String; 6] {
@@ -516,7 +484,7 @@ fn as_json(group: &Group) -> serde_json::Value {
         "delivered": group.delivered,
         "redelivered": group.redelivered,
         "consumers": consumers
-            .map(|one| json!({"name": one.name, "node_id": one.node_id, "in_flight": one.in_flight}))
+            .map(|one| json!({"name": one.name, "node_id": one.node_id, "in_flight": one.in_flight, "difference": one.difference}))
             .collect::<Vec<_>>(),
     })
 }

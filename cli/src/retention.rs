@@ -165,7 +165,7 @@ pub fn report(
     output.result(&json, format!("{text}; retention may now remove {}", retention::removal(&removes)))
 }
 
-fn preview_json(preview: &RetentionPreview) -> Value {
+pub(crate) fn preview_json(preview: &RetentionPreview) -> Value {
     let RetentionPreview { events, bytes, is_exact, undelivered, has_conditions, clock_ms } = preview;
     json!({
         "events": events, "bytes": bytes, "is_exact": is_exact, "undelivered": undelivered,

@@ -88,6 +88,7 @@ pub async fn run(client: &Client, mut args: SubscribeArgs, output: Output) -> Re
         consistency: Some(args.consistency.into()),
         resume: args.resume,
         heartbeat_ms: 0,
+        ..Default::default()
     });
     let limit = args.limit.unwrap_or(u64::MAX);
     let mut printing =

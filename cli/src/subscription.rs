@@ -3,6 +3,7 @@
 use clap::Subcommand;
 use serde_json::json;
 use tidemark_client::Client;
+use tidemark_proto::text::{health, times::timestamp};
 use tidemark_proto::v1::{
     DeletePositionRequest, ListSubscriptionsResponse, RewindPositionRequest, Subscription,
     delete_position_request::Owner,
@@ -97,6 +98,10 @@ fn list(found: &ListSubscriptionsResponse, output: Output) -> Result<(), CliErro
     } else {
         table(&found.subscriptions).print(&output)?;
     }
+    for problem in found.subscriptions.iter().filter_map(health::subscriber_failure) {
+        output.line(output.paint(Tone::Warning, &problem.what))?;
+        output.line(format!("  {}", problem.next))?;
+    }
     found.unanswered.iter().try_for_each(|node| {
         let text = format!(
             "node {} did not answer, so its subscriptions are not shown: {}",
@@ -141,5 +146,10 @@ fn as_json(one: &Subscription) -> serde_json::Value {
         "lag_ms": one.lag_ms,
         "lag_is_exact": one.lag_is_exact,
         "events_sent": one.events_sent,
+        "failure": one.failure.as_ref().map(|failure| json!({
+            "message": failure.message,
+            "position": position(failure.position.as_ref()),
+            "failed_at": failure.failed_at.as_ref().map(timestamp),
+        })),
     })
 }

@@ -160,7 +160,12 @@ impl Client {
         subscriber_name: String,
         position: v1::Position,
     ) -> Result<v1::Position, Error> {
-        let request = v1::CommitPositionRequest { boundary, subscriber_name, position: Some(position) };
+        let request = v1::CommitPositionRequest {
+            boundary,
+            subscriber_name,
+            position: Some(position),
+            ..Default::default()
+        };
         let answer = self
             .call(self.timeouts(), &request, |channel, request| async move {
                 SubscriptionsClient::new(channel).commit_position(within(incarnation, request)).await

@@ -96,6 +96,11 @@ groups:
         for: 5m
         annotations:
           summary: A named subscriber is disconnected or slow, and more than an hour behind. Silence this for a retired name.
+      - alert: TidemarkSubscriberFailed
+        expr: max without (instance) (tidemark_subscriber_failed) == 1
+        for: 1m
+        annotations:
+          summary: A projection has failed. `tidemark subscription list` shows the error and its position.
       - alert: TidemarkRelayBehind
         expr: max without (instance) (tidemark_relay_backlog_age_seconds) > 300
         for: 5m

@@ -31,7 +31,10 @@ pub enum ApiError {
         why: String,
     },
     /// The idempotency key was used with another request within its retention; nothing was written.
-    #[error("the idempotency key was used with another request: choose a new key for a new request")]
+    #[error(
+        "the idempotency key was used with another request, and that one is stored: if this is a repeat, do not send it \
+         under a new key; otherwise give each request its own"
+    )]
     IdempotencyKeyReused,
     /// A fact that the save was based on has changed; nothing was written. Read again and decide again.
     #[error("observation {observation_index} no longer holds: {}", conflict(.expected, .actual))]

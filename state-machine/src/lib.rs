@@ -58,7 +58,7 @@ pub use consumer_group::{Group, GroupDefinition, GroupLife, GroupProgress};
 pub use context::{CheckedHistory, Observation, ObservationKind, WriteContext};
 pub use digest::StateDigest;
 pub use fault::Fault;
-pub use idempotency::RecordedSave;
+pub use idempotency::{Fingerprint, RecordedSave};
 pub use index::{IndexDefinition, IndexField, ValueType};
 pub use lease::{Fence, Holder, Lease, LeaseName};
 pub use outcome::{

@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use prost::Message;
 use tidemark_proto::record;
-use tidemark_storage::{BoundaryHash, Direction, Position, Read, tables};
+use tidemark_storage::{BoundaryHash, Direction, Overlay, Position, Read, tables};
 
 use crate::{
     context::{position_from_record, position_to_record},
@@ -74,20 +74,50 @@ pub struct CommittedPosition {
     pub committed_at_ms: u64,
 }
 
+/// Why a subscriber makes no progress.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SubscriberFailure {
+    /// At most [`REASON_BYTES_MAX`](crate::consumer_group::REASON_BYTES_MAX) bytes.
+    pub message: String,
+    /// The event that it could not handle, if one is the cause.
+    pub position: Option<Position>,
+    /// Milliseconds of the replicated clock. Apply sets it.
+    pub failed_at_ms: u64,
+}
+
+impl SubscriberFailure {
+    pub(crate) fn to_record(&self) -> record::SubscriberFailure {
+        record::SubscriberFailure {
+            message: self.message.clone(),
+            position: self.position.map(position_to_record),
+            failed_at_ms: self.failed_at_ms,
+        }
+    }
+
+    pub(crate) fn from_record(failure: record::SubscriberFailure) -> Self {
+        let record::SubscriberFailure { message, position, failed_at_ms } = failure;
+        Self { message, position: position.map(position_from_record), failed_at_ms }
+    }
+}
+
 impl CommittedPosition {
-    pub(crate) fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self, failure: Option<&SubscriberFailure>) -> Bytes {
         let row = record::CommittedPositionRow {
             position: Some(position_to_record(self.position)),
             committed_at_ms: self.committed_at_ms,
+            failure: failure.map(SubscriberFailure::to_record),
         };
         row.encode_to_vec().into()
     }
 
-    fn decode(physical: &[u8], value: &[u8]) -> Result<Self, Fault> {
+    fn decode(physical: &[u8], value: &[u8]) -> Result<(Self, Option<SubscriberFailure>), Fault> {
         let corrupt = |source| Fault::CorruptRow { table: "positions", key: physical.to_vec(), source };
         let row = record::CommittedPositionRow::decode(value).map_err(|source| corrupt(Some(source)))?;
         let position = place_from_record(row.position).map_err(|_| corrupt(None))?;
-        Ok(Self { position, committed_at_ms: row.committed_at_ms })
+        Ok((
+            Self { position, committed_at_ms: row.committed_at_ms },
+            row.failure.map(SubscriberFailure::from_record),
+        ))
     }
 }
 
@@ -96,6 +126,11 @@ pub(crate) fn is_intact(physical: &[u8], value: &[u8]) -> bool {
     let reader = tables::parse_position_key(physical).ok();
     let reader = reader.and_then(|(_, kind, name)| PositionReader::new(kind.into(), name.to_owned()).ok());
     reader.is_some() && CommittedPosition::decode(physical, value).is_ok()
+}
+
+/// Whether a row of the table has a failure, which needs feature level 20.
+pub(crate) fn has_failure(physical: &[u8], value: &[u8]) -> bool {
+    CommittedPosition::decode(physical, value).is_ok_and(|(_, failure)| failure.is_some())
 }
 
 /// Whether the row with this key is of a subscriber.
@@ -110,8 +145,28 @@ pub fn committed(
     boundary: BoundaryHash,
     reader: &PositionReader,
 ) -> Result<Option<CommittedPosition>, Fault> {
+    Ok(stored(source, boundary, reader)?.map(|(committed, _)| committed))
+}
+
+/// As [`committed`], with the failure that the reader has reported last, unless it has recovered.
+pub fn stored(
+    source: &(impl Read + ?Sized),
+    boundary: BoundaryHash,
+    reader: &PositionReader,
+) -> Result<Option<(CommittedPosition, Option<SubscriberFailure>)>, Fault> {
     let physical = reader.key(boundary);
     source.get(&physical)?.map(|row| CommittedPosition::decode(&physical, &row)).transpose()
+}
+
+/// Empties the messages of all failures in `boundary`: each may quote any event.
+pub(crate) fn erase_failures(overlay: &mut Overlay<'_>, boundary: BoundaryHash) -> Result<(), Fault> {
+    for (reader, _) in all_committed(overlay, boundary)? {
+        if let Some((committed, Some(mut failure))) = stored(overlay, boundary, &reader)? {
+            failure.message.clear();
+            overlay.put(reader.key(boundary), committed.encode(Some(&failure)));
+        }
+    }
+    Ok(())
 }
 
 /// What all readers of `boundary` have committed, ascending by kind and name.
@@ -135,7 +190,7 @@ pub(crate) fn first_committed(
         let read = || {
             let (_, kind, name) = tables::parse_position_key(physical)?;
             let reader = PositionReader::new(kind.into(), name.to_owned()).map_err(|_| corrupt())?;
-            Ok((reader, CommittedPosition::decode(physical, value)?))
+            Ok((reader, CommittedPosition::decode(physical, value)?.0))
         };
         match read() {
             Ok(row) => {

@@ -29,7 +29,7 @@ use crate::{
 pub use verdict::{Health, LAG_ENTRIES, Verdict, verdict};
 
 /// The status must not wait for a cluster that is losing its quorum.
-const RETENTION_TIMEOUT: Duration = Duration::from_secs(2);
+const LISTS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Shows and changes the members of the cluster.
 #[derive(Subcommand, Debug)]
@@ -90,9 +90,23 @@ async fn status(client: &Client, output: Output) -> Result<(), CliError> {
         return Err(CliError::Client(tidemark_proto::ApiError::PermissionDenied { what }.into()));
     }
     let verdict = verdict(info);
-    let mut problems = Vec::new();
+    let (mut problems, mut failures) = (Vec::new(), Vec::new());
     if verdict.health != Health::Down {
-        problems = match tokio::time::timeout(RETENTION_TIMEOUT, retention::problems(client)).await {
+        let (of_retention, subscribers) = tokio::join!(
+            tokio::time::timeout(LISTS_TIMEOUT, retention::problems(client)),
+            tokio::time::timeout(LISTS_TIMEOUT, client.list_subscriptions(""))
+        );
+        failures = match subscribers {
+            Ok(Ok(found)) => found.subscriptions.iter().filter_map(health::subscriber_failure).collect(),
+            Ok(Err(_)) | Err(_) => {
+                vec![Problem::new(
+                    Severity::Warning,
+                    "subscribers were not checked",
+                    "Run `tidemark subscription list`.",
+                )]
+            }
+        };
+        problems = match of_retention {
             Ok(Ok(problems)) => problems,
             Ok(Err(_)) | Err(_) => {
                 vec!["retention was not checked, because the boundaries could not be listed".to_owned()]
@@ -103,6 +117,7 @@ async fn status(client: &Client, output: Output) -> Result<(), CliError> {
         Form::Json => {
             let mut json = status_json(info, &verdict);
             json["retention_problems"] = problems.into();
+            json["subscriber_problems"] = failures.into_iter().map(|failure| failure.what).collect();
             json["scrub"] = json!({"wanted": info.scrub_wanted, "finished": info.scrub_finished, "progress": progress(info)});
             output.json(&json)?;
         }
@@ -110,7 +125,7 @@ async fn status(client: &Client, output: Output) -> Result<(), CliError> {
             status_table(info).print(&output)?;
             output.line(format!("cluster identity: {}", identity(info)))?;
             let found = verdict::problems(info);
-            for problem in &found {
+            for problem in found.iter().chain(&failures) {
                 let tone = if problem.severity == Severity::Outage { Tone::Bad } else { Tone::Warning };
                 output.line(output.paint(tone, &problem.what))?;
                 output.line(format!("  {}", next_step(problem)))?;

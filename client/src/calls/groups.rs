@@ -73,6 +73,35 @@ impl Client {
         Ok(answer.await?.group.unwrap_or_default())
     }
 
+    /// Changes the query of a group for the events that it has not passed yet. Its consumers reconnect.
+    ///
+    /// # Errors
+    /// As [`change_group`](Self::change_group); [`ApiError::InvalidRequest`](crate::ApiError::InvalidRequest) for `confirm` if that
+    /// would drop events of the backlog.
+    pub async fn change_group_query(
+        &self,
+        request: v1::ChangeGroupQueryRequest,
+    ) -> Result<v1::ChangeGroupQueryResponse, Error> {
+        self.call(self.timeouts(), &request, |channel, request| async move {
+            GroupsClient::new(channel).change_group_query(request).await
+        })
+        .await
+    }
+
+    /// Counts the backlog of a group. With `confirm`, these events are never delivered.
+    ///
+    /// # Errors
+    /// As [`change_group`](Self::change_group).
+    pub async fn skip_backlog(
+        &self,
+        request: v1::SkipBacklogRequest,
+    ) -> Result<v1::SkipBacklogResponse, Error> {
+        self.call(self.timeouts(), &request, |channel, request| async move {
+            GroupsClient::new(channel).skip_backlog(request).await
+        })
+        .await
+    }
+
     /// Delivers a group's events again, after a position or since a time.
     ///
     /// # Errors

@@ -187,6 +187,7 @@ impl Client {
             boundary: boundary.into(),
             idempotency_key: idempotency_key.into(),
             consistency: None,
+            ..Default::default()
         };
         let answer =
             self.event_store(

@@ -11,7 +11,7 @@ use tidemark_proto::{
     },
     v1::{
         self, BoundaryState, boundaries_client::BoundariesClient, cluster_client::ClusterClient,
-        groups_client::GroupsClient, leases_client::LeasesClient,
+        groups_client::GroupsClient, leases_client::LeasesClient, subscriptions_client::SubscriptionsClient,
     },
 };
 
@@ -102,7 +102,11 @@ async fn health(visit: &Visit) -> Markup {
         v1::ListLeasesRequest { count: WATCHED_MAX, consistency: visit::local(), ..Default::default() };
     let all =
         v1::ListBoundariesRequest { count: WATCHED_MAX, consistency: visit::local(), ..Default::default() };
-    let (node, cluster, groups, leases, all) = tokio::join!(
+    let subscribers = v1::ListSubscriptionsRequest { count: WATCHED_MAX, ..Default::default() };
+    let subscribers =
+        visit.has_leader().then(|| call!(visit, SubscriptionsClient.list_subscriptions, subscribers));
+    let (subscribers, node, cluster, groups, leases, all) = tokio::join!(
+        futures::future::OptionFuture::from(subscribers),
         call!(visit, ClusterClient.get_node_state, v1::GetNodeStateRequest { check_schedule: true }),
         call!(visit, ClusterClient.get_cluster_info, v1::GetClusterInfoRequest {}),
         call!(visit, GroupsClient.list_groups, groups),
@@ -113,6 +117,7 @@ async fn health(visit: &Visit) -> Markup {
     found.extend(cluster.iter().flat_map(|cluster| problems::of_cluster(cluster, visit.node.wall_clock_ms)));
     found.extend(node.iter().filter_map(problems::of_schedule));
     found.extend(groups.iter().flat_map(|page| problems::of_groups(&page.groups)));
+    found.extend(subscribers.iter().flatten().flat_map(|page| problems::of_subscribers(&page.subscriptions)));
     found.extend(leases.iter().flat_map(|page| problems::of_relays(&page.leases)));
     found.extend(
         all.iter().flat_map(|page| problems::of_retention(&page.boundaries, visit.node.wall_clock_ms)),
@@ -127,6 +132,9 @@ async fn health(visit: &Visit) -> Markup {
         unchecked("Scheduled events", &node, |_| true, ""),
         unchecked("Some boundaries", &all, |page| page.next_name.is_empty(), "there are too many"),
         unchecked("Some groups", &groups, |page| page.next_name.is_empty(), "there are too many"),
+        subscribers.and_then(|page| {
+            unchecked("Some subscribers", &page, |page| page.next_token.is_empty(), "there are too many")
+        }),
         unchecked("Some relays", &leases, |page| page.next_token.is_empty(), "there are too many"),
     ];
     let is_well = found.is_empty() && visit.has_leader() && unchecked.iter().all(Option::is_none);

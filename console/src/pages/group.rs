@@ -15,6 +15,7 @@ use crate::{
     parts::{
         event_row, form,
         layout::{Answer, Page},
+        problems,
         shell_command::Same,
         table::{Table, cells, pager},
         time,
@@ -50,7 +51,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
         section #parked data-refresh {
             h2 { "Parked events" } (failure::part(visit, parked, |page| parked_events(visit, &page, group.parked)))
         }
-        section #consumers data-refresh { h2 { "Consumers" } (CONSUMERS.of(group.consumers.iter().map(consumer), none)) }
+        section #consumers data-refresh { h2 { "Consumers" } (problems::list(problems::of_consumers(&group))) (CONSUMERS.of(group.consumers.iter().map(consumer), none)) }
         section { h2 { "Definition" } (definition(&group)) }
     };
     let same = Same::new("group show", "Groups/GetGroup", json!({"boundary": boundary, "name": name}))

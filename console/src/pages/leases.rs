@@ -66,6 +66,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
             @match subscriptions {
                 None => p.empty { "This list needs a leader." },
                 Some(page) => (failure::part(visit, page, |page| html! {
+                    (problems::list(problems::of_subscribers(&page.subscriptions)))
                     (SUBSCRIBERS.of(page.subscriptions.iter().map(subscriber), "Nobody is subscribed."))
                     @for node in &page.unanswered {
                         p.muted { "Those of node " (node.node_id) " are missing: " (node.problem) }
@@ -122,7 +123,7 @@ fn lease(lease: &v1::Lease) -> [Markup; 6] {
 
 fn subscriber(one: &v1::Subscription) -> [Markup; 5] {
     cells![
-        { @if one.subscriber_name.is_empty() { "without a name" } (one.subscriber_name) },
+        { @if one.subscriber_name.is_empty() { "without a name" } (one.subscriber_name) @if one.failure.is_some() { " " span.badge.warn { "failed" } } },
         { a data-row href=(links::boundary(&one.boundary)) { (one.boundary) } },
         { @if one.node_id > 0 { (one.node_id) } @else { "not connected" } },
         { (grouped(one.events_sent)) },

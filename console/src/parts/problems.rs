@@ -6,6 +6,7 @@ use maud::{Markup, html};
 use tidemark_proto::{
     text::{
         figures::{counted, duration_ms},
+        groups,
         health::{self, Severity},
         retention,
     },
@@ -102,6 +103,23 @@ pub(crate) fn of_groups(groups: &[v1::Group]) -> Vec<Problem> {
         )
     };
     some_of(parking.into_iter().map(one), "groups have parked events", links::GROUPS)
+}
+
+pub(crate) fn of_subscribers(subscriptions: &[v1::Subscription]) -> Vec<Problem> {
+    let failures =
+        Vec::from_iter(subscriptions.iter().filter_map(health::subscriber_failure).map(Problem::from));
+    some_of(failures.into_iter(), "subscribers have failed", links::LEASES)
+}
+
+pub(crate) fn of_consumers(group: &v1::Group) -> Vec<Problem> {
+    let differs = |text| {
+        health::Problem::new(
+            Severity::Warning,
+            "a consumer expects another definition",
+            format!("It is told: {text}."),
+        )
+    };
+    groups::differences(group).take(LISTED_MAX).map(differs).map(Problem::from).collect()
 }
 
 pub(crate) fn of_relays(leases: &[v1::Lease]) -> Vec<Problem> {

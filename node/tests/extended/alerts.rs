@@ -35,6 +35,7 @@ SubscriberBehind    tidemark_subscription_lag_seconds{}                     5   
 GroupStalled        tidemark_group_backlog_age_seconds{}                    60         0+60
 GroupsUnmeasured    tidemark_unmeasured_groups{}                            0          1
 SubscriberStalled   tidemark_subscriber_backlog_age_seconds{}               60         3600+60
+SubscriberFailed    tidemark_subscriber_failed{}                            _          1
 RelayBehind         tidemark_relay_backlog_age_seconds{}                    5          0+60
 RetentionPaused     tidemark_retention_paused{}                             0          1
 RetentionHeld       tidemark_retention_held_seconds{}                       0+60       3000+60

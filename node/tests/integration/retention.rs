@@ -1,5 +1,6 @@
 //! Limits, holds and rewinds as an operator uses them.
 
+mod applications;
 mod erasure;
 mod previews;
 

@@ -116,9 +116,15 @@ fn request(line: &str) -> Vec<u8> {
                 .encode_to_vec()
         }
         ((_, "Consume"), _) => {
-            let group = if variant.is_empty() { name } else { String::new() };
+            let change_query = variant == "that changes the query";
+            let group = if variant.is_empty() || change_query { name } else { String::new() };
             v1::ConsumeRequest {
-                item: Some(Item::Open(v1::ConsumeOpen { boundary, group, ..Default::default() })),
+                item: Some(Item::Open(v1::ConsumeOpen {
+                    boundary,
+                    group,
+                    change_query,
+                    ..Default::default()
+                })),
             }
             .encode_to_vec()
         }
@@ -199,9 +205,17 @@ async fn callers(secured: &Secured) -> Vec<Caller> {
     ];
     let mut grants: Vec<(String, String)> =
         ["OBSERVE", "OPERATE", "BACKUP", "ADMIN"].map(|right| (right.into(), right.into())).into();
-    for rights in
-        ["READ", "APPEND", "SUBSCRIBE", "CONSUME", "MANAGE", "READ,APPEND", "READ,MANAGE", "APPEND,MANAGE"]
-    {
+    for rights in [
+        "READ",
+        "APPEND",
+        "SUBSCRIBE",
+        "CONSUME",
+        "MANAGE",
+        "READ,APPEND",
+        "READ,MANAGE",
+        "APPEND,MANAGE",
+        "CONSUME,MANAGE",
+    ] {
         grants.push((format!("{rights}:{TARGET}"), rights.into()));
         grants.push((format!("{rights}:orders"), String::new()));
     }

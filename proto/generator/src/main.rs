@@ -37,9 +37,10 @@ const SECRETS: [&str; 4] = [
 ];
 
 /// Methods that services got after they were published.
-const LATER_METHODS: [&str; 15] = [
+const LATER_METHODS: [&str; 17] = [
     "change_boundary",
     "change_group",
+    "change_group_query",
     "count_events",
     "delete_position",
     "drain",
@@ -53,6 +54,7 @@ const LATER_METHODS: [&str; 15] = [
     "rewind_group",
     "rewind_position",
     "scrub",
+    "skip_backlog",
 ];
 
 const LATER_PEER_METHODS: [&str; 2] = ["administer", "probe"];

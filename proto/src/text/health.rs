@@ -6,7 +6,8 @@ mod tests;
 use super::figures::{bytes, duration_ms, grouped};
 use crate::{
     peer::DiskSpace,
-    v1::{CostlyCondition, GetClusterInfoResponse, MemberInfo, Role},
+    query_text::observed_text,
+    v1::{CostlyCondition, GetClusterInfoResponse, MemberInfo, Role, Subscription},
 };
 
 /// A healthy follower may lag by this many entries: those in flight under full load.
@@ -86,6 +87,27 @@ pub fn problems(cluster: &GetClusterInfoResponse, now_ms: u64) -> Vec<Problem> {
     );
     problems.sort_by_key(|problem| problem.severity);
     problems
+}
+
+/// The failure that a subscriber has reported, if it has not recovered.
+pub fn subscriber_failure(subscription: &Subscription) -> Option<Problem> {
+    let Subscription { boundary, subscriber_name, failure, node_id, .. } = subscription;
+    let failure = failure.as_ref()?;
+    let at = failure.position.map(|position| format!(" at {}", observed_text(Some(&position))));
+    let message = Vec::from_iter(failure.message.split_whitespace()).join(" ");
+    let cause = if message.is_empty() { message } else { format!(": {}", message.trim_end_matches('.')) };
+    let next = match (node_id, failure.position) {
+        (0, Some(_)) => {
+            "Correct the application and start it again, or let the projection `skip` that position."
+        }
+        (0, None) => {
+            "Remove the cause and start it again. If it is retired, run `tidemark subscription delete`."
+        }
+        _ => "An instance is connected. This warning ends when it reports progress.",
+    };
+    let what =
+        format!("the subscriber {subscriber_name} of {boundary} has failed{}{cause}", at.unwrap_or_default());
+    Some(Problem::new(Severity::Warning, what, next))
 }
 
 /// What the [`problems`] mean for writes, in one clause.

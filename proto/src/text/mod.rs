@@ -6,6 +6,7 @@ pub mod erasure;
 pub mod event_lines;
 pub mod figures;
 pub mod grant;
+pub mod groups;
 pub mod health;
 pub mod index;
 pub mod invisible;

@@ -51,11 +51,13 @@ needs! {
     "Subscriptions.ListSubscriptions", v1::ListSubscriptionsRequest, |_| any();
 
     "Groups.Consume", Streaming<v1::ConsumeRequest>, |_| Need::new(Rule::Opening, "");
-    "Groups.Consume", v1::ConsumeOpen, |r| follow(&r.boundary, &[Consume], &r.group);
+    "Groups.Consume", v1::ConsumeOpen, |r| consume(r);
     "Groups.CreateGroup", v1::CreateGroupRequest, |r| manage(&r.boundary, r.definition.as_ref().map_or("", |group| &group.name));
     "Groups.DeleteGroup", v1::DeleteGroupRequest, |r| manage(&r.boundary, &r.name);
     "Groups.ChangeGroup", v1::ChangeGroupRequest, |r| manage(&r.boundary, &r.name);
     "Groups.RewindGroup", v1::RewindGroupRequest, |r| manage(&r.boundary, &r.name);
+    "Groups.ChangeGroupQuery", v1::ChangeGroupQueryRequest, |r| manage(&r.boundary, &r.name);
+    "Groups.SkipBacklog", v1::SkipBacklogRequest, |r| manage(&r.boundary, &r.name);
     "Groups.GetGroup", v1::GetGroupRequest, |r| one_of(&[Manage, Consume], &r.boundary).named(&r.name);
     "Groups.ListGroups", v1::ListGroupsRequest, |r| if r.boundary.is_empty() { any() } else { one_of(&[Manage, Consume], &r.boundary) };
     "Groups.ListParked", v1::ListParkedRequest, |r| all(&[Consume], &r.boundary).named(&r.group);
@@ -158,6 +160,14 @@ fn save(request: &v1::SaveEventsRequest) -> Need<'_> {
 /// Without a name the store keeps nothing of the caller, which only reads.
 fn follow<'r>(boundary: &'r str, by_name: &'static [Right], name: &'r str) -> Need<'r> {
     if name.is_empty() { all(&[Read], boundary) } else { all(by_name, boundary).named(name) }
+}
+
+fn consume(open: &v1::ConsumeOpen) -> Need<'_> {
+    if open.change_query {
+        all(&[Consume, Manage], &open.boundary).named(&open.group).audited()
+    } else {
+        follow(&open.boundary, &[Consume], &open.group)
+    }
 }
 
 fn scheduled(boundary: &str, position: Option<v1::Position>, handle: u64) -> Need<'_> {

@@ -102,6 +102,7 @@ impl Api {
             }
             Release::Group(_) => ("deleting the group", "let a consumer settle them"),
             Release::Parked(..) => ("purging the parked events", "replay them"),
+            Release::Skipped(..) => ("skipping the backlog", "let a consumer settle them"),
             Release::Reader(_) => ("deleting the position", "let its reader catch up"),
             Release::Pending(_) => ("cancelling the event", "let it happen"),
         };

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use tidemark_proto::{ApiError, TraceContext, v1};
 use tidemark_state_machine::{
-    AppendOutcome, ObservationKind,
+    AppendOutcome, Fingerprint, ObservationKind,
     access::AUDIT_BOUNDARY,
     catalog::ADMIN_BOUNDARY,
-    command::{AppendRequest, FEATURE_LEVEL_TRACES},
+    command::{AppendRequest, FEATURE_LEVEL_APPLICATIONS, FEATURE_LEVEL_TRACES},
     first_format, read,
 };
 use tidemark_storage::{BoundaryHash, Position};
@@ -40,6 +40,7 @@ struct Save {
     /// Indexes of the events that happen only if facts hold then.
     conditional: Vec<usize>,
     first: Option<Box<FirstIdempotency>>,
+    fingerprint: Option<Box<Fingerprint>>,
 }
 
 /// Of its conditions and of each `fire_if`.
@@ -77,6 +78,8 @@ impl Api {
 
     fn valid_save(&self, request: v1::SaveEventsRequest) -> Result<(String, Save), ApiError> {
         let first = if self.catalog.may_have_first_keys() { FirstIdempotency::of(&request) } else { None };
+        let fingerprint =
+            validate::fingerprint(&request.fingerprint, &request.idempotency_key)?.map(Box::new);
         let (ValidSave { boundary, mut request, observation_indexes, conditional, .. }, context) =
             validate::save_with_context(request, &self.limits, || self.new_event_id())?;
         // A save that the replicas cannot decode would stop them all. So it is decoded here, except for its context, whose
@@ -85,7 +88,10 @@ impl Api {
         let request = AppendRequest::from_record(request)
             .map(|request| Arc::new(AppendRequest { context, ..request }))
             .map_err(|error| ApiError::invalid("events", error.to_string()))?;
-        Ok((boundary, Save { request, observation_indexes, conditional, first: first.map(Box::new) }))
+        Ok((
+            boundary,
+            Save { request, observation_indexes, conditional, first: first.map(Box::new), fingerprint },
+        ))
     }
 
     pub(super) async fn save_checked(
@@ -134,6 +140,12 @@ impl Api {
             && self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_TRACES
         {
             Arc::make_mut(&mut save.request).add_trace(context.encode(), self.limits.max_save_bytes);
+        }
+        if let Some(fingerprint) = &save.fingerprint
+            && self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_APPLICATIONS
+            && let Some(idempotency) = &mut Arc::make_mut(&mut save.request).idempotency
+        {
+            fingerprint.mark(&mut idempotency.request_digest);
         }
         let submit = |incarnation| {
             Arc::make_mut(&mut save.request).incarnation = incarnation;

@@ -22,12 +22,13 @@ mod tests;
 
 pub use boundary::boundary_definition;
 pub(crate) use boundary::changed_definition;
+pub(crate) use digest::fingerprint;
 pub use digest::{FirstIdempotency, idempotency_key_hash, request_digest};
 pub(crate) use erasure::erasure;
-pub(crate) use group::changed_settings;
 pub use group::{
     ValidConsumer, ValidGroup, ValidParkedRange, consumer, create_group, group_of, list_parked, parked_range,
 };
+pub(crate) use group::{changed_settings, group_query};
 pub use index::{boundary_of, create_index, index_name};
 pub use query::ValidContext;
 pub use read::{

@@ -318,6 +318,7 @@ impl Dispatcher {
     fn live(&self) -> GroupActivity {
         let consumers = self.consumers.iter().map(|(id, consumer)| v1::Consumer {
             name: consumer.name.clone(),
+            difference: consumer.difference.clone(),
             node_id: consumer.node_id,
             in_flight: self.tracker.held_by(*id) as u64,
         });

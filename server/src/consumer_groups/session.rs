@@ -50,6 +50,8 @@ pub(crate) struct Opening {
     pub(crate) incarnation: EventId,
     pub(crate) floor: Position,
     pub(crate) consumer_name: String,
+    /// How the group differs from what the consumer expects.
+    pub(crate) difference: String,
     pub(crate) node_id: u64,
     pub(crate) credit: u32,
 }
@@ -100,6 +102,7 @@ impl Groups {
         let (sender, deliveries) = mpsc::channel(BATCHES_QUEUED);
         let consumer = Consumer {
             name: opening.consumer_name,
+            difference: opening.difference,
             node_id: opening.node_id,
             credit: opening.credit,
             tags: Arc::clone(&tags),

@@ -32,6 +32,8 @@ pub(super) struct Backlogs {
     groups: Vec<Backlog>,
     subscribers: Vec<Backlog>,
     relays: Vec<Backlog>,
+    /// Boundaries and names of the subscribers that have reported a failure.
+    failed: Vec<(String, String)>,
     unmeasured_groups: u64,
     retentions: Retentions,
     erasures: Erasures,
@@ -58,6 +60,9 @@ impl Backlogs {
             all.erasures = Erasures::read(snapshot)?;
             all.retentions = Retentions::read(snapshot, sources.relays.publishes_events(), clock.wall_ms())?;
             for stored in sources.api.stored_subscribers()? {
+                if stored.failure.is_some() && all.failed.len() < SERIES_MAX {
+                    all.failed.push((stored.boundary.clone(), stored.subscriber_name.clone()));
+                }
                 let Some(boundary) = read::boundary_by_name(snapshot, &stored.boundary)? else { continue };
                 if lease::lease(
                     snapshot,
@@ -141,6 +146,13 @@ impl Backlogs {
             };
             family("events", "Events that wait", |one| one.events as f64)?;
             family("age_seconds", "Age of the oldest event that waits", |one| one.age_ms as f64 / 1e3)?;
+        }
+        let help = "1 while a subscriber has reported a failure and has not recovered";
+        let mut encoder =
+            page.0.encode_descriptor("tidemark_subscriber_failed", help, None, MetricType::Gauge)?;
+        for (boundary, name) in &self.failed {
+            let labels = vec![("boundary", boundary.clone()), ("subscriber", name.clone())];
+            encoder.encode_family(&labels)?.encode_gauge(&1_i64)?;
         }
         self.retentions.write(page)?;
         self.erasures.write(page)?;

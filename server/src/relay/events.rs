@@ -306,6 +306,7 @@ impl EventRelay {
                 position,
                 fence: Some(self.held.fence()),
                 action: PositionAction::Advance,
+                health: Default::default(),
             };
             match api.subscriptions().commit(commit, api.deadline(None)).await {
                 Ok(Ok(_)) => {}

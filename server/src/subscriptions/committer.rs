@@ -137,6 +137,7 @@ mod tests {
             position: Position { commit_position: 1, prepare_position },
             fence: None,
             action: Default::default(),
+            health: Default::default(),
         };
         (Waiting { commit, deadline: Instant::now(), reply }, answer)
     }

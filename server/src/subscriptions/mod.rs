@@ -155,6 +155,7 @@ impl Subscriptions {
                 started_at_ms: self.reads.clock().wall_ms(),
                 query: request.query.clone(),
                 asked: asked.clone(),
+                reports_after: after.filter(|_| request.reports_position && name.is_some()),
             },
             after,
         );

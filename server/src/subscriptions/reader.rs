@@ -159,7 +159,7 @@ impl Batch {
         let rows = cursor.advance(page)?;
         let events = rows.len();
         let batch = (events > 0).then(|| event_batch::batch(rows)).transpose();
-        let batch = batch.map_err(|fault| errors::fault(&fault))?;
+        let batch = batch.map_err(|fault| errors::fault(&fault))?.map(|batch| batch.with_more(!is_all));
         Ok(Self { cursor, reached, events, batch, is_all, clock_ms })
     }
 }

@@ -55,6 +55,8 @@ pub(crate) struct Description {
     pub(crate) started_at_ms: u64,
     pub(crate) query: Option<v1::Query>,
     pub(crate) asked: Option<Arc<PreparedQuery>>,
+    /// Set if its lag counts from the stored position: where it began, which counts until one is stored.
+    pub(crate) reports_after: Option<Position>,
 }
 
 /// How far it has come.

@@ -4,10 +4,10 @@ use tidemark_storage::Position;
 
 use crate::{
     boundary::BoundaryState,
-    command::{CommitPositions, PositionAction, PositionCommit},
+    command::{CommitPositions, PositionAction, PositionCommit, ReportedHealth},
     fault::Fault,
     outcome::{Outcome, PositionOutcome, PositionRejection},
-    positions::{self, CommittedPosition},
+    positions::{self, CommittedPosition, SubscriberFailure},
     seeded,
     state::State,
 };
@@ -32,32 +32,37 @@ fn commit_one(state: &mut State<'_>, commit: &PositionCommit, now_ms: u64) -> Re
         return rejected(PositionRejection::BoundaryGone);
     };
     let key = commit.reader.key(commit.boundary);
-    if commit.action != PositionAction::Advance && state.overlay.get(&key)?.is_none() {
+    let needs_row = matches!(commit.action, PositionAction::Rewind | PositionAction::Delete);
+    if needs_row && state.overlay.get(&key)?.is_none() {
         return rejected(PositionRejection::NotStored);
     }
-    let stored = || positions::committed(&state.overlay, commit.boundary, &commit.reader);
-    let stays = match commit.action {
-        PositionAction::Delete => {
-            state.overlay.delete(key);
-            return Ok(PositionOutcome::Committed(Position::START));
-        }
-        PositionAction::Rewind if boundary.has_gap_after(commit.position) => {
-            return rejected(PositionRejection::Removed { removed_to: boundary.removed_to });
-        }
-        PositionAction::Rewind => stored()?.filter(|stored| stored.position < commit.position),
-        PositionAction::Advance => {
-            stored()?.filter(|stored| stored.position >= commit.position && !seeded!(PositionsGoBack))
+    if commit.action == PositionAction::Delete {
+        state.overlay.delete(key);
+        return Ok(PositionOutcome::Committed(Position::START));
+    }
+    if commit.action == PositionAction::Rewind && boundary.has_gap_after(commit.position) {
+        return rejected(PositionRejection::Removed { removed_to: boundary.removed_to });
+    }
+    let (stored, failure) = positions::stored(&state.overlay, commit.boundary, &commit.reader)?.unzip();
+    let stays = stored.filter(|stored| match commit.action {
+        PositionAction::Advance => stored.position >= commit.position && !seeded!(PositionsGoBack),
+        PositionAction::Rewind => stored.position < commit.position,
+        PositionAction::Replace | PositionAction::Delete => false,
+    });
+    let failure = match (&commit.health, stays) {
+        (ReportedHealth::Unchanged, Some(stored)) => return Ok(PositionOutcome::Committed(stored.position)),
+        (ReportedHealth::Unchanged, None) => failure.flatten(),
+        (ReportedHealth::Recovered, _) => None,
+        (ReportedHealth::Failed(failure), _) => {
+            Some(SubscriberFailure { failed_at_ms: now_ms, ..failure.clone() })
         }
     };
-    if let Some(stored) = stays {
-        return Ok(PositionOutcome::Committed(stored.position));
-    }
     // A reader that resumed after a future position would miss the events before it.
     let frontier = Position::new(boundary.clock_bucket(now_ms), state.cache.last_id);
-    if commit.position > frontier {
+    if stays.is_none() && commit.position > frontier {
         return rejected(PositionRejection::Beyond { frontier });
     }
-    let row = CommittedPosition { position: commit.position, committed_at_ms: now_ms };
-    state.overlay.put(key, row.encode());
-    Ok(PositionOutcome::Committed(commit.position))
+    let row = stays.unwrap_or(CommittedPosition { position: commit.position, committed_at_ms: now_ms });
+    state.overlay.put(key, row.encode(failure.as_ref()));
+    Ok(PositionOutcome::Committed(row.position))
 }

@@ -51,19 +51,39 @@ pub struct UpdateGroup {
     pub time_ms: u64,
     /// The group, in the revision that the update is based on.
     pub group: GroupLife,
-    /// The new settings. Name, query and order stay as they are.
+    /// The new settings. Name and order stay as they are.
     pub definition: GroupDefinition,
     /// All events after this position are delivered again.
     pub rewind_to: Option<Position>,
+    /// Otherwise the query stays, too.
+    pub changes_query: bool,
+    /// No event up to this position is delivered any more, unless it is parked and replayed.
+    pub skip_to: Option<Position>,
+}
+
+impl UpdateGroup {
+    /// An update that changes nothing, without a stamp.
+    pub fn of(group: &crate::Group) -> Self {
+        Self {
+            time_ms: 0,
+            group: group.life.clone(),
+            definition: group.definition.clone(),
+            rewind_to: None,
+            changes_query: false,
+            skip_to: None,
+        }
+    }
 }
 
 impl ChangeGroups {
     /// The feature level that a replica must support to apply it.
     pub fn feature_level(&self) -> u32 {
-        if matches!(self.change, GroupChange::Update(_)) {
-            FEATURE_LEVEL_RETENTION
-        } else {
-            FEATURE_LEVEL_INCARNATIONS
+        match &self.change {
+            GroupChange::Update(update) if update.changes_query || update.skip_to.is_some() => {
+                super::FEATURE_LEVEL_APPLICATIONS
+            }
+            GroupChange::Update(_) => FEATURE_LEVEL_RETENTION,
+            _ => FEATURE_LEVEL_INCARNATIONS,
         }
     }
 
@@ -93,6 +113,8 @@ impl ChangeGroups {
                 group: Some(update.group.to_record()),
                 definition: Some(update.definition.to_record()),
                 rewind_to: update.rewind_to.map(position_to_record),
+                changes_query: update.changes_query,
+                skip_to: update.skip_to.map(position_to_record),
             }),
         };
         let incarnations = self.incarnations.iter().map(|incarnation| incarnation.get()).collect();
@@ -112,6 +134,8 @@ impl ChangeGroups {
                 group: GroupLife::from_record(update.group)?,
                 definition: GroupDefinition::from_record(update.definition.ok_or(Malformed::Group)?)?,
                 rewind_to: update.rewind_to.map(|to| place_from_record(Some(to))).transpose()?,
+                changes_query: update.changes_query,
+                skip_to: update.skip_to.map(|to| place_from_record(Some(to))).transpose()?,
             })),
         };
         let groups = match &change {

@@ -50,7 +50,12 @@ impl ImportRows {
             key.first() == Some(&tables::EVENTS)
                 && tables::parse_event_key(key).is_ok_and(|key| key.event_id == EventId::ZERO)
         };
-        if self.rows.iter().any(has_id_zero) {
+        let has_failure = |(key, value): &(Bytes, Bytes)| {
+            key.first() == Some(&tables::POSITIONS) && crate::positions::has_failure(key, value)
+        };
+        if self.rows.iter().any(has_failure) {
+            super::FEATURE_LEVEL_APPLICATIONS
+        } else if self.rows.iter().any(has_id_zero) {
             FEATURE_LEVEL_EVENT_ID_ZERO
         } else if has_event(stored_event::is_traced) {
             FEATURE_LEVEL_TRACES

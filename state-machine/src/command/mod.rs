@@ -41,7 +41,7 @@ pub use groups::{
 };
 pub use import::{IMPORTED_ID_MAX, ImportRows};
 pub use indexes::{CreateIndex, DropIndex};
-pub use positions::{CommitPositions, PositionAction, PositionCommit};
+pub use positions::{CommitPositions, PositionAction, PositionCommit, ReportedHealth};
 pub use proposed::ProposedBatch;
 pub use trim::{Trim, TrimStep};
 
@@ -105,8 +105,11 @@ pub const FEATURE_LEVEL_EVENT_ID_ZERO: u32 = 18;
 /// The feature level at which retention and erasure remove only what they announce.
 pub const FEATURE_LEVEL_PREVIEWS: u32 = 19;
 
+/// The feature level of fingerprints, the failures of subscribers, and changes of a group's query or backlog.
+pub const FEATURE_LEVEL_APPLICATIONS: u32 = 20;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_PREVIEWS;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_APPLICATIONS;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.

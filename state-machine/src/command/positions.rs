@@ -5,12 +5,14 @@ use tidemark_storage::{BoundaryHash, EventId, Position};
 
 pub use record::position_commit::Action as PositionAction;
 
-use super::{FEATURE_LEVEL_POSITIONS, FEATURE_LEVEL_RETENTION, checked_id, checked_time};
+use super::{
+    FEATURE_LEVEL_APPLICATIONS, FEATURE_LEVEL_POSITIONS, FEATURE_LEVEL_RETENTION, checked_id, checked_time,
+};
 use crate::{
     context::position_to_record,
     fault::Malformed,
     lease::Fence,
-    positions::{PositionReader, place_from_record},
+    positions::{PositionReader, SubscriberFailure, place_from_record},
 };
 
 /// Advances, rewinds or deletes stored positions.
@@ -37,13 +39,32 @@ pub struct PositionCommit {
     pub fence: Option<Fence>,
     /// An advance never moves the stored position back, and a rewind never forward.
     pub action: PositionAction,
+    /// What becomes of the stored failure.
+    pub health: ReportedHealth,
+}
+
+/// What a subscriber says of itself when it commits.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum ReportedHealth {
+    /// Nothing: a stored failure stays.
+    #[default]
+    Unchanged,
+    /// It works again.
+    Recovered,
+    /// It makes no progress.
+    Failed(SubscriberFailure),
 }
 
 impl CommitPositions {
     /// The feature level that a replica must support to apply it.
     pub fn feature_level(&self) -> u32 {
-        let only_advances = self.commits.iter().all(|commit| commit.action == PositionAction::Advance);
-        if only_advances { FEATURE_LEVEL_POSITIONS } else { FEATURE_LEVEL_RETENTION }
+        let levels = self.commits.iter().map(|commit| match commit.action {
+            _ if commit.health != ReportedHealth::Unchanged => FEATURE_LEVEL_APPLICATIONS,
+            PositionAction::Replace => FEATURE_LEVEL_APPLICATIONS,
+            PositionAction::Rewind | PositionAction::Delete => FEATURE_LEVEL_RETENTION,
+            PositionAction::Advance => FEATURE_LEVEL_POSITIONS,
+        });
+        levels.max().unwrap_or(FEATURE_LEVEL_POSITIONS)
     }
 
     /// The command as it is forwarded and logged.
@@ -73,6 +94,11 @@ impl PositionCommit {
             position: Some(position_to_record(self.position)),
             fence: self.fence.as_ref().map(Fence::to_record),
             action: self.action.into(),
+            failure: match &self.health {
+                ReportedHealth::Failed(failure) => Some(failure.to_record()),
+                ReportedHealth::Unchanged | ReportedHealth::Recovered => None,
+            },
+            has_recovered: self.health == ReportedHealth::Recovered,
         }
     }
 
@@ -88,6 +114,11 @@ impl PositionCommit {
             action,
             position: place_from_record(commit.position)?,
             fence: commit.fence.map(Fence::from_record).transpose()?,
+            health: match commit.failure {
+                Some(failure) => ReportedHealth::Failed(SubscriberFailure::from_record(failure)),
+                None if commit.has_recovered => ReportedHealth::Recovered,
+                None => ReportedHealth::Unchanged,
+            },
         })
     }
 }

@@ -28,7 +28,7 @@ pub const IN_FLIGHT_MAX: u32 = 10_000;
 /// Length of the query of a group, encoded, in bytes: listing the groups of a boundary reads them all.
 pub const QUERY_BYTES_MAX: usize = 8_192;
 
-/// A consumer group as it was asked for. Name, query and order never change.
+/// A consumer group as it was asked for. Name and order never change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupDefinition {
     /// Unique in the boundary; 1 to [`NAME_BYTES_MAX`] bytes.
@@ -87,11 +87,12 @@ pub enum GroupDefinitionError {
 impl GroupDefinition {
     /// Whether the two differ at most in that one has keys in its query where the other has names.
     pub(crate) fn is_same_as(&self, other: &Self) -> bool {
-        let by_name = |definition: &Self| Self {
-            query: definition.query.as_ref().map(Query::by_name),
-            ..definition.clone()
-        };
-        by_name(self) == by_name(other)
+        self.has_query_of(other) && *self == Self { query: self.query.clone(), ..other.clone() }
+    }
+
+    /// Whether the queries differ at most in that one has keys where the other has names.
+    pub fn has_query_of(&self, other: &Self) -> bool {
+        self.query.as_ref().map(Query::by_name) == other.query.as_ref().map(Query::by_name)
     }
 
     /// A group called `name` of all events, in any order, with the usual limits.

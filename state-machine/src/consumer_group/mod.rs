@@ -20,6 +20,7 @@
 //! **Invariant**: nothing is settled beyond the frontier. What becomes visible later sorts after it, so no event is
 //! settled before it was there.
 
+mod backlog;
 pub mod definition;
 mod places;
 mod ranges;
@@ -40,6 +41,7 @@ use crate::{
     state::State,
 };
 
+pub use backlog::{Backlog, Counted};
 pub use definition::GroupDefinition;
 pub(crate) use places::{GroupPlaces, Joined};
 pub use read::{

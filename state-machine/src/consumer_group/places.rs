@@ -101,6 +101,21 @@ impl<'o, 'b> GroupPlaces<'o, 'b> {
         Ok(())
     }
 
+    /// Forgets the retries up to `to`, moves the floor there or over `room` ranges on the way, and stores that.
+    pub(crate) fn skip(mut self, to: Position, mut room: usize) -> Result<(), Fault> {
+        let mut range = tables::group_places_range(self.boundary, GroupPlace::Retry, self.epoch);
+        range.upper = Some(tables::just_after(&self.key(GroupPlace::Retry, to)));
+        for row in some_keys(self.overlay, &range, usize::MAX)? {
+            self.progress.retries = self.progress.retries.saturating_sub(1);
+            self.overlay.delete(row);
+        }
+        if to > self.progress.floor {
+            self.join(self.progress.floor, to, &mut room)?;
+        }
+        self.store();
+        Ok(())
+    }
+
     /// The value of an event. It is read whole: that costs less than another iterator, and nothing beside its delivery.
     pub(crate) fn event(&self, position: Position) -> Result<Option<Bytes>, Fault> {
         Ok(self.overlay.get(&tables::event_key(&EventKey::at(self.boundary, position)))?)

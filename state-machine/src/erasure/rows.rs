@@ -12,7 +12,7 @@ use crate::{
     conditional::{self, ConditionalEvent, DroppedEvent},
     consumer_group::{self, GROUPS_MAX, definition::Ordering},
     fault::Fault,
-    retention,
+    positions, retention,
     state::State,
     stored_event::Event,
     write_contexts,
@@ -27,6 +27,7 @@ pub(crate) fn erase(state: &mut State<'_>, boundary: &Boundary, step: &EraseRows
     let pending = |state: &State<'_>, handle| {
         conditional::pending(&state.overlay, &ConditionalKey { boundary: hash, handle })
     };
+    positions::erase_failures(&mut state.overlay, hash)?;
     for target in &step.targets {
         let is_changed = match *target {
             Target::Context { save, ref tags } => write_contexts::erase_tags(state, hash, save, tags)?,

@@ -26,6 +26,33 @@ use crate::{
 /// A digest, two positions and a time, with their tags and lengths.
 const ROW_BYTES_MAX: usize = (2 + 32) + 2 * (2 + 2 * (1 + 10)) + (1 + 8);
 
+/// Begins a digest that has a fingerprint.
+const MARK: &[u8; 8] = b"\xffFINGER\xff";
+const FINGERPRINT_BYTES: usize = 16;
+
+/// Stands for the request that a caller has decided on. From feature level 20 on it replaces the first half of a save's digest, so
+/// that it needs no room of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fingerprint([u8; FINGERPRINT_BYTES]);
+
+impl Fingerprint {
+    /// Nothing for an empty text.
+    pub fn of(text: &str) -> Option<Self> {
+        (!text.is_empty()).then(|| {
+            let mut bytes = [0; FINGERPRINT_BYTES];
+            let (mark, hash) = bytes.split_at_mut(MARK.len());
+            mark.copy_from_slice(MARK);
+            hash.copy_from_slice(&blake3::hash(text.as_bytes()).as_bytes()[..FINGERPRINT_BYTES - MARK.len()]);
+            Self(bytes)
+        })
+    }
+
+    /// Puts it into the digest of a save.
+    pub fn mark(self, request_digest: &mut [u8; 32]) {
+        request_digest[..FINGERPRINT_BYTES].copy_from_slice(&self.0);
+    }
+}
+
 /// An accepted save, as its idempotency row remembers it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordedSave {
@@ -40,11 +67,19 @@ pub struct RecordedSave {
 impl RecordedSave {
     /// The outcome of another request under the same key, whose digest is `request_digest`.
     pub fn repeated(&self, request_digest: [u8; 32]) -> AppendOutcome {
-        if self.request_digest == request_digest {
+        // A save may have had no fingerprint, as before an upgrade, although its repeat has one.
+        let has_one_fingerprint = self.request_digest.starts_with(MARK) != request_digest.starts_with(MARK);
+        let compared = if has_one_fingerprint { FINGERPRINT_BYTES } else { 0 };
+        if self.request_digest[compared..] == request_digest[compared..] {
             AppendOutcome::AlreadyApplied(self.written)
         } else {
             AppendOutcome::Rejected(AppendRejection::IdempotencyKeyReused)
         }
+    }
+
+    /// Whether the save had this fingerprint; nothing if it had none.
+    pub fn has_fingerprint(&self, fingerprint: Fingerprint) -> Option<bool> {
+        self.request_digest.starts_with(MARK).then(|| self.request_digest.starts_with(&fingerprint.0))
     }
 
     /// Appends the encoding of a `record::IdempotencyRow`. Every save writes one on every node, so it is put together in place.

@@ -179,6 +179,8 @@ fn usable(indexes: &BoundaryIndexes, progress: &Progress) -> Vec<Usable> {
         }
     }));
     all.retain(|index| index.progress.serves_keys());
+    // Of indexes that find the same tags the first one is used, and one with a condition has fewer entries.
+    all.sort_by_key(|index| index.conditions.is_empty());
     all
 }
 

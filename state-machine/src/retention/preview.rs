@@ -9,13 +9,13 @@ use tidemark_storage::{EventId, Position, Read, tables};
 use super::{Excess, HoldKind, has_conditions, holds, pending_holds, remaining};
 use crate::{
     boundary::{Boundary, Retention},
-    consumer_group::{self, GROUPS_MAX, Group, GroupProgress, Unfinished},
+    consumer_group::Backlog,
     counters::{Counters, counters},
     fault::Fault,
     index::search::LAST,
     positions::PositionReader,
     query::Query,
-    read::{self, Budget, PreparedQuery, latest::is_expired},
+    read::{self, Budget, latest::is_expired},
     scan::each_row,
     schedule::{expired_until, happened_until},
     stored_event::Event,
@@ -59,6 +59,8 @@ pub enum Release {
     Group(String),
     /// Purges the parked events of the group of this name between two positions, both included.
     Parked(String, Position, Position),
+    /// Skips the backlog of the group of this name up to a position.
+    Skipped(String, Position),
     /// Deletes a stored position.
     Reader(PositionReader),
     /// Cancels the conditional event with this handle.
@@ -114,8 +116,9 @@ pub fn preview_release(
     let released = match release {
         Release::Group(name) => take_group(name),
         Release::Parked(name, first, last) => take_group(name).inspect(|group| {
-            groups.push(Backlog { purged: Some((*first, *last)), ..group.clone() });
+            groups.push(group.purged(*first, *last));
         }),
+        Release::Skipped(name, to) => take_group(name).inspect(|group| groups.push(group.skipped(*to))),
         Release::Reader(PositionReader::Subscriber(name)) => {
             take_hold(HoldKind::Subscriber, name).map(Backlog::after)
         }
@@ -131,7 +134,7 @@ pub fn preview_release(
             None => None,
         },
         Release::NewGroup { query, start } if until_settled && groups.is_empty() => {
-            groups.push(Backlog { asked: query.clone().map(PreparedQuery::new), ..Backlog::after(*start) });
+            groups.push(Backlog::after(*start).matching(query.as_ref()));
             // They would only put the loss off.
             others.clear();
             Some(Backlog::after(Position::NONE))
@@ -226,58 +229,4 @@ fn swept_counters(
 
 fn is_needed(source: &(impl Read + ?Sized), groups: &[Backlog], event: &Event) -> Result<bool, Fault> {
     groups.iter().try_fold(false, |is_needed, group| Ok(is_needed || group.needs(source, event)?))
-}
-
-/// The events that a reader has yet to handle. A group's floor may lag far behind the first of them: the leader moves it over
-/// events that do not match only when retention waits for that.
-#[derive(Clone)]
-struct Backlog {
-    floor: Position,
-    asked: Option<PreparedQuery>,
-    group: Option<(Group, GroupProgress)>,
-    purged: Option<(Position, Position)>,
-}
-
-impl Backlog {
-    fn after(floor: Position) -> Self {
-        Self { floor, asked: None, group: None, purged: None }
-    }
-
-    fn all(source: &(impl Read + ?Sized), boundary: &Boundary) -> Result<Vec<Self>, Fault> {
-        let mut all = Vec::new();
-        for group in consumer_group::groups(source, boundary.hash(), "", GROUPS_MAX)?.groups {
-            if let Some(progress) =
-                consumer_group::progress(source, &group.life)?.filter(|_| !group.is_deleted)
-            {
-                let (asked, floor) = (group.definition.query.clone().map(PreparedQuery::new), progress.floor);
-                all.push(Self { asked, group: Some((group, progress)), ..Self::after(floor) });
-            }
-        }
-        Ok(all)
-    }
-
-    fn name(&self) -> Option<&str> {
-        self.group.as_ref().map(|(group, _)| group.life.name.as_str())
-    }
-
-    fn matches(&self, event: &Event) -> bool {
-        self.asked.as_ref().is_none_or(|asked| asked.matches(event))
-    }
-
-    fn needs(&self, source: &(impl Read + ?Sized), event: &Event) -> Result<bool, Fault> {
-        let position = event.position();
-        let is_open = position > self.floor && self.matches(event);
-        let Some((Group { life, .. }, progress)) = &self.group else { return Ok(is_open) };
-        if progress.retries + progress.parked > 0
-            && let Some(unfinished) = consumer_group::unfinished(source, life, position)?
-        {
-            let is_purged = self.purged.is_some_and(|(first, last)| (first..=last).contains(&position));
-            return Ok(unfinished == Unfinished::Retrying || !is_purged);
-        }
-        if !is_open {
-            return Ok(false);
-        }
-        let settled = consumer_group::settled(source, life, position, 1)?;
-        Ok(settled.ranges.first().is_none_or(|range| position <= range.after))
-    }
 }

@@ -241,6 +241,7 @@ fn commands() -> Vec<Command> {
                     position: Position { commit_position: 3, prepare_position: 7 },
                     fence: None,
                     action: Default::default(),
+                    health: Default::default(),
                 },
                 PositionCommit {
                     boundary: BoundaryHash(6),
@@ -249,6 +250,7 @@ fn commands() -> Vec<Command> {
                     position: Position::START,
                     fence: Some(Fence { lease: LeaseName::relay(BoundaryHash(6), id(2)), epoch: id(9) }),
                     action: Default::default(),
+                    health: Default::default(),
                 },
             ],
         }),

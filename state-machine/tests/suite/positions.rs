@@ -136,6 +136,7 @@ fn commit(incarnation: EventId, reader: PositionReader, position: Position) -> P
         position,
         fence: None,
         action: Default::default(),
+        health: Default::default(),
     }
 }
 

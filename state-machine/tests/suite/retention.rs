@@ -187,8 +187,15 @@ impl Run {
 
     fn subscriber(&mut self, action: PositionAction, position: Position) {
         let reader = PositionReader::Subscriber("ledger".into());
-        let commit =
-            PositionCommit { boundary: orders(), incarnation: id(1), reader, position, fence: None, action };
+        let commit = PositionCommit {
+            boundary: orders(),
+            incarnation: id(1),
+            reader,
+            position,
+            fence: None,
+            action,
+            health: Default::default(),
+        };
         self.apply(&Command::CommitPositions(CommitPositions {
             time_ms: self.time_ms,
             commits: vec![commit],

@@ -24,7 +24,7 @@ impl Operator {
         }
     }
 
-    async fn alone() -> Self {
+    pub(super) async fn alone() -> Self {
         Self::of(Cluster::start(1, |_| {}).await, 0).await
     }
 }

@@ -607,6 +607,9 @@ pub struct SaveEventsRequest {
     pub traceparent: ::prost::alloc::string::String,
     #[prost(string, tag = "7")]
     pub tracestate: ::prost::alloc::string::String,
+    /// Stands for the caller's own request, at most 64 KiB. Its hash is kept with the idempotency key, for `GetWriteResult`.
+    #[prost(string, tag = "8")]
+    pub fingerprint: ::prost::alloc::string::String,
 }
 /// A position in an external log (a source). A save that carries it commits only if it moves the source forward.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -894,6 +897,9 @@ pub struct GetWriteResultRequest {
     pub idempotency_key: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "3")]
     pub consistency: ::core::option::Option<ReadConsistency>,
+    /// If the save had another fingerprint, the call fails with IDEMPOTENCY_KEY_REUSED. Empty: any.
+    #[prost(string, tag = "4")]
+    pub fingerprint: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetWriteResultResponse {
@@ -902,6 +908,9 @@ pub struct GetWriteResultResponse {
     pub written: ::core::option::Option<WriteResult>,
     #[prost(message, optional, tag = "2")]
     pub read_state: ::core::option::Option<ReadState>,
+    /// The save had the request's fingerprint. False if either has none.
+    #[prost(bool, tag = "3")]
+    pub fingerprint_matches: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetDependentsRequest {
@@ -4282,6 +4291,63 @@ pub struct RewindGroupResponse {
     #[prost(message, optional, tag = "1")]
     pub group: ::core::option::Option<Group>,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangeGroupQueryRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Absent: every event.
+    #[prost(message, optional, tag = "3")]
+    pub query: ::core::option::Option<Query>,
+    /// Allows the change although it drops events of the backlog. Without it, such a request gets INVALID_REQUEST for this field,
+    /// with their number, and changes nothing.
+    #[prost(bool, tag = "4")]
+    pub confirm: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangeGroupQueryResponse {
+    #[prost(message, optional, tag = "1")]
+    pub group: ::core::option::Option<Group>,
+    /// Events of the backlog that the new query does not match. They are not delivered.
+    #[prost(uint64, tag = "2")]
+    pub dropped: u64,
+    /// Events up to the floor that only the new query matches. Only a rewind delivers them.
+    #[prost(uint64, tag = "3")]
+    pub passed: u64,
+    /// False if counting would have taken more than one page of a read may. Both numbers are lower bounds then.
+    #[prost(bool, tag = "4")]
+    pub is_exact: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SkipBacklogRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Inclusive. Absent: the newest visible event.
+    #[prost(message, optional, tag = "3")]
+    pub until_position: ::core::option::Option<Position>,
+    /// Without it, the response is a preview, and nothing changes.
+    #[prost(bool, tag = "4")]
+    pub confirm: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SkipBacklogResponse {
+    #[prost(message, optional, tag = "1")]
+    pub group: ::core::option::Option<Group>,
+    /// The unsettled events up to `until_position`; a lower bound unless `is_exact`.
+    #[prost(uint64, tag = "2")]
+    pub skipped: u64,
+    #[prost(bool, tag = "3")]
+    pub is_exact: bool,
+    /// Send it with the confirmation to skip no more than the preview has counted.
+    #[prost(message, optional, tag = "4")]
+    pub until_position: ::core::option::Option<Position>,
+    /// Set if the request lets retention remove events.
+    #[prost(message, optional, tag = "5")]
+    pub removes: ::core::option::Option<RetentionPreview>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteGroupRequest {
     #[prost(string, tag = "1")]
@@ -4401,6 +4467,9 @@ pub struct Consumer {
     pub node_id: u64,
     #[prost(uint64, tag = "3")]
     pub in_flight: u64,
+    /// As in `ConsumeStarted`.
+    #[prost(string, tag = "4")]
+    pub difference: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListParkedRequest {
@@ -4521,6 +4590,10 @@ pub struct ConsumeOpen {
     /// Where a newly created group or a fan-out starts, as in CreateGroupRequest.
     #[prost(message, optional, tag = "6")]
     pub after_position: ::core::option::Option<Position>,
+    /// If the group has another query than `create`, first change it as ChangeGroupQuery does without `confirm`, and with its
+    /// permission. Do not set it when you reconnect, or the consumers of two releases would undo each other's change.
+    #[prost(bool, tag = "7")]
+    pub change_query: bool,
 }
 /// Reports the result of one or more deliveries.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -4615,6 +4688,10 @@ pub struct ConsumeStarted {
     /// Absent for a fan-out.
     #[prost(message, optional, tag = "2")]
     pub group: ::core::option::Option<Group>,
+    /// For people: how the group's query or `ordered_by` differs from `create`, or which events a change of the query has passed.
+    /// Empty: in no way. Absent: the node runs an earlier release, which also ignores `change_query`.
+    #[prost(string, optional, tag = "3")]
+    pub difference: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Deliveries {
@@ -5029,6 +5106,56 @@ pub mod groups_client {
                 .insert(GrpcMethod::new("tidemark.v1.Groups", "RewindGroup"));
             self.inner.unary(req, path, codec).await
         }
+        /// Changes the query for the events after a group's floor. What was settled stays settled. Consumers are disconnected, too.
+        pub async fn change_group_query(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangeGroupQueryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeGroupQueryResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Groups/ChangeGroupQuery",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Groups", "ChangeGroupQuery"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Moves a group's floor forward, so that its backlog is never delivered. Parked events stay. Consumers are disconnected, too.
+        pub async fn skip_backlog(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SkipBacklogRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SkipBacklogResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Groups/SkipBacklog",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Groups", "SkipBacklog"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -5123,6 +5250,22 @@ pub mod groups_server {
             request: tonic::Request<super::RewindGroupRequest>,
         ) -> std::result::Result<
             tonic::Response<super::RewindGroupResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        /// Changes the query for the events after a group's floor. What was settled stays settled. Consumers are disconnected, too.
+        async fn change_group_query(
+            &self,
+            request: tonic::Request<super::ChangeGroupQueryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeGroupQueryResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        /// Moves a group's floor forward, so that its backlog is never delivered. Parked events stay. Consumers are disconnected, too.
+        async fn skip_backlog(
+            &self,
+            request: tonic::Request<super::SkipBacklogRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SkipBacklogResponse>,
             tonic::Status,
         > { drop(request); Err(tonic::Status::unimplemented("")) }
     }
@@ -5636,6 +5779,96 @@ pub mod groups_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RewindGroupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Groups/ChangeGroupQuery" => {
+                    #[allow(non_camel_case_types)]
+                    struct ChangeGroupQuerySvc<T: Groups>(pub Arc<T>);
+                    impl<
+                        T: Groups,
+                    > tonic::server::UnaryService<super::ChangeGroupQueryRequest>
+                    for ChangeGroupQuerySvc<T> {
+                        type Response = super::ChangeGroupQueryResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ChangeGroupQueryRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Groups>::change_group_query(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ChangeGroupQuerySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Groups/SkipBacklog" => {
+                    #[allow(non_camel_case_types)]
+                    struct SkipBacklogSvc<T: Groups>(pub Arc<T>);
+                    impl<
+                        T: Groups,
+                    > tonic::server::UnaryService<super::SkipBacklogRequest>
+                    for SkipBacklogSvc<T> {
+                        type Response = super::SkipBacklogResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SkipBacklogRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Groups>::skip_backlog(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SkipBacklogSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -8964,6 +9197,9 @@ pub struct CatchUpSubscribeToEventsRequest {
     /// The node sends a heartbeat after this time without another message. At least 100 ms; 0 means 10 seconds.
     #[prost(uint32, tag = "7")]
     pub heartbeat_ms: u32,
+    /// The subscriber commits its position every few seconds. Its lag then counts from that position, and not from what was sent.
+    #[prost(bool, tag = "8")]
+    pub reports_position: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CatchUpSubscribeToEventsResponse {
@@ -9025,6 +9261,29 @@ pub struct CommitPositionRequest {
     /// The subscriber has handled all events up to this position.
     #[prost(message, optional, tag = "3")]
     pub position: ::core::option::Option<Position>,
+    /// Store the position even if it is earlier, as after the reset of a read model.
+    /// This field and the next two are ignored until all members support them.
+    #[prost(bool, tag = "4")]
+    pub rewind: bool,
+    /// Replaces the stored failure. Absent: that one stays.
+    #[prost(message, optional, tag = "5")]
+    pub failure: ::core::option::Option<SubscriberFailure>,
+    /// The subscriber works again: remove the stored failure.
+    #[prost(bool, tag = "6")]
+    pub has_recovered: bool,
+}
+/// Why a subscriber makes no progress.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SubscriberFailure {
+    /// The first 512 bytes are stored. An erasure in the boundary empties it.
+    #[prost(string, tag = "1")]
+    pub message: ::prost::alloc::string::String,
+    /// The event that could not be handled. Absent: no event is the cause.
+    #[prost(message, optional, tag = "2")]
+    pub position: ::core::option::Option<Position>,
+    /// Set by the node.
+    #[prost(message, optional, tag = "3")]
+    pub failed_at: ::core::option::Option<::prost_types::Timestamp>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CommitPositionResponse {
@@ -9136,8 +9395,8 @@ pub struct Subscription {
     pub committed_position: ::core::option::Option<Position>,
     #[prost(message, optional, tag = "8")]
     pub committed_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// The matching events after the subscriber's position; an upper bound unless `lag_is_exact`. A stored position has no
-    /// filter, so all events count while nobody is connected.
+    /// The matching events after `position`, or with `reports_position` after the stored one; an upper bound unless `lag_is_exact`.
+    /// A stored position has no filter, so all events count while nobody is connected.
     #[prost(uint64, tag = "9")]
     pub lag_events: u64,
     /// The age of the oldest of them. 0: no event is missing.
@@ -9155,6 +9414,9 @@ pub struct Subscription {
     /// False if counting the events would have taken too long.
     #[prost(bool, tag = "14")]
     pub lag_is_exact: bool,
+    /// What the subscriber has reported last, unless it has recovered since.
+    #[prost(message, optional, tag = "15")]
+    pub failure: ::core::option::Option<SubscriberFailure>,
 }
 /// Generated client implementations.
 pub mod subscriptions_client {
@@ -9281,7 +9543,7 @@ pub mod subscriptions_client {
                 );
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Stores a subscriber's position. An earlier position than the stored one changes nothing.
+        /// Stores a subscriber's position. An earlier position than the stored one is ignored, unless `rewind` is set.
         pub async fn commit_position(
             &mut self,
             request: impl tonic::IntoRequest<super::CommitPositionRequest>,
@@ -9416,7 +9678,7 @@ pub mod subscriptions_server {
             tonic::Response<Self::CatchUpSubscribeToEventsStream>,
             tonic::Status,
         >;
-        /// Stores a subscriber's position. An earlier position than the stored one changes nothing.
+        /// Stores a subscriber's position. An earlier position than the stored one is ignored, unless `rewind` is set.
         async fn commit_position(
             &self,
             request: tonic::Request<super::CommitPositionRequest>,

@@ -351,6 +351,11 @@ pub struct PositionCommit {
     /// All but the first need feature level 14.
     #[prost(enumeration = "position_commit::Action", tag = "7")]
     pub action: i32,
+    /// From feature level 20 on. Neither: the stored failure stays.
+    #[prost(message, optional, tag = "8")]
+    pub failure: ::core::option::Option<SubscriberFailure>,
+    #[prost(bool, tag = "9")]
+    pub has_recovered: bool,
 }
 /// Nested message and enum types in `PositionCommit`.
 pub mod position_commit {
@@ -415,6 +420,8 @@ pub mod position_commit {
         Advance = 0,
         Rewind = 1,
         Delete = 2,
+        /// Stores the position, whatever is stored. From feature level 20 on.
+        Replace = 3,
     }
     impl Action {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -426,6 +433,7 @@ pub mod position_commit {
                 Self::Advance => "ACTION_ADVANCE",
                 Self::Rewind => "ACTION_REWIND",
                 Self::Delete => "ACTION_DELETE",
+                Self::Replace => "ACTION_REPLACE",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -434,10 +442,23 @@ pub mod position_commit {
                 "ACTION_ADVANCE" => Some(Self::Advance),
                 "ACTION_REWIND" => Some(Self::Rewind),
                 "ACTION_DELETE" => Some(Self::Delete),
+                "ACTION_REPLACE" => Some(Self::Replace),
                 _ => None,
             }
         }
     }
+}
+/// Why a subscriber makes no progress.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SubscriberFailure {
+    #[prost(string, tag = "1")]
+    pub message: ::prost::alloc::string::String,
+    /// Absent: no event is the cause.
+    #[prost(message, optional, tag = "2")]
+    pub position: ::core::option::Option<Position>,
+    /// Set by apply.
+    #[prost(fixed64, tag = "3")]
+    pub failed_at_ms: u64,
 }
 /// Cancels or moves an event that has not happened.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -556,12 +577,14 @@ pub struct Sweep {
     pub time_ms: u64,
 }
 /// The replicated row of one reader's position.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CommittedPositionRow {
     #[prost(message, optional, tag = "1")]
     pub position: ::core::option::Option<Position>,
     #[prost(fixed64, tag = "2")]
     pub committed_at_ms: u64,
+    #[prost(message, optional, tag = "3")]
+    pub failure: ::core::option::Option<SubscriberFailure>,
 }
 /// Identifies a consumer group. A later group of the same name has another epoch.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -731,7 +754,7 @@ pub struct TrimStep {
     #[prost(uint32, tag = "2")]
     pub events_max: u32,
 }
-/// Changes the settings of a consumer group, or rewinds it.
+/// Changes the settings or the query of a consumer group, or moves its floor.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateGroup {
     #[prost(fixed64, tag = "1")]
@@ -743,6 +766,12 @@ pub struct UpdateGroup {
     /// All events after this position are delivered again.
     #[prost(message, optional, tag = "4")]
     pub rewind_to: ::core::option::Option<Position>,
+    /// The query of `definition` counts too. From feature level 20 on, as is the next field.
+    #[prost(bool, tag = "5")]
+    pub changes_query: bool,
+    /// No event up to this position is delivered any more, unless it is parked and replayed.
+    #[prost(message, optional, tag = "6")]
+    pub skip_to: ::core::option::Option<Position>,
 }
 /// The replicated row of one consumer group, under its name.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -1,11 +1,13 @@
 //! Consumers: served here if this node leads, by the leader otherwise.
 
-use std::{sync::Arc, time::Duration};
+use std::{mem::take, sync::Arc, time::Duration};
 
 use futures::{StreamExt, TryStreamExt};
-use tidemark_proto::{ApiError, v1};
+use tidemark_proto::{ApiError, query_text::query_text, text, v1};
 use tidemark_raft::Leadership;
-use tidemark_state_machine::{Boundary, BoundaryState, read};
+use tidemark_state_machine::{
+    Boundary, BoundaryState, GroupDefinition, consumer_group::definition::Ordering, read,
+};
 use tidemark_storage::{BoundaryHash, Db, EventId};
 use tokio::time::Instant;
 
@@ -16,11 +18,15 @@ use crate::{
         validate::{self, ValidConsumer, ValidGroup},
     },
     consumer_groups::{self, ConsumeStream, Opening, Requests},
+    convert::query_to_message,
     reads::ReadLevel,
 };
 
 /// While no leader is known, it is looked for again after this long at the latest.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A warning quotes this much of a query: the description of a group repeats it for each consumer.
+const QUERY_CHARACTERS_MAX: usize = 400;
 
 impl Api {
     /// Serves a consumer. The first item reports any error, because a client may send nothing before it has got the
@@ -47,7 +53,9 @@ impl Api {
             match current {
                 Leadership::Ready { term } => {
                     let node_id = self.raft.identity().node_id;
-                    return self.consume_led(term, wanted, requests, node_id, deadline).await;
+                    return self
+                        .consume_led(term, (wanted, open.change_query), requests, node_id, deadline)
+                        .await;
                 }
                 Leadership::Following { leader } => {
                     return self.forward_consumer(leader, open, requests).await;
@@ -67,12 +75,13 @@ impl Api {
     pub(super) async fn consume_led(
         &self,
         term: u64,
-        wanted: ValidConsumer,
+        (wanted, mut changes_query): (ValidConsumer, bool),
         requests: Requests,
         node_id: u64,
         deadline: Instant,
     ) -> Result<ConsumeStream, ApiError> {
         let name = wanted.group.clone().unwrap_or_default();
+        let mut passed = None;
         let (group, floor, incarnation) = loop {
             let asked = name.clone();
             let found = self.reads.read(
@@ -85,7 +94,17 @@ impl Api {
                 },
             );
             if let Some(found) = found.await?.0 {
-                break found;
+                let differs = |create: &&GroupDefinition| !create.has_query_of(&found.0.definition);
+                let Some(create) =
+                    wanted.create.as_ref().filter(differs).filter(|_| take(&mut changes_query))
+                else {
+                    break found;
+                };
+                let (.., counted) = self
+                    .replace_query(&wanted.boundary, &name, create.query.clone(), false, deadline)
+                    .await?;
+                passed = text::groups::passed(&wanted.boundary, &name, counted.events, counted.is_exact);
+                continue;
             }
             let definition = wanted.create.clone().ok_or_else(|| unknown(&name))?;
             let create = ValidGroup { boundary: wanted.boundary.clone(), definition, after: wanted.after };
@@ -96,12 +115,18 @@ impl Api {
             }
         };
         let hash = group.life.boundary;
+        let difference =
+            wanted.create.as_ref().map(|create| difference(&wanted.boundary, &group.definition, create));
+        let difference = difference.unwrap_or_default();
+        let warnings = passed.into_iter().chain((!difference.is_empty()).then(|| difference.clone()));
+        let warning = Some(Vec::from_iter(warnings).join("; "));
         let opening = Opening {
             term,
             group,
             incarnation,
             floor,
             consumer_name: wanted.name,
+            difference,
             node_id,
             credit: wanted.credit,
         };
@@ -111,7 +136,8 @@ impl Api {
         let session = self.groups.consume(opening, requests).await?;
         let node_id = self.raft.identity().node_id;
         let (raft, boundary) = (self.raft.clone(), wanted.boundary);
-        let consuming = session.into_stream(v1::ConsumeStarted { node_id, group: Some(described) });
+        let consuming =
+            session.into_stream(v1::ConsumeStarted { node_id, group: Some(described), difference: warning });
         let explained = consuming.map_err(move |error| match error {
             ApiError::NotFound { .. } if is_gone(&*raft.database(), hash, incarnation) => {
                 ApiError::BoundaryDeleted { boundary: boundary.clone() }
@@ -121,6 +147,32 @@ impl Api {
         // A leader that is cut off hears itself, and an idle group proposes nothing that could fail.
         Ok(self.subscriptions.until_cut_off(explained.boxed()))
     }
+}
+
+/// What a consumer must know if it expects other events or another order than its group has; otherwise nothing.
+fn difference(boundary: &str, group: &GroupDefinition, wanted: &GroupDefinition) -> String {
+    let query = |definition: &GroupDefinition| {
+        let text = definition.query.as_ref().map(|query| query_text(&query_to_message(query)));
+        format!("{:.QUERY_CHARACTERS_MAX$}", text.as_deref().unwrap_or("*"))
+    };
+    let order = |definition: &GroupDefinition| match &definition.ordering {
+        Ordering::Unordered => "in any order".to_owned(),
+        Ordering::ByKey(field) => format!("ordered by {field:.QUERY_CHARACTERS_MAX$}"),
+    };
+    let subject = format!("the group {} of {boundary}", group.name);
+    let of_query = (!group.has_query_of(wanted)).then(|| {
+        format!(
+            "{subject} delivers `{}`, but the consumer expects `{}`: change the query with `tidemark group change --query`, \
+             or with the worker's option change_query",
+            query(group),
+            query(wanted)
+        )
+    });
+    let of_order = (group.ordering != wanted.ordering).then(|| {
+        let (has, wants) = (order(group), order(wanted));
+        format!("{subject} delivers events {has}, but the consumer expects them {wants}: for that, create another group")
+    });
+    Vec::from_iter(of_query.into_iter().chain(of_order)).join("; ")
 }
 
 /// Whether this incarnation of a boundary is over.

@@ -59,7 +59,11 @@ impl Api {
         let events = VecDeque::new();
         let credit = wanted.credit.into();
         let fan_out = FanOut { subscription, requests, events, credit, sent_at: Instant::now() };
-        let started = v1::ConsumeStarted { node_id: self.raft.identity().node_id, group: None };
+        let started = v1::ConsumeStarted {
+            node_id: self.raft.identity().node_id,
+            group: None,
+            difference: Some(String::new()),
+        };
         let first = v1::ConsumeResponse { item: Some(Item::Started(started)) };
         let rest = futures::stream::unfold(Some(fan_out), |fan_out| async {
             let mut fan_out = fan_out?;

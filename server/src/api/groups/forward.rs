@@ -117,7 +117,7 @@ impl Api {
         let Leadership::Ready { term } = *self.raft.leadership().borrow() else {
             return Err(ApiError::NotLeader { leader: None });
         };
-        self.consume_led(term, wanted, requests, node_id, deadline).await
+        self.consume_led(term, (wanted, open.change_query), requests, node_id, deadline).await
     }
 }
 

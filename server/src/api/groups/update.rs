@@ -1,10 +1,17 @@
-//! Changes the settings of consumer groups, and rewinds them.
+//! Changes the settings and the query of consumer groups, and moves their floors.
 
-use tidemark_proto::{ApiError, v1};
+use std::sync::Arc;
+
+use tidemark_proto::{ApiError, query_text::observed_text, text::groups::at_least, v1};
 use tidemark_state_machine::{
-    GroupDefinition,
+    Boundary, Fault, Group,
     command::{ChangeGroups, GroupChange, UpdateGroup},
+    consumer_group::{self, Backlog, Counted},
+    query::Query,
+    read,
+    retention::Release,
 };
+use tidemark_storage::Snapshot;
 use tokio::time::Instant;
 
 use super::{group_in, unknown};
@@ -13,10 +20,13 @@ use crate::{
         Api,
         validate::{self, RewindTarget},
     },
-    consumer_groups,
+    convert::{position_from_message, position_to_message},
     reads::ReadLevel,
     write_path::{GroupRequest, UnstampedCommand, WriteRequest},
 };
+
+/// The inner error refuses the update.
+type Planned<T> = Result<Result<T, ApiError>, Fault>;
 
 impl Api {
     /// Changes the settings of a group. Its consumers connect again.
@@ -29,9 +39,15 @@ impl Api {
         request: &v1::ChangeGroupRequest,
         deadline: Instant,
     ) -> Result<v1::ChangeGroupResponse, ApiError> {
-        let settings = |present| validate::changed_settings(request, present);
-        let group = self.update_group(&request.boundary, &request.name, settings, None, deadline).await?;
-        Ok(v1::ChangeGroupResponse { group: Some(group) })
+        let settings = request.clone();
+        let plan = move |_: &dyn Snapshot, _: &Boundary, _, update: &mut UpdateGroup| {
+            update.definition = validate::changed_settings(&settings, update.definition.clone());
+            Ok(Ok(()))
+        };
+        let (group, ()) = self.update_group(&request.boundary, &request.name, plan, deadline).await?;
+        Ok(v1::ChangeGroupResponse {
+            group: Some(self.describe_stored(&request.boundary, &group, deadline).await),
+        })
     }
 
     /// Delivers all events after a position or since a time again.
@@ -48,35 +64,148 @@ impl Api {
         if let RewindTarget::After(position) = target {
             self.reads.check_survived(&request.boundary, position, deadline).await?;
         }
-        let group = self
-            .update_group(&request.boundary, &request.name, |present| present, Some(target), deadline)
-            .await?;
-        Ok(v1::RewindGroupResponse { group: Some(group) })
+        let plan = move |snapshot: &dyn Snapshot, known: &Boundary, _, update: &mut UpdateGroup| {
+            update.rewind_to = Some(target.position(snapshot, known)?);
+            Ok(Ok(()))
+        };
+        let (group, ()) = self.update_group(&request.boundary, &request.name, plan, deadline).await?;
+        Ok(v1::RewindGroupResponse {
+            group: Some(self.describe_stored(&request.boundary, &group, deadline).await),
+        })
     }
 
-    async fn update_group(
+    /// Changes which of the events after its floor a group delivers.
+    ///
+    /// # Errors
+    ///
+    /// As [`change_group`](Self::change_group); [`ApiError::InvalidRequest`] if that drops events and is not confirmed.
+    pub async fn change_group_query(
+        &self,
+        request: &v1::ChangeGroupQueryRequest,
+        deadline: Instant,
+    ) -> Result<v1::ChangeGroupQueryResponse, ApiError> {
+        let v1::ChangeGroupQueryRequest { boundary, name, query, confirm } = request;
+        let query = validate::group_query(query.as_ref(), &self.limits)?;
+        let (group, dropped, passed) = self.replace_query(boundary, name, query, *confirm, deadline).await?;
+        Ok(v1::ChangeGroupQueryResponse {
+            group: Some(self.describe_stored(boundary, &group, deadline).await),
+            dropped: dropped.events,
+            passed: passed.events,
+            is_exact: dropped.is_exact && passed.is_exact,
+        })
+    }
+
+    /// Returns the group, the events that it drops, and those that it has passed.
+    pub(super) async fn replace_query(
         &self,
         boundary: &str,
         name: &str,
-        settings: impl Fn(GroupDefinition) -> GroupDefinition,
-        target: Option<RewindTarget>,
+        query: Option<Query>,
+        is_confirmed: bool,
         deadline: Instant,
-    ) -> Result<v1::Group, ApiError> {
+    ) -> Result<(Group, Counted, Counted), ApiError> {
+        let (budgets, what) = (self.reads.read_budgets(), format!("the group {name} of {boundary}"));
+        let plan = move |snapshot: &dyn Snapshot,
+                         known: &Boundary,
+                         backlog: Backlog,
+                         update: &mut UpdateGroup| {
+            let dropped = backlog.count_dropped(snapshot, known, query.as_ref(), &mut budgets())?;
+            if !is_confirmed && (dropped.events > 0 || !dropped.is_exact) {
+                let why = format!(
+                    "the new query would drop {} from the backlog of {what}. Nothing was changed: keep the former query as an \
+                     alternative, let a consumer settle them, or confirm the loss",
+                    at_least(dropped.events, dropped.is_exact)
+                );
+                return Ok(Err(ApiError::invalid("confirm", why)));
+            }
+            update.changes_query = update.definition.query != query;
+            update.definition.query.clone_from(&query);
+            Ok(Ok((dropped, backlog.count_passed(snapshot, known, query.as_ref(), &mut budgets())?)))
+        };
+        let (group, (dropped, passed)) = self.update_group(boundary, name, plan, deadline).await?;
+        Ok((group, dropped, passed))
+    }
+
+    /// Counts a group's backlog up to a position, and with a confirmation gives it up.
+    ///
+    /// # Errors
+    ///
+    /// As [`change_group`](Self::change_group).
+    pub async fn skip_backlog(
+        &self,
+        request: &v1::SkipBacklogRequest,
+        deadline: Instant,
+    ) -> Result<v1::SkipBacklogResponse, ApiError> {
+        let v1::SkipBacklogRequest { boundary, name, until_position, confirm } = request;
+        let (until, budgets) =
+            (until_position.as_ref().map(position_from_message), self.reads.read_budgets());
+        if let Some(until) = until {
+            self.reads.check_survived(boundary, until, deadline).await?;
+        }
+        let preview =
+            move |snapshot: &dyn Snapshot, known: &Boundary, backlog: Backlog, _: &mut UpdateGroup| {
+                let head = read::head(snapshot, known)?;
+                let to = until.unwrap_or(head);
+                if to > head || to.commit_position < 0 || to.prepare_position < 0 {
+                    let head = observed_text(Some(&position_to_message(head)));
+                    return Ok(Err(ApiError::invalid(
+                        "until_position",
+                        format!("must be from 0/0 to the head, {head}"),
+                    )));
+                }
+                Ok(Ok((to, backlog.count_skipped(snapshot, known, to, &mut budgets())?)))
+            };
+        let (mut group, (to, skipped)) = self.update_group(boundary, name, preview, deadline).await?;
+        let removes = self.announce(boundary, Release::Skipped(name.clone(), to), true, deadline).await?;
+        let (epoch, mut is_done) = (group.life.epoch, !confirm);
+        // One step passes only so many settled ranges.
+        while !is_done {
+            let gone = unknown(name);
+            let step =
+                move |snapshot: &dyn Snapshot, _: &Boundary, backlog: Backlog, update: &mut UpdateGroup| {
+                    if update.group.epoch != epoch {
+                        return Ok(Err(gone.clone()));
+                    }
+                    update.skip_to = backlog.begins_by(snapshot, to)?.then_some(to);
+                    Ok(Ok(update.skip_to.is_none()))
+                };
+            (group, is_done) = self.update_group(boundary, name, step, deadline).await?;
+        }
+        Ok(v1::SkipBacklogResponse {
+            group: Some(self.describe_stored(boundary, &group, deadline).await),
+            skipped: skipped.events,
+            is_exact: skipped.is_exact,
+            until_position: Some(position_to_message(to)),
+            removes,
+        })
+    }
+
+    /// Proposes what `plan` makes of an update that changes nothing, and plans again if another update came first.
+    async fn update_group<T: Send + 'static>(
+        &self,
+        boundary: &str,
+        name: &str,
+        plan: impl Fn(&dyn Snapshot, &Boundary, Backlog, &mut UpdateGroup) -> Planned<T> + Send + Sync + 'static,
+        deadline: Instant,
+    ) -> Result<(Group, T), ApiError> {
         validate::group_of(boundary, "name", name, &self.limits)?;
-        let group = loop {
-            let asked = name.to_owned();
+        let plan = Arc::new(plan);
+        loop {
+            let (asked, plan) = (name.to_owned(), Arc::clone(&plan));
             let found =
                 self.reads.read(boundary, ReadLevel::Linearizable, deadline, move |snapshot, known| {
-                    let group = consumer_groups::find(snapshot, known.hash(), &asked)?;
-                    let rewind_to = target.map(|target| target.position(snapshot, known)).transpose()?;
-                    Ok(group.map(|(group, _)| (group, known.incarnation, rewind_to)))
+                    let Some(group) = consumer_group::group(snapshot, known.hash(), &asked)? else {
+                        return Ok(None);
+                    };
+                    let Some(backlog) = Backlog::of(snapshot, group.clone())? else { return Ok(None) };
+                    let mut update = UpdateGroup::of(&group);
+                    let planned = plan(snapshot, known, backlog, &mut update)?;
+                    Ok(Some(planned.map(|result| (group, known.incarnation, update, result))))
                 });
-            let (group, incarnation, rewind_to) = found.await?.0.ok_or_else(|| unknown(name))?;
-            let definition = settings(group.definition.clone());
-            if definition == group.definition && rewind_to.is_none() {
-                break group;
+            let (group, incarnation, update, result) = found.await?.0.ok_or_else(|| unknown(name))??;
+            if update == UpdateGroup::of(&group) {
+                return Ok((group, result));
             }
-            let update = UpdateGroup { time_ms: 0, group: group.life, definition, rewind_to };
             let change = ChangeGroups {
                 change: GroupChange::Update(Box::new(update)),
                 incarnations: vec![incarnation],
@@ -86,9 +215,8 @@ impl Api {
             match group_in(self.router.submit(work, deadline).await?) {
                 // Another update came first.
                 Err(ApiError::NotFound { .. }) => {}
-                updated => break updated?,
+                updated => return Ok((updated?, result)),
             }
-        };
-        Ok(self.describe_stored(boundary, &group, deadline).await)
+        }
     }
 }

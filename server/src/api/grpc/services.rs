@@ -212,6 +212,8 @@ service! {
         delete_group(DeleteGroupRequest) -> DeleteGroupResponse = api.delete_group(&request, deadline);
         change_group(ChangeGroupRequest) -> ChangeGroupResponse = api.change_group(&request, deadline);
         rewind_group(RewindGroupRequest) -> RewindGroupResponse = api.rewind_group(&request, deadline);
+        change_group_query(ChangeGroupQueryRequest) -> ChangeGroupQueryResponse = api.change_group_query(&request, deadline);
+        skip_backlog(SkipBacklogRequest) -> SkipBacklogResponse = api.skip_backlog(&request, deadline);
         get_group(GetGroupRequest) -> GetGroupResponse = api.get_group(&request, deadline);
         list_groups(ListGroupsRequest) -> ListGroupsResponse = api.visible_groups(request, &pass, deadline);
         list_parked(ListParkedRequest) -> ListParkedResponse = api.list_parked(&request, deadline);

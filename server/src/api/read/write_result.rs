@@ -15,13 +15,14 @@ impl Api {
     ///
     /// # Errors
     ///
-    /// [`ApiError`].
+    /// [`ApiError`]; [`ApiError::IdempotencyKeyReused`] if that save had another fingerprint.
     pub async fn get_write_result(
         &self,
         request: v1::GetWriteResultRequest,
         deadline: Instant,
     ) -> Result<v1::GetWriteResultResponse, ApiError> {
         let level = validate::get_write_result(&request, &self.limits)?;
+        let fingerprint = validate::fingerprint(&request.fingerprint, &request.idempotency_key)?;
         let key_hash = validate::idempotency_key_hash(&request.idempotency_key);
         let key_hash = key_hash.as_ref().try_into().expect("the hash of a key has 16 bytes");
         let found = self.reads.read(&request.boundary, level, deadline, move |snapshot, boundary| {
@@ -35,12 +36,21 @@ impl Api {
                 let key = ConditionalKey { boundary: boundary.hash(), handle: EventId::new(id)? };
                 conditional.extend(conditional_event(snapshot, &key)?.map(|_| index));
             }
-            Ok(Some((save.written, conditional)))
+            Ok(Some((save, conditional)))
         });
         let (found, state) = found.await?;
-        let written = found.map(|(written, conditional)| {
-            write_result(AppendOutcome::AlreadyApplied(written), &request.boundary, &conditional)
+        let matches =
+            found.as_ref().zip(fingerprint).and_then(|((save, _), asked)| save.has_fingerprint(asked));
+        if matches == Some(false) {
+            return Err(ApiError::IdempotencyKeyReused);
+        }
+        let written = found.map(|(save, conditional)| {
+            write_result(AppendOutcome::AlreadyApplied(save.written), &request.boundary, &conditional)
         });
-        Ok(v1::GetWriteResultResponse { written: written.transpose()?, read_state: Some(state) })
+        Ok(v1::GetWriteResultResponse {
+            written: written.transpose()?,
+            read_state: Some(state),
+            fingerprint_matches: matches.is_some(),
+        })
     }
 }

@@ -4,10 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use tidemark_raft::environment::Clock;
 use tidemark_state_machine::{
-    BoundaryState, Fault,
+    BoundaryState, Fault, PositionReader, positions,
     read::{self, PageRequest, PreparedQuery},
 };
-use tidemark_storage::{Direction, Position, Snapshot, contract::Db};
+use tidemark_storage::{BoundaryHash, Direction, Position, Snapshot, contract::Db};
 
 use crate::{
     consumer_groups::{just_after, upper_bound},
@@ -42,6 +42,13 @@ impl Lags {
             clock: Arc::clone(clock),
             count_until: clock.monotonic() + LIST_TIME,
         })
+    }
+
+    /// The position that the subscriber has stored.
+    pub(super) fn committed(&self, boundary: &str, subscriber: &str) -> Result<Option<Position>, Fault> {
+        let reader = PositionReader::Subscriber(subscriber.to_owned());
+        let committed = positions::committed(&*self.snapshot, BoundaryHash::of(boundary), &reader)?;
+        Ok(committed.map(|committed| committed.position))
     }
 
     pub(super) fn after(

@@ -258,7 +258,11 @@ fn describe(
         let description = &active.description;
         let name = &description.subject.boundary;
         let state = active.state();
-        let lag = lags.after(name, state.position, description.asked.as_deref())?;
+        let mut handled = state.position;
+        if let Some(start) = description.reports_after {
+            handled = handled.min(lags.committed(name, &description.subscriber)?.or(Some(start)));
+        }
+        let lag = lags.after(name, handled, description.asked.as_deref())?;
         described.push(v1::Subscription {
             boundary: name.clone(),
             subscriber_name: description.subscriber.clone(),
@@ -274,6 +278,7 @@ fn describe(
             events_sent: state.events_sent,
             query: description.query.clone(),
             id: active.id,
+            failure: None,
         });
     }
     Ok(described)
@@ -284,6 +289,7 @@ struct Stored {
     boundary: String,
     subscriber: String,
     committed: CommittedPosition,
+    failure: Option<v1::SubscriberFailure>,
     lag: Lag,
 }
 
@@ -295,9 +301,22 @@ fn stored(lags: &Lags, only: &str) -> Result<Vec<Stored>, Fault> {
             return Ok(());
         }
         for (reader, committed) in positions::all_committed(snapshot, boundary.hash())? {
+            let failure =
+                positions::stored(snapshot, boundary.hash(), &reader)?.and_then(|(_, failure)| failure);
+            let failure = failure.map(|failure| v1::SubscriberFailure {
+                message: failure.message,
+                position: failure.position.map(position_to_message),
+                failed_at: Some(event::timestamp(failure.failed_at_ms)),
+            });
             let PositionReader::Subscriber(subscriber) = reader else { continue };
             let lag = lags.after(&boundary.definition.name, Some(committed.position), None)?;
-            found.push(Stored { boundary: boundary.definition.name.clone(), subscriber, committed, lag });
+            found.push(Stored {
+                boundary: boundary.definition.name.clone(),
+                subscriber,
+                committed,
+                failure,
+                lag,
+            });
         }
         Ok::<_, Fault>(())
     };
@@ -324,7 +343,7 @@ const BOUNDARIES_AT_ONCE: usize = 1_000;
 /// Adds what is stored to the subscription of that name, or by itself if no subscriber has that name.
 fn add_stored(subscriptions: &mut Vec<v1::Subscription>, stored: Vec<Stored>) {
     let subscribed = subscriptions.len();
-    for Stored { boundary, subscriber, committed, lag } in stored {
+    for Stored { boundary, subscriber, committed, failure, lag } in stored {
         let position = Some(position_to_message(committed.position));
         let at = Some(event::timestamp(committed.committed_at_ms));
         let of_name = |subscription: &&mut v1::Subscription| {
@@ -333,6 +352,7 @@ fn add_stored(subscriptions: &mut Vec<v1::Subscription>, stored: Vec<Stored>) {
         if let Some(active) = subscriptions[..subscribed].iter_mut().find(of_name) {
             active.committed_position = position;
             active.committed_at = at;
+            active.failure = failure;
             continue;
         }
         subscriptions.push(v1::Subscription {
@@ -341,6 +361,7 @@ fn add_stored(subscriptions: &mut Vec<v1::Subscription>, stored: Vec<Stored>) {
             position,
             committed_position: position,
             committed_at: at,
+            failure,
             lag_events: lag.events,
             lag_ms: lag.age_ms,
             lag_is_exact: lag.is_exact,
@@ -371,6 +392,7 @@ mod tests {
             boundary: "b".to_owned(),
             subscriber: subscriber.to_owned(),
             committed: CommittedPosition { position: at(1, 2), committed_at_ms: 3_000 },
+            failure: None,
             lag: Lag { events: 7, age_ms: 8, is_exact: true },
         };
         let mut all = vec![active];

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
-    command::{PositionAction, PositionCommit},
+    command::{PositionAction, PositionCommit, ReportedHealth},
     positions::PositionReader,
 };
 use tidemark_storage::{BoundaryHash, EventId};
@@ -88,18 +88,24 @@ impl Api {
     ) -> Result<v1::CommitPositionResponse, ApiError> {
         let (subscriber, position) = validate::commit_position(request, &self.limits)?;
         self.reads.serving(deadline).await?;
-        let subscriber = &subscriber;
+        let reader = &PositionReader::Subscriber(subscriber);
         let submit = |incarnation| async move {
             check_meant(meant, incarnation, &request.boundary)?;
             self.reads.check_survived(&request.boundary, position, deadline).await?;
+            let (action, health) = self.report_in(request, reader, deadline).await?;
             let commit = PositionCommit {
                 boundary: BoundaryHash::of(&request.boundary),
                 incarnation,
-                reader: PositionReader::Subscriber(subscriber.clone()),
+                reader: reader.clone(),
                 position,
                 fence: None,
-                action: PositionAction::Advance,
+                action,
+                health,
             };
+            if commit.action != PositionAction::Advance || commit.health != ReportedHealth::Unchanged {
+                let stored = self.commit_alone(&request.boundary, commit, deadline).await?;
+                return Ok(v1::CommitPositionResponse { position: Some(position_to_message(stored)) });
+            }
             let stored = self.subscriptions.commit(commit, deadline).await?;
             let stored =
                 stored.map_err(|rejection| errors::position_rejection(rejection, &request.boundary))?;

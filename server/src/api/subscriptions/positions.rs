@@ -1,4 +1,4 @@
-//! Deletes and rewinds stored positions.
+//! Deletes and rewinds stored positions, and stores the failures of subscribers.
 
 use tidemark_proto::{
     ApiError,
@@ -6,7 +6,9 @@ use tidemark_proto::{
 };
 use tidemark_state_machine::{
     Boundary, PositionOutcome, PositionReader,
-    command::{CommitPositions, PositionAction, PositionCommit},
+    command::{CommitPositions, FEATURE_LEVEL_APPLICATIONS, PositionAction, PositionCommit, ReportedHealth},
+    consumer_group::REASON_BYTES_MAX,
+    positions::{self, SubscriberFailure},
     retention::Release,
 };
 use tidemark_storage::Position;
@@ -17,7 +19,7 @@ use crate::{
         Api,
         validate::{self, RewindTarget},
     },
-    convert::{errors, position_to_message},
+    convert::{errors, position_from_message, position_to_message},
     reads::ReadLevel,
     write_path::{UnstampedCommand, WriteAnswer, WriteRequest},
 };
@@ -95,7 +97,41 @@ impl Api {
             .0)
     }
 
-    /// In a command of its own, because the commits of subscribers need no feature level.
+    /// What a commit does beyond an advance. Nothing while a member could not apply that: the position matters more.
+    pub(super) async fn report_in(
+        &self,
+        request: &v1::CommitPositionRequest,
+        reader: &PositionReader,
+        deadline: Instant,
+    ) -> Result<(PositionAction, ReportedHealth), ApiError> {
+        if self.raft.progress().borrow().feature_level < FEATURE_LEVEL_APPLICATIONS {
+            return Ok(Default::default());
+        }
+        let action = if request.rewind { PositionAction::Replace } else { PositionAction::Advance };
+        if let Some(failure) = &request.failure {
+            let message = failure.message[..failure.message.floor_char_boundary(REASON_BYTES_MAX)].to_owned();
+            let position = failure.position.as_ref().map(position_from_message);
+            return Ok((
+                action,
+                ReportedHealth::Failed(SubscriberFailure { message, position, failed_at_ms: 0 }),
+            ));
+        }
+        if !request.has_recovered {
+            return Ok((action, ReportedHealth::Unchanged));
+        }
+        // Projections say this with each commit, and most have not failed.
+        let reader = reader.clone();
+        let found = self.reads.read(
+            &request.boundary,
+            ReadLevel::Linearizable,
+            deadline,
+            move |snapshot, boundary| {
+                Ok(positions::stored(snapshot, boundary.hash(), &reader)?.and_then(|(_, failure)| failure))
+            },
+        );
+        Ok((action, found.await?.0.map_or(ReportedHealth::Unchanged, |_| ReportedHealth::Recovered)))
+    }
+
     async fn change_position(
         &self,
         boundary: &Boundary,
@@ -111,15 +147,24 @@ impl Api {
             position,
             fence: None,
             action,
+            health: ReportedHealth::Unchanged,
         };
+        self.commit_alone(&boundary.definition.name, commit, deadline).await
+    }
+
+    /// In a command of its own, because the commits that share one need no feature level.
+    pub(super) async fn commit_alone(
+        &self,
+        boundary: &str,
+        commit: PositionCommit,
+        deadline: Instant,
+    ) -> Result<Position, ApiError> {
         let command =
             UnstampedCommand::CommitPositions(CommitPositions { time_ms: 0, commits: vec![commit] });
         match self.router.submit(WriteRequest::Single(command), deadline).await? {
             WriteAnswer::CommitPositions(outcomes) if outcomes.len() == 1 => match outcomes[0] {
                 PositionOutcome::Committed(stored) => Ok(stored),
-                PositionOutcome::Rejected(rejection) => {
-                    Err(errors::position_rejection(rejection, &boundary.definition.name))
-                }
+                PositionOutcome::Rejected(rejection) => Err(errors::position_rejection(rejection, boundary)),
             },
             WriteAnswer::Refused(error) => Err(error),
             _ => Err(ApiError::Internal { what: "match an answer to a change of a position".to_owned() }),

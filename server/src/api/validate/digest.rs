@@ -20,11 +20,13 @@
 //! A `field` counts as the `key` of the same words, so a newer client can repeat the save of an older one.
 
 use bytes::Bytes;
-use tidemark_proto::v1;
-use tidemark_state_machine::digest::PartsHasher;
+use tidemark_proto::{ApiError, v1};
+use tidemark_state_machine::{Fingerprint, digest::PartsHasher};
 
 /// Length of the hash of an idempotency key in bytes.
 const KEY_HASH_BYTES: usize = 16;
+
+const FINGERPRINT_BYTES_MAX: usize = 64 << 10;
 
 /// Changes when the encoding does.
 const VERSION: u8 = 2;
@@ -47,6 +49,19 @@ pub fn idempotency_key_hash(key: &str) -> Bytes {
         hash[6] ^= 0x80;
     }
     Bytes::copy_from_slice(&hash)
+}
+
+/// Checks the fingerprint of a request with the idempotency key `key`; nothing if it has none.
+pub(crate) fn fingerprint(text: &str, key: &str) -> Result<Option<Fingerprint>, ApiError> {
+    if text.len() > FINGERPRINT_BYTES_MAX {
+        let why =
+            format!("has {} bytes, but may have {FINGERPRINT_BYTES_MAX}: send a hash of it", text.len());
+        return Err(ApiError::invalid("fingerprint", why));
+    }
+    if key.is_empty() && !text.is_empty() {
+        return Err(ApiError::invalid("fingerprint", "needs an idempotency_key"));
+    }
+    Ok(Fingerprint::of(text))
 }
 
 fn hashed(key: &str) -> [u8; KEY_HASH_BYTES] {

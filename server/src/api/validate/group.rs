@@ -4,6 +4,7 @@ use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     GroupDefinition,
     consumer_group::definition::{GroupDefinitionError, Ordering},
+    query::Query,
 };
 use tidemark_storage::Position;
 
@@ -81,6 +82,9 @@ pub fn consumer(open: &v1::ConsumeOpen, limits: &Limits) -> Result<ValidConsumer
             Some(definition("create", &asked, limits)?)
         }
         (Some(_), None) => return Err(Field::Request("create").invalid("needs the name of a group")),
+        (None, _) if open.change_query => {
+            return Err(Field::Request("change_query").invalid("needs `create`"));
+        }
         (None, _) => None,
     };
     Ok(ValidConsumer {
@@ -130,6 +134,14 @@ pub fn parked_range(
     };
     let (first, last) = (checked("first", first)?, checked("last", last)?);
     Ok(ValidParkedRange { first: first.unwrap_or(Position::START), last })
+}
+
+/// Checks the new query of a group; nothing stands for every event.
+pub(crate) fn group_query(query: Option<&v1::Query>, limits: &Limits) -> Result<Option<Query>, ApiError> {
+    let definition =
+        GroupDefinition { query: super::read::query(query, limits)?, ..GroupDefinition::new("any") };
+    definition.check().map_err(|error| ApiError::invalid("query", error.to_string()))?;
+    Ok(definition.query)
 }
 
 fn after(position: Option<&v1::Position>) -> Result<Option<Position>, ApiError> {

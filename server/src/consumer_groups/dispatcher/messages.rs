@@ -30,6 +30,7 @@ pub(in crate::consumer_groups) enum Message {
 /// One consumer.
 pub(in crate::consumer_groups) struct Consumer {
     pub(in crate::consumer_groups) name: String,
+    pub(in crate::consumer_groups) difference: String,
     pub(in crate::consumer_groups) node_id: u64,
     pub(in crate::consumer_groups) credit: u32,
     pub(in crate::consumer_groups) tags: Arc<DeliveryTags>,

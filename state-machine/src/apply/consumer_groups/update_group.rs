@@ -1,7 +1,7 @@
-//! Applies a change of a group's settings, or its rewind. The new revision fences what the leader has in flight for the old one,
+//! Applies a change of a group's settings, query or floor. The new revision fences what the leader has in flight for the old one,
 //! such as an advance of the floor.
 
-use tidemark_storage::EventId;
+use tidemark_storage::{EventId, Position};
 
 use crate::{
     command::UpdateGroup,
@@ -11,17 +11,21 @@ use crate::{
     state::State,
 };
 
+/// Settled ranges that one skip passes, as many as a rewind may forget. The caller repeats it until the floor has arrived.
+const SKIPPED_RANGES_MAX: usize = 2 * SETTLED_MAX as usize;
+
 pub(crate) fn apply(
     state: &mut State<'_>,
     update: &UpdateGroup,
     incarnation: Option<EventId>,
 ) -> Result<Outcome, Fault> {
-    state.advance_clock(update.time_ms)?;
+    let now_ms = state.advance_clock(update.time_ms)?;
     let rejected = |rejection| Ok(Outcome::CreateGroup(CreateGroupOutcome::Rejected(rejection)));
     let Some((boundary, mut group)) = state.group(&update.group, incarnation)? else {
         return rejected(GroupRejection::Outdated);
     };
     let GroupDefinition { name, query, ordering, .. } = group.definition.clone();
+    let query = if update.changes_query { update.definition.query.clone() } else { query };
     let definition = GroupDefinition { name, query, ordering, ..update.definition };
     if let Err(error) = definition.check() {
         return rejected(GroupRejection::Definition(error));
@@ -36,6 +40,13 @@ pub(crate) fn apply(
             return rejected(GroupRejection::TooManyRanges);
         }
         places.rewind(position)?;
+    } else if let Some(position) = update.skip_to {
+        let frontier = Position::new(boundary.clock_bucket(now_ms), state.cache.last_id);
+        let places = GroupPlaces::load(&mut state.overlay, &group)?;
+        if position > frontier {
+            return rejected(GroupRejection::Beyond { frontier });
+        }
+        places.skip(position, SKIPPED_RANGES_MAX)?;
     }
     if definition != group.definition {
         let before = std::mem::replace(&mut group.definition, definition);

@@ -105,6 +105,7 @@ fn fill(run: &mut Run, lives: &[&BoundaryLife]) {
             position: Position::START,
             fence: None,
             action: Default::default(),
+            health: Default::default(),
         };
         (0..30).map(commit).collect::<Vec<_>>()
     };

@@ -58,6 +58,7 @@ fn what_the_relay_has_not_published_stays() {
         position: events[4],
         fence: None,
         action: Default::default(),
+        health: Default::default(),
     };
     run.apply(&Command::CommitPositions(CommitPositions { time_ms: run.time_ms, commits: vec![commit] }));
     run.remove_settled();
@@ -118,6 +119,8 @@ fn a_rewind_forgets_what_is_after_its_position_and_fences_late_commands() {
         group: old.clone(),
         definition: definition("work"),
         rewind_to: Some(events[1]),
+        changes_query: false,
+        skip_to: None,
     };
     run.apply(&Command::ChangeGroups(ChangeGroups {
         change: GroupChange::Update(Box::new(update)),
@@ -128,4 +131,25 @@ fn a_rewind_forgets_what_is_after_its_position_and_fences_late_commands() {
     let progress = consumer_group::progress(&*run.snapshot(), &new).unwrap().unwrap();
     assert_eq!((progress.floor, progress.settled, progress.retries, progress.parked), (events[1], 0, 0, 1));
     assert_eq!(run.settle(&new, events[2..].iter().copied().map(park).collect()), [SettleOutcome::Done; 4]);
+}
+
+#[test]
+fn a_skip_forgets_the_retries_up_to_its_position_and_keeps_parked_events() {
+    let mut run = Run::new();
+    let events = run.append(6, None);
+    let life = run.created(definition("work"));
+    run.settle(&life, vec![nack(events[0], 1, 0), park(events[1], 1), ack(events[3]), nack(events[4], 1, 0)]);
+    let group = consumer_group::group(&*run.snapshot(), orders(), "work").unwrap().unwrap();
+    let boundary = read::boundary(&*run.snapshot(), orders()).unwrap().unwrap();
+    let backlog = consumer_group::Backlog::of(&*run.snapshot(), group.clone()).unwrap().unwrap();
+    let skipped =
+        backlog.count_skipped(&*run.snapshot(), &boundary, events[3], &mut read::RowBudget(100)).unwrap();
+    assert_eq!((skipped.events, skipped.is_exact), (2, true));
+
+    let update = UpdateGroup { time_ms: run.time_ms, skip_to: Some(events[3]), ..UpdateGroup::of(&group) };
+    let change = GroupChange::Update(Box::new(update));
+    run.apply(&Command::ChangeGroups(ChangeGroups { change, incarnations: vec![id(1)] }));
+    let progress = consumer_group::progress(&*run.snapshot(), &life).unwrap().unwrap();
+    assert_eq!((progress.floor, progress.settled, progress.retries, progress.parked), (events[3], 0, 1, 1));
+    assert_eq!(consumer_group::retries(&*run.snapshot(), &life).unwrap()[0].position, events[4]);
 }

@@ -1,10 +1,12 @@
-//! Random histories of limits, groups, rewinds, expiry, restores and jumps of the clock: no command removes more than its preview says.
+//! Random histories of limits, changes of groups, expiry, restores and jumps of the clock: no command removes more than its preview says.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::{collection::vec, prelude::*, sample::Index};
 use tidemark_state_machine::{
-    Event, GroupDefinition, GroupLife, consumer_group,
+    Event, GroupDefinition, GroupLife,
+    consumer_group::{self, Backlog, Counted},
+    query::Query,
     read::RowBudget,
     retention::{Preview, Release},
 };
@@ -27,6 +29,10 @@ enum Step {
     /// One of the open events of a group, and whether it is parked.
     Settle(usize, Index, bool),
     Rewind(usize),
+    /// A group and its new type.
+    ChangeQuery(usize, Option<usize>),
+    /// A group, and the last event to skip.
+    Skip(usize, Index),
     Delete(usize),
     Purge(usize),
     Commit(Index),
@@ -55,6 +61,8 @@ fn step() -> impl Strategy<Value = Step> {
         4 => (group(), prop::option::of(0..2_usize), any::<bool>()).prop_map(|(group, of, all)| Step::Create(group, of, all)),
         8 => (group(), any::<Index>(), prop::bool::weighted(0.3)).prop_map(|(group, which, parks)| Step::Settle(group, which, parks)),
         1 => group().prop_map(Step::Rewind),
+        3 => (group(), prop::option::of(0..2_usize)).prop_map(|(group, of)| Step::ChangeQuery(group, of)),
+        3 => (group(), any::<Index>()).prop_map(|(group, which)| Step::Skip(group, which)),
         3 => group().prop_map(Step::Delete),
         3 => group().prop_map(Step::Purge),
         1 => any::<Index>().prop_map(Step::Commit),
@@ -71,6 +79,14 @@ struct Group {
     parked: BTreeSet<Position>,
 }
 
+fn query_of(of: Option<usize>) -> Option<Query> {
+    of.and_then(|of| none(TYPES[of])).map(|context| context.iter().next().unwrap().0.query.clone())
+}
+
+fn exactly(events: usize) -> Counted {
+    Counted { events: events as u64, is_exact: true }
+}
+
 struct History {
     run: Run,
     groups: BTreeMap<usize, Group>,
@@ -80,7 +96,7 @@ struct History {
 impl History {
     fn new() -> Self {
         let mut run = Run::new(RetentionPolicy::default());
-        run.apply(&Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL_PREVIEWS }));
+        run.apply(&Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL_APPLICATIONS }));
         Self { run, groups: BTreeMap::new(), subscriber: None }
     }
 
@@ -196,8 +212,7 @@ impl History {
     }
 
     fn create(&mut self, index: usize, of: Option<usize>, from_oldest: bool) {
-        let query =
-            of.and_then(|of| none(TYPES[of])).map(|context| context.iter().next().unwrap().0.query.clone());
+        let query = query_of(of);
         let start = if from_oldest { Position::START } else { self.head() };
         let release = Release::NewGroup { query: query.clone(), start };
         self.release(
@@ -232,13 +247,77 @@ impl History {
         group.parked.extend(parks.then_some(position));
     }
 
+    fn update(&mut self, update: UpdateGroup) {
+        let change = GroupChange::Update(Box::new(UpdateGroup { time_ms: self.run.time_ms, ..update }));
+        self.run.apply(&Command::ChangeGroups(ChangeGroups { change, incarnations: vec![id(1)] }));
+    }
+
+    fn backlog(&self, index: usize) -> Backlog {
+        Backlog::of(&*self.run.replica.snapshot(), self.stored(index)).unwrap().unwrap()
+    }
+
+    fn change_query(&mut self, index: usize, of: Option<usize>) {
+        self.converge();
+        let (snapshot, boundary, query) = (self.run.replica.snapshot(), self.run.boundary(), query_of(of));
+        let (group, backlog) = (&self.groups[&index], self.backlog(index));
+        let open = self.open(group);
+        let floor = open.first().map_or(self.head(), |first| first.just_before());
+        let (before, after) = (
+            self.open(&Group { of: group.of, ..Group::default() }),
+            self.open(&Group { of, ..Group::default() }),
+        );
+        let dropped = open.iter().filter(|position| !after.contains(position)).count();
+        let is_passed = |position: &&Position| **position <= floor || group.settled.contains(position);
+        let passed = after.iter().filter(|position| !before.contains(position)).filter(is_passed).count();
+        assert_eq!(
+            backlog.count_dropped(&*snapshot, &boundary, query.as_ref(), &mut Unlimited).unwrap(),
+            exactly(dropped)
+        );
+        assert_eq!(
+            backlog.count_passed(&*snapshot, &boundary, query.as_ref(), &mut Unlimited).unwrap(),
+            exactly(passed)
+        );
+
+        let mut update = UpdateGroup { changes_query: true, ..UpdateGroup::of(&self.stored(index)) };
+        update.definition.query = query;
+        self.update(update);
+        let group = self.groups.get_mut(&index).unwrap();
+        (group.of, group.start) = (of, Some(floor));
+        let left = self.backlog(index).count_skipped(
+            &*self.run.replica.snapshot(),
+            &boundary,
+            self.head(),
+            &mut Unlimited,
+        );
+        assert_eq!(left.unwrap(), exactly(self.open(&self.groups[&index]).len()));
+    }
+
+    fn skip(&mut self, index: usize, which: Index) {
+        self.converge();
+        let visible = Vec::from_iter(self.visible().into_keys());
+        let to = visible.get(which.index(visible.len() + 1)).copied().unwrap_or(self.head());
+        let skipped = |history: &Self| {
+            Vec::from_iter(history.open(&history.groups[&index]).into_iter().filter(|open| *open <= to))
+        };
+        let counted = self.backlog(index).count_skipped(
+            &*self.run.replica.snapshot(),
+            &self.run.boundary(),
+            to,
+            &mut Unlimited,
+        );
+        assert_eq!(counted.unwrap(), exactly(skipped(self).len()));
+        self.release(&Release::Skipped(GROUPS[index].into(), to), skipped, |history| {
+            history.update(UpdateGroup { skip_to: Some(to), ..UpdateGroup::of(&history.stored(index)) });
+            let group = history.groups.get_mut(&index).unwrap();
+            group.start = group.start.max(Some(to));
+        });
+        assert!(!self.backlog(index).begins_by(&*self.run.replica.snapshot(), to).unwrap());
+    }
+
     fn rewind(&mut self, index: usize) {
         self.converge();
-        let consumer_group::Group { life: group, definition, .. } = self.stored(index);
-        let update =
-            UpdateGroup { time_ms: self.run.time_ms, group, definition, rewind_to: Some(Position::START) };
-        let change = GroupChange::Update(Box::new(update));
-        self.run.apply(&Command::ChangeGroups(ChangeGroups { change, incarnations: vec![id(1)] }));
+        let update = UpdateGroup { rewind_to: Some(Position::START), ..UpdateGroup::of(&self.stored(index)) };
+        self.update(update);
         self.groups.insert(index, Group { of: self.groups[&index].of, ..Group::default() });
         assert_eq!(self.converge(), BTreeSet::new());
     }
@@ -278,11 +357,18 @@ impl History {
             Step::Restore(later_ms) => self.restore(later_ms),
             Step::Limit(policy, until_settled) => self.limit(policy, until_settled),
             Step::Create(index, of, all) if !self.groups.contains_key(&index) => self.create(index, of, all),
-            Step::Settle(index, ..) | Step::Rewind(index) | Step::Delete(index) | Step::Purge(index)
+            Step::Settle(index, ..)
+            | Step::ChangeQuery(index, _)
+            | Step::Skip(index, _)
+            | Step::Rewind(index)
+            | Step::Delete(index)
+            | Step::Purge(index)
                 if !self.groups.contains_key(&index) => {}
             Step::Create(..) => {}
             Step::Settle(index, which, parks) => self.settle(index, which, parks),
             Step::Rewind(index) => self.rewind(index),
+            Step::ChangeQuery(index, of) => self.change_query(index, of),
+            Step::Skip(index, which) => self.skip(index, which),
             Step::Delete(index) => {
                 let needed = |history: &Self| {
                     let group = &history.groups[&index];

@@ -49,6 +49,7 @@ fn every_request_that_a_follower_sends_round_trips() {
         position: at(6),
         fence: None,
         action: Default::default(),
+        health: Default::default(),
     }];
     let rows = vec![(Bytes::from("key"), Bytes::from("value"))];
     let commands = [
