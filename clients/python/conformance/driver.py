@@ -29,8 +29,19 @@ def say(line: Json) -> None:
     print(json.dumps(line), flush=True)
 
 
+class Warnings(logging.Handler):
+    def __init__(self) -> None:
+        super().__init__(logging.WARNING)
+        self.messages: list[str] = []
+
+    def emit(self, record: logging.LogRecord) -> None:
+        self.messages.append(record.getMessage())
+
+
 class Driver:
     def __init__(self) -> None:
+        self.warnings = Warnings()
+        logging.getLogger("tidemark_client").addHandler(self.warnings)
         self.clients: dict[int, tm.AsyncClient] = {}
         self.subscriptions: dict[int, tm.AsyncSubscription] = {}
         self.workers: dict[int, tm.AsyncWorker] = {}
@@ -137,7 +148,9 @@ class Driver:
         facts = [
             tm.latest(query(one["query"])) if one.get("latest") else query(one["query"]) for one in command["facts"]
         ]
-        options = {name: command[name] for name in ["attempts_max", "events_max", "key"] if name in command}
+        options = {
+            name: command[name] for name in ["attempts_max", "events_max", "key", "fingerprint"] if name in command
+        }
         decided = await self.clients[command["client"]].decide(command["boundary"], facts, decide, **options)
         return {"attempts": decided.attempts} | (shown_written(decided.written) if decided.written else {})
 
@@ -176,13 +189,20 @@ class Driver:
             if "fail" in reply:
                 raise Exception(reply["fail"])
 
-        options = {name: value for name, value in in_seconds(command).items() if name in ["concurrency", "grace"]}
+        options = {
+            name: value
+            for name, value in in_seconds(command).items()
+            if name in ["concurrency", "grace", "change_query"]
+        }
         if (group := command.get("create")) is not None:
             read: Json = {"query": optional_query(group.get("query")), "after": position(group.get("after"))}
             options["create"] = tm.Group(**in_seconds(group) | read)
         worker = self.clients[command["client"]].worker(command["boundary"], command["group"], **options)
         self.workers[command["id"]] = worker
         return asdict(await worker.run(handle))
+
+    async def do_warnings(self, command: Json) -> Json:
+        return {"count": sum(command["containing"] in message for message in self.warnings.messages)}
 
     async def do_stop(self, command: Json) -> None:
         if command["of"] in self.workers:
@@ -196,6 +216,4 @@ class Driver:
 
 
 if __name__ == "__main__":
-    # The suite makes handlers fail, which the client would log.
-    logging.getLogger("tidemark_client").setLevel(logging.ERROR)
     asyncio.run(Driver().serve())

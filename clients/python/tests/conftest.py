@@ -3,6 +3,7 @@ import os
 import uuid
 from pathlib import Path
 
+import psycopg
 import pytest
 from mock_node import MockNode
 
@@ -33,6 +34,28 @@ def boundary(address):
     with Client(address) as client:
         client.create_boundary(name)
     return name
+
+
+@pytest.fixture
+def database(address):
+    """Makes a database with the given options of CREATE DATABASE, and returns its address."""
+
+    def create(options=""):
+        name = f"d{uuid.uuid4().hex}"
+        with psycopg.connect(os.environ["TEST_POSTGRES"], autocommit=True) as db:
+            db.execute(f"CREATE DATABASE {name} TEMPLATE template0 {options}")
+        return psycopg.conninfo.make_conninfo(os.environ["TEST_POSTGRES"], dbname=name)
+
+    return create
+
+
+@pytest.fixture
+def postgres(address):
+    """The address of an empty schema."""
+    name = f"s{uuid.uuid4().hex}"
+    with psycopg.connect(os.environ["TEST_POSTGRES"]) as db:
+        db.execute(f"CREATE SCHEMA {name}")
+    return psycopg.conninfo.make_conninfo(os.environ["TEST_POSTGRES"], options=f"-c search_path={name}")
 
 
 @pytest.fixture

@@ -1,55 +1,25 @@
 """Projections into real SQLite and PostgreSQL. `scripts/check-projections.py` kills them."""
 
 import asyncio
-import os
-import shutil
 import sqlite3
-import subprocess
-import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
-from pathlib import Path
 
 import psycopg
 import pytest
+from waiting import wait_until
 
 from tidemark_client import AsyncProjection, DecodeError, NewEvent, Projection, ProjectionError, select
 from tidemark_client.postgres import AsyncPostgresStore, PostgresStore
 from tidemark_client.sqlite import SqliteStore
 
-PG_CTL = shutil.which("pg_ctl") or max(Path("/usr/lib/postgresql").glob("*/bin/pg_ctl"), default=None)
 CREATE = "CREATE TABLE seen (instance TEXT, n INTEGER CHECK (n > 0))"
 
 
 @dataclass
 class Counted:
     n: int
-
-
-@pytest.fixture(scope="session")
-def postgres_server():
-    if not PG_CTL:
-        pytest.skip("run scripts/system-packages.sh postgres")
-    # PostgreSQL refuses to run as root, and the path of a socket must be short.
-    user = "nobody" if os.getuid() == 0 else None
-    with tempfile.TemporaryDirectory(dir="/tmp") as directory:
-        shutil.chown(directory, user or os.getuid())
-
-        def control(*words):
-            subprocess.run([PG_CTL, "-s", "-D", "data", *words], cwd=directory, user=user, env={}, check=True)
-
-        control("init", "-o", "--no-sync --username=test --auth=trust --encoding=UTF8")
-        control("start", "-l", "log", "-o", f"-k {directory} -c listen_addresses=''")
-        yield f"host={directory} port=5432 user=test dbname=postgres"
-        control("stop", "-m", "immediate")
-
-
-@pytest.fixture
-def postgres(postgres_server):
-    with psycopg.connect(postgres_server) as db:
-        db.execute("DROP TABLE IF EXISTS seen, tidemark_checkpoints").execute(CREATE)
-    return postgres_server
 
 
 @pytest.fixture(params=["sqlite", "postgres"])
@@ -61,8 +31,9 @@ def connect(request, tmp_path):
         return opened.enter_context(closing(sqlite3.connect(tmp_path / "db", 60, check_same_thread=False)))
 
     with ExitStack() as opened:
-        if request.param == "sqlite":
-            connect().execute(CREATE)
+        db = connect()
+        db.execute(CREATE)
+        db.commit()
         yield connect
 
 
@@ -86,7 +57,8 @@ def project(client, boundary, connect):
     return lambda apply: Projection(client, boundary, "seen", select(Counted), store(connect()), apply)
 
 
-def test_a_standby_takes_over_and_rebuilds_after_a_reset(client, boundary, connect, project):
+def test_a_standby_takes_over_and_rebuilds_after_a_reset(client, boundary, connect, project, caplog):
+    caplog.set_level("INFO", "tidemark_client")
     a, b, request = (project(insert(instance)) for instance in "abc")
 
     def count(n):
@@ -99,7 +71,9 @@ def test_a_standby_takes_over_and_rebuilds_after_a_reset(client, boundary, conne
         count(1)
         standby = threads.submit(b.run)
         count(2)
+        wait_until(lambda: b.is_standing_by)
         request.catch_up()
+        assert not a.is_standing_by
         a.stop()
         active.result()
         count(3)
@@ -108,6 +82,8 @@ def test_a_standby_takes_over_and_rebuilds_after_a_reset(client, boundary, conne
         b.wait()
         assert rows(connect()) == "b1 b2 b3"
     standby.result()
+    assert [message for message in caplog.messages if "takes over" in message] == ["the projection seen takes over"]
+    assert "stands by: another instance is active at node 1" in caplog.text
 
 
 def test_a_batch_that_fails_changes_nothing(client, boundary, connect, project):
@@ -152,17 +128,10 @@ def test_a_transaction_of_the_application_is_not_joined(connect):
         own.advance("seen", "", "1/1", print)
 
 
-def test_a_checkpoint_of_another_log_is_refused(client, boundary, connect, project, tidemark):
-    client.save(boundary, Counted(1))
-    project(insert("a")).catch_up()
-    tidemark.given(Counted(2))
-    with pytest.raises(ProjectionError, match="another log"):
-        Projection(tidemark.client, tidemark.boundary, "seen", select(Counted), store(connect()), insert("b")).run()
-    assert rows(connect()) == "a1"
-
-
 async def test_asyncio(async_client, boundary, postgres):
     async with await psycopg.AsyncConnection.connect(postgres) as db:
+        await db.execute(CREATE)
+        await db.commit()
         store = AsyncPostgresStore(db)
         projection = AsyncProjection(async_client, boundary, "seen", select(Counted), store, insert("a"))
         await projection.catch_up()

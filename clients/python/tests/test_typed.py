@@ -2,15 +2,29 @@
 
 import enum
 import pickle
-from dataclasses import dataclass, make_dataclass
+from dataclasses import dataclass, make_dataclass, replace
 from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
+from typing import Annotated, Any
 from uuid import UUID
 
 import pydantic
 import pytest
 
-from tidemark_client import NOTHING, DecodeError, Event, NewEvent, Observation, Position, new_event, select, stored_as
+from tidemark_client import (
+    NOTHING,
+    ApiError,
+    DecodeError,
+    Event,
+    NewEvent,
+    Observation,
+    Position,
+    event_type,
+    new_event,
+    select,
+    stored_as,
+    tag,
+)
 
 KINDS = {"decimal": Decimal, "integer": int, "float": float, "time": datetime, "string": str}
 NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
@@ -33,6 +47,19 @@ class Address(pydantic.BaseModel, strict=True):
     site: pydantic.HttpUrl
     since: date
     floor: pydantic.RootModel[int]
+
+
+class Pet(pydantic.BaseModel):
+    name: str
+
+
+class Tame(Pet):
+    owner: str
+
+
+class Plant(pydantic.BaseModel):
+    name: str
+    secret: str = pydantic.Field("", exclude=True)
 
 
 @dataclass
@@ -114,6 +141,10 @@ def test_a_condition_that_a_node_cannot_check_is_refused(condition):
         (dataclass_of(datetime)(datetime(2026, 1, 1)), "no time zone"),
         (dataclass_of(dict)({1: 1, "1": 2}), "two keys"),
         (model_of(pydantic.SecretStr)(value="s"), "SecretStr"),
+        (model_of(Pet)(value=Tame(name="a", owner="b")), "value would change"),
+        (model_of(Pet | Plant)(value=Plant(name="a")), "value would change"),
+        (model_of(Annotated[datetime, pydantic.PlainSerializer(datetime.date)])(value=NOON), "would change"),
+        (model_of(list[Annotated[float, pydantic.PlainSerializer(lambda n: round(n))]])(value=[1.5]), "value.0 would"),
         (Observation("a=1", NOTHING), "not Observation"),
         (Ordered, "not type"),
     ],
@@ -121,6 +152,30 @@ def test_a_condition_that_a_node_cannot_check_is_refused(condition):
 def test_what_would_not_be_read_back_is_not_written(client, event, said):
     with pytest.raises((TypeError, ValueError), match=said):
         client.save("unused", event)
+
+
+@pytest.mark.parametrize("class_of", [dataclass_of, model_of])
+@pytest.mark.parametrize(
+    ("kind", "value"),
+    [(Any, [0.1, NOON, (Size.LARGE,), {1: Pet(name="a")}]), (float, 1), (Plant, Plant(name="a", secret="s"))],
+)
+def test_what_is_equal_by_meaning_or_declared_as_not_stored_is_written(class_of, kind, value):
+    new_event(class_of(kind)(value=value))
+
+
+def test_sets_are_sent_sorted_and_a_repeat_in_their_former_order_gets_its_result(client, boundary):
+    def save(key, seats):
+        free = Observation(event_type("Held") & tag("seat").is_in(seats), NOTHING)
+        event = NewEvent("Held", {"seat": 9}, attributes={"row": seats if key == "sorted" else 1})
+        return client.save(boundary, event, observe=iter([free]), key=key)
+
+    seats = {9, 10, 2}
+    first = save("former", list(seats))
+    assert save("former", seats) == replace(first, already_applied=True)
+    with pytest.raises(ApiError) as raised:
+        save("former", {9, 10, 3})
+    assert raised.value.reason == "IDEMPOTENCY_KEY_REUSED"
+    assert save("sorted", set("bcade")).position == save("sorted", list("abcde")).position
 
 
 def test_an_untyped_event_takes_the_same_values(client, boundary):

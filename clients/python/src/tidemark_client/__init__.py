@@ -26,11 +26,13 @@ from tidemark_client._errors import (
 )
 from tidemark_client._events import Event, NewEvent, Observation, Tracking, Written
 from tidemark_client._facts import Found, Latest, latest
+from tidemark_client._fields import Formerly
 from tidemark_client._model import Command, Model
 from tidemark_client._options import Options, Tls
 from tidemark_client._pending import Parked, Replayed, Scheduled, ScheduledOutcome
 from tidemark_client._position import NOTHING, START, Position
-from tidemark_client._projection import AsyncProjection, AsyncStore, Batch, Projection, Store
+from tidemark_client._projection import AsyncProjection, AsyncStore, Projection, Store
+from tidemark_client._projection_run import Batch
 from tidemark_client._query import Criterion, Key, Query, any_of, event_type, every_event, field, tag, write_id
 from tidemark_client._reader import AsyncReader
 from tidemark_client._selection import Selection, select
@@ -65,6 +67,7 @@ __all__ = [
     "DecodeError",
     "Event",
     "Events",
+    "Formerly",
     "Found",
     "Group",
     "Key",

@@ -10,6 +10,7 @@ from google.protobuf.message import Message
 from tidemark_client import v1
 from tidemark_client._call import call
 from tidemark_client._cluster import Cluster
+from tidemark_client._count import count_events
 from tidemark_client._decide import EVENTS_MAX, Decided, Decider, Decision, DecisionContext
 from tidemark_client._erase import ERASE_TIMEOUT, EraseOptions, erase_message
 from tidemark_client._errors import ApiError
@@ -33,7 +34,7 @@ from tidemark_client._pending import (
 from tidemark_client._position import START, Position, position_message, position_of
 from tidemark_client._query import QueryLike, optional_query_message, tag
 from tidemark_client._reader import AsyncReader
-from tidemark_client._save import Saver, save_message
+from tidemark_client._save import Saver, save_messages
 from tidemark_client._subscription import AsyncSubscription, commit_position
 from tidemark_client._typed import Events
 from tidemark_client._work import CONCURRENCY, GRACE, Group, open_message
@@ -106,8 +107,14 @@ class AsyncClient(AsyncCalls):
         Raises `OutcomeUnknownError` if the events may have been written; its `retry()` settles that. After
         `ConflictError`, `ApiError` and `UnavailableError` they were not.
         """
-        save = save_message(boundary, events, observe, tracking, key)
-        return await self._saver.save(save, self._cluster.deadline_after(timeout))
+        save, former = save_messages(boundary, events, observe, tracking, key)
+        deadline = self._cluster.deadline_after(timeout)
+        try:
+            return await self._saver.save(save, deadline)
+        except ApiError as error:
+            if former is None or error.reason != "IDEMPOTENCY_KEY_REUSED":
+                raise
+        return await self._saver.save(former, deadline)
 
     def read(
         self,
@@ -150,15 +157,7 @@ class AsyncClient(AsyncCalls):
 
     async def count(self, boundary: str, query: QueryLike | None = None) -> int:
         """Counts the events that match, or all, up to the current head."""
-        request = v1.CountEventsRequest(boundary=boundary, query=optional_query_message(query))
-        page = await self.call("EventStore.CountEvents", request)
-        request.until_position.CopyFrom(page.head_position)
-        total = page.count
-        while page.HasField("next_position"):
-            request.from_position.CopyFrom(page.next_position)
-            page = await self.call("EventStore.CountEvents", request)
-            total += page.count
-        return total
+        return await count_events(self, boundary, optional_query_message(query))
 
     async def tracking(self, boundary: str, source: str) -> int | None:
         """The position that the latest save with a `Tracking` of this source has stored."""
@@ -173,6 +172,7 @@ class AsyncClient(AsyncCalls):
         *,
         tracking: Tracking | None = None,
         key: str | None = None,
+        fingerprint: str | None = None,
         attempts_max: int | None = None,
         events_max: int = EVENTS_MAX,
     ) -> Decided:
@@ -182,10 +182,14 @@ class AsyncClient(AsyncCalls):
         side effects. What `decide` raises comes out unchanged, and nothing is written.
 
         `key` names the request: if a decision with it has saved before, that result is returned, and `decide` is not
-        called. Raises `ContendedError` after `attempts_max` conflicts, or by default if they go on for
+        called. `fingerprint` stands for the content of the request, such as its body: a known key with another one
+        raises `ApiError` with the reason `IDEMPOTENCY_KEY_REUSED`. Without it, the client only warns if the first save
+        had another condition.
+
+        Raises `ContendedError` after `attempts_max` conflicts, or by default if they go on for
         `request_timeout`; `TooManyEventsError` if more than `events_max` events match; and the errors of `save`.
         """
-        decider = Decider(self._cluster, boundary, facts, tracking, key, attempts_max, events_max)
+        decider = Decider(self._cluster, boundary, facts, tracking, key, fingerprint, attempts_max, events_max)
         try:
             step = await decider.begin()
             while isinstance(step, DecisionContext):
@@ -288,6 +292,7 @@ class AsyncClient(AsyncCalls):
         group: str,
         *,
         create: Group | None = None,
+        change_query: bool = False,
         concurrency: int = CONCURRENCY,
         grace: Duration = GRACE,
         name: str = "",
@@ -295,8 +300,13 @@ class AsyncClient(AsyncCalls):
         """Makes a worker for a consumer group, which must exist unless `create` defines it.
 
         `concurrency` handlers run at a time, and they have `grace` to finish at the end. `name` is only shown.
+
+        If the group has another query or order than `create`, the worker warns. With `change_query` it gives the group
+        its query when it first connects, and the group keeps its progress. A node refuses that if it would drop events
+        of the backlog.
         """
-        return AsyncWorker(self._cluster, open_message(boundary, group, name, create), concurrency, grace)
+        opening = open_message(boundary, group, name, create, change_query)
+        return AsyncWorker(self._cluster, opening, concurrency, grace)
 
     async def parked(self, boundary: str, group: str, *, count: int | None = None) -> list[Parked]:
         """Lists the events that a group has parked, or the first `count`."""

@@ -24,7 +24,7 @@ from tidemark_client._options import DEFAULT_ADDRESS, Target
 from tidemark_client._position import Position
 from tidemark_client._query import QueryLike
 from tidemark_client._reader import AsyncReader
-from tidemark_client._save import save_message
+from tidemark_client._save import save_messages
 from tidemark_client._subscription import AsyncSubscription, CaughtUp
 from tidemark_client._typed import Events
 from tidemark_client._work import CONCURRENCY, GRACE, Group, Summary, Work
@@ -210,7 +210,13 @@ class Client(BlockingCalls):
 
         Raises `OutcomeUnknownError` if the events may have been written; its `retry()` settles that.
         """
-        return self._saver.save(save_message(boundary, events, observe, tracking, key), timeout)
+        save, former = save_messages(boundary, events, observe, tracking, key)
+        try:
+            return self._saver.save(save, timeout)
+        except ApiError as error:
+            if former is None or error.reason != "IDEMPOTENCY_KEY_REUSED":
+                raise
+        return self._saver.save(former, timeout)
 
     def read(
         self,
@@ -247,6 +253,7 @@ class Client(BlockingCalls):
         *,
         tracking: Tracking | None = None,
         key: str | None = None,
+        fingerprint: str | None = None,
         attempts_max: int | None = None,
         events_max: int = EVENTS_MAX,
     ) -> Decided:
@@ -254,7 +261,7 @@ class Client(BlockingCalls):
 
         After a conflict it reads and decides again, so `decide` must have no side effects.
         """
-        decider = Decider(self._client._cluster, boundary, facts, tracking, key, attempts_max, events_max)
+        decider = Decider(self._client._cluster, boundary, facts, tracking, key, fingerprint, attempts_max, events_max)
         try:
             step = self._loop.run(decider.begin())
             while isinstance(step, DecisionContext):
@@ -305,12 +312,15 @@ class Client(BlockingCalls):
         group: str,
         *,
         create: Group | None = None,
+        change_query: bool = False,
         concurrency: int = CONCURRENCY,
         grace: Duration = GRACE,
         name: str = "",
     ) -> Worker:
         """Makes a worker for a consumer group, which must exist unless `create` defines it."""
-        worker = self._client.worker(boundary, group, create=create, concurrency=concurrency, grace=grace, name=name)
+        worker = self._client.worker(
+            boundary, group, create=create, change_query=change_query, concurrency=concurrency, grace=grace, name=name
+        )
         return Worker(self._loop, worker)
 
     def erase(

@@ -17,6 +17,7 @@ from tidemark_client._events import Event, Observation, Tracking, Written, writt
 from tidemark_client._facts import Facts, Found, query_of, read_facts
 from tidemark_client._position import NOTHING, START
 from tidemark_client._query import query_message
+from tidemark_client._reused_key import warn_of_other_condition
 from tidemark_client._save import save_message
 from tidemark_client._turns import Queue
 from tidemark_client._typed import Events, new_events
@@ -71,6 +72,7 @@ class Decider:
         facts: Facts | Sequence[Facts],
         tracking: Tracking | None,
         key: str | None,
+        fingerprint: str | None,
         attempts_max: int | None,
         events_max: int,
     ) -> None:
@@ -80,6 +82,9 @@ class Decider:
             raise ValueError("a decision needs facts: give at least one query, or use save()")
         if key == "":
             raise ValueError("the key is empty: give one that names the request, or None")
+        if fingerprint is not None and not (key and fingerprint):
+            raise ValueError("a fingerprint needs a key, and must not be empty: give both, or no fingerprint")
+        self._fingerprint = fingerprint or ""
         self._attempts_max, self._events_max = attempts_max, events_max
         self._attempts = self._conflicts_in_turn = 0
         self._observations: list[Observation] = []
@@ -122,8 +127,11 @@ class Decider:
         if inspect.iscoroutine(decision):
             decision.close()
             raise TypeError("the deciding function has returned a coroutine: await it, with AsyncClient")
-        events = new_events(decision)
-        return save_message(self._boundary, events, self._observations, self._tracking, self._key) if events else None
+        if not (events := new_events(decision)):
+            return None
+        save = save_message(self._boundary, events, self._observations, self._tracking, self._key)
+        save.fingerprint = self._fingerprint
+        return save
 
     def decided(self, written: Written | None) -> Decided:
         return Decided(written, self._attempts)
@@ -156,7 +164,9 @@ class Decider:
         if self._key is None:
             return None
         path = "/tidemark.v1.EventStore/GetWriteResult"
-        request = v1.GetWriteResultRequest(boundary=self._boundary, idempotency_key=self._key)
+        request = v1.GetWriteResultRequest(
+            boundary=self._boundary, idempotency_key=self._key, fingerprint=self._fingerprint
+        )
         try:
             answer = await Attempts(self._cluster).unary(path, v1.GetWriteResultResponse, request)
         except ApiError as error:
@@ -165,4 +175,7 @@ class Decider:
             raise
         if not answer.HasField("written"):
             return None
+        if not answer.fingerprint_matches:
+            queries = [query_message(query_of(facts)) for facts in self._facts]
+            await warn_of_other_condition(self._cluster, self._boundary, self._key, answer.written.write_id, queries)
         return self.decided(replace(written_of(answer.written), already_applied=True))

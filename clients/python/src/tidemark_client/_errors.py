@@ -108,12 +108,12 @@ class UnavailableError(TidemarkError):
     last: ApiError | None
     """Why the last attempt failed; `None` if there was no time for one."""
 
-    def __init__(self, last: ApiError | None) -> None:
+    def __init__(self, last: ApiError | None, what: str = "no node could serve the call in time") -> None:
         super().__init__(last)
-        self.last = last
+        self.last, self._what = last, what
 
     def __str__(self) -> str:
-        return "no node could serve the call in time" + (f": {self.last}" if self.last else "")
+        return self._what + (f": {self.last}" if self.last else "")
 
 
 class ContendedError(TidemarkError):
@@ -164,7 +164,7 @@ class DecodeError(TidemarkError):
 
 
 class ProjectionError(TidemarkError):
-    """A read model no longer fits the log. Reset its projection."""
+    """A read model does not fit the log or the selection, or a reset would lose data. The message says what to do."""
 
 
 class ClosedError(TidemarkError):

@@ -1,7 +1,7 @@
 """What a save takes and gives, and the events that come back."""
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any, ClassVar, Protocol, TypeAlias
@@ -30,6 +30,8 @@ Record: TypeAlias = _Dataclass | _Pydantic
 
 Payload: TypeAlias = Mapping[str, Any] | str | bytes
 """A mapping is written as JSON. A text or bytes are stored as they are."""
+
+Attributes: TypeAlias = Mapping[str, str | int | Sequence[str | int] | Set[str | int]]
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
@@ -69,7 +71,7 @@ class NewEvent:
     """A JSON object that queries do not search."""
     content_type: str = ""
     """The kind of data if it is not JSON. Queries find such an event by its type and attributes only."""
-    attributes: Mapping[str, str | int | Sequence[str | int]] | None = None
+    attributes: Attributes | None = None
     """Values to find the event by, beside the fields of its data."""
     delay: Duration | None = None
     """The event happens this long after it was saved."""
@@ -162,8 +164,7 @@ def add_event(save: v1.SaveEventsRequest, event: NewEvent) -> None:
         message.metadata = _payload(event.metadata)
     if event.attributes:
         for key, values in event.attributes.items():
-            is_one = isinstance(values, str | bytes) or not isinstance(values, Sequence)
-            message.attributes.extend(_attribute(key, value) for value in ([values] if is_one else values))  # type: ignore[union-attr]
+            message.attributes.extend(_attribute(key, value) for value in _listed(values))
     if event.delay is not None:
         message.delay_ms = milliseconds("delay", event.delay)
     if event.deliver_at is not None:
@@ -218,6 +219,12 @@ def _payload(payload: Payload | Record) -> bytes:
     if is_record(type(payload)):
         return to_json(payload)
     raise TypeError(f"data and metadata must be a mapping, a dataclass, a text or bytes, not {type(payload).__name__}")
+
+
+def _listed(values: object) -> Iterable[object]:
+    if isinstance(values, Set):
+        return sorted(values, key=str)
+    return values if isinstance(values, Sequence) and not isinstance(values, str | bytes) else [values]
 
 
 def _attribute(key: str, value: object) -> v1.Attribute:

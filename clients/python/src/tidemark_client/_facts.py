@@ -10,7 +10,7 @@ import grpc
 
 from tidemark_client import v1
 from tidemark_client._cluster import Attempts, Cluster
-from tidemark_client._errors import TooManyEventsError, UnavailableError, local_error
+from tidemark_client._errors import ConflictError, ContendedError, TooManyEventsError
 from tidemark_client._events import Event, event_of, time_at
 from tidemark_client._position import NOTHING, Position, position_message, position_of
 from tidemark_client._query import QueryLike, query_message
@@ -51,10 +51,13 @@ def query_of(facts: Facts) -> QueryLike:
 
 
 async def read_facts(cluster: Cluster, boundary: str, facts: Sequence[Facts], events_max: int) -> list[Found]:
-    deadline = cluster.deadline_after(None)
+    deadline, attempts = cluster.deadline_after(None), 0
     while (found := await _read_one_state(cluster, boundary, facts, events_max)) is None:
+        attempts += 1
         if monotonic() >= deadline:
-            raise UnavailableError(local_error(grpc.StatusCode.ABORTED, "the facts changed during each read"))
+            why = "no two reads showed the same state"
+            conflict = v1.Error(code=grpc.StatusCode.ABORTED.value[0], reason=v1.CONTEXT_CONFLICT, message=why)
+            raise ContendedError(attempts, ConflictError(conflict))
     return found
 
 

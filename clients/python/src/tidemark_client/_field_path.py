@@ -1,40 +1,68 @@
-"""The placeholder that `Selection.where` passes to its function."""
+"""The placeholder that `Selection.where` passes to its function, and what becomes of its comparisons."""
 
 from __future__ import annotations
 
-import dataclasses
-from collections.abc import Callable
-from functools import cache
-from types import NoneType, UnionType
-from typing import Any, NoReturn, Union, get_args, get_origin, get_type_hints
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from functools import reduce
+from typing import Any, NoReturn
 
-from tidemark_client._json import is_pydantic
-from tidemark_client._query import Criterion, Key
+from tidemark_client._operand import NeverMatches
+from tidemark_client._query import Criterion, Tag, check_alternatives
+from tidemark_client._stored_field import Untranslatable, stored_fields
+from tidemark_client._translate import Alternatives, both, negation, translate
+
+# Until it is translated, a comparison is a tag with a name that no field has.
+_MARK = "\0"
 
 
-def _comparison(compare: Callable[[Key, Any], Criterion]) -> Any:
-    return lambda self, value: compare(Key(".".join(filter(None, self._path))), value)
+@dataclass(frozen=True, slots=True)
+class Compared:
+    path: tuple[str, ...]
+    by_class: dict[type, Alternatives]
+
+
+def _comparison(operator: str) -> Any:
+    return lambda self, value: self._compare(operator, value)
 
 
 class FieldPath:
     """A condition on a name that is not stored, such as a property, would guard nothing. So each step is checked."""
 
-    def __init__(self, path: tuple[str, ...], classes: tuple[Any, ...]) -> None:
-        self._path, self._classes = path, classes
+    def __init__(self, path: tuple[str, ...], classes: Iterable[type], compared: dict[str, Compared]) -> None:
+        self._path, self._classes, self._compared = path, classes, compared
 
     def __getattr__(self, name: str) -> FieldPath:
         for cls in self._classes:
-            if name not in _fields_of(cls):
-                raise AttributeError(f"{getattr(cls, '__name__', cls)} stores no field {name!r}")
-        fields = [_fields_of(cls)[name] for cls in self._classes]
-        if len({stored for stored, _ in fields}) != 1:
-            raise TypeError(f"the classes store {name!r} under different names: select each, and join them with |")
-        return FieldPath((*self._path, fields[0][0]), tuple(cls for _, hint in fields for cls in _classes_in(hint)))
+            stored_fields(cls, (*self._path, name))
+        return FieldPath((*self._path, name), self._classes, self._compared)
 
-    __eq__, __ne__ = _comparison(Key.eq), _comparison((lambda key, value: (~key).eq(value)))
-    __gt__, __ge__ = _comparison(Key.gt), _comparison(Key.gte)
-    __lt__, __le__ = _comparison(Key.lt), _comparison(Key.lte)
-    startswith = _comparison(Key.starts_with)
+    __eq__, __ne__ = _comparison(""), _comparison("not eq")
+    __gt__, __ge__ = _comparison("gt"), _comparison("gte")
+    __lt__, __le__ = _comparison("lt"), _comparison("lte")
+    startswith = _comparison("prefix")
+
+    def _compare(self, operator: str, value: object) -> Criterion:
+        if isinstance(value, FieldPath) or not self._path:
+            raise TypeError('where compares a field with a value, like lambda e: e.course == "c1"')
+        by_class: dict[type, Alternatives] = {}
+        never: Exception | None = None
+        for cls in self._classes:
+            try:
+                by_class[cls] = translate(cls, self._path, operator.removeprefix("not ") or "eq", value)
+            except NeverMatches as error:
+                by_class[cls], never = [], error
+            except Untranslatable as error:
+                raise TypeError(
+                    f"a node cannot compare {cls.__name__}.{'.'.join(self._path)} with {value!r}: {error}. "
+                    "Compare something else, or compare the stored JSON with where(tag(…))"
+                ) from error.__cause__
+        # `!= None` is true of a required field, and no slip.
+        if not any(by_class.values()) and not (value is None and operator == "not eq"):
+            raise TypeError(f"{'.'.join(self._path)} can never match {value!r}: {never}. Give a value of its type")
+        mark = f"{_MARK}{len(self._compared)}"
+        self._compared[mark] = Compared(self._path, by_class)
+        return Criterion(((mark, operator, ""),))
 
     def _refuse(self, *_: object) -> NoReturn:
         name = ".".join(self._path)
@@ -43,19 +71,30 @@ class FieldPath:
     __bool__ = __contains__ = __str__ = _refuse
 
 
-@cache
-def _fields_of(cls: Any) -> dict[str, tuple[str, Any]]:
-    """The stored name and the annotation of each field."""
-    if getattr(cls, "__pydantic_root_model__", False):
-        return {"root": ("", cls.model_fields["root"].annotation)}
-    if is_pydantic(cls):
-        fields = cls.model_fields.items()
-        return {name: (one.serialization_alias or name, one.annotation) for name, one in fields if not one.exclude}
-    if dataclasses.is_dataclass(cls):
-        hints = get_type_hints(cls)
-        return {field.name: (field.name, hints[field.name]) for field in dataclasses.fields(cls)}
-    return {}
+def resolved(
+    criteria: Iterable[Criterion], class_of: Mapping[str, type], compared: Mapping[str, Compared]
+) -> tuple[Criterion, ...]:
+    """Replaces the marks. The first tag of each criterion is its event type."""
+    result: list[tuple[Tag, ...]] = []
+    for criterion in criteria:
+        cls = class_of[criterion._tags[0][2]]
+        parts = [_resolved(tag, cls, compared) for tag in criterion._tags]
+        if all(len(part) == 1 for part in parts):
+            result.append(tuple(tag for [tags] in parts for tag in tags))
+        else:
+            result += reduce(both, parts)
+    if not result:
+        raise TypeError("no event can match this selection: its comparisons contradict each other")
+    check_alternatives(len(result))
+    return tuple(map(Criterion, result))
 
 
-def _classes_in(hint: Any) -> list[Any]:
-    return [cls for cls in get_args(hint) if cls is not NoneType] if get_origin(hint) in (Union, UnionType) else [hint]
+def _resolved(tag: Tag, cls: type, compared: Mapping[str, Compared]) -> Alternatives:
+    mark, operator, _ = tag
+    if not mark.startswith(_MARK):
+        return [(tag,)]
+    alternatives = compared[mark].by_class[cls]
+    if operator.startswith("not "):
+        return negation(alternatives)
+    # Equality has two spellings, and a save that is repeated with its key must have the same bytes.
+    return [tuple((name, how or operator, text) for name, how, text in tags) for tags in alternatives]

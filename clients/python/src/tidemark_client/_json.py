@@ -32,6 +32,11 @@ def to_json(value: object) -> bytes:
     return text.encode()
 
 
+def pydantic_json(dumped: object) -> bytes:
+    """Also takes the types that only pydantic knows."""
+    return _written(dumped, _as_pydantic_does).encode()
+
+
 def is_pydantic(cls: type) -> bool:
     return hasattr(cls, "model_validate") and hasattr(cls, "model_dump")
 

@@ -20,6 +20,7 @@ class ExecuteOptions(TypedDict, total=False):
     """As in `AsyncClient.decide`."""
 
     key: str | None
+    fingerprint: str | None
     tracking: Tracking | None
     attempts_max: int | None
     events_max: int

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import dataclasses
 import math
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import date
 from decimal import Decimal
 from enum import Enum
 from functools import reduce
-from typing import NoReturn, TypeAlias, overload
+from typing import NoReturn, TypeAlias, TypeVar, overload
 from uuid import UUID
 
 from tidemark_client import v1
@@ -18,6 +19,11 @@ from tidemark_client._names import STORE_FIELDS, TIME, mistake_in, stored_time
 
 Ordered: TypeAlias = str | int | float | Decimal | date | UUID | Enum
 """A value that has an order."""
+
+Tag: TypeAlias = tuple[str, str, str]
+"""A name, an operator and a value."""
+
+Q = TypeVar("Q")
 
 _STORE_PREFIX = "__"
 _ALTERNATIVES_MAX = 1024
@@ -40,7 +46,10 @@ class Key:
         """One of the field's values equals one of these. A node refuses a query that has no alternative at all."""
         if isinstance(values, str | bytes):
             raise TypeError(f"is_in takes several values: write is_in([{values!r}])")
-        return ~(~self).is_in(values) if self._is_negated else any_of(map(self.eq, values))
+        if self._is_negated:
+            return ~(~self).is_in(values)
+        criteria = [self.eq(value) for value in values]
+        return _sorted(criteria) if isinstance(values, set | frozenset) else any_of(criteria)
 
     def ne(self, value: Ordered | bool) -> Criterion:
         """The field has a value, and none is equal."""
@@ -77,7 +86,7 @@ class Key:
         if self._is_time and operator not in ("gt", "gte", "lt", "lte"):
             raise ValueError("@time has gt, gte, lt and lte only")
         # An event is at or after 0.5 ms if it is at or after 1 ms, and after it if it is after 0 ms.
-        text = stored_time(value, rounds_up=operator in ("gte", "lt")) if self._is_time else _text(value)
+        text = stored_time(value, rounds_up=operator in ("gte", "lt")) if self._is_time else text_of(value)
         return Criterion(((self._name, f"not {operator}" if self._is_negated else operator, text),))
 
 
@@ -88,8 +97,7 @@ class _Alternatives:
         return any_of([self, other])
 
     def __invert__(self: Criterion | Query) -> Query:  # type: ignore[misc]
-        parts = [Query(tuple(_negated(*one) for one in each._tags)) for each in _criteria(self)]
-        return reduce(Query.__and__, parts) if parts else any_of([every_event()])
+        return _in_both_orders(_negation, self)
 
     def __bool__(self) -> NoReturn:
         # `a and b` would silently be `b`, and a condition would guard less than its author meant.
@@ -100,7 +108,7 @@ class _Alternatives:
 class Criterion(_Alternatives):
     """Comparisons that one event must all match. `a & b` joins two criteria, and `a | b` makes a `Query`."""
 
-    _tags: tuple[tuple[str, str, str], ...]
+    _tags: tuple[Tag, ...]
 
     @overload
     def __and__(self, other: Criterion) -> Criterion: ...
@@ -115,14 +123,11 @@ class Query(_Alternatives):
     """Matches the events that match any of its criteria. `&`, `|` and `~` combine queries and criteria."""
 
     _criteria: tuple[Criterion, ...]
+    # With sets in their own order, as earlier releases sent it. A node knows a repeated save by its bytes.
+    _unsorted: Query | None = dataclasses.field(default=None, compare=False, repr=False, kw_only=True)
 
     def __and__(self, other: Criterion | Query) -> Query:
-        others = _criteria(other)
-        if len(self._criteria) * len(others) > _ALTERNATIVES_MAX:
-            raise ValueError(f"written out, this query has more than {_ALTERNATIVES_MAX} alternatives: ask for less")
-        product = tuple(own & each for own in self._criteria for each in others)
-        # A node refuses an impossible alternative, which is right only if there is no other.
-        return Query(tuple(filter(_is_possible, product)) or product)
+        return _in_both_orders(_product, self, other)
 
 
 QueryLike: TypeAlias = Query | Criterion | str
@@ -164,7 +169,19 @@ def write_id(of_save: str) -> Criterion:
 
 def any_of(alternatives: Iterable[Criterion | Query]) -> Query:
     """Whatever one of the alternatives matches. A node refuses a query without any."""
-    return Query(tuple(criterion for alternative in alternatives for criterion in _criteria(alternative)))
+    if isinstance(alternatives, set | frozenset):
+        return _sorted(list(alternatives))
+    return _in_both_orders(_union, *alternatives)
+
+
+def as_sent_before(query: Q) -> Q | Query:
+    """The same object, unless a set was sorted for it."""
+    return query._unsorted if isinstance(query, Query) and query._unsorted is not None else query
+
+
+def check_alternatives(count: int) -> None:
+    if count > _ALTERNATIVES_MAX:
+        raise ValueError(f"written out, this query has more than {_ALTERNATIVES_MAX} alternatives: ask for less")
 
 
 def query_message(query: QueryLike) -> v1.Query:
@@ -185,6 +202,35 @@ def _criteria(query: Criterion | Query) -> tuple[Criterion, ...]:
     raise TypeError(f'{query!r} is no built query: write it like tag("seat").eq("4A")')
 
 
+def _in_both_orders(combine: Callable[..., tuple[Criterion, ...]], *parts: Criterion | Query) -> Query:
+    if all(as_sent_before(part) is part for part in parts):
+        return Query(combine(*parts))
+    return Query(combine(*parts), _unsorted=Query(combine(*map(as_sent_before, parts))))
+
+
+def _sorted(alternatives: Iterable[Criterion | Query]) -> Query:
+    """The order of a set differs between processes."""
+    given = any_of(alternatives)
+    criteria = tuple(sorted(given._criteria, key=lambda criterion: criterion._tags))
+    return given if criteria == given._criteria else Query(criteria, _unsorted=as_sent_before(given))
+
+
+def _union(*alternatives: Criterion | Query) -> tuple[Criterion, ...]:
+    return tuple(criterion for alternative in alternatives for criterion in _criteria(alternative))
+
+
+def _product(left: Criterion | Query, right: Criterion | Query) -> tuple[Criterion, ...]:
+    check_alternatives(len(_criteria(left)) * len(_criteria(right)))
+    product = tuple(own & each for own in _criteria(left) for each in _criteria(right))
+    # A node refuses an impossible alternative, which is right only if there is no other.
+    return tuple(filter(_is_possible, product)) or product
+
+
+def _negation(query: Criterion | Query) -> tuple[Criterion, ...]:
+    parts = [Query(tuple(Criterion((negated(one),)) for one in each._tags)) for each in _criteria(query)]
+    return reduce(Query.__and__, parts)._criteria if parts else (every_event(),)
+
+
 def _is_possible(criterion: Criterion) -> bool:
     """Not if it wants two values of one field of the store, such as two types."""
     wanted = {
@@ -193,9 +239,10 @@ def _is_possible(criterion: Criterion) -> bool:
     return len(wanted) == len(dict(wanted))
 
 
-def _negated(name: str, operator: str, value: str) -> Criterion:
+def negated(tag: Tag) -> Tag:
+    name, operator, value = tag
     opposite = operator.removeprefix("not ") if operator.startswith("not ") else f"not {operator or 'eq'}"
-    return Criterion(((name, opposite, value),))
+    return name, opposite, value
 
 
 def _tag(name: str, operator: str, value: str) -> v1.Tag:
@@ -204,7 +251,7 @@ def _tag(name: str, operator: str, value: str) -> v1.Tag:
     return v1.Tag(field=name, operator=operator, value=value)
 
 
-def _text(value: object) -> str:
+def text_of(value: object) -> str:
     """As JSON writes it. A condition on a value that no event can have would guard nothing, so it is refused."""
     # The methods of the base classes write the value of an enum, and not its name.
     match value:
@@ -220,5 +267,5 @@ def _text(value: object) -> str:
             return str(value)
         # Not a duration, whose stored form does not sort.
         case Enum() | UUID() | date():
-            return _text(stored_scalar(value))
+            return text_of(stored_scalar(value))
     raise TypeError(f"cannot compare with {value!r}: give a text, a finite number or a boolean")

@@ -8,6 +8,8 @@ from time import monotonic
 
 from tidemark_client._errors import UnavailableError
 
+_FULL = "the save was not sent in time, because max_in_flight others were under way: raise that, or save less at once"
+
 
 class Room:
     """For the tasks of one event loop, first come first served."""
@@ -33,7 +35,7 @@ class Room:
             if not place.cancelled():
                 self.leave()
             if isinstance(error, TimeoutError):
-                raise UnavailableError(None) from None
+                raise UnavailableError(None, _FULL) from None
             raise
 
     def leave(self) -> None:
@@ -64,4 +66,4 @@ class BlockingRoom:
         try:
             self._free.get(timeout=max(deadline - monotonic(), 0))
         except queue.Empty:
-            raise UnavailableError(None) from None
+            raise UnavailableError(None, _FULL) from None

@@ -3,7 +3,8 @@
 import os
 import time
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
 
 import grpc
 
@@ -14,6 +15,7 @@ from tidemark_client._events import Observation, Tracking, Written, add_event, o
 from tidemark_client._failure import Failure, Outcome
 from tidemark_client._identity import SERVER_INFO, Pin, other_cluster
 from tidemark_client._node import Node
+from tidemark_client._query import as_sent_before
 from tidemark_client._room import Room
 from tidemark_client._spans import attempt_span, save_span
 from tidemark_client._topology import is_about_caller
@@ -119,11 +121,41 @@ def save_message(
     for event in new_events(events):
         add_event(save, event)
     if observe is not None:
-        is_one = isinstance(observe, Observation | str)
-        save.consistency.extend(map(observation_message, [observe] if is_one else observe))  # type: ignore[arg-type]
+        save.consistency.extend(map(observation_message, _observations(observe)))
     if tracking is not None:
         save.tracking.source, save.tracking.position = tracking.source, tracking.position
     return save
+
+
+def save_messages(
+    boundary: str,
+    events: Events,
+    observe: Observation | Iterable[Observation] | None,
+    tracking: Tracking | None,
+    key: str | None,
+) -> tuple[v1.SaveEventsRequest, v1.SaveEventsRequest | None]:
+    """The save, and the other form in which an earlier release may have sent it with this key, if there is one."""
+    if not key:
+        return save_message(boundary, events, observe, tracking, key), None
+    listed = new_events(events)
+    given = [] if observe is None else _observations(observe)
+    save = save_message(boundary, listed, given, tracking, key)
+    conditions = [*given, *(one for event in listed for one in event.fire_if or ())]
+    if all(as_sent_before(one.query) is one.query for one in conditions):
+        return save, None
+
+    def before(observations: Iterable[Observation]) -> list[Observation]:
+        return [replace(one, query=as_sent_before(one.query)) for one in observations]
+
+    former = [replace(event, fire_if=before(event.fire_if or ())) for event in listed]
+    return save, save_message(boundary, former, before(given), tracking, key)
+
+
+def _observations(observe: Any) -> list[Observation]:
+    if isinstance(observe, set | frozenset):
+        return sorted(observe, key=repr)
+    listed: Any = [observe] if isinstance(observe, Observation | str) else observe
+    return list(listed)
 
 
 def new_key() -> str:

@@ -11,9 +11,10 @@ from typing import Any, Generic, TypeVar, cast, overload
 from tidemark_client._errors import DecodeError
 from tidemark_client._events import Event
 from tidemark_client._facts import Found, Latest
-from tidemark_client._field_path import FieldPath
+from tidemark_client._field_path import Compared, FieldPath, resolved
 from tidemark_client._model import Model, S
 from tidemark_client._query import Criterion, Query, any_of, tag
+from tidemark_client._type_watch import Watch, check_types, watch_of
 from tidemark_client._typed import Codec, codec_of
 
 E = TypeVar("E", covariant=True)
@@ -29,18 +30,27 @@ class Selection(Query, Generic[E]):
     """Typed events; `select` makes one, and `|` joins two. Every call that takes a query takes it."""
 
     _codecs: Mapping[str, Codec] = field(compare=False, repr=False)
+    _watches: Mapping[str, tuple[Watch, ...]] = field(default_factory=dict, compare=False, repr=False)
 
     def where(self, condition: Callable[[E], bool] | Criterion | Query) -> Selection[E]:
         """Only the events that also match: `where(lambda e: (e.course == "c1") & (e.price > 20))`.
 
         The function is called once, with a placeholder that turns comparisons and `startswith` into a query. All
-        selected classes must have the field. For arrays, attributes and negation, give a built query instead.
+        selected classes must have the field. It selects by the decoded values: serializers, defaults and former names
+        count, but no upcast. A comparison that a node cannot check exactly, or that could never match, raises
+        `TypeError`. For arrays and attributes give a built query, which compares the stored JSON.
         """
-        root = FieldPath((), tuple(codec.cls for codec in self._codecs.values()))
+        class_of = {name: codec.cls for name, codec in self._codecs.items()}
+        compared: dict[str, Compared] = {}
+        root = FieldPath((), dict.fromkeys(class_of.values()), compared)
         query: object = condition(cast(E, root)) if callable(condition) else condition
         if not isinstance(query, Criterion | Query):
             raise TypeError('where needs a comparison of a field with a value, like lambda e: e.course == "c1"')
-        return Selection((self & query)._criteria, self._codecs)
+        marked = self & query
+        unsorted = None if marked._unsorted is None else Query(resolved(marked._unsorted._criteria, class_of, compared))
+        found = {name: [watch_of(cls, one.path) for one in compared.values()] for name, cls in class_of.items()}
+        watches = _joined(self._watches, found)
+        return Selection(resolved(marked._criteria, class_of, compared), self._codecs, watches, _unsorted=unsorted)
 
     def fold(self, initial: S, evolve: Callable[[S, E], S]) -> Model[S]:
         """A model whose state begins as a copy of `initial`, and evolves with each event in the order of the log."""
@@ -63,9 +73,15 @@ class Selection(Query, Generic[E]):
         """The value of a stored event. Raises `DecodeError`."""
         if (codec := self._codecs.get(event.type)) is None:
             raise DecodeError(event.position, event.type, "no selected class has this type")
+        watches = self._watches.get(event.type, ())
+        for watch in watches:
+            if codec.upcast or not watch.is_strict:
+                check_types(event, watches)
+                break
         try:
             value: E = codec.decode(event)
         except Exception as error:
+            check_types(event, watches)
             raise DecodeError(event.position, event.type, f"{type(error).__name__}: {error}") from error
         return value
 
@@ -76,7 +92,9 @@ class Selection(Query, Generic[E]):
     def __or__(self, other: Criterion | Query) -> Query:
         query = any_of([self, other])
         if isinstance(other, Selection):
-            return Selection(query._criteria, _by_name([*self._codecs.values(), *other._codecs.values()]))
+            codecs = _by_name([*self._codecs.values(), *other._codecs.values()])
+            watches = _joined(self._watches, other._watches)
+            return Selection(query._criteria, codecs, watches, _unsorted=query._unsorted)
         return query
 
 
@@ -99,6 +117,14 @@ def select(*classes: type) -> Selection[Any]:
     """
     codecs = _by_name(map(codec_of, classes))
     return Selection(tag("@type").is_in(codecs)._criteria, codecs)
+
+
+def _joined(*parts: Mapping[str, Iterable[Watch | None]]) -> dict[str, tuple[Watch, ...]]:
+    joined: dict[str, tuple[Watch, ...]] = {}
+    for part in parts:
+        for name, watches in part.items():
+            joined[name] = tuple(dict.fromkeys([*joined.get(name, ()), *filter(None, watches)]))
+    return joined
 
 
 def _by_name(codecs: Iterable[Codec]) -> dict[str, Codec]:

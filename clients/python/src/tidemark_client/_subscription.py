@@ -16,7 +16,7 @@ from tidemark_client._node import Node
 from tidemark_client._position import Position, position_message, position_of
 
 _SUBSCRIBE = "/tidemark.v1.Subscriptions/CatchUpSubscribeToEvents"
-_INCARNATION = "tidemark-incarnation"
+INCARNATION = "tidemark-incarnation"
 _PREVIOUS_EPOCH = "tidemark-previous-epoch"
 _HEARTBEAT_MS = 5000
 _SILENCE_MAX = 3 * _HEARTBEAT_MS / 1000
@@ -27,6 +27,17 @@ class CaughtUp:
     """The subscriber has every event that its node had. It comes again whenever a lagging subscriber catches up."""
 
     position: Position
+
+
+@dataclass(frozen=True, slots=True)
+class Arrived:
+    events: list[Event]
+    has_more: bool | None
+    """As in the latest `v1.EventBatch`."""
+    is_caught_up: bool
+    position: Position
+    incarnation: str
+    cluster: str
 
 
 class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | CaughtUp]):
@@ -43,6 +54,7 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
         self._position: Position | None = None
         self._started_in: Pin | None = None
         self._epoch = 0
+        self._has_more: bool | None = None
         # Ends the subscription if the boundary is deleted and created again during a break.
         self._incarnation: Metadata = ()
 
@@ -69,16 +81,17 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
             pass
         return item
 
-    async def _batch(self, timeout: float) -> tuple[list[Event], Position, str] | None:
-        """Takes what has arrived, with the position after it and the origin of the log. `None` before the start."""
+    async def _batch(self, timeout: float) -> Arrived | None:
+        """Takes the message that has arrived, if any. `None` before the start."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout):
                 await self._wait()
         items = [self._pop() for _ in range(len(self._arrived))]
         if self._started_in is None or self._position is None:
             return None
-        origin = f"{dict(self._incarnation).get(_INCARNATION, '')}@{self._started_in.identity}"
-        return [item for item in items if isinstance(item, Event)], self._position, origin
+        events = [item for item in items if isinstance(item, Event)]
+        origin = dict(self._incarnation).get(INCARNATION, ""), self._started_in.identity
+        return Arrived(events, self._has_more, len(events) < len(items), self._position, *origin)
 
     def _pop(self) -> Event | CaughtUp:
         item = self._arrived.popleft()
@@ -121,8 +134,8 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
         stream = await node.stream(_SUBSCRIBE, response, self._request, deadline, self._incarnation + epoch)
         self._open = node, stream
         first = await stream.receive(deadline - monotonic())
-        if not self._incarnation and (incarnation := await stream.header(_INCARNATION)):
-            self._incarnation = ((_INCARNATION, incarnation),)
+        if not self._incarnation and (incarnation := await stream.header(INCARNATION)):
+            self._incarnation = ((INCARNATION, incarnation),)
         return first
 
     def _take(self, message: v1.CatchUpSubscribeToEventsResponse) -> None:
@@ -133,6 +146,7 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
                 if self._position is None and message.started.HasField("after_position"):
                     self._position = position_of(message.started.after_position)
             case "events":
+                self._has_more = message.events.has_more if message.events.HasField("has_more") else None
                 self._arrived.extend([event_of(event) for event in message.events.events])
             case "caught_up":
                 self._arrived.append(CaughtUp(position_of(message.caught_up.position)))
@@ -144,5 +158,9 @@ async def commit_position(
     cluster: Cluster, boundary: str, name: str, position: Position, extra: Metadata = ()
 ) -> Position:
     request = v1.CommitPositionRequest(boundary=boundary, subscriber_name=name, position=position_message(position))
+    return await send_position(Attempts(cluster), request, extra)
+
+
+async def send_position(attempts: Attempts, request: v1.CommitPositionRequest, extra: Metadata) -> Position:
     path = "/tidemark.v1.Subscriptions/CommitPosition"
-    return position_of((await Attempts(cluster).unary(path, v1.CommitPositionResponse, request, extra)).position)
+    return position_of((await attempts.unary(path, v1.CommitPositionResponse, request, extra)).position)

@@ -3,14 +3,16 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from decimal import Decimal
 from functools import cached_property
 from typing import Any, TypeAlias, TypedDict, TypeVar, Unpack
 
 import msgspec
 
-from tidemark_client._events import Duration, Event, NewEvent, Observation, Payload, Record
+from tidemark_client._events import Attributes, Duration, Event, NewEvent, Observation, Payload, Record
+from tidemark_client._fields import decoder_of
 from tidemark_client._json import from_json, is_pydantic, is_record, to_json
+from tidemark_client._renames import marks_of, rename
+from tidemark_client._same_value import difference
 
 T = TypeVar("T")
 
@@ -25,7 +27,7 @@ class EventOptions(TypedDict, total=False):
 
     id: str
     metadata: Payload | Record
-    attributes: Mapping[str, str | int | Sequence[str | int]]
+    attributes: Attributes
     delay: Duration
     deliver_at: datetime
     ttl: Duration
@@ -42,7 +44,15 @@ class Codec:
     # Not before it is used: annotations may name classes that are defined later.
     @cached_property
     def parse(self) -> Callable[[bytes], Any]:
-        return msgspec.json.Decoder(self.cls, dec_hook=_validate, float_hook=Decimal).decode
+        decode, marks = decoder_of(self.cls), marks_of(self.cls)
+
+        def rename_and_decode(data: bytes) -> Any:
+            if any(mark in data for mark in marks):
+                rename(self.cls, renamed := from_json(data))
+                data = to_json(renamed)
+            return decode(data)
+
+        return rename_and_decode if marks else decode
 
     def decode(self, event: Event) -> Any:
         return self.parse(to_json(self.upcast(from_json(event.data), event)) if self.upcast else event.data)
@@ -51,9 +61,13 @@ class Codec:
         """An event that cannot be read would stop every decision that depends on it, so it is not written."""
         data = to_json(value)
         try:
-            again = to_json(self.parse(data))
+            again = to_json(read := self.parse(data))
             if again != data and from_json(again) != from_json(data):
                 raise ValueError("its values would change")
+            if (field := difference(value, read)) is not None:
+                raise ValueError(
+                    f"{field or 'its value'} would change: declare its exact type, and serialize all of it"
+                )
         except (msgspec.DecodeError, TypeError, ValueError) as error:
             raise ValueError(f"this {self.cls.__name__} could not be read back: {error}") from error
         return data
@@ -68,7 +82,7 @@ def stored_as(
     """Decorates the class of an event. `name` is its event type, by default the name of the class.
 
     `select` also finds the types in `formerly`. `upcast` gets the data of each stored event and the event itself, and
-    returns the data in its current form. Queries match the stored data, so never rename a field that they compare.
+    returns the data in its current form. Selections do not see what it does, so rename a field with `Formerly`.
     """
     if not isinstance(name, str | None):
         raise TypeError('stored_as needs arguments: write @stored_as("Name")')
@@ -108,9 +122,3 @@ def codec_of(cls: type) -> Codec:
             raise TypeError(f"an event must be a dataclass, a pydantic model or a NewEvent, not {shown}")
         _codecs[cls] = Codec(cls, (cls.__name__,))
     return _codecs[cls]
-
-
-def _validate(cls: Any, data: object) -> object:
-    if not is_pydantic(cls):
-        raise TypeError(f"JSON cannot hold {cls.__name__}")
-    return cls.model_validate(data, strict=False)

@@ -13,7 +13,10 @@ GRACE = 20.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Group:
-    """The definition of a consumer group. A group that exists must have the same one."""
+    """The definition of a consumer group. It is used only if the group does not exist.
+
+    A group that exists keeps its settings. If its query or order is another, the worker warns; see `change_query`.
+    """
 
     query: QueryLike | None = None
     """By default every event."""
@@ -71,10 +74,12 @@ class Summary:
     """Results that no node has confirmed. These events may have been delivered again."""
 
 
-def open_message(boundary: str, group: str, name: str, create: Group | None) -> v1.ConsumeOpen:
+def open_message(boundary: str, group: str, name: str, create: Group | None, change_query: bool) -> v1.ConsumeOpen:
     if not group:
         raise ValueError("a worker needs the name of a group")
     if create is None:
+        if change_query:
+            raise ValueError("change_query needs the new query: give create=Group(query=…)")
         return v1.ConsumeOpen(boundary=boundary, group=group, consumer_name=name)
     definition = v1.GroupDefinition(
         name=group,
@@ -87,4 +92,11 @@ def open_message(boundary: str, group: str, name: str, create: Group | None) -> 
         ordered_by=create.ordered_by,
     )
     after = position_message(create.after)
-    return v1.ConsumeOpen(boundary=boundary, group=group, consumer_name=name, create=definition, after_position=after)
+    return v1.ConsumeOpen(
+        boundary=boundary,
+        group=group,
+        consumer_name=name,
+        create=definition,
+        after_position=after,
+        change_query=change_query,
+    )

@@ -10,6 +10,7 @@ from functools import partial
 from tidemark_client import v1
 from tidemark_client._cluster import Cluster
 from tidemark_client._events import Duration, milliseconds
+from tidemark_client._tasks import logger
 from tidemark_client._work import Summary, Work
 from tidemark_client._worker_run import Run
 
@@ -33,6 +34,7 @@ class AsyncWorker:
         self._cluster, self._opening, self._concurrency = cluster, opening, concurrency
         self._grace = milliseconds("grace", grace) / 1000
         self._is_stopped = False
+        self._differences: set[str] = set()
         self._run: Run | None = None
 
     async def run(self, handler: Callable[[Work], object]) -> Summary:
@@ -53,7 +55,7 @@ class AsyncWorker:
             return self.summary
         threads = ThreadPoolExecutor(self._concurrency, "tidemark-handler")
         handle = handler if inspect.iscoroutinefunction(handler) else partial(_in_thread, threads, handler)
-        run = self._run = Run(self._cluster, self._opening, handle, self._concurrency, self.summary)
+        run = self._run = Run(self._cluster, self._opening, handle, self._concurrency, self.summary, self._on_start)
         try:
             try:
                 await run.work()
@@ -73,6 +75,16 @@ class AsyncWorker:
         self._is_stopped = True
         if self._run is not None and not self._cluster.is_inherited():
             self._run.stop()
+
+    def _on_start(self, started: v1.ConsumeStarted) -> None:
+        difference = started.difference
+        if self._opening.change_query and not started.HasField("difference"):
+            difference = "the node is too old to change the query of a group: upgrade it, and start the worker again"
+        # Otherwise the workers of two releases would undo each other's change whenever they reconnect.
+        self._opening.change_query = False
+        if difference and difference not in self._differences:
+            self._differences.add(difference)
+            logger.warning("the group %s of %s: %s", self._opening.group, self._opening.boundary, difference)
 
 
 async def _in_thread(threads: ThreadPoolExecutor, handler: Callable[[Work], object], work: Work) -> None:

@@ -50,9 +50,10 @@ class Run:
         handler: Callable[[Work], Awaitable[object]],
         concurrency: int,
         summary: Summary,
+        on_start: Callable[[v1.ConsumeStarted], None],
     ) -> None:
         self._cluster, self._opening, self._handler = cluster, opening, handler
-        self._concurrency, self._summary = concurrency, summary
+        self._concurrency, self._summary, self._on_start = concurrency, summary, on_start
         self._session: Session | None = None
         self._attempts: Attempts | None = None
         self._started_at: float | None = None
@@ -141,6 +142,7 @@ class Run:
             at_end.callback(self._cluster.tasks.spawn(stream.send(opening)).cancel)
             started = (await stream.receive(deadline - monotonic())).started
             node.succeeded()
+            self._on_start(started)
             self._started_at = monotonic()
             session = self._session = Session(stream, started.group, opening.open.credit)
             at_end.callback(session.end)

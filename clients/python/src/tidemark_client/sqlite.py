@@ -2,7 +2,9 @@
 
 import sqlite3
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any
 
 from tidemark_client._errors import ProjectionError
 
@@ -12,18 +14,20 @@ __all__ = ["SqliteStore"]
 class SqliteStore:
     """A `tidemark_client.Store`. Nothing else may use its connection while the projection runs.
 
-    If `run` and `wait` are called in different threads, connect with `check_same_thread=False`.
+    If `run` and `wait` are called in different threads, connect with `check_same_thread=False`. A connection with
+    `autocommit=False` is always in a transaction, which the store commits whenever it uses the connection.
     """
 
     def __init__(self, connection: sqlite3.Connection) -> None:
         self._db, self._lock = connection, threading.RLock()
-        self._db.execute(
-            "CREATE TABLE IF NOT EXISTS tidemark_checkpoints (name TEXT PRIMARY KEY, checkpoint TEXT NOT NULL)"
-        )
+        with self._borrowed():
+            self._db.execute(
+                "CREATE TABLE IF NOT EXISTS tidemark_checkpoints (name TEXT PRIMARY KEY, checkpoint TEXT NOT NULL)"
+            )
 
     def checkpoint(self, name: str) -> str:
         """See `tidemark_client.Store.checkpoint`."""
-        with self._lock:
+        with self._borrowed():
             cursor = self._db.cursor()
             cursor.row_factory = None
             rows = cursor.execute("SELECT checkpoint FROM tidemark_checkpoints WHERE name = ?", [name]).fetchall()
@@ -33,7 +37,7 @@ class SqliteStore:
         self, name: str, expected: str | None, new: str, change: Callable[[sqlite3.Connection], object]
     ) -> bool:
         """See `tidemark_client.Store.advance`."""
-        with self._lock:
+        with self._borrowed():
             if self._db.in_transaction:
                 raise ValueError("the connection is in a transaction: commit it, or give the store its own connection")
             try:
@@ -47,6 +51,26 @@ class SqliteStore:
             finally:
                 if self._db.in_transaction:
                     self._db.execute("ROLLBACK")
+
+    def is_transient(self, error: Exception) -> bool:
+        """Whether another connection holds a lock."""
+        code = getattr(error, "sqlite_errorcode", 0) if isinstance(error, sqlite3.Error) else 0
+        return code & 0xFF in (sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED)
+
+    @contextmanager
+    def _borrowed(self) -> Iterator[None]:
+        """The transaction that `autocommit=False` keeps open would hold a lock or an old snapshot after each read."""
+        db: Any = self._db
+        with self._lock:
+            if getattr(db, "autocommit", None) is not False:
+                yield
+                return
+            db.commit()
+            db.autocommit = True
+            try:
+                yield
+            finally:
+                db.autocommit = False
 
     def _change(self, change: Callable[[sqlite3.Connection], object]) -> None:
         # `in_transaction` would miss a commit, because the module begins the next transaction by itself.

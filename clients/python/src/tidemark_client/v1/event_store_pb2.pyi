@@ -35,7 +35,7 @@ class EventToSave(_message.Message):
     def __init__(self, event_id: _Optional[str] = ..., event_type: _Optional[str] = ..., data: _Optional[bytes] = ..., metadata: _Optional[bytes] = ..., content_type: _Optional[str] = ..., attributes: _Optional[_Iterable[_Union[_types_pb2.Attribute, _Mapping]]] = ..., deliver_at_ms: _Optional[int] = ..., delay_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., fire_if: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ...) -> None: ...
 
 class SaveEventsRequest(_message.Message):
-    __slots__ = ("boundary", "events", "consistency", "idempotency_key", "tracking", "traceparent", "tracestate")
+    __slots__ = ("boundary", "events", "consistency", "idempotency_key", "tracking", "traceparent", "tracestate", "fingerprint")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
@@ -43,6 +43,7 @@ class SaveEventsRequest(_message.Message):
     TRACKING_FIELD_NUMBER: _ClassVar[int]
     TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
     TRACESTATE_FIELD_NUMBER: _ClassVar[int]
+    FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     events: _containers.RepeatedCompositeFieldContainer[EventToSave]
     consistency: _containers.RepeatedCompositeFieldContainer[_types_pb2.Observation]
@@ -50,7 +51,8 @@ class SaveEventsRequest(_message.Message):
     tracking: Tracking
     traceparent: str
     tracestate: str
-    def __init__(self, boundary: _Optional[str] = ..., events: _Optional[_Iterable[_Union[EventToSave, _Mapping]]] = ..., consistency: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ..., idempotency_key: _Optional[str] = ..., tracking: _Optional[_Union[Tracking, _Mapping]] = ..., traceparent: _Optional[str] = ..., tracestate: _Optional[str] = ...) -> None: ...
+    fingerprint: str
+    def __init__(self, boundary: _Optional[str] = ..., events: _Optional[_Iterable[_Union[EventToSave, _Mapping]]] = ..., consistency: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ..., idempotency_key: _Optional[str] = ..., tracking: _Optional[_Union[Tracking, _Mapping]] = ..., traceparent: _Optional[str] = ..., tracestate: _Optional[str] = ..., fingerprint: _Optional[str] = ...) -> None: ...
 
 class Tracking(_message.Message):
     __slots__ = ("source", "position")
@@ -285,22 +287,26 @@ class GetWriteContextResponse(_message.Message):
     def __init__(self, observations: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., next_index: _Optional[int] = ..., erased_fields: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class GetWriteResultRequest(_message.Message):
-    __slots__ = ("boundary", "idempotency_key", "consistency")
+    __slots__ = ("boundary", "idempotency_key", "consistency", "fingerprint")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     IDEMPOTENCY_KEY_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
+    FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     idempotency_key: str
     consistency: _types_pb2.ReadConsistency
-    def __init__(self, boundary: _Optional[str] = ..., idempotency_key: _Optional[str] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ...) -> None: ...
+    fingerprint: str
+    def __init__(self, boundary: _Optional[str] = ..., idempotency_key: _Optional[str] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., fingerprint: _Optional[str] = ...) -> None: ...
 
 class GetWriteResultResponse(_message.Message):
-    __slots__ = ("written", "read_state")
+    __slots__ = ("written", "read_state", "fingerprint_matches")
     WRITTEN_FIELD_NUMBER: _ClassVar[int]
     READ_STATE_FIELD_NUMBER: _ClassVar[int]
+    FINGERPRINT_MATCHES_FIELD_NUMBER: _ClassVar[int]
     written: WriteResult
     read_state: ReadState
-    def __init__(self, written: _Optional[_Union[WriteResult, _Mapping]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ...) -> None: ...
+    fingerprint_matches: bool
+    def __init__(self, written: _Optional[_Union[WriteResult, _Mapping]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., fingerprint_matches: bool = ...) -> None: ...
 
 class GetDependentsRequest(_message.Message):
     __slots__ = ("boundary", "position", "from_position", "count", "consistency")

@@ -112,6 +112,56 @@ class RewindGroupResponse(_message.Message):
     group: Group
     def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ...) -> None: ...
 
+class ChangeGroupQueryRequest(_message.Message):
+    __slots__ = ("boundary", "name", "query", "confirm")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    QUERY_FIELD_NUMBER: _ClassVar[int]
+    CONFIRM_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    name: str
+    query: _types_pb2.Query
+    confirm: bool
+    def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., confirm: bool = ...) -> None: ...
+
+class ChangeGroupQueryResponse(_message.Message):
+    __slots__ = ("group", "dropped", "passed", "is_exact")
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    DROPPED_FIELD_NUMBER: _ClassVar[int]
+    PASSED_FIELD_NUMBER: _ClassVar[int]
+    IS_EXACT_FIELD_NUMBER: _ClassVar[int]
+    group: Group
+    dropped: int
+    passed: int
+    is_exact: bool
+    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., dropped: _Optional[int] = ..., passed: _Optional[int] = ..., is_exact: bool = ...) -> None: ...
+
+class SkipBacklogRequest(_message.Message):
+    __slots__ = ("boundary", "name", "until_position", "confirm")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_POSITION_FIELD_NUMBER: _ClassVar[int]
+    CONFIRM_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    name: str
+    until_position: _types_pb2.Position
+    confirm: bool
+    def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ..., until_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., confirm: bool = ...) -> None: ...
+
+class SkipBacklogResponse(_message.Message):
+    __slots__ = ("group", "skipped", "is_exact", "until_position", "removes")
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    IS_EXACT_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_POSITION_FIELD_NUMBER: _ClassVar[int]
+    REMOVES_FIELD_NUMBER: _ClassVar[int]
+    group: Group
+    skipped: int
+    is_exact: bool
+    until_position: _types_pb2.Position
+    removes: _boundaries_pb2.RetentionPreview
+    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., skipped: _Optional[int] = ..., is_exact: bool = ..., until_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., removes: _Optional[_Union[_boundaries_pb2.RetentionPreview, _Mapping]] = ...) -> None: ...
+
 class DeleteGroupRequest(_message.Message):
     __slots__ = ("boundary", "name", "confirm")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
@@ -205,14 +255,16 @@ class Group(_message.Message):
     def __init__(self, definition: _Optional[_Union[GroupDefinition, _Mapping]] = ..., epoch: _Optional[int] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., floor: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., backlog: _Optional[int] = ..., in_flight: _Optional[int] = ..., retrying: _Optional[int] = ..., parked: _Optional[int] = ..., oldest_unsettled_ms: _Optional[int] = ..., delivered: _Optional[int] = ..., redelivered: _Optional[int] = ..., consumers: _Optional[_Iterable[_Union[Consumer, _Mapping]]] = ..., incarnation: _Optional[int] = ..., backlog_is_exact: bool = ..., boundary: _Optional[str] = ...) -> None: ...
 
 class Consumer(_message.Message):
-    __slots__ = ("name", "node_id", "in_flight")
+    __slots__ = ("name", "node_id", "in_flight", "difference")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     IN_FLIGHT_FIELD_NUMBER: _ClassVar[int]
+    DIFFERENCE_FIELD_NUMBER: _ClassVar[int]
     name: str
     node_id: int
     in_flight: int
-    def __init__(self, name: _Optional[str] = ..., node_id: _Optional[int] = ..., in_flight: _Optional[int] = ...) -> None: ...
+    difference: str
+    def __init__(self, name: _Optional[str] = ..., node_id: _Optional[int] = ..., in_flight: _Optional[int] = ..., difference: _Optional[str] = ...) -> None: ...
 
 class ListParkedRequest(_message.Message):
     __slots__ = ("boundary", "group", "from_position", "count", "consistency")
@@ -303,20 +355,22 @@ class ConsumeRequest(_message.Message):
     def __init__(self, open: _Optional[_Union[ConsumeOpen, _Mapping]] = ..., credit: _Optional[int] = ..., settle: _Optional[_Union[SettleRequest, _Mapping]] = ...) -> None: ...
 
 class ConsumeOpen(_message.Message):
-    __slots__ = ("boundary", "group", "consumer_name", "credit", "create", "after_position")
+    __slots__ = ("boundary", "group", "consumer_name", "credit", "create", "after_position", "change_query")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_NAME_FIELD_NUMBER: _ClassVar[int]
     CREDIT_FIELD_NUMBER: _ClassVar[int]
     CREATE_FIELD_NUMBER: _ClassVar[int]
     AFTER_POSITION_FIELD_NUMBER: _ClassVar[int]
+    CHANGE_QUERY_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     group: str
     consumer_name: str
     credit: int
     create: GroupDefinition
     after_position: _types_pb2.Position
-    def __init__(self, boundary: _Optional[str] = ..., group: _Optional[str] = ..., consumer_name: _Optional[str] = ..., credit: _Optional[int] = ..., create: _Optional[_Union[GroupDefinition, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
+    change_query: bool
+    def __init__(self, boundary: _Optional[str] = ..., group: _Optional[str] = ..., consumer_name: _Optional[str] = ..., credit: _Optional[int] = ..., create: _Optional[_Union[GroupDefinition, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., change_query: bool = ...) -> None: ...
 
 class SettleRequest(_message.Message):
     __slots__ = ("request_id", "deliveries", "ack", "nack", "extend", "park", "release")
@@ -383,12 +437,14 @@ class ConsumeResponse(_message.Message):
     def __init__(self, started: _Optional[_Union[ConsumeStarted, _Mapping]] = ..., deliveries: _Optional[_Union[Deliveries, _Mapping]] = ..., settled: _Optional[_Union[SettleResponse, _Mapping]] = ..., heartbeat: _Optional[_Union[ConsumeHeartbeat, _Mapping]] = ...) -> None: ...
 
 class ConsumeStarted(_message.Message):
-    __slots__ = ("node_id", "group")
+    __slots__ = ("node_id", "group", "difference")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
+    DIFFERENCE_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     group: Group
-    def __init__(self, node_id: _Optional[int] = ..., group: _Optional[_Union[Group, _Mapping]] = ...) -> None: ...
+    difference: str
+    def __init__(self, node_id: _Optional[int] = ..., group: _Optional[_Union[Group, _Mapping]] = ..., difference: _Optional[str] = ...) -> None: ...
 
 class Deliveries(_message.Message):
     __slots__ = ("deliveries",)

@@ -28,7 +28,7 @@ from tidemark_client.v1 import event_store_pb2 as tidemark_dot_v1_dot_event__sto
 from tidemark_client.v1 import types_pb2 as tidemark_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ftidemark/v1/subscriptions.proto\x12\x0btidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xf7\x01\n\x1f\x43\x61tchUpSubscribeToEventsRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12!\n\x05query\x18\x02 \x01(\x0b\x32\x12.tidemark.v1.Query\x12-\n\x0e\x61\x66ter_position\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x17\n\x0fsubscriber_name\x18\x04 \x01(\t\x12\x31\n\x0b\x63onsistency\x18\x05 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\x12\x0e\n\x06resume\x18\x06 \x01(\x08\x12\x14\n\x0cheartbeat_ms\x18\x07 \x01(\r\"\xe3\x01\n CatchUpSubscribeToEventsResponse\x12\x33\n\x07started\x18\x01 \x01(\x0b\x32 .tidemark.v1.SubscriptionStartedH\x00\x12)\n\x06\x65vents\x18\x02 \x01(\x0b\x32\x17.tidemark.v1.EventBatchH\x00\x12*\n\tcaught_up\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.CaughtUpH\x00\x12+\n\theartbeat\x18\x04 \x01(\x0b\x32\x16.tidemark.v1.HeartbeatH\x00\x42\x06\n\x04item\"\x8f\x01\n\x13SubscriptionStarted\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12-\n\x0e\x61\x66ter_position\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12)\n\nremoved_to\x18\x04 \x01(\x0b\x32\x15.tidemark.v1.Position\"0\n\nEventBatch\x12\"\n\x06\x65vents\x18\x01 \x03(\x0b\x32\x12.tidemark.v1.Event\"E\n\x08\x43\x61ughtUp\x12\'\n\x08position\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x10\n\x08\x63lock_ms\x18\x02 \x01(\x04\"4\n\tHeartbeat\x12\'\n\x08position\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Position\"k\n\x15\x43ommitPositionRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x17\n\x0fsubscriber_name\x18\x02 \x01(\t\x12\'\n\x08position\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.Position\"A\n\x16\x43ommitPositionResponse\x12\'\n\x08position\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Position\"\x81\x01\n\x15\x44\x65letePositionRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x19\n\x0fsubscriber_name\x18\x02 \x01(\tH\x00\x12\x0f\n\x05relay\x18\x03 \x01(\x08H\x00\x12\x10\n\x06source\x18\x04 \x01(\tH\x00\x12\x0f\n\x07\x63onfirm\x18\x05 \x01(\x08\x42\x07\n\x05owner\"H\n\x16\x44\x65letePositionResponse\x12.\n\x07removes\x18\x01 \x01(\x0b\x32\x1d.tidemark.v1.RetentionPreview\"\x9c\x01\n\x15RewindPositionRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x17\n\x0fsubscriber_name\x18\x02 \x01(\t\x12-\n\x0e\x61\x66ter_position\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.Position\x12)\n\x05since\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"A\n\x16RewindPositionResponse\x12\'\n\x08position\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Position\"O\n\x18ListSubscriptionsRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x12\n\nfrom_token\x18\x02 \x01(\x0c\x12\r\n\x05\x63ount\x18\x03 \x01(\r\"\x92\x01\n\x19ListSubscriptionsResponse\x12\x30\n\rsubscriptions\x18\x01 \x03(\x0b\x32\x19.tidemark.v1.Subscription\x12/\n\nunanswered\x18\x02 \x03(\x0b\x32\x1b.tidemark.v1.UnansweredNode\x12\x12\n\nnext_token\x18\x03 \x01(\x0c\"2\n\x0eUnansweredNode\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12\x0f\n\x07problem\x18\x02 \x01(\t\"\x95\x03\n\x0cSubscription\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x17\n\x0fsubscriber_name\x18\x02 \x01(\t\x12\x0f\n\x07node_id\x18\x03 \x01(\x04\x12.\n\nstarted_at\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\r\n\x05\x65poch\x18\x05 \x01(\x04\x12\'\n\x08position\x18\x06 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x31\n\x12\x63ommitted_position\x18\x07 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x30\n\x0c\x63ommitted_at\x18\x08 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x12\n\nlag_events\x18\t \x01(\x04\x12\x0e\n\x06lag_ms\x18\n \x01(\x04\x12\x13\n\x0b\x65vents_sent\x18\x0b \x01(\x04\x12!\n\x05query\x18\x0c \x01(\x0b\x32\x12.tidemark.v1.Query\x12\n\n\x02id\x18\r \x01(\x04\x12\x14\n\x0clag_is_exact\x18\x0e \x01(\x08\x32\xff\x03\n\rSubscriptions\x12y\n\x18\x43\x61tchUpSubscribeToEvents\x12,.tidemark.v1.CatchUpSubscribeToEventsRequest\x1a-.tidemark.v1.CatchUpSubscribeToEventsResponse0\x01\x12Y\n\x0e\x43ommitPosition\x12\".tidemark.v1.CommitPositionRequest\x1a#.tidemark.v1.CommitPositionResponse\x12\x62\n\x11ListSubscriptions\x12%.tidemark.v1.ListSubscriptionsRequest\x1a&.tidemark.v1.ListSubscriptionsResponse\x12Y\n\x0e\x44\x65letePosition\x12\".tidemark.v1.DeletePositionRequest\x1a#.tidemark.v1.DeletePositionResponse\x12Y\n\x0eRewindPosition\x12\".tidemark.v1.RewindPositionRequest\x1a#.tidemark.v1.RewindPositionResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ftidemark/v1/subscriptions.proto\x12\x0btidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\x91\x02\n\x1f\x43\x61tchUpSubscribeToEventsRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12!\n\x05query\x18\x02 \x01(\x0b\x32\x12.tidemark.v1.Query\x12-\n\x0e\x61\x66ter_position\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x17\n\x0fsubscriber_name\x18\x04 \x01(\t\x12\x31\n\x0b\x63onsistency\x18\x05 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\x12\x0e\n\x06resume\x18\x06 \x01(\x08\x12\x14\n\x0cheartbeat_ms\x18\x07 \x01(\r\x12\x18\n\x10reports_position\x18\x08 \x01(\x08\"\xe3\x01\n CatchUpSubscribeToEventsResponse\x12\x33\n\x07started\x18\x01 \x01(\x0b\x32 .tidemark.v1.SubscriptionStartedH\x00\x12)\n\x06\x65vents\x18\x02 \x01(\x0b\x32\x17.tidemark.v1.EventBatchH\x00\x12*\n\tcaught_up\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.CaughtUpH\x00\x12+\n\theartbeat\x18\x04 \x01(\x0b\x32\x16.tidemark.v1.HeartbeatH\x00\x42\x06\n\x04item\"\x8f\x01\n\x13SubscriptionStarted\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12-\n\x0e\x61\x66ter_position\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12)\n\nremoved_to\x18\x04 \x01(\x0b\x32\x15.tidemark.v1.Position\"T\n\nEventBatch\x12\"\n\x06\x65vents\x18\x01 \x03(\x0b\x32\x12.tidemark.v1.Event\x12\x15\n\x08has_more\x18\x02 \x01(\x08H\x00\x88\x01\x01\x42\x0b\n\t_has_more\"E\n\x08\x43\x61ughtUp\x12\'\n\x08position\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x10\n\x08\x63lock_ms\x18\x02 \x01(\x04\"4\n\tHeartbeat\x12\'\n\x08position\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Position\"\xc3\x01\n\x15\x43ommitPositionRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x17\n\x0fsubscriber_name\x18\x02 \x01(\t\x12\'\n\x08position\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x0e\n\x06rewind\x18\x04 \x01(\x08\x12/\n\x07\x66\x61ilure\x18\x05 \x01(\x0b\x32\x1e.tidemark.v1.SubscriberFailure\x12\x15\n\rhas_recovered\x18\x06 \x01(\x08\"|\n\x11SubscriberFailure\x12\x0f\n\x07message\x18\x01 \x01(\t\x12\'\n\x08position\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12-\n\tfailed_at\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"A\n\x16\x43ommitPositionResponse\x12\'\n\x08position\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Position\"\x81\x01\n\x15\x44\x65letePositionRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x19\n\x0fsubscriber_name\x18\x02 \x01(\tH\x00\x12\x0f\n\x05relay\x18\x03 \x01(\x08H\x00\x12\x10\n\x06source\x18\x04 \x01(\tH\x00\x12\x0f\n\x07\x63onfirm\x18\x05 \x01(\x08\x42\x07\n\x05owner\"H\n\x16\x44\x65letePositionResponse\x12.\n\x07removes\x18\x01 \x01(\x0b\x32\x1d.tidemark.v1.RetentionPreview\"\x9c\x01\n\x15RewindPositionRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x17\n\x0fsubscriber_name\x18\x02 \x01(\t\x12-\n\x0e\x61\x66ter_position\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.Position\x12)\n\x05since\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"A\n\x16RewindPositionResponse\x12\'\n\x08position\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Position\"O\n\x18ListSubscriptionsRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x12\n\nfrom_token\x18\x02 \x01(\x0c\x12\r\n\x05\x63ount\x18\x03 \x01(\r\"\x92\x01\n\x19ListSubscriptionsResponse\x12\x30\n\rsubscriptions\x18\x01 \x03(\x0b\x32\x19.tidemark.v1.Subscription\x12/\n\nunanswered\x18\x02 \x03(\x0b\x32\x1b.tidemark.v1.UnansweredNode\x12\x12\n\nnext_token\x18\x03 \x01(\x0c\"2\n\x0eUnansweredNode\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12\x0f\n\x07problem\x18\x02 \x01(\t\"\xc6\x03\n\x0cSubscription\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x17\n\x0fsubscriber_name\x18\x02 \x01(\t\x12\x0f\n\x07node_id\x18\x03 \x01(\x04\x12.\n\nstarted_at\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\r\n\x05\x65poch\x18\x05 \x01(\x04\x12\'\n\x08position\x18\x06 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x31\n\x12\x63ommitted_position\x18\x07 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x30\n\x0c\x63ommitted_at\x18\x08 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x12\n\nlag_events\x18\t \x01(\x04\x12\x0e\n\x06lag_ms\x18\n \x01(\x04\x12\x13\n\x0b\x65vents_sent\x18\x0b \x01(\x04\x12!\n\x05query\x18\x0c \x01(\x0b\x32\x12.tidemark.v1.Query\x12\n\n\x02id\x18\r \x01(\x04\x12\x14\n\x0clag_is_exact\x18\x0e \x01(\x08\x12/\n\x07\x66\x61ilure\x18\x0f \x01(\x0b\x32\x1e.tidemark.v1.SubscriberFailure2\xff\x03\n\rSubscriptions\x12y\n\x18\x43\x61tchUpSubscribeToEvents\x12,.tidemark.v1.CatchUpSubscribeToEventsRequest\x1a-.tidemark.v1.CatchUpSubscribeToEventsResponse0\x01\x12Y\n\x0e\x43ommitPosition\x12\".tidemark.v1.CommitPositionRequest\x1a#.tidemark.v1.CommitPositionResponse\x12\x62\n\x11ListSubscriptions\x12%.tidemark.v1.ListSubscriptionsRequest\x1a&.tidemark.v1.ListSubscriptionsResponse\x12Y\n\x0e\x44\x65letePosition\x12\".tidemark.v1.DeletePositionRequest\x1a#.tidemark.v1.DeletePositionResponse\x12Y\n\x0eRewindPosition\x12\".tidemark.v1.RewindPositionRequest\x1a#.tidemark.v1.RewindPositionResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -36,37 +36,39 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'tidemark_client.v1.subscrip
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_CATCHUPSUBSCRIBETOEVENTSREQUEST']._serialized_start=168
-  _globals['_CATCHUPSUBSCRIBETOEVENTSREQUEST']._serialized_end=415
-  _globals['_CATCHUPSUBSCRIBETOEVENTSRESPONSE']._serialized_start=418
-  _globals['_CATCHUPSUBSCRIBETOEVENTSRESPONSE']._serialized_end=645
-  _globals['_SUBSCRIPTIONSTARTED']._serialized_start=648
-  _globals['_SUBSCRIPTIONSTARTED']._serialized_end=791
-  _globals['_EVENTBATCH']._serialized_start=793
-  _globals['_EVENTBATCH']._serialized_end=841
-  _globals['_CAUGHTUP']._serialized_start=843
-  _globals['_CAUGHTUP']._serialized_end=912
-  _globals['_HEARTBEAT']._serialized_start=914
-  _globals['_HEARTBEAT']._serialized_end=966
-  _globals['_COMMITPOSITIONREQUEST']._serialized_start=968
-  _globals['_COMMITPOSITIONREQUEST']._serialized_end=1075
-  _globals['_COMMITPOSITIONRESPONSE']._serialized_start=1077
-  _globals['_COMMITPOSITIONRESPONSE']._serialized_end=1142
-  _globals['_DELETEPOSITIONREQUEST']._serialized_start=1145
-  _globals['_DELETEPOSITIONREQUEST']._serialized_end=1274
-  _globals['_DELETEPOSITIONRESPONSE']._serialized_start=1276
-  _globals['_DELETEPOSITIONRESPONSE']._serialized_end=1348
-  _globals['_REWINDPOSITIONREQUEST']._serialized_start=1351
-  _globals['_REWINDPOSITIONREQUEST']._serialized_end=1507
-  _globals['_REWINDPOSITIONRESPONSE']._serialized_start=1509
-  _globals['_REWINDPOSITIONRESPONSE']._serialized_end=1574
-  _globals['_LISTSUBSCRIPTIONSREQUEST']._serialized_start=1576
-  _globals['_LISTSUBSCRIPTIONSREQUEST']._serialized_end=1655
-  _globals['_LISTSUBSCRIPTIONSRESPONSE']._serialized_start=1658
-  _globals['_LISTSUBSCRIPTIONSRESPONSE']._serialized_end=1804
-  _globals['_UNANSWEREDNODE']._serialized_start=1806
-  _globals['_UNANSWEREDNODE']._serialized_end=1856
-  _globals['_SUBSCRIPTION']._serialized_start=1859
-  _globals['_SUBSCRIPTION']._serialized_end=2264
-  _globals['_SUBSCRIPTIONS']._serialized_start=2267
-  _globals['_SUBSCRIPTIONS']._serialized_end=2778
+  _globals['_CATCHUPSUBSCRIBETOEVENTSREQUEST']._serialized_end=441
+  _globals['_CATCHUPSUBSCRIBETOEVENTSRESPONSE']._serialized_start=444
+  _globals['_CATCHUPSUBSCRIBETOEVENTSRESPONSE']._serialized_end=671
+  _globals['_SUBSCRIPTIONSTARTED']._serialized_start=674
+  _globals['_SUBSCRIPTIONSTARTED']._serialized_end=817
+  _globals['_EVENTBATCH']._serialized_start=819
+  _globals['_EVENTBATCH']._serialized_end=903
+  _globals['_CAUGHTUP']._serialized_start=905
+  _globals['_CAUGHTUP']._serialized_end=974
+  _globals['_HEARTBEAT']._serialized_start=976
+  _globals['_HEARTBEAT']._serialized_end=1028
+  _globals['_COMMITPOSITIONREQUEST']._serialized_start=1031
+  _globals['_COMMITPOSITIONREQUEST']._serialized_end=1226
+  _globals['_SUBSCRIBERFAILURE']._serialized_start=1228
+  _globals['_SUBSCRIBERFAILURE']._serialized_end=1352
+  _globals['_COMMITPOSITIONRESPONSE']._serialized_start=1354
+  _globals['_COMMITPOSITIONRESPONSE']._serialized_end=1419
+  _globals['_DELETEPOSITIONREQUEST']._serialized_start=1422
+  _globals['_DELETEPOSITIONREQUEST']._serialized_end=1551
+  _globals['_DELETEPOSITIONRESPONSE']._serialized_start=1553
+  _globals['_DELETEPOSITIONRESPONSE']._serialized_end=1625
+  _globals['_REWINDPOSITIONREQUEST']._serialized_start=1628
+  _globals['_REWINDPOSITIONREQUEST']._serialized_end=1784
+  _globals['_REWINDPOSITIONRESPONSE']._serialized_start=1786
+  _globals['_REWINDPOSITIONRESPONSE']._serialized_end=1851
+  _globals['_LISTSUBSCRIPTIONSREQUEST']._serialized_start=1853
+  _globals['_LISTSUBSCRIPTIONSREQUEST']._serialized_end=1932
+  _globals['_LISTSUBSCRIPTIONSRESPONSE']._serialized_start=1935
+  _globals['_LISTSUBSCRIPTIONSRESPONSE']._serialized_end=2081
+  _globals['_UNANSWEREDNODE']._serialized_start=2083
+  _globals['_UNANSWEREDNODE']._serialized_end=2133
+  _globals['_SUBSCRIPTION']._serialized_start=2136
+  _globals['_SUBSCRIPTION']._serialized_end=2590
+  _globals['_SUBSCRIPTIONS']._serialized_start=2593
+  _globals['_SUBSCRIPTIONS']._serialized_end=3104
 # @@protoc_insertion_point(module_scope)

@@ -13,7 +13,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class CatchUpSubscribeToEventsRequest(_message.Message):
-    __slots__ = ("boundary", "query", "after_position", "subscriber_name", "consistency", "resume", "heartbeat_ms")
+    __slots__ = ("boundary", "query", "after_position", "subscriber_name", "consistency", "resume", "heartbeat_ms", "reports_position")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     QUERY_FIELD_NUMBER: _ClassVar[int]
     AFTER_POSITION_FIELD_NUMBER: _ClassVar[int]
@@ -21,6 +21,7 @@ class CatchUpSubscribeToEventsRequest(_message.Message):
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     RESUME_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_MS_FIELD_NUMBER: _ClassVar[int]
+    REPORTS_POSITION_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     query: _types_pb2.Query
     after_position: _types_pb2.Position
@@ -28,7 +29,8 @@ class CatchUpSubscribeToEventsRequest(_message.Message):
     consistency: _types_pb2.ReadConsistency
     resume: bool
     heartbeat_ms: int
-    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., subscriber_name: _Optional[str] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., resume: bool = ..., heartbeat_ms: _Optional[int] = ...) -> None: ...
+    reports_position: bool
+    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., subscriber_name: _Optional[str] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., resume: bool = ..., heartbeat_ms: _Optional[int] = ..., reports_position: bool = ...) -> None: ...
 
 class CatchUpSubscribeToEventsResponse(_message.Message):
     __slots__ = ("started", "events", "caught_up", "heartbeat")
@@ -55,10 +57,12 @@ class SubscriptionStarted(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., epoch: _Optional[int] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class EventBatch(_message.Message):
-    __slots__ = ("events",)
+    __slots__ = ("events", "has_more")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
+    HAS_MORE_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[_event_store_pb2.Event]
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_store_pb2.Event, _Mapping]]] = ...) -> None: ...
+    has_more: bool
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_store_pb2.Event, _Mapping]]] = ..., has_more: bool = ...) -> None: ...
 
 class CaughtUp(_message.Message):
     __slots__ = ("position", "clock_ms")
@@ -75,14 +79,30 @@ class Heartbeat(_message.Message):
     def __init__(self, position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class CommitPositionRequest(_message.Message):
-    __slots__ = ("boundary", "subscriber_name", "position")
+    __slots__ = ("boundary", "subscriber_name", "position", "rewind", "failure", "has_recovered")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     SUBSCRIBER_NAME_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
+    REWIND_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    HAS_RECOVERED_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     subscriber_name: str
     position: _types_pb2.Position
-    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
+    rewind: bool
+    failure: SubscriberFailure
+    has_recovered: bool
+    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., rewind: bool = ..., failure: _Optional[_Union[SubscriberFailure, _Mapping]] = ..., has_recovered: bool = ...) -> None: ...
+
+class SubscriberFailure(_message.Message):
+    __slots__ = ("message", "position", "failed_at")
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    FAILED_AT_FIELD_NUMBER: _ClassVar[int]
+    message: str
+    position: _types_pb2.Position
+    failed_at: _timestamp_pb2.Timestamp
+    def __init__(self, message: _Optional[str] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., failed_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class CommitPositionResponse(_message.Message):
     __slots__ = ("position",)
@@ -157,7 +177,7 @@ class UnansweredNode(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., problem: _Optional[str] = ...) -> None: ...
 
 class Subscription(_message.Message):
-    __slots__ = ("boundary", "subscriber_name", "node_id", "started_at", "epoch", "position", "committed_position", "committed_at", "lag_events", "lag_ms", "events_sent", "query", "id", "lag_is_exact")
+    __slots__ = ("boundary", "subscriber_name", "node_id", "started_at", "epoch", "position", "committed_position", "committed_at", "lag_events", "lag_ms", "events_sent", "query", "id", "lag_is_exact", "failure")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     SUBSCRIBER_NAME_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -172,6 +192,7 @@ class Subscription(_message.Message):
     QUERY_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     LAG_IS_EXACT_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     subscriber_name: str
     node_id: int
@@ -186,4 +207,5 @@ class Subscription(_message.Message):
     query: _types_pb2.Query
     id: int
     lag_is_exact: bool
-    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., node_id: _Optional[int] = ..., started_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., epoch: _Optional[int] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., committed_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., committed_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., lag_events: _Optional[int] = ..., lag_ms: _Optional[int] = ..., events_sent: _Optional[int] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., id: _Optional[int] = ..., lag_is_exact: bool = ...) -> None: ...
+    failure: SubscriberFailure
+    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., node_id: _Optional[int] = ..., started_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., epoch: _Optional[int] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., committed_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., committed_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., lag_events: _Optional[int] = ..., lag_ms: _Optional[int] = ..., events_sent: _Optional[int] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., id: _Optional[int] = ..., lag_is_exact: bool = ..., failure: _Optional[_Union[SubscriberFailure, _Mapping]] = ...) -> None: ...

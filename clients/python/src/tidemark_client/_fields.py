@@ -1,0 +1,210 @@
+"""What dataclasses and pydantic models declare about their fields: stored names, types and defaults."""
+
+import dataclasses
+import inspect
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from datetime import date, datetime
+from decimal import Decimal
+from enum import Enum
+from functools import cache, cached_property
+from types import NoneType, UnionType
+from typing import Annotated, Any, Final, Literal, TypeAlias, Union, get_args, get_origin, get_type_hints
+
+import msgspec
+
+from tidemark_client._json import from_json, is_pydantic, is_record, to_json
+
+Name: TypeAlias = tuple[str | int, ...]
+"""The keys on the way to a value. Only pydantic's `AliasPath` has several, and a `RootModel` has none."""
+
+# These classes of pydantic only stand for constraints.
+_VALUE_CLASSES = {
+    "EmailStr": str,
+    **dict.fromkeys(["PastDate", "FutureDate"], date),
+    **dict.fromkeys(["AwareDatetime", "NaiveDatetime", "PastDatetime", "FutureDatetime"], datetime),
+}
+
+
+class Formerly:
+    """The earlier names of a field, the latest first: `customer: Annotated[str, Formerly("client")]`.
+
+    Decoding takes the first of the current name and these that has a value, and `Selection.where` does the same.
+    """
+
+    def __init__(self, *names: str) -> None:
+        if not names or not all(isinstance(name, str) and name for name in names):
+            raise TypeError('Formerly takes one or more names: write Formerly("client")')
+        self.names = names
+
+
+@dataclass(frozen=True, eq=False)
+class Field:
+    owner: Any
+    name: str
+    hint: Any
+    written: Name
+    names: tuple[Name, ...]
+    """What decoding tries, in that order."""
+    default: Callable[[], Any] | None
+    is_default_constant: bool
+
+    @cached_property
+    def classes(self) -> list[Any]:
+        """The classes of its values, without that of `None`. `object` stands for an unknown one."""
+        classes = (type(one) if is_literal else get_origin(one) or one for one, is_literal in alternatives(self.hint))
+        return list(dict.fromkeys(cls for cls in classes if cls is not NoneType))
+
+    @cached_property
+    def literals(self) -> list[Any] | None:
+        """All its values, if the annotation lists them."""
+        listed = [(one, is_literal) for one, is_literal in alternatives(self.hint) if one not in (None, NoneType)]
+        return [one for one, _ in listed] if all(is_literal for _, is_literal in listed) else None
+
+    @cached_property
+    def is_nullable(self) -> bool:
+        return any(one in (None, NoneType, object) for one, _ in alternatives(self.hint))
+
+    @cached_property
+    def read(self) -> Callable[[Any], Any]:
+        """Decodes a stored value, as far as that is possible without the other fields."""
+        if is_pydantic(self.owner):
+            return _pydantic_reader(self.owner, self.name)
+        return lambda stored: decoder_of(self.hint)(to_json(stored))
+
+
+def decoder_of(hint: Any) -> Callable[[bytes], Any]:
+    return msgspec.json.Decoder(hint, dec_hook=_validate, float_hook=Decimal).decode
+
+
+def fields_of(cls: Any) -> dict[str, Field]:
+    """The fields that are stored."""
+    return _fields_of(cls)
+
+
+@cache
+def _fields_of(cls: Any) -> dict[str, Field]:
+    if is_pydantic(cls):
+        if not cls.__pydantic_complete__:
+            cls.model_rebuild()
+        fields = [_pydantic_field(cls, name, info) for name, info in cls.model_fields.items() if not info.exclude]
+    elif dataclasses.is_dataclass(cls):
+        hints = get_type_hints(cls, include_extras=True)
+        fields = [_dataclass_field(cls, field, hints[field.name]) for field in dataclasses.fields(cls)]
+    else:
+        fields = []
+    return {field.name: field for field in fields}
+
+
+def alternatives(hint: Any) -> Iterator[tuple[Any, bool]]:
+    """The members of a union without their wrappers, each with whether it is the value of a `Literal`."""
+    origin = get_origin(hint)
+    if origin in (Union, UnionType):
+        for member in get_args(hint):
+            yield from alternatives(member)
+    elif origin in (Annotated, Final):
+        yield from alternatives(get_args(hint)[0])
+    elif origin is Literal:
+        yield from ((value, True) for value in get_args(hint))
+    elif hasattr(hint, "__supertype__") or type(hint).__name__ == "TypeAliasType":
+        yield from alternatives(getattr(hint, "__supertype__", None) or hint.__value__)
+    elif hint is Any or not isinstance(origin or hint, type):
+        yield object, False
+    else:
+        is_marker = origin is None and hint.__module__.startswith("pydantic.")
+        yield _VALUE_CLASSES.get(hint.__name__, hint) if is_marker else hint, False
+
+
+def stored_at(data: Any, name: Name) -> Any:
+    """`None` if it is missing."""
+    for key in name:
+        data = data.get(key) if isinstance(data, dict) else None
+    return data
+
+
+def has_value(stored: Any) -> bool:
+    """As `exists` in a query."""
+    if isinstance(stored, dict | list):
+        return any(map(has_value, stored.values() if isinstance(stored, dict) else stored))
+    return stored is not None
+
+
+def as_stored(value: object) -> Any:
+    return from_json(to_json(value))
+
+
+def _dataclass_field(cls: Any, field: dataclasses.Field[Any], hint: Any) -> Field:
+    factory = None if field.default_factory is dataclasses.MISSING else field.default_factory
+    default = factory if field.default is dataclasses.MISSING else lambda: field.default
+    names = ((field.name,), *_former_names(cls, [hint], [each.name for each in dataclasses.fields(cls)]))
+    return Field(cls, field.name, hint, names[0], names, default, factory is None or _is_constant(factory))
+
+
+def _pydantic_field(cls: Any, name: str, info: Any) -> Field:
+    def default() -> Any:
+        value = info.get_default(call_default_factory=True)
+        is_validated = info.validate_default or cls.model_config.get("validate_default")
+        return fields_of(cls)[name].read(value) if is_validated else value
+
+    written: Name = () if cls.__pydantic_root_model__ else (info.serialization_alias or name,)
+    aliases = getattr(info.validation_alias, "choices", [info.validation_alias or name])
+    read = [tuple(getattr(alias, "path", [alias])) for alias in aliases]
+    if cls.model_config.get("populate_by_name") or cls.model_config.get("validate_by_name"):
+        read.append((name,))
+    taken = [other.serialization_alias or key for key, other in cls.model_fields.items()]
+    former = _former_names(cls, [*info.metadata, info.annotation], taken)
+    names = tuple(dict.fromkeys([*(read if written in read else [written]), *former]))
+    is_constant = info.default_factory is None or _is_constant(info.default_factory)
+    return Field(cls, name, info.annotation, written, names, None if info.is_required() else default, is_constant)
+
+
+def _former_names(cls: Any, annotations: list[Any], taken: list[str]) -> list[Name]:
+    names = [name for annotation in annotations for name in _declared_in(annotation)]
+    if clash := next((name for name in names if name in taken), None):
+        raise TypeError(f"{cls.__name__} has a field {clash!r}, so that cannot be a former name: use an upcast")
+    return [(name,) for name in names]
+
+
+def _declared_in(annotation: Any) -> list[str]:
+    if isinstance(annotation, Formerly):
+        return list(annotation.names)
+    is_wrapper = get_origin(annotation) in (Annotated, Final, Union, UnionType)
+    return [name for part in get_args(annotation) for name in _declared_in(part)] if is_wrapper else []
+
+
+def _is_constant(factory: Any) -> bool:
+    """Equal results would not show that, as with `date.today`. So it may refer to nothing but plain classes."""
+    if inspect.isfunction(factory):
+        found = inspect.getclosurevars(factory)
+        used = [*found.globals.values(), *found.nonlocals.values(), *found.builtins.values()]
+        return not factory.__code__.co_argcount and all(
+            isinstance(one, str | int | float | Decimal | Enum) or (isinstance(one, type) and _is_constant(one))
+            for one in used
+        )
+    return isinstance(factory, type) and (
+        factory.__module__ in ("builtins", "decimal") or issubclass(factory, Enum) or is_record(factory)
+    )
+
+
+def _pydantic_reader(cls: Any, name: str) -> Callable[[Any], Any]:
+    """The model's own schema has all validators of the field, wherever they were declared."""
+    from pydantic_core import SchemaValidator
+
+    schema, definitions = cls.__pydantic_core_schema__, []
+    while schema["type"] != "model":
+        definitions += schema.get("definitions", [])
+        reference = schema.get("schema_ref")
+        schema = next(one for one in definitions if one["ref"] == reference) if reference else schema["schema"]
+    config, schema = schema.get("config"), schema["schema"]
+    if not cls.__pydantic_root_model__:
+        while schema["type"] != "model-fields":
+            schema = schema["schema"]
+        schema = schema["fields"][name]["schema"]
+    validator = SchemaValidator({"type": "definitions", "schema": schema, "definitions": definitions}, config)
+    return lambda stored: validator.validate_python(stored, strict=False)
+
+
+def _validate(cls: Any, data: object) -> object:
+    if not is_pydantic(cls):
+        raise TypeError(f"JSON cannot hold {cls.__name__}")
+    return cls.model_validate(data, strict=False)
