@@ -137,6 +137,26 @@ func TestADecisionEndsAtItsLimitsAndReturnsItsOwnErrorUnchanged(t *testing.T) {
 	testkit.Equal(t, numbers(read(t, f, tidemark.Query{})), []int{1, 2, 3})
 }
 
+func TestADecisionThatConflictsUntilItsDeadlineIsContended(t *testing.T) {
+	t.Parallel()
+	f := tidemarktest.New(t)
+	// A slow machine may need a later deadline to reach the second attempt.
+	for timeout, hasWaited := 200*time.Millisecond, false; !hasWaited; timeout *= 2 {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		_, err := f.Client.Decide(ctx, f.Boundary, tidemark.EventType("Counted"), func(seen *tidemark.DecisionContext) ([]tidemark.NewEvent, error) {
+			if hasWaited = seen.Attempt == 2; hasWaited {
+				<-ctx.Done()
+			}
+			f.Given(counted{1})
+			return tidemark.Events(counted{0}), nil
+		})
+		if cancel(); hasWaited {
+			testkit.Equal(t, testkit.ErrorAs[*tidemark.ContendedError](t, err).Attempts, 1)
+			testkit.ErrorIs(t, err, context.DeadlineExceeded)
+		}
+	}
+}
+
 func TestWaitsThatAreGivenUpLoseNoEvent(t *testing.T) {
 	t.Parallel()
 	f := tidemarktest.New(t)

@@ -25,7 +25,9 @@ type comparedField struct {
 	firstList int
 	// storedType is the JSON type of its values, if they have only one.
 	storedType string
-	gaps       []gap
+	// omitted has the value that a type with its own encoding leaves out, if it does.
+	omitted []any
+	gaps    []gap
 }
 
 // A step leads from a struct to a field, from a map to a value, or to a key of JSON that a type writes itself.
@@ -63,6 +65,9 @@ func comparedFieldOf(event reflect.Type, name string) (*comparedField, error) {
 		if zero, err := f.encode(reflect.Zero(f.leaf.goType)); err == nil && zero != nil && jsonType(zero) != "array" {
 			f.storedType = jsonType(zero)
 		}
+	}
+	if f.leaf == nil {
+		f.omitted = f.omittedZero()
 	}
 	f.gaps = f.findGaps()
 	if cachedFields.Add(1) <= maxCachedFields {

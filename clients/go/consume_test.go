@@ -54,3 +54,22 @@ func TestAWorkerThatHasStartedOutlastsTheRequestTimeout(t *testing.T) {
 func TestTheReasonOfAFailureIsCutBetweenCharacters(t *testing.T) {
 	testkit.Equal(t, verdictOf(errors.New(strings.Repeat("€", 200))).reason, strings.Repeat("€", 170))
 }
+
+func TestAWorkerAsksOnceForItsQueryAndWarnsOnceOfEachDifference(t *testing.T) {
+	t.Parallel()
+	differs := &v1.ConsumeResponse{Item: &v1.ConsumeResponse_Started{Started: &v1.ConsumeStarted{
+		Group: consumeStarted.GetStarted().Group, Difference: new("another order"),
+	}}}
+	node := newMockNode(t, script{"Consume": {consumeStarted, differs, differs, refusal(v1.Reason_NOT_FOUND)}})
+	var log testkit.Log
+	client := node.client(t, Options{Logger: log.Logger()})
+	run := func(options WorkerOptions) error {
+		return testkit.ErrorOf(client.Worker("b", "g", options).Run(t.Context(), nil))
+	}
+	testkit.ErrorSays(t, run(WorkerOptions{ChangeQuery: true}), "needs Create")
+	testkit.Equal(t, ReasonOf(run(WorkerOptions{Create: &Group{}, ChangeQuery: true})), v1.Reason_NOT_FOUND)
+	changes := func(i int) bool {
+		return node.requests("Consume")[i].message.(*v1.ConsumeRequest).GetOpen().ChangeQuery
+	}
+	testkit.Equal(t, []any{changes(0), changes(1), log.Count("too old"), log.Count("another order")}, []any{true, false, 1, 1})
+}

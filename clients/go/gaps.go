@@ -22,9 +22,9 @@ var zeroValues = [][2]any{{json.Number("1"), json.Number("0")}, {"x", ""}, {true
 
 func (f *comparedField) findGaps() (gaps []gap) {
 	for i, s := range f.steps {
-		// What a type with its own encoding writes may be null.
 		for _, isNull := range []bool{false, true} {
-			if s.isRequired && (!isNull || s.shape.kind != opaqueShape) {
+			// What a type with its own encoding writes may be null. A map has null only for nil, which is like no value.
+			if s.isRequired && (!isNull || s.shape.kind != opaqueShape) || isNull && s.shape != nil && s.index == nil {
 				continue
 			}
 			found := f.probe(i, nil, isNull)
@@ -33,26 +33,19 @@ func (f *comparedField) findGaps() (gaps []gap) {
 			}
 			g := gap{step: i, values: found[0]}
 			g.varies = slices.ContainsFunc(found, func(other []any) bool { return !reflect.DeepEqual(other, g.values) })
-			if len(g.values) == 0 && f.leaf == nil && i == len(f.steps)-1 {
-				g.values = f.omittedZero(isNull)
-			}
 			gaps = append(gaps, g)
 		}
 	}
 	return gaps
 }
 
-// omittedZero returns the zero value that a type's own encoder leaves out, if a missing field is read as that.
-func (f *comparedField) omittedZero(isNull bool) []any {
+// omittedZero returns the zero value that a type's own encoder leaves out, if there is one.
+func (f *comparedField) omittedZero() []any {
 	last := len(f.steps) - 1
 	for _, pair := range zeroValues {
 		other, zero := f.probe(last, pair[0], true), f.probe(last, pair[1], true)
 		if len(other) > 0 && len(other[0]) > 0 && len(zero) > 0 && len(zero[0]) == 0 {
-			without, _ := f.decodeWith(nil, last, nil, isNull)
-			with, _ := f.decodeWith(nil, last, pair[1], true)
-			if !without.IsValid() || !with.IsValid() || reflect.DeepEqual(without.Interface(), with.Interface()) {
-				return []any{pair[1]}
-			}
+			return []any{pair[1]}
 		}
 	}
 	return nil
@@ -127,12 +120,15 @@ func (f *comparedField) valuesIn(value reflect.Value, steps []step) (values []an
 		encoded, _ := f.encode(value)
 		return valuesAt(encoded, "")
 	case steps[0].shape == nil:
-		var name string
+		var parent, name string
 		for _, s := range steps {
-			name = joinName(name, s.name)
+			parent, name = name, joinName(name, s.name)
 		}
 		encoded, _ := toJSON(pointerTo(value).Interface())
-		return valuesAt(encoded, name)
+		if values = valuesAt(encoded, name); len(values) == 0 && len(valuesAt(encoded, parent)) > 0 {
+			return f.omitted
+		}
+		return values
 	case steps[0].index != nil:
 		inner, _ := value.FieldByIndexErr(steps[0].index)
 		return f.valuesIn(inner, steps[1:])

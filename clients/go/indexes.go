@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	v1 "tidemark/v1"
 )
 
@@ -125,8 +127,14 @@ func (c *Client) explain(ctx context.Context, boundary string, query Query) ([]*
 
 func nameIn(tag *v1.Tag) string { return cmp.Or(tag.Field, tag.Key) }
 
+// scans allows for a node that reads all events of a type through any index that begins with the type.
 func scans(plan *v1.CriterionPlan) bool {
-	return !slices.ContainsFunc(plan.Indexes, func(index string) bool { return index != typeField })
+	isFound := func(tag *v1.Tag) bool {
+		return !slices.Contains(servedFields, nameIn(tag)) && !slices.ContainsFunc(plan.Filters, func(filter *v1.Tag) bool { return proto.Equal(filter, tag) })
+	}
+	isPartial := func(index string) bool { return strings.HasPrefix(index, "by_without_") }
+	return !slices.ContainsFunc(plan.Indexes, func(index string) bool { return index != typeField }) ||
+		!slices.ContainsFunc(plan.GetCriterion().GetTags(), isFound) && !slices.ContainsFunc(plan.Indexes, isPartial)
 }
 
 // lackingIndexes returns each index that would help.
@@ -148,9 +156,11 @@ func lackingIndexes(plan *v1.CriterionPlan) (lacking []*v1.IndexDefinition) {
 	typeAt := slices.IndexFunc(tags, func(tag *v1.Tag) bool { return nameIn(tag) == typeField && isEquality(tag) })
 	switch {
 	case len(lacking) > 0 || !scans(plan):
+	case firstRange != "" && len(plan.Indexes) == 0:
+		lacking = append(lacking, indexOn(firstRange))
 	case firstRange != "":
 		// A node prefers the index of the type to a range, unless one index has both.
-		lacking = append(lacking, indexOn(append(slices.Clone(plan.Indexes), firstRange)...))
+		lacking = append(lacking, indexOn(typeField, firstRange))
 	case len(absences) > 0 && typeAt >= 0:
 		lacking = append(lacking, indexWithout(tags[typeAt], absences))
 	}

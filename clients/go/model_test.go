@@ -7,6 +7,7 @@ import (
 	"tidemark"
 	"tidemark/internal/testkit"
 	"tidemark/tidemarktest"
+	v1 "tidemark/v1"
 )
 
 var errTaken = errors.New("taken")
@@ -50,6 +51,27 @@ func TestACommandGuardsExactlyItsModelsAndTakesEffectOnceForAKey(t *testing.T) {
 	testkit.Equal(t, []any{first.Attempts, again.Written.AlreadyApplied, again.Written.Position}, []any{1, true, first.Written.Position})
 	f.When(claim(3, func() { f.Given(counted{3}) })).ThenFails(errTaken)
 	testkit.Equal(t, numbers(read(t, f, tidemark.Query{})), []int{2, 1, 3})
+}
+
+func TestAKeyOfAnotherRequestIsRefusedWithAFingerprintAndWarnedOfWithout(t *testing.T) {
+	t.Parallel()
+	var log testkit.Log
+	f := tidemarktest.New(t)
+	client := connect(t, tidemark.Options{Logger: log.Logger()}, f.Address)
+	execute := func(n int, options ...tidemark.DecideOption) error {
+		return testkit.ErrorOf(client.Execute(t.Context(), f.Boundary, claim(n, func() {}), options...))
+	}
+	key := tidemark.IdempotencyKey("k")
+	testkit.NoError(t, execute(1, key, tidemark.Fingerprint("one")))
+	testkit.NoError(t, execute(2, key, tidemark.Fingerprint("one")))
+	testkit.NoError(t, execute(1, key))
+	testkit.Equal(t, log.Count("pass a fingerprint"), 0)
+	testkit.Equal(t, tidemark.ReasonOf(execute(2, key, tidemark.Fingerprint("two"))), v1.Reason_IDEMPOTENCY_KEY_REUSED)
+	testkit.NoError(t, execute(2, key))
+	testkit.Equal(t, log.Count("pass a fingerprint"), 1)
+	testkit.ErrorSays(t, execute(2, tidemark.Fingerprint("two")), "add the option IdempotencyKey")
+	testkit.ErrorSays(t, execute(2, key, tidemark.Fingerprint("")), "is empty")
+	testkit.Equal(t, numbers(read(t, f, tidemark.Query{})), []int{1})
 }
 
 func TestAnEventThatDoesNotFitStopsACommand(t *testing.T) {

@@ -14,7 +14,8 @@ import (
 )
 
 var (
-	numberPattern = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d{1,4})?$`)
+	numberPattern    = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d{1,4})?$`)
+	timeStartPattern = regexp.MustCompile(`^\d{4}(-\d\d(-\d\d(T[\d:.]*)?)?)?$`)
 	// Dates and times of ISO 8601 without an offset, and UUIDs, sort as their values do.
 	sortablePattern = regexp.MustCompile(`^((\d{4}-\d\d(-\d\d)?)?[T ]?(\d\d:\d\d(:\d\d(\.\d+)?)?Z?)?|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$`)
 
@@ -100,8 +101,6 @@ func (f *comparedField) takesAsItIs(operator, text string) bool {
 	}
 }
 
-var timeStartPattern = regexp.MustCompile(`^\d{4}(-\d\d(-\d\d(T[\d:.]*)?)?)?$`)
-
 // readingsOf returns the JSON values that a node finds equal to a text.
 func readingsOf(text string) []any {
 	switch {
@@ -152,7 +151,8 @@ func (f *comparedField) keepsOrder(typed reflect.Value, stored any) bool {
 	case f.leaf.kind == opaqueShape && isScalarKind(typed.Kind()):
 		return f.encodesInOrder()
 	default:
-		return true
+		// A node knows no order of booleans.
+		return jsonType(stored) == "number"
 	}
 }
 
@@ -199,10 +199,7 @@ func holds(operator string, value any, text string) bool {
 		}
 		order = cmp.Compare(value, text)
 	case bool:
-		if text != "true" && text != "false" {
-			return false
-		}
-		order = cmp.Compare(fmt.Sprint(value), text)
+		return operator == "" && fmt.Sprint(value) == text
 	case json.Number:
 		if !numberPattern.MatchString(text) || !numberPattern.MatchString(value.String()) {
 			return value.String() == text && operator == ""

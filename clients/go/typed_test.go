@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"math"
 	"math/big"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -101,11 +102,43 @@ type doubling int
 
 func (d doubling) MarshalJSON() ([]byte, error) { return json.Marshal(2 * int(d)) }
 
+// paidInvoice gets the JSON methods of money, which know no invoice.
+type paidInvoice struct {
+	money
+	Invoice string
+}
+
+type (
+	buyer  struct{ ID string }
+	seller struct{ ID string }
+	// sold has two fields ID, which encoding/json both drops.
+	sold struct {
+		buyer
+		seller
+	}
+)
+
+func (paidInvoice) EventType() string { return "Paid" }
+func (sold) EventType() string        { return "Sold" }
+
+func TestWhatIsReadBackWithTheSameMeaningIsAccepted(t *testing.T) {
+	for _, data := range []tidemark.DomainEvent{
+		&order{audit: audit{time.Now()}, Due: map[string]*time.Time{}, Cache: func() {}},
+		held[any]{seated{1}}, held[json.Number]{}, held[json.RawMessage]{[]byte(`{ "b": 1, "a": 2 }`)}, held[*[]int]{new([]int)},
+		held[*big.Rat]{big.NewRat(2, 4)}, held[net.IP]{net.IP{127, 0, 0, 1}}, held[map[time.Time]int]{map[time.Time]int{time.Now(): 1}},
+	} {
+		testkit.NoError(t, testkit.ErrorOf(stored(data)))
+	}
+}
+
 func TestWhatWouldNotBeReadBackIsRefused(t *testing.T) {
 	for said, data := range map[string]tidemark.DomainEvent{
 		"secret would not be stored": held[[]struct{ secret int }]{[]struct{ secret int }{{1}}},
 		"could not be read back":     held[json.Marshaler]{doubling(1)},
 		"with other values":          held[doubling]{1},
+		"other values in Invoice":    paidInvoice{money{5}, "i-1"},
+		"other values in buyer.ID":   sold{buyer{"b"}, seller{"s"}},
+		"other values in Value.0":    held[[]string]{[]string{"\xff"}},
 		"NaN":                        held[float64]{math.NaN()},
 		"years 1 to 9999":            held[time.Time]{time.Time{}.Add(-time.Hour)},
 		"not a JSON object":          (*order)(nil),
@@ -140,7 +173,7 @@ func TestASelectionChecksItsNamesAndTypes(t *testing.T) {
 		"at": true, "items.sku": true, "due.any": true, "parent.parent.note": true,
 		"At": false, "items": false, "items.skew": false, "note.more": false, "Cache": false, "": false,
 	} {
-		if _, err := orders.Where(name, 1).Query().Proto(); (err == nil) != isField {
+		if _, err := orders.Where(name, "2026-01-31T10:15:00Z").Query().Proto(); (err == nil) != isField {
 			t.Errorf("Where(%q) has the error %v", name, err)
 		}
 	}
