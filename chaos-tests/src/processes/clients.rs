@@ -74,7 +74,8 @@ async fn run(args: &Args) -> Result<Vec<Problem>, Error> {
     let mut stage = Stage::start(args).await?;
     let admin = stage.admin().await?;
 
-    let (mut alone, calm): (Vec<_>, Vec<_>) = scenarios.iter().partition(|scenario| scenario.is_alone || scenario.has_faults());
+    let (mut alone, calm): (Vec<_>, Vec<_>) =
+        scenarios.iter().partition(|scenario| scenario.is_alone || scenario.has_faults());
     // After a fault, the leader may still move.
     alone.sort_by_key(|scenario| scenario.has_faults());
     let calm = stream::iter(calm).map(|scenario| play(scenario, &drivers, &admin, None));

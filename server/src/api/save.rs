@@ -142,7 +142,7 @@ impl Api {
             Arc::make_mut(&mut save.request).add_trace(context.encode(), self.limits.max_save_bytes);
         }
         if let Some(fingerprint) = &save.fingerprint
-            && self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_APPLICATIONS
+            && self.router.has_level(FEATURE_LEVEL_APPLICATIONS, deadline).await
             && let Some(idempotency) = &mut Arc::make_mut(&mut save.request).idempotency
         {
             fingerprint.mark(&mut idempotency.request_digest);

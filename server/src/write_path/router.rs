@@ -90,6 +90,13 @@ impl Router {
         }
     }
 
+    /// Whether a request may use what it could also do without. It waits only for an agreement that is on its way, as in a new cluster.
+    pub(crate) async fn has_level(&self, level: u32, deadline: Instant) -> bool {
+        self.raft.progress().borrow().feature_level >= level
+            || super::feature_levels::levels(&self.raft).all(|(_, known)| known >= level)
+                && Box::pin(self.await_level(level, deadline)).await.is_ok()
+    }
+
     /// Ends when this node knows that all members support the feature `level`.
     pub(crate) async fn await_level(&self, level: u32, deadline: Instant) -> Result<(), ApiError> {
         if self.raft.progress().borrow().feature_level >= level {

@@ -138,6 +138,7 @@ async fn the_subscriptions_of_all_nodes_and_their_leases_are_listed_once_each() 
                 boundary: boundary.clone(),
                 subscriber_name: name.clone(),
                 position: Some(v1::Position::default()),
+                ..Default::default()
             };
             node.commit_position(commit).await.expect("kept");
         }

@@ -120,6 +120,10 @@ async fn a_projection_shows_its_lag_and_its_failure_until_it_recovers() {
     let operator = Operator::new().await;
     operator.ok("boundary create orders").await;
     let at = operator.fill(3).await;
+    wait_until("all members keep failures", async || {
+        operator.client.cluster_info().await.unwrap().feature_level >= 20
+    })
+    .await;
     let request = v1::CatchUpSubscribeToEventsRequest {
         boundary: "orders".into(),
         subscriber_name: "totals".into(),
@@ -213,10 +217,6 @@ async fn a_key_is_refused_only_with_another_fingerprint() {
         let found = EventStoreClient::new(operator.channel()).get_write_result(request).await?.into_inner();
         Ok::<_, ApiError>((found.written.is_some(), found.fingerprint_matches))
     };
-    wait_until("the cluster keeps fingerprints", async || {
-        operator.client.cluster_info().await.unwrap().feature_level >= 20
-    })
-    .await;
     assert_eq!([save("with", "debit").await, save("without", "").await], [Ok(false), Ok(false)]);
     assert_eq!(look_up("with", "debit").await, Ok((true, true)));
     assert_eq!(look_up("with", "credit").await, Err(ApiError::IdempotencyKeyReused));

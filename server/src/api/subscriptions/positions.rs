@@ -104,7 +104,8 @@ impl Api {
         reader: &PositionReader,
         deadline: Instant,
     ) -> Result<(PositionAction, ReportedHealth), ApiError> {
-        if self.raft.progress().borrow().feature_level < FEATURE_LEVEL_APPLICATIONS {
+        let is_plain = !request.rewind && !request.has_recovered && request.failure.is_none();
+        if is_plain || !self.router.has_level(FEATURE_LEVEL_APPLICATIONS, deadline).await {
             return Ok(Default::default());
         }
         let action = if request.rewind { PositionAction::Replace } else { PositionAction::Advance };
