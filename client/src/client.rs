@@ -98,6 +98,11 @@ impl Client {
         self.inner.topology.preferred().address().to_owned()
     }
 
+    /// [`Options::request_timeout`].
+    pub fn request_timeout(&self) -> Duration {
+        self.options().request_timeout
+    }
+
     /// The cluster that this client talks to; absent until a node has answered.
     pub fn cluster_identity(&self) -> Option<ClusterIdentity> {
         self.inner.topology.preferred().pin().identity()

@@ -212,7 +212,7 @@ impl StreamTask {
         }
         if self.inbox.was_started() {
             // The group existed. If it is gone, a user deleted it, and a reconnect must not create it again.
-            open.create = None;
+            (open.create, open.change_query) = (None, false);
         }
         let (stream, requests) = ConsumeStream::new(open, self.inbox.clone());
         let ending = EndOnDrop(stream);
@@ -244,9 +244,22 @@ impl StreamTask {
         }
     }
 
+    /// Only the first stream has a definition, so there is at most one warning.
+    fn warn_of_difference(&self, started: &v1::ConsumeStarted) {
+        let v1::ConsumeOpen { boundary, group, change_query, .. } = &self.open;
+        let too_old =
+            change_query.then_some("the node is too old to change its query: upgrade it, and start again");
+        if let Some(warning) = started.difference.as_deref().or(too_old).filter(|warning| !warning.is_empty())
+            && !self.inbox.was_started()
+        {
+            tracing::warn!("the group {group} of {boundary}: {warning}");
+        }
+    }
+
     fn accept(&mut self, stream: &Arc<ConsumeStream>, item: Item) -> Result<(), Failure> {
         match item {
             Item::Started(started) => {
+                self.warn_of_difference(&started);
                 self.inbox.started();
                 stream.start(started);
                 return Ok(());

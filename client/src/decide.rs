@@ -97,6 +97,7 @@ pub struct Decide {
     attempts_max: Option<u32>,
     events_max: usize,
     key: Option<String>,
+    fingerprint: Option<String>,
 }
 
 impl Client {
@@ -139,6 +140,7 @@ impl Client {
             attempts_max: None,
             events_max: EVENTS_MAX,
             key: None,
+            fingerprint: None,
         }
     }
 }
@@ -177,6 +179,14 @@ impl Decide {
         self
     }
 
+    /// Stands for the request that the [key](Self::idempotency_key) names, for example its name and arguments. A known key with another
+    /// fingerprint is refused with [`ApiError::IdempotencyKeyReused`]. Without a fingerprint, such a decision returns the first result,
+    /// and the client warns if that was based on other facts.
+    pub fn fingerprint(mut self, request: impl Into<String>) -> Self {
+        self.fingerprint = Some(request.into());
+        self
+    }
+
     /// Reads the facts as of one position, calls `decide`, and saves its events if the facts still hold. After a conflict it starts
     /// again, so `decide` must have no side effects. Decisions of one client that conflict take turns.
     ///
@@ -203,10 +213,7 @@ impl Decide {
         self,
         mut decide: impl FnMut(&Context) -> Result<Decision, E>,
     ) -> Result<Decided, SaveError<DecideError<E>>> {
-        if self.key.as_deref() == Some("") {
-            let error = ApiError::invalid("idempotency_key", "must not be empty");
-            return Err(DecideError::Client(error.into()).into());
-        }
+        self.check_key().map_err(|error| DecideError::Client(error.into()))?;
         let (client, boundary, patience) =
             (&self.client, &*self.boundary, self.client.options().request_timeout);
         let reader = FactReader { client, boundary, events_max: self.events_max };
@@ -258,13 +265,35 @@ impl Decide {
         }
     }
 
-    async fn earlier_result(&self) -> Result<Option<v1::WriteResult>, Error> {
-        let Some(key) = &self.key else { return Ok(None) };
-        match self.client.write_result(&self.boundary, key).await {
-            // A node of an earlier release. It still refuses a second save with the key.
-            Err(Error::Api(error)) if error.code() == Code::Unimplemented => Ok(None),
-            found => found,
+    fn check_key(&self) -> Result<(), ApiError> {
+        match (self.key.as_deref(), self.fingerprint.as_deref()) {
+            (Some(""), _) => Err(ApiError::invalid("idempotency_key", "must not be empty")),
+            (_, Some("")) => Err(ApiError::invalid("fingerprint", "must not be empty")),
+            (None, Some(_)) => Err(ApiError::invalid("fingerprint", "needs an idempotency key")),
+            _ => Ok(()),
         }
+    }
+
+    async fn earlier_result(&self) -> Result<Option<v1::WriteResult>, Error> {
+        let (Some(key), boundary) = (&self.key, &self.boundary) else { return Ok(None) };
+        let found = match self
+            .client
+            .look_up(boundary.clone(), key.clone(), self.fingerprint.clone().unwrap_or_default())
+            .await
+        {
+            // A node of an earlier release. It still refuses a second save with the key.
+            Err(Error::Api(error)) if error.code() == Code::Unimplemented => return Ok(None),
+            found => found?,
+        };
+        if let Some(written) = found.written.as_ref().filter(|_| !found.fingerprint_matches)
+            && self.client.had_other_facts(boundary, &written.write_id, &self.facts).await
+        {
+            tracing::warn!(
+                "a decision in {boundary} returns the result of an earlier one with its key {key:?}, which had other facts: \
+                 if two requests can share a key, pass a fingerprint"
+            );
+        }
+        Ok(found.written)
     }
 
     /// Observes exactly what was read. Without the caller's key, each save gets a new one.
@@ -272,6 +301,7 @@ impl Decide {
         let mut save = SaveRequest::new(&self.boundary)
             .events(decision.events)
             .idempotency_key(self.key.clone().unwrap_or_default());
+        save.message.fingerprint = self.fingerprint.clone().unwrap_or_default();
         for (facts, position) in self.facts.iter().zip(context.positions()) {
             save = save.observe(facts.query.clone(), position);
         }

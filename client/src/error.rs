@@ -50,7 +50,9 @@ impl std::fmt::Display for Because<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.0 {
             Some(last) => write!(f, ": {last}"),
-            None => Ok(()),
+            None => f.write_str(
+                ": the time ran out before one was asked, so check the timeout and `max_in_flight`",
+            ),
         }
     }
 }

@@ -1,6 +1,9 @@
 //! Derives the indexes that queries need from the plans of a node. All clients derive the same names (ADR 038).
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use tidemark_proto::v1;
@@ -10,6 +13,7 @@ use crate::{client::Client, error::Error};
 const TYPE: &str = "__eventType";
 /// The order of the log serves these.
 const ORDERED: [&str; 3] = ["__dateCreated", "__commitPosition", "__preparePosition"];
+const EQUAL: &[&str] = &["", "eq"];
 const SHAPES_MAX: usize = 1_024;
 const POLL: Duration = Duration::from_millis(20);
 
@@ -30,21 +34,14 @@ impl Client {
         boundary: &str,
         queries: impl IntoIterator<Item = Q>,
     ) -> Result<Vec<String>, Error> {
-        let mut missing = BTreeSet::new();
+        let mut missing = BTreeMap::new();
         for query in queries {
-            missing.extend(self.plans(boundary, query.into()).await?.iter().flat_map(lacking));
+            let plans = self.plans(boundary, query.into()).await?;
+            missing.extend(plans.iter().flat_map(lacking).map(|index| (index.name.clone(), index)));
         }
-        let mut names = Vec::new();
-        for fields in missing {
-            let name = name_of(&fields);
-            let fields =
-                fields.into_iter().map(|json_key| v1::IndexField { json_key, value_type: 0 }).collect();
-            self.create_index(
-                boundary,
-                v1::IndexDefinition { name: name.clone(), fields, ..Default::default() },
-            )
-            .await?;
-            names.push(name);
+        let names = Vec::from_iter(missing.keys().cloned());
+        for index in missing.into_values() {
+            self.create_index(boundary, index).await?;
         }
         for name in &names {
             while self.get_index(boundary, name).await?.state() != v1::IndexState::Ready {
@@ -69,11 +66,7 @@ impl Client {
             }
             let plans = self.plans(boundary, v1::Query::from_iter([criterion.clone()])).await?;
             let fields = Vec::from_iter(
-                plans
-                    .iter()
-                    .filter(|plan| scans(plan))
-                    .flat_map(lacking)
-                    .filter_map(|mut fields| fields.pop()),
+                plans.iter().filter(|plan| scans(plan)).flat_map(lacking).map(|index| covered_by(&index)),
             );
             if self.explained().lock().insert(shape) && !fields.is_empty() {
                 tracing::warn!(
@@ -95,27 +88,72 @@ impl Client {
     }
 }
 
+/// A node may read all events of a type through any index that begins with the type.
 fn scans(plan: &v1::CriterionPlan) -> bool {
+    let mut compared =
+        plan.criterion.iter().flat_map(|criterion| &criterion.tags).filter(|tag| !is_served(tag));
     plan.indexes.iter().all(|index| index == TYPE)
+        || compared.all(|tag| plan.filters.contains(tag))
+            && !plan.indexes.iter().any(|index| index.starts_with("by_without_"))
 }
 
-/// The fields of each index that would help.
-fn lacking(plan: &v1::CriterionPlan) -> Vec<Vec<String>> {
+fn is_served(tag: &v1::Tag) -> bool {
+    tag.name() == TYPE || ORDERED.contains(&tag.name())
+}
+
+/// Each index that would help.
+fn lacking(plan: &v1::CriterionPlan) -> Vec<v1::IndexDefinition> {
     let compared_by = |operators: &'static [&str]| {
         let tags = plan.filters.iter().filter(|tag| operators.contains(&&*tag.operator));
-        tags.map(v1::Tag::name).filter(|name| *name != TYPE && !ORDERED.contains(name)).map(str::to_owned)
+        tags.filter(|tag| !is_served(tag))
     };
-    let equal = Vec::from_iter(compared_by(&["", "eq"]).map(|name| vec![name]));
-    match compared_by(&["gt", "gte", "lt", "lte", "prefix"]).next() {
+    let equal = Vec::from_iter(compared_by(EQUAL).map(|tag| index_on(&[tag.name()])));
+    if !equal.is_empty() || !scans(plan) {
+        return equal;
+    }
+    if let Some(range) = compared_by(&["gt", "gte", "lt", "lte", "prefix"]).next() {
         // A node prefers the index of the type to a range, unless one index has both.
-        Some(name) if equal.is_empty() && scans(plan) => {
-            vec![plan.indexes.iter().cloned().chain([name]).collect()]
+        return vec![index_on(&Vec::from_iter(
+            plan.indexes.first().map(|_| TYPE).into_iter().chain([range.name()]),
+        ))];
+    }
+    let absent = BTreeMap::from_iter(compared_by(&["not exists"]).map(|tag| (tag.name(), tag)));
+    let mut tags = plan.criterion.iter().flat_map(|criterion| &criterion.tags);
+    let event_type =
+        tags.find(|tag| tag.name() == TYPE && EQUAL.contains(&&*tag.operator) && !absent.is_empty());
+    Vec::from_iter(event_type.map(|event_type| {
+        let tags = [event_type].into_iter().chain(absent.values().copied()).cloned().collect();
+        v1::IndexDefinition {
+            name: name_of(
+                &[&["without"], &Vec::from_iter(absent.keys().copied())[..], &[&*event_type.value]].concat(),
+            ),
+            r#where: Some(v1::Query::from_iter([v1::Criterion { tags }])),
+            ..index_on(&[TYPE])
         }
-        _ => equal,
+    }))
+}
+
+fn index_on(fields: &[&str]) -> v1::IndexDefinition {
+    let field = |name: &&str| v1::IndexField { json_key: (*name).to_owned(), value_type: 0 };
+    v1::IndexDefinition {
+        name: name_of(fields),
+        fields: fields.iter().map(field).collect(),
+        ..Default::default()
     }
 }
 
-fn name_of(fields: &[String]) -> String {
+/// For people.
+fn covered_by(index: &v1::IndexDefinition) -> String {
+    match index.r#where.as_ref().and_then(|query| query.criteria.first()) {
+        Some(only) => format!(
+            "the events without {}",
+            Vec::from_iter(only.tags[1..].iter().map(v1::Tag::name)).join(" and ")
+        ),
+        None => index.fields.last().map(|field| field.json_key.clone()).unwrap_or_default(),
+    }
+}
+
+fn name_of(fields: &[&str]) -> String {
     let joined = fields.join("\n");
     let fnv =
         joined.bytes().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));

@@ -306,6 +306,14 @@ mod tests {
     }
 
     #[test]
+    fn the_values_of_a_hash_set_are_sorted_and_those_of_a_list_are_not() {
+        let set = std::collections::HashSet::<u8>::from_iter(10..40);
+        assert_eq!(tag("n").is_in(set.iter().copied()), tag("n").is_in(10..40));
+        assert_eq!(tag("n").is_in(set), tag("n").is_in(10..40));
+        assert_ne!(tag("n").is_in([2, 1]), tag("n").is_in([1, 2]));
+    }
+
+    #[test]
     fn every_operator_has_its_name_on_the_wire() {
         let key = || tag("k");
         let all = [key().eq(1), key().ne(1), key().gt(1), key().gte(1), key().lt(1), key().lte(1)];

@@ -94,7 +94,7 @@ impl Client {
     /// [`Error::Api`] if a node refused the save permanently, [`Error::Unavailable`] if it was not written in time, and
     /// [`Error::OutcomeUnknown`] if it may have been.
     pub async fn save(&self, request: SaveRequest) -> Result<v1::WriteResult, Error> {
-        Ok(self.send(request, None).await?)
+        Ok(self.try_save(request).await?)
     }
 
     /// As [`save`](Self::save), with an error that can [`retry`](UnknownOutcome::retry) a save whose outcome is unknown.
@@ -102,7 +102,14 @@ impl Client {
     /// # Errors
     /// [`SaveError`].
     pub async fn try_save(&self, request: SaveRequest) -> Result<v1::WriteResult, SaveError> {
-        self.send(request, None).await
+        let former = request.former();
+        match (self.send(request, None).await, former) {
+            // With a hasher that has no random seed, an earlier client wrote the same unsorted bytes in every process.
+            (Err(SaveError::Failed(Error::Api(ApiError::IdempotencyKeyReused))), Some(former)) => {
+                Box::pin(self.send(former, None)).await
+            }
+            (result, _) => result,
+        }
     }
 
     /// `sent_to` is the cluster that may have written the save already. No other one gets it.

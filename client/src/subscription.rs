@@ -95,6 +95,7 @@ pub struct Subscription {
     request: v1::CatchUpSubscribeToEventsRequest,
     stream: Option<Open>,
     arrived: std::vec::IntoIter<v1::Event>,
+    has_more: Option<bool>,
     received: Option<v1::Position>,
     /// A node has said that the subscription is there.
     /// The cluster and the epoch of the latest stream that has started.
@@ -133,6 +134,7 @@ impl Client {
             request,
             stream: None,
             arrived: Vec::new().into_iter(),
+            has_more: None,
             received: None,
             started: None,
             incarnation: None,
@@ -150,28 +152,43 @@ impl Client {
         subscriber_name: impl Into<String>,
         position: v1::Position,
     ) -> Result<v1::Position, Error> {
-        self.commit_within(None, boundary.into(), subscriber_name.into(), position).await
+        self.report_position(commit_request(boundary.into(), subscriber_name.into(), position), None).await
+    }
+
+    /// As [`commit_position`](Self::commit_position), with all that a subscriber can report, such as a failure. With an
+    /// [`origin`](Subscription::origin), only that log takes the request.
+    ///
+    /// # Errors
+    /// The same as for [`get_events`](Self::get_events).
+    pub async fn report_position(
+        &self,
+        request: v1::CommitPositionRequest,
+        origin: Option<&str>,
+    ) -> Result<v1::Position, Error> {
+        let (incarnation, cluster) = origin.and_then(|origin| origin.split_once('@')).unwrap_or_default();
+        let incarnation =
+            Some(incarnation).filter(|text| !text.is_empty()).and_then(|text| text.parse().ok());
+        self.commit_within(incarnation.as_ref(), &Pin::new(cluster.parse().ok()), &request).await
     }
 
     async fn commit_within(
         &self,
         incarnation: Option<&AsciiMetadataValue>,
-        boundary: String,
-        subscriber_name: String,
-        position: v1::Position,
+        cluster: &Pin,
+        request: &v1::CommitPositionRequest,
     ) -> Result<v1::Position, Error> {
-        let request = v1::CommitPositionRequest {
-            boundary,
-            subscriber_name,
-            position: Some(position),
-            ..Default::default()
-        };
-        let answer = self
-            .call(self.timeouts(), &request, |channel, request| async move {
-                SubscriptionsClient::new(channel).commit_position(within(incarnation, request)).await
+        self.topology().preferred().pin().check_continues(cluster)?;
+        let timeouts = self.timeouts();
+        let mut attempts = self.attempts(timeouts.call);
+        let answer = self.repeat_on_nodes(&mut attempts, timeouts.attempt, |node, until| async move {
+            node.pin().check_continues(cluster).map_err(Failure::NotSent)?;
+            attempt(until, |timeout| async move {
+                let request = within(incarnation, crate::node::within(timeout, request.clone()));
+                SubscriptionsClient::new(node.channel()).commit_position(request).await
             })
-            .await?;
-        Ok(answer.position.unwrap_or(position))
+            .await
+        });
+        Ok(answer.await?.position.or(request.position).unwrap_or_default())
     }
 
     /// Lists the subscriptions on all nodes and the stored positions. An empty `boundary` means all boundaries.
@@ -216,7 +233,9 @@ impl Subscription {
             }
             match self.receive_with_retries().await? {
                 Item::Started(_) => {}
-                Item::Events(batch) => self.arrived = batch.into_events()?.into_iter(),
+                Item::Events(batch) => {
+                    (self.has_more, self.arrived) = (batch.has_more(), batch.into_events()?.into_iter())
+                }
                 Item::CaughtUp(v1::CaughtUp { position, clock_ms }) => {
                     let position = self.reached(position);
                     return Ok(Received::CaughtUp { position, clock_ms });
@@ -227,6 +246,23 @@ impl Subscription {
                 }
             }
         }
+    }
+
+    /// Waits until a node has accepted the subscription, and has given it its name. [`next`](Self::next) does so by itself.
+    ///
+    /// # Errors
+    /// As [`next`](Self::next).
+    pub async fn start(&mut self) -> Result<(), Error> {
+        // That is the first message of each stream.
+        while self.started.is_none() {
+            self.receive_with_retries().await?;
+        }
+        Ok(())
+    }
+
+    /// Whether the save of the last event that has [arrived](Self::take_arrived) may go on. Nodes of earlier releases do not say.
+    pub fn has_more(&self) -> Option<bool> {
+        self.has_more
     }
 
     /// [`next`](Self::next) has returned every matching event up to this position; absent before the first item.
@@ -260,10 +296,8 @@ impl Subscription {
     pub async fn commit(&self) -> Result<(), Error> {
         let Some(position) = self.received else { return Ok(()) };
         let (boundary, name) = (&self.request.boundary, &self.request.subscriber_name);
-        self.client
-            .commit_within(self.incarnation.as_ref(), boundary.clone(), name.clone(), position)
-            .await?;
-        Ok(())
+        let request = commit_request(boundary.clone(), name.clone(), position);
+        self.client.commit_within(self.incarnation.as_ref(), &Pin::default(), &request).await.map(drop)
     }
 
     /// The events alone, as a stream, which ends after an error.
@@ -365,6 +399,14 @@ impl Subscription {
         }
         Ok(item)
     }
+}
+
+fn commit_request(
+    boundary: String,
+    subscriber_name: String,
+    position: v1::Position,
+) -> v1::CommitPositionRequest {
+    v1::CommitPositionRequest { boundary, subscriber_name, position: Some(position), ..Default::default() }
 }
 
 fn within<T>(incarnation: Option<&AsciiMetadataValue>, mut request: Request<T>) -> Request<T> {

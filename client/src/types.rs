@@ -11,9 +11,17 @@ use tidemark_proto::v1::event_to_save::Delivery;
 pub const NOTHING: v1::Position = v1::Position { commit_position: -1, prepare_position: -1 };
 
 /// An event to append.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub struct EventToSave {
     message: v1::EventToSave,
+    /// The data as earlier clients wrote it, if that differs.
+    former_data: Option<Bytes>,
+}
+
+impl PartialEq for EventToSave {
+    fn eq(&self, other: &Self) -> bool {
+        self.message == other.message
+    }
 }
 
 impl EventToSave {
@@ -21,16 +29,23 @@ impl EventToSave {
     /// [`content_type`](Self::content_type) says so.
     pub fn new(event_type: impl Into<String>, data: impl Into<Bytes>) -> Self {
         let event_type = event_type.into();
-        Self { message: v1::EventToSave { event_type, data: data.into(), ..Default::default() } }
+        v1::EventToSave { event_type, data: data.into(), ..Default::default() }.into()
     }
 
-    /// An event whose data are a value's JSON, which must be an object.
+    /// An event whose data are a value's JSON, which must be an object. Hash maps, hash sets and flattened maps are sorted, so that a
+    /// repeat of the save has the same bytes.
     ///
     /// # Errors
     /// The value cannot be written as JSON, for example because it has a NaN.
     pub fn json(event_type: impl Into<String>, data: &impl Serialize) -> Result<Self, serde_json::Error> {
-        crate::finite::check(data)?;
-        Ok(Self::new(event_type, serde_json::to_vec(data)?))
+        let written = crate::json::write(data)?;
+        Ok(Self::new(event_type, written.bytes).formerly(written.unsorted.map(Bytes::from)))
+    }
+
+    /// For encoders on top of this one: the data with which an earlier client may have made the same save.
+    #[doc(hidden)]
+    pub fn formerly(self, former_data: Option<Bytes>) -> Self {
+        Self { former_data, ..self }
     }
 
     /// A label of at most 128 bytes; the node generates one by default.
@@ -112,7 +127,7 @@ impl EventToSave {
 
 impl From<v1::EventToSave> for EventToSave {
     fn from(message: v1::EventToSave) -> Self {
-        Self { message }
+        Self { message, former_data: None }
     }
 }
 
@@ -123,29 +138,48 @@ impl From<EventToSave> for v1::EventToSave {
 }
 
 /// Events to append to one boundary, all or none, if the observed facts still hold.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub struct SaveRequest {
     pub(crate) message: v1::SaveEventsRequest,
     pub(crate) timeout: Option<Duration>,
+    /// By the index of the event.
+    former_data: Vec<(usize, Bytes)>,
+}
+
+impl PartialEq for SaveRequest {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.message, self.timeout) == (&other.message, other.timeout)
+    }
 }
 
 impl SaveRequest {
     /// A save without events yet.
     pub fn new(boundary: impl Into<String>) -> Self {
-        let message = v1::SaveEventsRequest { boundary: boundary.into(), ..Default::default() };
-        Self { message, timeout: None }
+        v1::SaveEventsRequest { boundary: boundary.into(), ..Default::default() }.into()
     }
 
     /// Adds an event.
     pub fn event(mut self, event: EventToSave) -> Self {
+        self.former_data.extend(event.former_data.map(|data| (self.message.events.len(), data)));
         self.message.events.push(event.message);
         self
     }
 
     /// Adds events.
-    pub fn events(mut self, events: impl IntoIterator<Item = EventToSave>) -> Self {
-        self.message.events.extend(events.into_iter().map(|event| event.message));
-        self
+    pub fn events(self, events: impl IntoIterator<Item = EventToSave>) -> Self {
+        events.into_iter().fold(self, Self::event)
+    }
+
+    /// The request as an earlier client has sent it, if that differs and the key is the caller's.
+    pub(crate) fn former(&self) -> Option<Self> {
+        if self.former_data.is_empty() || self.message.idempotency_key.is_empty() {
+            return None;
+        }
+        let mut former = self.clone();
+        for (index, data) in former.former_data.drain(..) {
+            former.message.events[index].data = data;
+        }
+        Some(former)
     }
 
     /// The save is accepted only if the latest match of the query is at the position ([`NOTHING`]: no event matches).
@@ -186,7 +220,7 @@ impl SaveRequest {
 
 impl From<v1::SaveEventsRequest> for SaveRequest {
     fn from(message: v1::SaveEventsRequest) -> Self {
-        Self { message, timeout: None }
+        Self { message, timeout: None, former_data: Vec::new() }
     }
 }
 

@@ -174,6 +174,9 @@ impl Worker {
 
     /// Creates the group with this definition if it does not exist; the name in the definition is ignored. The group
     /// starts after `after_position`, or with new events if that is `None`.
+    ///
+    /// A group that exists keeps its definition. If it has another query or `ordered_by`, the worker logs a warning, and gets the
+    /// events of the group as it is. See [`change_query`](Self::change_query).
     pub fn or_create(
         mut self,
         definition: v1::GroupDefinition,
@@ -181,6 +184,13 @@ impl Worker {
     ) -> Self {
         self.open.create = Some(v1::GroupDefinition { name: self.open.group.clone(), ..definition });
         self.open.after_position = after_position;
+        self
+    }
+
+    /// Gives an existing group the query of [`or_create`](Self::or_create) when the worker starts, and keeps its progress. That needs
+    /// the permission to change groups, and is refused if it would drop events of the backlog.
+    pub fn change_query(mut self) -> Self {
+        self.open.change_query = true;
         self
     }
 
@@ -218,6 +228,9 @@ impl Worker {
     {
         if self.open.group.is_empty() {
             return Err(ApiError::invalid("group", "a worker needs the name of a group").into());
+        }
+        if self.open.change_query && self.open.create.is_none() {
+            return Err(ApiError::invalid("change_query", "needs or_create, which has the new query").into());
         }
         self.open.credit = u32::try_from(self.limit).unwrap_or(u32::MAX).min(self.concurrency);
         let consumer = self.client.consume(self.open);

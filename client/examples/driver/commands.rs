@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     Answer, Connection, Driver, Fault, Subscribed,
     request::{self, Command, Consistency, With},
-    shown,
+    shown, warnings,
 };
 
 fn closed() -> Value {
@@ -68,6 +68,7 @@ impl Driver {
             Command::Next { of, count, timeout_ms } => {
                 return self.next(of, count, Duration::from_millis(timeout_ms)).await;
             }
+            Command::Warnings { containing } => return Ok(json!({"count": warnings::count(&containing)})),
             Command::Commit { of } => return self.commit(of).await,
             Command::Save(with) => {
                 return self.on(with, |client, boundary, call| self.save(id, client, boundary, call)).await;
@@ -147,6 +148,7 @@ impl Driver {
         decide = call.attempts_max.into_iter().fold(decide, tidemark_client::Decide::attempts_max);
         decide = call.events_max.into_iter().fold(decide, tidemark_client::Decide::events_max);
         decide = call.key.into_iter().fold(decide, tidemark_client::Decide::idempotency_key);
+        decide = call.fingerprint.into_iter().fold(decide, tidemark_client::Decide::fingerprint);
         let ask = |context: &Context| {
             if let Some(events) = &call.events {
                 return Ok(Decision::events(events.iter().map(|event| event.0.clone())));
@@ -242,6 +244,9 @@ impl Driver {
         if let Some(group) = call.create {
             let after = group.after.map(|after| after.0);
             worker = worker.or_create(group.into(), after);
+        }
+        if call.change_query {
+            worker = worker.change_query();
         }
         let driver = Arc::clone(self);
         let handler = move |work: tidemark_client::Work| {

@@ -4,6 +4,7 @@
 mod commands;
 mod request;
 mod shown;
+mod warnings;
 
 use std::{
     collections::HashMap,
@@ -134,6 +135,7 @@ fn serve() -> Result<(), Box<dyn std::error::Error>> {
         [flag, name] if flag == "--fault" => Some(Fault::deserialize(json!(name))?),
         _ => return Err("usage: driver [--fault NAME]".into()),
     };
+    warnings::record();
     let (runtime, driver) =
         (tokio::runtime::Runtime::new()?, Arc::new(Driver { fault, ..Driver::default() }));
     say(&json!({"ready": {"client": concat!("rust ", env!("CARGO_PKG_VERSION")), "protocol": 1}}));

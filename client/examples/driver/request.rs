@@ -44,6 +44,9 @@ pub enum Command {
     Decide(With<Decide>),
     Subscribe(With<Subscribe>),
     Work(With<Work>),
+    Warnings {
+        containing: String,
+    },
 }
 
 /// The arguments of a call to one boundary.
@@ -142,6 +145,7 @@ pub struct Decide {
     pub facts: Vec<Facts>,
     pub attempts_max: Option<u32>,
     pub events_max: Option<usize>,
+    pub fingerprint: Option<String>,
     pub key: Option<String>,
     pub events: Option<Vec<Event>>,
 }
@@ -167,6 +171,8 @@ pub struct Subscribe {
 pub struct Work {
     pub group: String,
     pub create: Option<Group>,
+    #[serde(default)]
+    pub change_query: bool,
     pub concurrency: Option<u32>,
     pub grace_ms: Option<u64>,
 }

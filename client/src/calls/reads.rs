@@ -183,18 +183,18 @@ impl Client {
         boundary: impl Into<String>,
         idempotency_key: impl Into<String>,
     ) -> Result<Option<v1::WriteResult>, Error> {
-        let request = v1::GetWriteResultRequest {
-            boundary: boundary.into(),
-            idempotency_key: idempotency_key.into(),
-            consistency: None,
-            ..Default::default()
-        };
-        let answer =
-            self.event_store(
-                request,
-                |mut client, request| async move { client.get_write_result(request).await },
-            );
-        Ok(answer.await?.written)
+        Ok(self.look_up(boundary.into(), idempotency_key.into(), String::new()).await?.written)
+    }
+
+    pub(crate) async fn look_up(
+        &self,
+        boundary: String,
+        idempotency_key: String,
+        fingerprint: String,
+    ) -> Result<v1::GetWriteResultResponse, Error> {
+        let request = v1::GetWriteResultRequest { boundary, idempotency_key, fingerprint, consistency: None };
+        self.event_store(request, |mut client, request| async move { client.get_write_result(request).await })
+            .await
     }
 
     /// Returns one page of the saves that depended on an event.

@@ -1,6 +1,7 @@
 //! `&`, `|`, `!` and `in`. They multiply a query out into alternatives, as the parser of query texts does.
 
 use std::{
+    any::type_name_of_val,
     collections::HashMap,
     ops::{BitAnd, BitOr, Not},
 };
@@ -15,7 +16,14 @@ impl Key {
     /// One of the field's values equals one of these. A node refuses a query that has no alternative at all.
     pub fn is_in<V: Into<Value>>(self, values: impl IntoIterator<Item = V>) -> Query {
         let key = Self { negated: false, ..self };
-        let any = Query { criteria: values.into_iter().map(|value| key.clone().eq(value)).collect() };
+        // A repeat of a save must have the same bytes, but the order of a hash set differs in each process.
+        let is_hashed = ["collections::hash::", "hashbrown::"]
+            .iter()
+            .any(|module| type_name_of_val(&values).contains(module));
+        let mut any = Query { criteria: values.into_iter().map(|value| key.clone().eq(value)).collect() };
+        if is_hashed {
+            any.criteria.sort_by(|a, b| a.tags[0].value.cmp(&b.tags[0].value));
+        }
         if self.negated { !any } else { any }
     }
 }
@@ -62,6 +70,12 @@ impl Criterion {
     #[doc(hidden)]
     pub fn refused(name: &str, why: &str) -> Self {
         Self { tags: vec![v1::Tag::refused(name, why)] }
+    }
+
+    /// For builders on top of this one.
+    #[doc(hidden)]
+    pub fn from_tags(tags: Vec<v1::Tag>) -> Self {
+        Self { tags }
     }
 }
 
