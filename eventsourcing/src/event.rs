@@ -1,25 +1,32 @@
 //! Events as the variants of a serde enum.
 
-use std::collections::BTreeMap;
-
-use serde::{Serialize, de::DeserializeOwned, ser::Error as _};
-use serde_json::value::RawValue;
+use serde::{Serialize, de::DeserializeOwned};
 use tidemark_client::{EventToSave, v1};
 use tidemark_proto::query_text::observed_text;
 
-use crate::{BoxError, Selection, variants};
+use crate::{BoxError, Selection, stored};
 
 /// An enum of events, in serde's default representation. The name of a variant is the event type, and its fields are the data.
+///
+/// A field that was stored under another name declares that with `#[serde(alias = "…")]`. It is read from the first of its names that
+/// has a value: the current one, and then the aliases in alphabetical order.
 pub trait DomainEvent: Serialize + DeserializeOwned + Send + 'static {
     /// Pairs of a former event type and the current one. Selecting the current type also finds the former.
     const RENAMED: &'static [(&'static str, &'static str)] = &[];
 
-    /// Converts an old version of an event. Returns `None` if the stored data needs no conversion.
+    /// Converts an old version of an event. Returns `None` if the stored data needs no conversion. Selections compare the data
+    /// before this conversion.
     ///
     /// # Errors
     /// Any error becomes the cause of a [`DecodeError`].
     fn upcast(_stored: &v1::Event) -> Result<Option<Self>, BoxError> {
         Ok(None)
+    }
+
+    /// Any valid events, from which selections learn the defaults of a variant. They make one up for most variants, and log a warning
+    /// if they need an example, as for a field that accepts only certain strings.
+    fn examples() -> Vec<Self> {
+        Vec::new()
     }
 
     /// The events of these types. A call is refused if the enum has no such variant.
@@ -30,19 +37,9 @@ pub trait DomainEvent: Serialize + DeserializeOwned + Send + 'static {
     /// The event to save.
     ///
     /// # Errors
-    /// JSON cannot hold the event, or it could not be read back.
+    /// JSON cannot hold the event, or it would not be read back as the same value.
     fn encode(&self) -> Result<EventToSave, serde_json::Error> {
-        let tagged = v1::EventToSave::from(EventToSave::json("", self)?).data;
-        let mut entries: BTreeMap<String, &RawValue> = serde_json::from_slice(&tagged).unwrap_or_default();
-        let (name, data) = match entries.pop_first() {
-            Some((name, data)) => (name, data.get()),
-            None => (serde_json::from_slice(&tagged).unwrap_or_default(), "{}"),
-        };
-        if name.is_empty() || !entries.is_empty() || !data.starts_with('{') {
-            return Err(serde_json::Error::custom(variants::REPRESENTATION));
-        }
-        variants::from_json::<Self>(&name, data.as_bytes())?;
-        Ok(EventToSave::new(name, data.to_owned()))
+        stored::encode(self)
     }
 
     /// The value of a stored event.
@@ -50,16 +47,19 @@ pub trait DomainEvent: Serialize + DeserializeOwned + Send + 'static {
     /// # Errors
     /// Its type is unknown, or its data does not fit.
     fn decode(stored: &v1::Event) -> Result<Self, DecodeError> {
-        let renamed = Self::RENAMED.iter().find(|(former, _)| *former == stored.event_type);
-        let name = renamed.map_or(&*stored.event_type, |(_, current)| current);
+        let name = variant_of::<Self>(&stored.event_type);
         let decoded =
-            Self::upcast(stored).transpose().unwrap_or_else(|| Ok(variants::from_json(name, &stored.data)?));
+            Self::upcast(stored).transpose().unwrap_or_else(|| Ok(stored::decode(name, &stored.data)?));
         decoded.map_err(|cause| DecodeError {
             position: stored.position.unwrap_or_default(),
             event_type: stored.event_type.clone(),
             cause,
         })
     }
+}
+
+pub(crate) fn variant_of<E: DomainEvent>(event_type: &str) -> &str {
+    E::RENAMED.iter().find(|(former, _)| *former == event_type).map_or(event_type, |(_, current)| current)
 }
 
 /// A stored event does not fit its type.

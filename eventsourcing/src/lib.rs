@@ -9,12 +9,16 @@
 //! # fn main() {}
 //! ```
 
+mod checkpoint;
 mod event;
+mod json;
 mod model;
+mod names;
 mod projection;
 mod selection;
 #[cfg(feature = "sqlite")]
 pub mod sqlite;
+mod stored;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod values;

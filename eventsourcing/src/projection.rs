@@ -2,25 +2,33 @@
 //!
 //! The subscriber name keeps other instances on standby. Correctness rests only on the compare-and-swap of the checkpoint.
 
-use std::{convert::Infallible, time::Duration};
+mod instance;
+mod source;
+mod verify;
 
-use tidemark_client::{ApiError, Client, Error, Received, Subscription, v1};
-use tidemark_proto::query_text::{observed_text, parse_position};
-use tokio::time::{Instant, sleep};
-use tracing::Instrument;
+use std::{
+    convert::Infallible,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
-use crate::{BoxError, DecodeError, DomainEvent, Selection, selection::order};
+use tidemark_client::{Client, Error, v1};
+use tokio::time::sleep;
 
-/// An idle projection looks for a reset of its checkpoint at each heartbeat.
-const HEARTBEAT_MS: u32 = 1_000;
-const STANDBY: Duration = Duration::from_millis(250);
-const REPORT_EVERY: Duration = Duration::from_secs(5);
+use self::{
+    instance::Instance,
+    verify::{Compared, Verifier},
+};
+use crate::{BoxError, DecodeError, DomainEvent, Selection, checkpoint::Checkpoint, selection::Decoder};
+
 const POLL_MAX: Duration = Duration::from_millis(50);
-/// While it catches up, a batch grows until it has reached one of these.
-const BATCH_EVENTS: usize = 2_000;
-const BATCH_BYTES: usize = 1 << 20;
+/// A call whose failure changes no result gets this long.
+pub(crate) const BEST_EFFORT: Duration = Duration::from_secs(3);
 
-/// Events in the order of the log, each with the stored event that it was decoded from.
+/// Events in the order of the log, each with the stored event that it was decoded from. A batch has whole saves.
 pub type Batch<E> = Vec<(E, v1::Event)>;
 
 /// A database with the tables of a projection and its checkpoint. A checkpoint is an opaque string, and empty at first.
@@ -40,13 +48,30 @@ pub trait ReadModel {
         next: &str,
         batch: Batch<Self::Event>,
     ) -> impl Future<Output = Result<bool, BoxError>> + Send;
+
+    /// Whether this error of the read model may pass by itself, as after a lost connection or a deadlock. The projection then pauses,
+    /// reads its checkpoint again, and goes on. By default none does.
+    fn is_transient(&self, _error: &BoxError) -> bool {
+        false
+    }
+
+    /// After a batch has failed, applies its saves one by one in a transaction that is always rolled back, and returns the index of the
+    /// first that fails. It applies nothing unless the checkpoint is `expected`. By default the whole batch is blamed.
+    fn first_failure(
+        &self,
+        _name: &str,
+        _expected: &str,
+        _saves: Vec<Batch<Self::Event>>,
+    ) -> impl Future<Output = Option<usize>> + Send {
+        std::future::ready(None)
+    }
 }
 
 /// Why a projection has stopped. Its read model has exactly the events up to its checkpoint.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProjectionError {
-    /// A call failed.
+    /// A call failed. The reason `HISTORY_LOST` means that a restore has lost events that the read model has.
     #[error(transparent)]
     Client(#[from] Error),
     /// An event cannot be decoded.
@@ -57,21 +82,54 @@ pub enum ProjectionError {
     ReadModel(#[from] BoxError),
     /// The checkpoint of this projection belongs to another log.
     #[error(
-        "the checkpoint of the projection {0} belongs to another log, such as the one before a restore: reset the projection"
+        "the checkpoint of the projection {0} belongs to another log, such as that of another cluster or of a deleted boundary: reset the projection"
     )]
     OtherLog(String),
     /// This projection did not catch up in time.
     #[error("the projection {0} has not caught up in time: check that it is running")]
     Timeout(String),
+    /// The checkpoint of this projection belongs to another boundary.
+    #[error(
+        "the checkpoint of the projection {projection} belongs to the boundary {stored}, not to {wanted}: give the projection another name, or reset it"
+    )]
+    #[non_exhaustive]
+    OtherBoundary {
+        /// Its name.
+        projection: String,
+        /// The boundary of the checkpoint.
+        stored: String,
+        /// The boundary of the projection.
+        wanted: String,
+    },
+    /// The read model was built with a selection that has other events up to its checkpoint.
+    #[error(
+        "the selection of the projection {projection} has changed; {how}: reset the projection, or call accept_selection"
+    )]
+    #[non_exhaustive]
+    SelectionChanged {
+        /// Its name.
+        projection: String,
+        /// In what way, for people.
+        how: String,
+    },
+    /// A reset of this projection was refused, and has changed nothing.
+    #[error(
+        "a rebuild of the projection {0} would lack the events that retention has removed: keep the read model, or call reset_partial"
+    )]
+    PartialRebuild(String),
 }
 
 /// Keeps a [`ReadModel`] up to date. Of the instances with one name, one is active and the others stand by.
 #[derive(Debug, Clone)]
 pub struct Projection<M> {
-    client: Client,
-    boundary: String,
+    pub(crate) client: Client,
+    pub(crate) boundary: String,
     pub(crate) name: String,
     query: v1::Query,
+    decoder: Decoder,
+    skipped: Vec<v1::Position>,
+    stands_by: Arc<AtomicBool>,
+    compared: Arc<Compared>,
     pub(crate) model: M,
 }
 
@@ -82,36 +140,61 @@ impl<M: ReadModel> Projection<M> {
             client: client.clone(),
             boundary: boundary.to_owned(),
             name: name.to_owned(),
+            decoder: events.decoder.clone(),
             query: events.into(),
+            skipped: Vec::new(),
+            stands_by: Arc::default(),
+            compared: Arc::default(),
             model,
         }
     }
 
-    /// Applies events until the future is dropped. It waits for an unavailable cluster for ever.
+    /// The events at these positions are neither decoded nor applied. It is the way past an event that always fails.
+    #[must_use]
+    pub fn skip(mut self, positions: impl IntoIterator<Item = v1::Position>) -> Self {
+        self.skipped.extend(positions);
+        self
+    }
+
+    /// Whether `run` or `catch_up` of this value or of a clone waits, because another instance is active.
+    pub fn is_standing_by(&self) -> bool {
+        self.stands_by.load(Ordering::Relaxed)
+    }
+
+    /// Applies events until the future is dropped. It waits for ever for an unavailable cluster, and after
+    /// [transient](ReadModel::is_transient) errors.
     ///
     /// # Errors
-    /// [`ProjectionError`].
+    /// [`ProjectionError`], which is reported to the cluster first.
     pub async fn run(&self) -> Result<Infallible, ProjectionError> {
+        let mut instance = Instance::new(self);
         loop {
-            match self.follow(None).await {
+            match instance.follow(None).await {
+                Ok(()) => {}
                 Err(ProjectionError::Client(error @ Error::Unavailable { .. })) => {
                     tracing::warn!(projection = self.name, %error, "waiting for the cluster");
                 }
-                ended => ended?,
+                Err(error) => instance.outlast(error, Duration::MAX).await?,
             }
         }
     }
 
-    /// Applies the events that were saved before this call, or waits until the active instance has.
+    /// Applies the events that were saved before this call, or waits until the active instance has. It outlasts
+    /// [transient](ReadModel::is_transient) errors for the client's request timeout.
     ///
     /// # Errors
-    /// [`ProjectionError`].
+    /// As [`run`](Self::run).
     pub async fn catch_up(&self) -> Result<(), ProjectionError> {
-        let target = self.latest_match().await?;
+        let (target, mut instance) = (self.latest_match().await?, Instance::new(self));
         loop {
-            self.follow(Some(target)).await?;
-            if self.has_reached(target).await? {
-                return Ok(());
+            let reached = match instance.follow(Some(target)).await {
+                Ok(()) => instance.verifier.has_reached(self, target).await,
+                Err(error) => Err(error),
+            };
+            match reached {
+                Ok(true) => return Ok(()),
+                Ok(false) => {}
+                Err(error) => instance.outlast(error, self.client.request_timeout()).await?,
             }
         }
     }
@@ -119,125 +202,83 @@ impl<M: ReadModel> Projection<M> {
     /// Waits until the read model shows all events that were saved before this call. The projection may run in another process.
     ///
     /// # Errors
-    /// [`ProjectionError`].
+    /// [`ProjectionError`]. If the read model still fails at the timeout, that is the error.
     pub async fn wait(&self, timeout: Duration) -> Result<(), ProjectionError> {
+        let (mut has_target, mut outage) = (false, None);
         let waiting = async {
-            let (target, mut pause) = (self.latest_match().await?, Duration::from_millis(1));
-            while !self.has_reached(target).await? {
+            let (target, mut verifier, mut pause) =
+                (self.latest_match().await?, Verifier::default(), Duration::from_millis(1));
+            has_target = true;
+            loop {
+                outage = match verifier.has_reached(self, target).await {
+                    Ok(true) => return Ok(()),
+                    Ok(false) => None,
+                    Err(error) if self.is_transient(&error) => Some(error),
+                    Err(error) => return Err(error),
+                };
                 sleep(pause).await;
                 pause = POLL_MAX.min(2 * pause);
             }
-            Ok(())
         };
-        tokio::time::timeout(timeout, waiting)
-            .await
-            .map_err(|_| ProjectionError::Timeout(self.name.clone()))?
+        let waited = tokio::time::timeout(timeout, waiting).await;
+        if waited.is_err() && !has_target {
+            tracing::warn!(
+                projection = self.name,
+                "a wait has timed out before the cluster has named the latest event"
+            );
+        }
+        waited.map_err(|_| outage.unwrap_or_else(|| ProjectionError::Timeout(self.name.clone())))?
     }
 
-    /// Ends at `target`, or when another instance has the name or has changed the checkpoint.
-    async fn follow(&self, target: Option<v1::Position>) -> Result<(), ProjectionError> {
-        let mut checkpoint = self.model.checkpoint(&self.name).await?;
-        let subscription = self.client.subscribe(v1::CatchUpSubscribeToEventsRequest {
+    /// Stores the selection in the checkpoint, so that the projection goes on after [`ProjectionError::SelectionChanged`]. The read
+    /// model keeps what the former selection has made of the events up to the checkpoint.
+    ///
+    /// # Errors
+    /// The read model fails, or its checkpoint belongs to another boundary.
+    pub async fn accept_selection(&self) -> Result<(), ProjectionError> {
+        if let Some((tag, why)) =
+            self.query.criteria.iter().flat_map(|all| &all.tags).find_map(|tag| Some((tag, tag.refusal()?)))
+        {
+            return Err(Error::Api(tidemark_client::ApiError::invalid(tag.name(), why)).into());
+        }
+        loop {
+            let stored = self.model.checkpoint(&self.name).await?;
+            let next = Checkpoint {
+                query: self.encoded_query(),
+                ..Checkpoint::parse(&stored, &self.name, &self.boundary)?
+            };
+            if stored.is_empty()
+                || self.model.advance(&self.name, &stored, &next.to_string(), Vec::new()).await?
+            {
+                return Ok(());
+            }
+        }
+    }
+
+    fn is_transient(&self, error: &ProjectionError) -> bool {
+        matches!(error, ProjectionError::ReadModel(error) if self.model.is_transient(error))
+    }
+
+    fn read_request(&self) -> v1::ReadEventsRequest {
+        v1::ReadEventsRequest {
             boundary: self.boundary.clone(),
             query: Some(self.query.clone()),
-            after_position: Some(self.parse(&checkpoint)?.0),
-            subscriber_name: self.name.clone(),
-            heartbeat_ms: HEARTBEAT_MS,
             ..Default::default()
-        });
-        let mut source = Source { subscription, is_behind: true };
-        let (mut reported, mut report_at, mut ahead) = (None, Instant::now(), None);
-        loop {
-            let batch = match ahead {
-                Some(batch) => batch,
-                None => source.take(1).await,
-            };
-            if let Err(ProjectionError::Client(Error::Api(
-                ApiError::SubscriberBusy { .. } | ApiError::LeaseLost,
-            ))) = batch
-            {
-                sleep(STANDBY).await;
-                return Ok(());
-            }
-            let (batch, position) = (batch?, source.subscription.position());
-            let (origin, (_, known)) =
-                (source.subscription.origin().unwrap_or_default(), self.parse(&checkpoint)?);
-            if !origin.starts_with(known) && !known.starts_with(&origin) {
-                return Err(ProjectionError::OtherLog(self.name.clone()));
-            }
-            let next = format!("{} {}", observed_text(position.as_ref()), known.max(&origin));
-            let is_done = target.is_some() && position.map(order) >= target.map(order);
-            // The cluster's copy of the position holds retention back, and shows the lag. It must not include what is read ahead.
-            let reports = position != reported && (is_done || Instant::now() >= report_at);
-            let reads_ahead = source.is_behind && !reports && !is_done;
-            let applying = async {
-                if next == checkpoint {
-                    Ok(self.model.checkpoint(&self.name).await? == checkpoint)
-                } else {
-                    let span = tidemark_client::process_span(batch.iter().map(|(_, event)| event));
-                    self.model.advance(&self.name, &checkpoint, &next, batch).instrument(span).await
-                }
-            };
-            let reading =
-                async { Ok(if reads_ahead { Some(source.take(BATCH_EVENTS).await) } else { None }) };
-            let (is_ours, read) = tokio::try_join!(biased; applying, reading)?;
-            if !is_ours {
-                return Ok(());
-            }
-            (checkpoint, ahead) = (next, read);
-            if reports {
-                source.subscription.commit().await?;
-                (reported, report_at) = (position, Instant::now() + REPORT_EVERY);
-            }
-            if is_done {
-                return Ok(());
-            }
         }
     }
 
     async fn latest_match(&self) -> Result<v1::Position, Error> {
-        let mut reader = self.client.read_events(v1::ReadEventsRequest {
-            boundary: self.boundary.clone(),
-            query: Some(self.query.clone()),
+        let request = v1::ReadEventsRequest {
             count: 1,
             direction: v1::Direction::Descending.into(),
-            ..Default::default()
-        });
-        Ok(reader.next().await?.and_then(|event| event.position).unwrap_or_default())
-    }
-
-    async fn has_reached(&self, target: v1::Position) -> Result<bool, ProjectionError> {
-        Ok(order(self.parse(&self.model.checkpoint(&self.name).await?)?.0) >= order(target))
-    }
-
-    /// The position and the origin.
-    fn parse<'c>(&self, checkpoint: &'c str) -> Result<(v1::Position, &'c str), ProjectionError> {
-        let (position, origin) = checkpoint.split_once(' ').unwrap_or((checkpoint, ""));
-        let position =
-            if checkpoint.is_empty() { Some(v1::Position::default()) } else { parse_position(position) };
-        Ok((position.ok_or_else(|| ProjectionError::OtherLog(self.name.clone()))?, origin))
-    }
-}
-
-struct Source {
-    subscription: Subscription,
-    /// The node has more to send at once.
-    is_behind: bool,
-}
-
-impl Source {
-    /// Decodes whole messages, until it has `wanted` events or the node has no more.
-    async fn take<E: DomainEvent>(&mut self, wanted: usize) -> Result<Batch<E>, ProjectionError> {
-        let (mut batch, mut bytes) = (Vec::with_capacity(wanted), 0);
-        while batch.len() < wanted && bytes < BATCH_BYTES {
-            let received = self.subscription.next().await?;
-            self.is_behind &= !matches!(received, Received::CaughtUp { .. });
-            let Received::Event(first) = received else { break };
-            for event in [first].into_iter().chain(self.subscription.take_arrived()) {
-                bytes += event.data.len() + event.metadata.len();
-                batch.push((E::decode(&event)?, event));
-            }
-        }
-        Ok(batch)
+            ..self.read_request()
+        };
+        Ok(self
+            .client
+            .read_events(request)
+            .next()
+            .await?
+            .and_then(|event| event.position)
+            .unwrap_or_default())
     }
 }

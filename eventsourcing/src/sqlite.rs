@@ -1,12 +1,16 @@
 //! A read model in SQLite, with its checkpoint in the table `tidemark_checkpoints`.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering},
+};
 
 use parking_lot::Mutex;
 pub use rusqlite;
-use rusqlite::{Connection, OptionalExtension, Transaction, TransactionBehavior};
+use rusqlite::{Connection, ErrorCode, OptionalExtension, Transaction, TransactionBehavior};
+use tidemark_client::{ApiError, Error, v1};
 
-use crate::{Batch, BoxError, DomainEvent, Projection, ReadModel};
+use crate::{Batch, BoxError, DomainEvent, Projection, ProjectionError, ReadModel, projection::BEST_EFFORT};
 
 const CREATE: &str =
     "CREATE TABLE IF NOT EXISTS tidemark_checkpoints (name TEXT PRIMARY KEY, checkpoint TEXT NOT NULL)";
@@ -86,18 +90,79 @@ impl<E: DomainEvent> ReadModel for Sqlite<E> {
         })
         .await
     }
+
+    /// The database is busy or locked.
+    fn is_transient(&self, error: &BoxError) -> bool {
+        let causes = std::iter::successors(Some(&**error as &dyn std::error::Error), |error| error.source());
+        let mut codes =
+            causes.filter_map(|error| error.downcast_ref::<rusqlite::Error>()?.sqlite_error_code());
+        codes.any(|code| matches!(code, ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked))
+    }
+
+    async fn first_failure(&self, name: &str, expected: &str, saves: Vec<Batch<E>>) -> Option<usize> {
+        // It is read after a panic, too.
+        let (apply, at, count) =
+            (Arc::clone(&self.apply), Arc::new(AtomicUsize::new(usize::MAX)), saves.len());
+        let progress = Arc::clone(&at);
+        let rolled_back = self.swap(name, Some(expected), expected, move |transaction| {
+            for (index, save) in saves.into_iter().enumerate() {
+                progress.store(index, Ordering::Relaxed);
+                apply(transaction, save)?;
+            }
+            progress.store(count, Ordering::Relaxed);
+            Err("no save fails by itself".into())
+        });
+        rolled_back.await.err().map(|_| at.load(Ordering::Relaxed)).filter(|index| *index < count)
+    }
 }
 
 impl<E> Projection<Sqlite<E>> {
     /// Runs `clear` and empties the checkpoint in one transaction. The active instance then rebuilds the read model.
     ///
     /// # Errors
-    /// Those of `clear` and of SQLite.
+    /// Those of `clear`, of SQLite and of the client. [`ProjectionError::PartialRebuild`] if retention has removed events of the
+    /// boundary, and the checkpoint is not empty.
     pub async fn reset(
         &self,
         clear: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<()> + Send + 'static,
     ) -> Result<(), BoxError> {
-        self.model.swap(&self.name, None, "", |transaction| Ok(clear(transaction)?)).await.map(drop)
+        let cut = match self.client.get_boundary(&self.boundary).await {
+            Ok(found) => found.boundary.and_then(|boundary| boundary.removed_to),
+            Err(Error::Api(ApiError::BoundaryUnknown { .. })) => None,
+            Err(error) => return Err(error.into()),
+        };
+        self.empty(cut.map(|_| ""), clear).await
+    }
+
+    /// As [`reset`](Self::reset), but accepts that the rebuild gets only the events that remain. It needs no cluster.
+    ///
+    /// # Errors
+    /// Those of `clear` and of SQLite.
+    pub async fn reset_partial(
+        &self,
+        clear: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<()> + Send + 'static,
+    ) -> Result<(), BoxError> {
+        self.empty(None, clear).await
+    }
+
+    async fn empty(
+        &self,
+        expected: Option<&str>,
+        clear: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<()> + Send + 'static,
+    ) -> Result<(), BoxError> {
+        if !self.model.swap(&self.name, expected, "", |transaction| Ok(clear(transaction)?)).await? {
+            return Err(ProjectionError::PartialRebuild(self.name.clone()).into());
+        }
+        let rewind = v1::CommitPositionRequest {
+            boundary: self.boundary.clone(),
+            subscriber_name: self.name.clone(),
+            position: Some(v1::Position::default()),
+            rewind: true,
+            ..Default::default()
+        };
+        // So that retention keeps what the rebuild needs. The instance that rebuilds says so too.
+        let _ = tokio::time::timeout(BEST_EFFORT, self.client.report_position(rewind, None)).await;
+        Ok(())
     }
 }
 

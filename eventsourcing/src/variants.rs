@@ -17,16 +17,9 @@ pub(crate) fn from_json<E: DeserializeOwned>(name: &str, data: &[u8]) -> Result<
     json.end().map(|()| event)
 }
 
-/// The stored names of a variant's fields; `None` if serde does not tell them, as with `flatten`.
-pub(crate) fn fields_of<E: DeserializeOwned>(name: &str) -> Result<Option<Names>, Error> {
-    let mut asked = None;
-    let outcome = E::deserialize(Variant { name, data: Probe(&mut asked) });
-    asked.map_or(outcome.map(|_| None), Ok)
-}
-
-struct Variant<'n, D> {
-    name: &'n str,
-    data: D,
+pub(crate) struct Variant<'n, D> {
+    pub(crate) name: &'n str,
+    pub(crate) data: D,
 }
 
 impl<'de, D: Deserializer<'de, Error = Error>> Deserializer<'de> for Variant<'_, D> {
@@ -72,32 +65,5 @@ impl<'de, D: Deserializer<'de, Error = Error>> de::VariantAccess<'de> for Varian
 
     fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value, Error> {
         self.data.deserialize_struct("", fields, visitor)
-    }
-}
-
-/// Notes that it was asked for data, and for which fields.
-struct Probe<'a>(&'a mut Option<Option<Names>>);
-
-impl<'de> Deserializer<'de> for Probe<'_> {
-    type Error = Error;
-
-    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
-        self.0.get_or_insert(None);
-        Err(Error::custom("a probe has no data"))
-    }
-
-    fn deserialize_struct<V: Visitor<'de>>(
-        self,
-        _: &str,
-        fields: Names,
-        visitor: V,
-    ) -> Result<V::Value, Error> {
-        *self.0 = Some(Some(fields));
-        self.deserialize_any(visitor)
-    }
-
-    forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct
-        newtype_struct seq tuple tuple_struct map enum identifier ignored_any
     }
 }

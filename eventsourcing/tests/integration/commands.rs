@@ -1,7 +1,9 @@
 //! The commands of the example, and the test kit.
 
 use futures::future::join_all;
-use tidemark_client::v1;
+use tidemark_client::{
+    ApiError, DecideError, Decision, EventToSave, NotDone, Query, SaveRequest, Work, event_type, tag, v1,
+};
 use tidemark_eventsourcing::{CommandError, DomainEvent, Exact, testing::Fixture};
 use tidemark_proto::query_text::query_text;
 
@@ -70,4 +72,51 @@ async fn a_command_guards_exactly_its_models_and_takes_effect_once_for_a_key() {
     let guarded =
         Vec::from_iter(observed.into_iter().map(|observation| query_text(&observation.query.unwrap())));
     assert_eq!(guarded, [query_text(&free_seats("c1").query()), query_text(&courses_of("s1").query())]);
+}
+
+#[tokio::test]
+async fn a_key_of_another_request_is_refused_with_a_fingerprint_and_warned_of_without() {
+    crate::log();
+    let test = Fixture::start().await;
+    let decide = async |account: &str, key: Option<&str>, fingerprint: Option<&str>| {
+        let decide = test.client.decide(test.boundary, tag("account").eq(account));
+        let decide = key.into_iter().fold(decide, |decide, key| decide.idempotency_key(key));
+        let decide = fingerprint.into_iter().fold(decide, |decide, request| decide.fingerprint(request));
+        let decided = decide.run(|_| Ok::<_, ()>(Decision::event(EventToSave::new("Booked", "{}")))).await;
+        decided.map(|decided| decided.written.unwrap().already_applied)
+    };
+    let (key, warnings) = (Some("shared-key"), || crate::log().matches("shared-key").count());
+    assert_eq!(decide("a", key, Some("debit")).await, Ok(false));
+    assert_eq!(decide("b", key, Some("debit")).await, Ok(true));
+    assert_eq!((decide("a", key, None).await, warnings()), (Ok(true), 0));
+    assert_eq!(
+        decide("b", key, Some("credit")).await,
+        Err(DecideError::Client(ApiError::IdempotencyKeyReused.into()))
+    );
+    assert_eq!((decide("b", key, None).await, warnings()), (Ok(true), 1));
+    assert!(decide("b", None, Some("credit")).await.is_err() && decide("b", key, Some("")).await.is_err());
+}
+
+#[tokio::test]
+async fn a_worker_warns_of_another_query_or_changes_it() {
+    crate::log();
+    let test = Fixture::start().await;
+    let events = ["Old", "New", "Old", "New"].map(|name| EventToSave::new(name, "{}"));
+    let worker = |query: Query| {
+        let group = v1::GroupDefinition { query: Some(query.into()), ..Default::default() };
+        test.client.worker(test.boundary, "renaming").or_create(group, Some(v1::Position::default())).limit(1)
+    };
+    let expect = |name: &'static str| {
+        move |work: Work| async move {
+            if work.event.event_type == name { Ok(()) } else { Err(NotDone::park("")) }
+        }
+    };
+    test.client.save(SaveRequest::new(test.boundary).events(events)).await.unwrap();
+    let both = || event_type("Old").or(event_type("New"));
+    assert_eq!(worker(event_type("Old").into()).run(expect("Old")).await.unwrap().acked, 1);
+    assert_eq!(worker(both()).run(expect("Old")).await.unwrap().acked, 1);
+    assert_eq!(crate::log().matches("the group renaming of test: ").count(), 1);
+    test.client.save(SaveRequest::new(test.boundary).event(EventToSave::new("New", "{}"))).await.unwrap();
+    assert_eq!(worker(both()).change_query().run(expect("New")).await.unwrap().acked, 1);
+    assert!(test.client.worker(test.boundary, "renaming").change_query().run(expect("New")).await.is_err());
 }

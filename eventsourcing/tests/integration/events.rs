@@ -1,6 +1,7 @@
 //! How events are stored and read.
 
 use std::{
+    collections::HashSet,
     fmt::Debug,
     str::FromStr,
     time::{Duration, SystemTime},
@@ -80,6 +81,45 @@ fn what_could_not_be_read_back_is_not_written() {
     assert_eq!(Holds::<u8>::Emptied.encode().unwrap(), EventToSave::new("Emptied", "{}"));
     assert!("2026-01-31T10:15:00".parse::<Timestamp>().is_err());
     assert!(Timestamp::try_from(SystemTime::UNIX_EPOCH + Duration::from_secs(1 << 40)).is_err());
+}
+
+#[test]
+fn what_would_be_read_back_as_another_value_is_not_written() {
+    #[derive(Serialize, Deserialize)]
+    struct Order {
+        #[serde(default = "one", skip_serializing_if = "is_zero")]
+        count: u8,
+        #[serde(skip_deserializing)]
+        derived: u8,
+    }
+    fn one() -> u8 {
+        1
+    }
+    fn is_zero(count: &u8) -> bool {
+        *count == 0
+    }
+
+    let error = Holds::Held { value: Order { count: 0, derived: 0 } }.encode().unwrap_err().to_string();
+    assert!(error.contains(r#"another value in "value.count""#), "{error}");
+    assert!(Holds::Held { value: Order { count: 2, derived: 4 } }.encode().is_ok());
+    assert!(Holds::Held { value: Some(None::<u8>) }.encode().is_err());
+    assert!(Holds::Held { value: Some(Some(1)) }.encode().is_ok());
+}
+
+#[tokio::test]
+async fn a_repeat_gets_the_first_result_also_if_an_earlier_client_has_not_sorted_its_set() {
+    let test = Fixture::start().await;
+    let event = Holds::Held { value: HashSet::<u8>::from_iter(0..50) };
+    let unsorted = serde_json::to_value(&event).unwrap()["Held"].to_string();
+    let save = |key: &str, event| {
+        test.client.save(SaveRequest::new(test.boundary).event(event).idempotency_key(key))
+    };
+    save("old", EventToSave::new("Held", unsorted)).await.unwrap();
+    assert!(save("old", event.encode().unwrap()).await.unwrap().already_applied);
+    save("new", event.encode().unwrap()).await.unwrap();
+    let equal = || Holds::Held { value: HashSet::<u8>::from_iter(0..50) }.encode().unwrap();
+    assert!(save("new", equal()).await.unwrap().already_applied);
+    assert_eq!(save("old", equal()).await, Err(tidemark_client::ApiError::IdempotencyKeyReused.into()));
 }
 
 #[tokio::test]

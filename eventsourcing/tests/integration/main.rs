@@ -8,9 +8,34 @@ mod domain;
 mod events;
 mod projections;
 mod queries;
+mod selections;
 
-fn vectors(section: &str) -> Vec<serde_json::Value> {
+use std::{
+    fs::File,
+    io::Seek,
+    sync::{LazyLock, Mutex},
+};
+
+fn section(name: &str) -> serde_json::Value {
     let all: serde_json::Value =
         serde_json::from_str(include_str!("../../../clients/conformance/typed.json")).unwrap();
-    all[section].as_array().unwrap().clone()
+    all[name].clone()
+}
+
+fn vectors(name: &str) -> Vec<serde_json::Value> {
+    section(name).as_array().unwrap().clone()
+}
+
+/// What all tests have logged since the first call. The log is global, because tracing caches for all threads whether a line is
+/// wanted, so a test must look for something of its own.
+fn log() -> String {
+    static FILE: LazyLock<Mutex<File>> = LazyLock::new(|| {
+        // The file goes with its name. Both handles keep its content.
+        let named = tempfile::NamedTempFile::new().unwrap();
+        tracing_subscriber::fmt().with_ansi(false).with_writer(named.reopen().unwrap()).init();
+        Mutex::new(named.into_file())
+    });
+    let mut file = FILE.lock().unwrap();
+    file.rewind().unwrap();
+    std::io::read_to_string(&*file).unwrap()
 }

@@ -85,9 +85,7 @@ async fn indexes_are_created_once_and_named_as_in_the_other_languages() {
 
 #[tokio::test]
 async fn a_decision_that_scans_says_so_once() {
-    let log = tempfile::NamedTempFile::new().unwrap();
-    // Global, because tracing caches for all threads whether a line is wanted. The boundary tells this test's lines apart.
-    tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).init();
+    crate::log();
     let test = Fixture::start().await;
     test.client
         .create_boundary(v1::BoundaryDefinition { name: "slow".into(), ..Default::default() })
@@ -98,7 +96,7 @@ async fn a_decision_that_scans_says_so_once() {
         free_seats(id).state(&test.client, "slow").await.unwrap();
         courses_of(id).state(&test.client, "slow").await.unwrap();
     }
-    let log = std::fs::read_to_string(log).unwrap();
+    let log = crate::log();
     assert_eq!(log.matches("scans slow").count(), 1, "{log}");
     assert!(log.contains(r#"no index covers course: call client.ensure_indexes("slow""#), "{log}");
 }
