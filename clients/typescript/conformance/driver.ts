@@ -2,6 +2,7 @@
 
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
+import { format } from "node:util";
 import * as tm from "tidemark-client";
 import {
   inCamelCase,
@@ -29,6 +30,7 @@ interface Command {
   observe?: { query: WrittenQuery; position?: string; after?: string }[];
   tracking?: { source: string; position: string };
   key?: string;
+  fingerprint?: string;
   timeoutMs?: number;
   query?: WrittenQuery;
   from?: string;
@@ -46,6 +48,8 @@ interface Command {
   create?: Omit<tm.Group, "query" | "after"> & { query?: WrittenQuery; after?: string };
   concurrency?: number;
   graceMs?: number;
+  changeQuery?: boolean;
+  containing: string;
 }
 
 interface Reply {
@@ -63,7 +67,10 @@ const workers = new Map<number, tm.Worker>();
 const unknown = new Map<number, tm.OutcomeUnknownError>();
 const running = new Map<number, AbortController>();
 const replies = new Map<number, (reply: Reply) => void>();
+const warnings: string[] = [];
 let lastCall = 0;
+
+console.warn = (...parts) => warnings.push(format(...parts));
 
 function say(line: object): void {
   process.stdout.write(`${JSON.stringify(line)}\n`);
@@ -131,7 +138,7 @@ const commands: Record<string, (command: Command, signal: AbortSignal) => Promis
     return { events, context_position: reader.contextPosition };
   },
 
-  async decide({ id, client, boundary, facts, attemptsMax, eventsMax, key, events: given }, signal) {
+  async decide({ id, client, boundary, facts, attemptsMax, eventsMax, key, fingerprint, events: given }, signal) {
     const decideOn = async ({ attempt, found, events }: tm.DecisionContext) => {
       if (given) return given.map(newEvent);
       const seen = found.map((one) => one.events.map(shownEvent));
@@ -140,7 +147,7 @@ const commands: Record<string, (command: Command, signal: AbortSignal) => Promis
       return reply.events.map(newEvent);
     };
     const all = facts.map((one) => (one.latest ? tm.latest(query(one.query)) : query(one.query)));
-    const options = { attemptsMax, eventsMax, key, signal };
+    const options = { attemptsMax, eventsMax, key, fingerprint, signal };
     const { written, attempts } = await known(clients, client).decide(boundary, all, decideOn, options);
     return { ...(written && shownWritten(written)), attempts };
   },
@@ -172,10 +179,10 @@ const commands: Record<string, (command: Command, signal: AbortSignal) => Promis
     return { position: await known(subscriptions, of).commit({ signal }) };
   },
 
-  async work({ id, client, boundary, group, create, concurrency, graceMs }, signal) {
+  async work({ id, client, boundary, group, create, changeQuery, concurrency, graceMs }, signal) {
     const worker = known(clients, client).worker(boundary, group, {
       create: create && { ...create, query: create.query && query(create.query), after: position(create.after) },
-      ...{ concurrency, graceMs, signal, onError: () => {} },
+      ...{ changeQuery, concurrency, graceMs, signal, onError: () => {} },
     });
     workers.set(id, worker);
     const { givenBack: given_back, ...summary } = await worker.run(async ({ attempt, event, signal }) => {
@@ -185,6 +192,10 @@ const commands: Record<string, (command: Command, signal: AbortSignal) => Promis
       if (fail !== undefined) throw new Error(fail);
     });
     return { ...summary, given_back };
+  },
+
+  async warnings({ containing }) {
+    return { count: warnings.filter((warning) => warning.includes(containing)).length };
   },
 
   async stop({ of }) {

@@ -10,6 +10,10 @@ const orders = defineEvents({ Ordered: z.object({ items: z.array(z.object({ sku:
 orders.where("items.sku", (sku) => sku.eq("a"));
 // @ts-expect-error
 orders.where("items.skew", (sku) => sku.eq("a"));
+// @ts-expect-error: the current name comes first
+defineEvents({ Paid: z.object({ customer: z.string() }) }, { Paid: { formerFields: { client: ["customer"] } } });
+// @ts-expect-error: it always has a value
+both.where({ course: null });
 // @ts-expect-error
 events.select("CourseDefind");
 // @ts-expect-error

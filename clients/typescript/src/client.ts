@@ -5,6 +5,7 @@
 import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { call } from "./call.js";
 import { Cluster } from "./cluster.js";
+import { countEvents } from "./count.js";
 import {
   type Decided,
   type DecideOptions,
@@ -68,7 +69,7 @@ export class Client implements AsyncDisposable {
   static async connect(target: Target = DEFAULT_ADDRESS, { signal }: Cancellable = {}): Promise<Client> {
     const client = new Client(target);
     try {
-      await client.#cluster.connect(signal);
+      await client.cluster.connect(signal);
     } catch (error) {
       await client.close();
       throw error;
@@ -94,6 +95,11 @@ export class Client implements AsyncDisposable {
   /** The identity of the cluster that the client talks to, for the option of this name. Absent until a node has answered. */
   get clusterIdentity(): string | undefined {
     return this.#cluster.connector.identity.pin.text || undefined;
+  }
+
+  /** @internal */
+  get cluster(): Cluster {
+    return this.#cluster;
   }
 
   /** @internal */
@@ -151,14 +157,7 @@ export class Client implements AsyncDisposable {
   /** Counts the events that match, or all, up to the current head. */
   async count(boundary: string, query?: QueryLike, options: CallOptions = {}): Promise<number> {
     checkNames("count", options);
-    const [method, request] = [v1.EventStore.method.countEvents, { boundary, query: optionalQueryMessage(query) }];
-    let page = await this.call(method, request, options);
-    let { count, headPosition: untilPosition } = page;
-    while (page.nextPosition) {
-      page = await this.call(method, { ...request, fromPosition: page.nextPosition, untilPosition }, options);
-      count += page.count;
-    }
-    return Number(count);
+    return countEvents(this, { boundary, query: optionalQueryMessage(query) }, options);
   }
 
   /** The position that the latest save with a `tracking` of this source has stored. */

@@ -10,6 +10,7 @@ import { Bond } from "./identity.js";
 import type { Cancellable } from "./options.js";
 import { NOTHING } from "./position.js";
 import { queryMessage } from "./query.js";
+import { warnOfOtherCondition } from "./reused-key.js";
 import type { Saver } from "./save.js";
 import { checkNames } from "./slips.js";
 import { type Turn, Turns } from "./turns.js";
@@ -19,6 +20,7 @@ import { now, sleep } from "./waiting.js";
 /** A pause lasts up to this many times as long as the attempt before it. */
 const PAUSE_FACTOR_MAX = 32;
 const PAUSE_MAX_MS = 500;
+const COMPARE_TIMEOUT_MS = 3000;
 export const EVENTS_MAX = 100_000;
 
 /** The events to save, if any. */
@@ -48,6 +50,11 @@ export interface DecideOptions extends Cancellable {
    * and `written` is that of the first time, with `alreadyApplied`.
    */
   key?: string;
+  /**
+   * Stands for the content of the request, such as its body. A known key with another fingerprint throws `ApiError` with
+   * the reason `IDEMPOTENCY_KEY_REUSED`. Without it, the client only warns if the first save had another condition.
+   */
+  fingerprint?: string;
   tracking?: Tracking;
   /** How often to decide while other saves change the facts. By default until `requestTimeoutMs` after the first conflict. */
   attemptsMax?: number;
@@ -122,7 +129,7 @@ export class Decider {
     const events = listOf((await decideOn({ events: eventsOf(found), found, attempt })) ?? []);
     if (events.length === 0) return undefined;
     try {
-      return await this.saver.save(boundary, events, { observe, tracking, key, signal }, bond);
+      return await this.saver.save(boundary, events, { observe, tracking, key, signal }, bond, options.fingerprint);
     } catch (error) {
       if (error instanceof ConflictError) return error;
       const isTaken = error instanceof ApiError && error.reason === "IDEMPOTENCY_KEY_REUSED";
@@ -132,11 +139,18 @@ export class Decider {
     }
   }
 
-  private async lookUp({ boundary, options: { key, signal } }: Question, bond: Bond): Promise<Written | undefined> {
+  private async lookUp({ boundary, facts, options }: Question, bond: Bond): Promise<Written | undefined> {
+    const { key, fingerprint, signal } = options;
     if (key === undefined) return undefined;
     try {
       const attempts = new Attempts(this.cluster, { signal }, bond);
-      const { written } = await attempts.unary(v1.EventStore.method.getWriteResult, { boundary, idempotencyKey: key });
+      const request = { boundary, idempotencyKey: key, fingerprint };
+      const { written, fingerprintMatches } = await attempts.unary(v1.EventStore.method.getWriteResult, request);
+      if (written && !fingerprintMatches) {
+        const briefly = new Attempts(this.cluster, { signal, timeoutMs: COMPARE_TIMEOUT_MS }, bond);
+        const queries = facts.map((each) => queryMessage(queryOf(each)));
+        await warnOfOtherCondition(briefly, { boundary, key, writeId: written.writeId }, queries);
+      }
       return written && { ...writtenOf(written), alreadyApplied: true };
     } catch (error) {
       // An older node. The key of the save still lets the decision take effect only once.
@@ -151,6 +165,10 @@ function checkQuestion({ facts, options }: Question): void {
   checkNames("decide", options);
   if (options.key !== undefined && !(typeof options.key === "string" && options.key)) {
     throw new TypeError("the key of a decision must be a non-empty string: name the request, or leave it out");
+  }
+  const { key, fingerprint } = options;
+  if (fingerprint !== undefined && !(key && typeof fingerprint === "string" && fingerprint)) {
+    throw new TypeError("a fingerprint needs a key, and must be a non-empty string: give both, or no fingerprint");
   }
 }
 

@@ -110,8 +110,9 @@ export class UnavailableError extends TidemarkError {
   constructor(
     /** Why the last attempt failed; absent if there was no time for one. */
     readonly last?: ApiError,
+    what = "no node could serve the call in time",
   ) {
-    super(`no node could serve the call in time${last ? `: ${last.message}` : ""}`);
+    super(`${what}${last ? `: ${last.message}` : ""}`);
   }
 }
 
@@ -157,7 +158,7 @@ export class DecodeError extends TidemarkError {
   }
 }
 
-/** A read model no longer fits the log. Reset its projection. */
+/** A read model does not fit the log or the selection, or a reset would lose data. The message says what to do. */
 export class ProjectionError extends TidemarkError {
   override readonly name: string = "ProjectionError";
 }

@@ -1,8 +1,9 @@
 // Reads the facts of a decision, all as of one position.
 
+import { create } from "@bufbuild/protobuf";
 import { status } from "@grpc/grpc-js";
 import { Attempts, type Cluster } from "./cluster.js";
-import { localError, TooManyEventsError, UnavailableError } from "./errors.js";
+import { ConflictError, ContendedError, TooManyEventsError } from "./errors.js";
 import { type Event, eventOf } from "./events.js";
 import type { Bond } from "./identity.js";
 import type { CallOptions } from "./options.js";
@@ -58,12 +59,17 @@ export function queryOf(facts: Facts): QueryLike {
 /** Gives one `Found` for each of the facts. */
 export async function readFacts(reading: Reading, facts: readonly Facts[], eventsMax: number): Promise<Found[]> {
   let deadline: number | undefined;
-  for (;;) {
+  for (let attempt = 1; ; attempt++) {
     const found = await readOneState(reading, facts, eventsMax);
     if (found) return found;
     deadline ??= now() + reading.cluster.settings.requestTimeoutMs;
     if (now() >= deadline) {
-      throw new UnavailableError(localError(status.ABORTED, "the facts changed each time while they were read"));
+      const conflict = {
+        code: status.ABORTED,
+        reason: v1.Reason.CONTEXT_CONFLICT,
+        message: "no two reads showed the same state",
+      };
+      throw new ContendedError(attempt, new ConflictError(create(v1.ErrorSchema, conflict)));
     }
   }
 }

@@ -1,5 +1,6 @@
 // Derives the indexes that queries need from the plans of a node. All clients derive the same names (ADR 038).
 
+import { equals } from "@bufbuild/protobuf";
 import type { Client } from "./client.js";
 import type { CallOptions } from "./options.js";
 import { Query, type QueryLike, queryMessage } from "./query.js";
@@ -12,6 +13,14 @@ const SERVED = [TYPE, "__dateCreated", "__commitPosition", "__preparePosition"];
 const SHAPES_MAX = 1024;
 const POLL_MS = 20;
 
+interface Index {
+  /** Its name is made of these. */
+  words: string[];
+  keys: string[];
+  /** For a partial index of the events that lack fields. */
+  where?: v1.Tag[];
+}
+
 export class IndexAdvice {
   private readonly explained = new Set<string>();
 
@@ -23,12 +32,16 @@ export class IndexAdvice {
       plans
         .flat()
         .flatMap(lacking)
-        .sort()
-        .map((keys) => [nameOf(keys), keys]),
+        .sort((one, other) => (String(one.words) < String(other.words) ? -1 : 1))
+        .map((index) => [nameOf(index.words), index]),
     );
     const { createIndex, getIndex } = v1.Indexes.method;
-    for (const [name, keys] of missing) {
-      const definition = { name, fields: keys.map((jsonKey) => ({ jsonKey })) };
+    for (const [name, { keys, where }] of missing) {
+      const definition = {
+        name,
+        fields: keys.map((jsonKey) => ({ jsonKey })),
+        where: where && { criteria: [{ tags: where }] },
+      };
       await this.client.call(createIndex, { boundary, definition }, options);
     }
     for (const name of missing.keys()) {
@@ -42,13 +55,12 @@ export class IndexAdvice {
   /** Looks at the plan of each criterion once, whatever its values. */
   async warnOfScans(boundary: string, query: Query, options: CallOptions): Promise<void> {
     for (const criterion of query.messages()) {
-      const shape = [boundary, ...new Set(criterion.tags.map((tag) => `${nameIn(tag)} ${tag.operator}`).sort())].join();
+      const shape = `${boundary},${shapeOf(criterion)}`;
       if (this.explained.has(shape) || this.explained.size >= SHAPES_MAX) continue;
       const plans = await this.plans(boundary, new Query([criterion]), options);
       const fields = plans
-        .filter(scans)
-        .flatMap(lacking)
-        .map((keys) => keys.at(-1))
+        .flatMap((plan) => lacking(plan).filter(({ where }) => where || scans(plan)))
+        .map(({ words, where }) => (where ? `the events without ${words.slice(1, -1).join(" and ")}` : words.at(-1)))
         .join(", ");
       if (fields && !this.explained.has(shape)) {
         const advice = `call client.ensureIndexes("${boundary}", [model, …]) at startup`;
@@ -68,18 +80,42 @@ function nameIn(tag: v1.Tag): string {
   return tag.field || tag.key;
 }
 
+/** Each event type has its own index of the events that lack a field. */
+function shapeOf({ tags }: v1.Criterion): string {
+  const isByType = tags.some(({ operator }) => operator === "not exists");
+  const shapes = tags.map((tag) => `${nameIn(tag)} ${tag.operator} ${isByType && tag.key === TYPE ? tag.value : ""}`);
+  return [...new Set(shapes.sort())].join();
+}
+
 function scans(plan: v1.CriterionPlan): boolean {
   return plan.indexes.every((index) => index === TYPE);
 }
 
-/** The fields of each index that would help. */
-function lacking(plan: v1.CriterionPlan): string[][] {
+/** The indexes that would help. */
+function lacking(plan: v1.CriterionPlan): Index[] {
   const comparedBy = (...operators: string[]) =>
     plan.filters.filter((tag) => operators.includes(tag.operator) && !SERVED.includes(nameIn(tag))).map(nameIn);
   const equal = comparedBy("", "eq").map((name) => [name]);
   const [range] = comparedBy("gt", "gte", "lt", "lte", "prefix");
+  if (!range && equal.length === 0) return forMissingFields(plan);
   // A node prefers the index of the type to a range, unless one index has both.
-  return range && equal.length === 0 && scans(plan) ? [[...plan.indexes, range]] : equal;
+  const wanted = range && equal.length === 0 && scans(plan) ? [[...plan.indexes, range]] : equal;
+  return wanted.map((keys) => ({ words: keys, keys }));
+}
+
+/** No index has entries for a missing field. But a partial one can hold just the events that lack it. */
+function forMissingFields({ criterion, filters, indexes }: v1.CriterionPlan): Index[] {
+  const tags = criterion?.tags ?? [];
+  const type = tags.find(({ key, operator }) => key === TYPE && ["", "eq"].includes(operator));
+  const missing = new Map(filters.filter(({ operator }) => operator === "not exists").map((tag) => [nameIn(tag), tag]));
+  // The node may read all events of the type through any index that begins with the type.
+  const isFound = (tag: v1.Tag) => tag.key !== TYPE && !filters.some((filter) => equals(v1.TagSchema, filter, tag));
+  if (!type || missing.size === 0 || tags.some(isFound)) return [];
+  const sorted = [...missing].sort(([one], [other]) => Buffer.compare(Buffer.from(one), Buffer.from(other)));
+  const words = ["without", ...sorted.map(([name]) => name), type.value];
+  return indexes.includes(nameOf(words))
+    ? []
+    : [{ words, keys: [TYPE], where: [type, ...sorted.map(([, tag]) => tag)] }];
 }
 
 function nameOf(keys: string[]): string {

@@ -35,9 +35,9 @@ export type { CallOptions, Cancellable, Options, Target, Tls } from "./options.j
 export { fromEnvironment } from "./options.js";
 export type { ListOptions, Parked, ParkedRange, Replayed, Scheduled, ScheduledOutcome } from "./pending.js";
 export { NOTHING, Position, START } from "./position.js";
-export type { ProjectionOptions, Store } from "./projection.js";
+export type { ProjectionOptions, ResetOptions, Store } from "./projection.js";
 export { Projection } from "./projection.js";
-export type { Criterion, Key, Ordered, Query, QueryLike } from "./query.js";
+export type { Criterion, Key, Operand, Ordered, Query, QueryLike } from "./query.js";
 export { anyOf, eventType, everyEvent, field, not, tag, writeId } from "./query.js";
 export type { Reader, ReadOptions } from "./reader.js";
 export type { SaveOptions, SaveRequest } from "./save.js";

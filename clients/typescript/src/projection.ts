@@ -1,20 +1,15 @@
 // Applies events to a read model exactly once (ADR 038).
-//
-// The subscriber name keeps other instances on standby. Correctness rests only on the compare-and-swap of the checkpoint.
 
+import { textOf } from "./checkpoint.js";
 import type { Client } from "./client.js";
-import { ApiError, ProjectionError, UnavailableError } from "./errors.js";
+import { ApiError, ProjectionError } from "./errors.js";
 import type { CallOptions, Cancellable } from "./options.js";
-import { Position, START } from "./position.js";
+import { type Position, positionMessage } from "./position.js";
+import { ProjectionLog, shown } from "./projection-log.js";
+import { isTransient, PAUSE_FIRST_MS, ProjectionRun, type Shared } from "./projection-run.js";
 import type { Decoded, Selection } from "./selection.js";
-import { withProcessSpan } from "./spans.js";
-import type { Subscription } from "./subscription.js";
 import { backoff, now, sleep, within } from "./waiting.js";
 
-/** An idle projection looks for a reset of its checkpoint this often. */
-const IDLE_MS = 500;
-const STANDBY_MS = 250;
-const REPORT_EVERY_MS = 5000;
 const POLL_MAX_MS = 50;
 
 /** A database with the tables of a projection and its checkpoint, which is an opaque string. */
@@ -26,6 +21,8 @@ export interface Store<Db> {
    * checkpoint is stored, it changes nothing and returns `false`.
    */
   advance(name: string, expected: string | undefined, next: string, change: (db: Db) => unknown): Promise<boolean>;
+  /** Whether the error may pass, as a lost connection or a serialization failure does. A projection outlasts those. */
+  isTransient?(error: unknown): boolean;
 }
 
 /** What a projection reads and writes. */
@@ -36,123 +33,153 @@ export interface ProjectionOptions<E extends { data: object }, Db> {
   events: Selection<E>;
   store: Store<Db>;
   /**
-   * Runs in the transaction that stores the checkpoint, and must not commit. If it throws, the batch is rolled back and
-   * the error ends `run` or `catchUp`.
+   * Gets whole saves. It runs in the transaction that stores the checkpoint, and must not commit. If it throws, the batch
+   * is rolled back and the error ends `run` or `catchUp`. Before that, it gets the saves of the batch one by one in a
+   * transaction that is rolled back too, so that the position of the failing one can be logged and reported to the cluster.
    */
   apply: (db: Db, batch: Decoded<E>[]) => unknown;
+  /** The events at these positions are neither decoded nor applied. */
+  skip?: Iterable<Position>;
+}
+
+/** For one reset. */
+export interface ResetOptions {
+  /** Reset although retention has removed events, so that the read model is rebuilt from the rest. */
+  acceptPartial?: boolean;
 }
 
 /** Keeps a read model up to date. Of the instances with one name, one is active and the others stand by. */
 export class Projection<E extends { data: object }, Db> {
+  readonly #shared: Shared<E, Db>;
+  readonly #log: ProjectionLog;
+  readonly #runs = new Set<ProjectionRun<E, Db>>();
+
   constructor(
-    private readonly client: Client,
+    client: Client,
     private readonly options: ProjectionOptions<E, Db>,
   ) {
     if (!options.name) throw new TypeError("a projection needs a name");
+    const skip = [...(options.skip ?? [])];
+    for (const position of skip) positionMessage(position);
+    this.#log = new ProjectionLog(client, options.boundary, options.name, options.events);
+    const patienceMs = client.cluster.settings.requestTimeoutMs;
+    this.#shared = { options, log: this.#log, skip: new Set(skip.map(String)), patienceMs, warned: new Set() };
   }
 
-  /** Applies events, and returns when `signal` aborts. It waits for an unavailable cluster for ever. */
+  /** Whether `run` or `catchUp` waits because another instance is active. */
+  get isStandingBy(): boolean {
+    return this.#runs.size > 0 && [...this.#runs].every((run) => run.isStandingBy);
+  }
+
+  /**
+   * Applies events, and returns when `signal` aborts. It waits for an unavailable cluster or database for ever.
+   *
+   * @throws `ProjectionError` if the checkpoint belongs to another boundary or log, or to a selection that differs on the
+   * events before it; and `ApiError` with the reason `HISTORY_LOST` if a restore has lost applied events.
+   */
   async run({ signal }: Cancellable = {}): Promise<void> {
-    while (!signal?.aborted) {
-      try {
-        await this.follow(undefined, signal);
-      } catch (error) {
-        if (signal?.aborted && error === signal.reason) return;
-        if (!(error instanceof UnavailableError)) throw error;
-        console.warn(`tidemark: the projection ${this.options.name} waits for the cluster: ${error.message}`);
-      }
+    try {
+      await this.#follow(undefined, signal);
+    } catch (error) {
+      if (!(signal?.aborted && error === signal.reason)) throw error;
     }
   }
 
-  /** Applies the events that were saved before this call, or waits until the active instance has. */
+  /**
+   * Applies the events that were saved before this call, or waits until the active instance has. It waits for an
+   * unavailable cluster or database for the client's `requestTimeoutMs`.
+   */
   async catchUp({ signal }: Cancellable = {}): Promise<void> {
-    const target = await this.latestMatch(signal);
-    do await this.follow(target, signal);
-    while (!(await this.hasReached(target)));
+    await this.#follow(await this.#log.latestMatch(signal), signal);
   }
 
   /**
    * Waits until the read model shows all events that were saved before this call. The projection may run in another process.
    *
-   * @throws A `DOMException` named `TimeoutError` after `timeoutMs`, by default 30 s.
+   * @throws A `DOMException` named `TimeoutError` after `timeoutMs`, by default 30 s; and the errors of `run` if the
+   * checkpoint does not fit.
    */
   async wait({ timeoutMs = 30_000, signal }: CallOptions = {}): Promise<void> {
-    const deadline = now() + timeoutMs;
-    const inTime = <T>(work: Promise<T>) => within(work, Math.min(deadline - now(), 2 ** 31 - 1), signal);
-    const target = await inTime(this.latestMatch(signal));
-    for (let polls = 1; target && now() < deadline; polls++) {
-      if (await inTime(this.hasReached(target))) return;
-      await sleep(backoff(polls, 1, POLL_MAX_MS), signal);
-      signal?.throwIfAborted();
-    }
-    const message = `the projection ${this.options.name} has not caught up in time: check that it is running`;
-    throw new DOMException(message, "TimeoutError");
-  }
-
-  /** Calls `clear` and empties the checkpoint in one transaction. The active instance then rebuilds the read model. */
-  async reset(clear: (db: Db) => unknown): Promise<void> {
-    await this.options.store.advance(this.options.name, undefined, "", clear);
-  }
-
-  /** Ends at `target`, or when another instance has the name or has changed the checkpoint. */
-  private async follow(target: Position | undefined, signal: AbortSignal | undefined): Promise<void> {
-    const { boundary, name, events: query, store } = this.options;
-    const checkpoint = await store.checkpoint(name);
-    await using subscription = this.client.subscribe(boundary, { query, after: positionIn(checkpoint), name, signal });
+    const { name, store } = this.options;
+    const ending = new AbortController();
+    let advice = "no node has answered";
+    const poll = async (signal: AbortSignal) => {
+      const [target, log] = await Promise.all([this.#log.latestMatch(signal), this.#log.describe(signal)]);
+      for (let polls = 1; !signal.aborted; polls++) {
+        try {
+          const checkpoint = await this.#log.verify(await store.checkpoint(name), log, signal);
+          advice = "check that it is running";
+          if (checkpoint.position.compare(target) >= 0) return await this.#log.checkCoverage(checkpoint, signal);
+        } catch (error) {
+          if (!isTransient(store, error)) throw error;
+          advice = `its database fails: ${shown(error)}`;
+        }
+        await sleep(backoff(polls, 1, POLL_MAX_MS), signal);
+      }
+    };
     try {
-      await this.applyFrom(checkpoint, subscription, target, signal);
+      const hasCaughtUp = poll(ending.signal).then(() => true);
+      if (await within(hasCaughtUp, Math.min(timeoutMs, 2 ** 31 - 1), signal)) return;
+    } finally {
+      ending.abort();
+    }
+    throw new DOMException(`the projection ${name} has not caught up in time: ${advice}`, "TimeoutError");
+  }
+
+  /**
+   * Calls `clear` and empties the checkpoint in one transaction. The active instance then rebuilds the read model.
+   *
+   * @throws `ProjectionError` if retention has removed events, unless `acceptPartial`. Nothing changes then.
+   */
+  async reset(clear: (db: Db) => unknown, { acceptPartial = false }: ResetOptions = {}): Promise<void> {
+    const { name, boundary, store } = this.options;
+    const cut = !acceptPartial && (await this.#patiently(() => store.checkpoint(name))) && (await this.#cut());
+    if (cut) {
+      throw new ProjectionError(
+        `a reset could not rebuild all of the projection ${name}, because retention has removed the events of ` +
+          `${boundary} up to ${cut}: to rebuild it from the rest, pass { acceptPartial: true }`,
+      );
+    }
+    await this.#patiently(() => store.advance(name, undefined, "", clear));
+    await this.#log.reportReset();
+  }
+
+  /** Lets the read model go on with this selection, although it was built with one that chose other events. */
+  async acceptSelection({ signal }: Cancellable = {}): Promise<void> {
+    const { name, store } = this.options;
+    const log = await this.#log.describe(signal);
+    const isAccepted = async () => {
+      const text = await store.checkpoint(name);
+      if (!text) return true;
+      const checkpoint = await this.#log.verify(text, log, signal);
+      return store.advance(name, text, textOf({ ...checkpoint, query: this.#log.query }), () => {});
+    };
+    while (!(await this.#patiently(isAccepted))) signal?.throwIfAborted();
+  }
+
+  async #follow(target: Position | undefined, signal: AbortSignal | undefined): Promise<void> {
+    const run = new ProjectionRun(this.#shared, target, signal);
+    this.#runs.add(run);
+    await run.keepFollowing().finally(() => this.#runs.delete(run));
+  }
+
+  async #cut(): Promise<Position | undefined> {
+    try {
+      return (await this.#log.describe(undefined)).cut;
     } catch (error) {
-      if (!(error instanceof ApiError && ["SUBSCRIBER_BUSY", "LEASE_LOST"].includes(error.reason))) throw error;
-      await sleep(STANDBY_MS, signal);
+      if (error instanceof ApiError && error.reason === "BOUNDARY_UNKNOWN") return undefined;
+      throw error;
     }
   }
 
-  private async applyFrom(
-    checkpoint: string,
-    subscription: Subscription,
-    target: Position | undefined,
-    signal: AbortSignal | undefined,
-  ): Promise<void> {
-    const { name, events, store, apply } = this.options;
-    let [reported, reportAt] = ["", 0];
-    for (let isDone = false; !isDone; ) {
-      const taken = await subscription.batch(IDLE_MS);
-      if (!taken) continue;
-      const [{ position, origin }, [, known = ""]] = [taken, checkpoint.split(" ")];
-      if (!origin.startsWith(known) && !known.startsWith(origin)) {
-        const why = "belongs to another log, such as the one before a restore: reset the projection";
-        throw new ProjectionError(`the checkpoint of the projection ${name} ${why}`);
-      }
-      const next = `${position} ${known.startsWith(origin) ? known : origin}`;
-      const batch = await events.decodeAll(taken.events);
-      const advance = () => store.advance(name, checkpoint, next, (db) => batch.length > 0 && apply(db, batch));
-      const isOurs =
-        next === checkpoint ? (await store.checkpoint(name)) === next : await withProcessSpan(taken.events, advance);
-      if (!isOurs) return;
-      checkpoint = next;
-      isDone = target !== undefined && position.compare(target) >= 0;
-      // The cluster's copy of the position holds retention back, and shows the lag.
-      if (next !== reported && (isDone || now() >= reportAt)) {
-        await subscription.commit({ signal });
-        [reported, reportAt] = [next, now() + REPORT_EVERY_MS];
+  /** The pause stays short: beside an active instance, a strict isolation level refuses many attempts. */
+  async #patiently<T>(work: () => Promise<T>): Promise<T> {
+    for (const deadline = now() + this.#shared.patienceMs; ; await sleep(PAUSE_FIRST_MS)) {
+      try {
+        return await work();
+      } catch (error) {
+        if (!isTransient(this.options.store, error) || now() >= deadline) throw error;
       }
     }
   }
-
-  private async latestMatch(signal: AbortSignal | undefined): Promise<Position> {
-    const { boundary, events } = this.options;
-    let latest = START;
-    for await (const event of this.client.read(boundary, events, { count: 1, descending: true, signal }))
-      latest = event.position;
-    return latest;
-  }
-
-  private async hasReached(target: Position): Promise<boolean> {
-    return positionIn(await this.options.store.checkpoint(this.options.name)).compare(target) >= 0;
-  }
-}
-
-function positionIn(checkpoint: string): Position {
-  const [position] = checkpoint.split(" ");
-  return position ? Position.parse(position) : START;
 }

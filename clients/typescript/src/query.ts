@@ -3,13 +3,17 @@
 // biome-ignore-all lint/complexity/noArguments: a rest parameter would let the compiler accept the slip
 
 import { create } from "@bufbuild/protobuf";
-import { Decimal, storedTime } from "./exact.js";
+import type { Tag } from "./alternatives.js";
+import { Decimal } from "./exact.js";
 import { storedMoment } from "./moment.js";
 import { storeNameOf } from "./names.js";
 import * as v1 from "./v1/index.js";
 
 /** A value that has an order. Give a decimal of any precision as a text or a `Decimal`. */
 export type Ordered = string | number | bigint;
+
+/** What a typed selection can compare with: also a `Date`, a value object, and `null` for no value. */
+export type Operand = Ordered | object | null;
 
 /** A built query, or a text such as `@type=OrderPlaced and total>=10`. Never put values from outside into a text. */
 export type QueryLike = Query | Criterion | string;
@@ -18,12 +22,12 @@ const STORE_PREFIX = "__";
 const ALTERNATIVES_MAX = 1024;
 
 /** A field to compare; {@link tag} makes one. */
-export class Key<Bound extends Ordered | Date = Ordered> {
+export class Key<Bound extends Operand = Ordered> {
   /** @internal */
   constructor(
     private readonly name: string,
-    /** Only typed events store a `Date` in one known form. */
-    private readonly kind: "untyped" | "typed" | "time" = "untyped",
+    /** A function is that of a typed selection, which translates each comparison. */
+    private readonly kind: "untyped" | "time" | ((operator: string, value: unknown) => Criterion) = "untyped",
     private readonly isNegated = false,
   ) {}
 
@@ -45,7 +49,7 @@ export class Key<Bound extends Ordered | Date = Ordered> {
     return this.isNegated ? not(this.not.in(values)) : anyOf([...values].map((value) => this.eq(value)));
   }
 
-  /** The field has a value, and none is equal. */
+  /** The field has a value, and none is equal. In a typed selection it also holds of a field without a value. */
   ne(value: Ordered | Bound | Decimal | boolean): Criterion {
     return this.compared("ne", value, arguments);
   }
@@ -81,12 +85,13 @@ export class Key<Bound extends Ordered | Date = Ordered> {
     return this.compared("exists", "", arguments);
   }
 
-  private compared(operator: string, given: Ordered | boolean | Date | Decimal, all: IArguments): Criterion {
+  private compared(operator: string, given: Operand | boolean, all: IArguments): Criterion {
     checkOneArgument(all, "a comparison takes one value: write tag(name).in(values)");
     if (this.kind === "time" && !/^[gl]te?$/.test(operator))
       throw new TypeError("@time has only gt(), gte(), lt() and lte()");
+    const how = this.isNegated ? `not ${operator}` : operator;
+    if (typeof this.kind === "function" && typeof given === "object") return this.kind(how, given);
     let value = this.kind === "time" ? storedMoment(given) : given;
-    if (this.kind === "typed" && value instanceof Date) value = storedTime(value);
     if (Decimal.isDecimal(value) && value.isFinite()) value = value.toString();
     // A condition on a value that no event can have, such as `undefined`, would guard nothing.
     if (!(["string", "bigint", "boolean"].includes(typeof value) || Number.isFinite(value))) {
@@ -94,9 +99,8 @@ export class Key<Bound extends Ordered | Date = Ordered> {
         `cannot compare ${this.name} with ${String(value)}: give a text, a finite number or a boolean`,
       );
     }
-    const name = this.name.startsWith(STORE_PREFIX) ? { key: this.name } : { field: this.name };
-    const comparison = { ...name, operator: this.isNegated ? `not ${operator}` : operator, value: String(value) };
-    return new Criterion([create(v1.TagSchema, comparison)]);
+    if (typeof this.kind === "function") return this.kind(how, value);
+    return new Criterion([tagMessage({ name: this.name, operator: how, value: String(value) })]);
   }
 }
 
@@ -218,10 +222,19 @@ function criteriaOf(query: Criterion | Query): v1.Criterion[] {
   throw new TypeError(`${String(query)} is no built query: write it like tag("seat").eq("4A")`);
 }
 
-function product(left: v1.Criterion[], right: v1.Criterion[]): v1.Criterion[] {
-  if (left.length * right.length > ALTERNATIVES_MAX) {
+/** @internal */
+export function tagMessage({ name, operator, value }: Tag): v1.Tag {
+  return create(v1.TagSchema, { [name.startsWith(STORE_PREFIX) ? "key" : "field"]: name, operator, value });
+}
+
+export function checkAlternatives(count: number): void {
+  if (count > ALTERNATIVES_MAX) {
     throw new RangeError(`written out, this query has more than ${ALTERNATIVES_MAX} alternatives: ask for less`);
   }
+}
+
+function product(left: v1.Criterion[], right: v1.Criterion[]): v1.Criterion[] {
+  checkAlternatives(left.length * right.length);
   const all = left.flatMap((one) => right.map((other) => ({ ...one, tags: [...one.tags, ...other.tags] })));
   // A node refuses an impossible alternative, which is right only if there is no other.
   return all.some(isPossible) ? all.filter(isPossible) : all;

@@ -23,6 +23,9 @@ import { type TraceAttempt, withSaveSpan } from "./spans.js";
 import * as v1 from "./v1/index.js";
 import { now, within } from "./waiting.js";
 
+const FULL =
+  "the save was not sent in time, because maxInFlight others were under way: raise that, or save less at once";
+
 /** For one save. */
 export interface SaveOptions extends CallOptions {
   /** The facts that must still hold. */
@@ -61,6 +64,7 @@ export class Saver {
     given: NewEvent | readonly NewEvent[],
     options: SaveOptions,
     bond = new Bond(),
+    fingerprint?: string,
   ): Promise<Written> {
     checkNames("save", options);
     const { observe: observed = [], tracking } = options;
@@ -70,6 +74,7 @@ export class Saver {
       events: events.map(eventMessage),
       consistency: observe.map(observationMessage),
       idempotencyKey: key,
+      fingerprint,
       tracking: tracking && { source: tracking.source, position: BigInt(tracking.position) },
     });
     const request = { boundary, events, options: { observe, tracking, key } };
@@ -136,7 +141,7 @@ export class Saver {
     });
     this.waiting.add(admit);
     try {
-      if (!(await within(admitted, deadline - now(), signal))) throw new UnavailableError();
+      if (!(await within(admitted, deadline - now(), signal))) throw new UnavailableError(undefined, FULL);
     } catch (error) {
       // It may have been given a place just now.
       if (!this.waiting.delete(admit)) this.leave();

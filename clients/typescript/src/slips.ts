@@ -75,7 +75,7 @@ const PLACES = {
   ),
   decide: place(
     "the options of decide()",
-    ["tracking"],
+    ["tracking", "fingerprint"],
     ["key", "attemptsMax", "eventsMax", "signal"],
     FACTS,
     [CONDITION, FACTS],
@@ -115,7 +115,7 @@ const PLACES = {
   ),
   worker: place(
     "the options of worker()",
-    ["create"],
+    ["create", "changeQuery"],
     ["concurrency", "graceMs", "name", "signal", "onError"],
     CREATE,
     [QUERY, CREATE],

@@ -3,6 +3,9 @@
 import { ProjectionError } from "./errors.js";
 import type { Store } from "./projection.js";
 
+/** SQLITE_BUSY and SQLITE_LOCKED. */
+const LOCK_CODES = [5, 6];
+
 /** What `node:sqlite` and better-sqlite3 have in common. */
 export interface SqliteDatabase {
   exec(sql: string): unknown;
@@ -40,12 +43,19 @@ export function sqliteStore<Db extends SqliteDatabase>(db: Db): Store<Db> {
   let previous: Promise<unknown> = Promise.resolve();
   return {
     checkpoint: async (name) => load(name),
+    isTransient: isLocked,
     advance: (...given) => {
       const result = previous.then(() => advance(...given));
       previous = result.catch(() => {});
       return result;
     },
   };
+}
+
+/** `node:sqlite` has the number of the error, and better-sqlite3 its name. */
+function isLocked(error: unknown): boolean {
+  const { errcode, code } = Object(error);
+  return LOCK_CODES.includes(errcode & 0xff) || /^SQLITE_(BUSY|LOCKED)/.test(code);
 }
 
 function firstColumn(row: unknown): unknown {

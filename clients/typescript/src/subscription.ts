@@ -15,7 +15,7 @@ import type { Headers } from "./transport/wire.js";
 import * as v1 from "./v1/index.js";
 import { flushed, now } from "./waiting.js";
 
-const INCARNATION = "tidemark-incarnation";
+export const INCARNATION = "tidemark-incarnation";
 const PREVIOUS_EPOCH = "tidemark-previous-epoch";
 const HEARTBEAT_MS = 5000;
 const SILENCE_MAX_MS = 3 * HEARTBEAT_MS;
@@ -39,6 +39,17 @@ export class CaughtUp {
   constructor(readonly position: Position) {}
 }
 
+/** @internal */
+export interface Arrived {
+  events: Event[];
+  /** As in the latest `v1.EventBatch`. */
+  hasMore: boolean | undefined;
+  isCaughtUp: boolean;
+  position: Position;
+  incarnation: string;
+  cluster: string;
+}
+
 /**
  * The events of a boundary as they come, for `await using` and `for await`. It opens when you ask for the first.
  *
@@ -47,8 +58,10 @@ export class CaughtUp {
  */
 export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
   private readonly feed: Feed<typeof v1.CatchUpSubscribeToEventsResponseSchema, Event | CaughtUp>;
-  private readonly request: v1.CatchUpSubscribeToEventsRequest;
+  /** @internal */
+  readonly request: v1.CatchUpSubscribeToEventsRequest;
   private taken: Position | undefined;
+  private hasMore: boolean | undefined;
   /** Of the latest stream that has started. */
   private started: { pin: Pin; epoch: string } | undefined;
   /** When the open stream has started. */
@@ -122,8 +135,8 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
     }
   }
 
-  /** @internal Takes what has arrived, with the position after it and the origin of the log. Nothing before the start. */
-  async batch(timeoutMs: number): Promise<{ events: Event[]; position: Position; origin: string } | undefined> {
+  /** @internal Takes the message that has arrived, if any. Nothing before the start. */
+  async batch(timeoutMs: number): Promise<Arrived | undefined> {
     const patience = new AbortController();
     const timer = setTimeout(() => patience.abort(), timeoutMs);
     try {
@@ -134,12 +147,15 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
       clearTimeout(timer);
     }
     const events: Event[] = [];
+    let isCaughtUp = false;
     for (let item = this.feed.take(); item; item = this.feed.take()) {
       this.taken = item.position;
       if (item instanceof Event) events.push(item);
+      else isCaughtUp = true;
     }
     if (!this.started || !this.taken) return undefined;
-    return { events, position: this.taken, origin: `${this.incarnation[INCARNATION] ?? ""}@${this.started.pin.text}` };
+    const origin = { incarnation: this.incarnation[INCARNATION] ?? "", cluster: this.started.pin.text };
+    return { events, hasMore: this.hasMore, isCaughtUp, position: this.taken, ...origin };
   }
 
   private async fill(): Promise<void> {
@@ -190,6 +206,7 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
       // The start holds, even if the stored position or the latest event changes before a break.
       this.taken ??= item.value.afterPosition && positionOf(item.value.afterPosition);
     } else if (item.case === "events") {
+      this.hasMore = item.value.hasMore;
       this.feed.put(item.value.events.map(eventOf));
     } else if (item.case === "caughtUp") {
       this.feed.put([new CaughtUp(positionOf(item.value.position))]);

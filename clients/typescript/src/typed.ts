@@ -2,11 +2,13 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { andThen, Codec, validate } from "./codec.js";
 import type { Event, NewEvent } from "./events.js";
 import { parseExact } from "./exact.js";
 import { jsonOf } from "./json.js";
 import { tag } from "./query.js";
-import { type Decoder, Selection } from "./selection.js";
+import { losesParts } from "./same-value.js";
+import { type Path, Selection } from "./selection.js";
 
 /** The schema of the data of each event type. It gets parsed JSON, so it converts dates, `bigint` and decimals. */
 export type Schemas = Record<string, StandardSchemaV1<unknown, object>>;
@@ -30,16 +32,21 @@ export interface EncodedEvent extends NewEvent {
 export type EventOptions = Omit<NewEvent, "type" | "data" | "contentType">;
 
 /** How the old versions of one event type are read. */
-export interface Versions {
+export interface Versions<Field extends string = string> {
   /** Its former names, which `select` also finds. */
   formerly?: readonly string[];
-  /** Returns the data in its current form. Queries match the stored data, so never rename a field that they compare. */
+  /**
+   * The former names of fields, the latest first: `{ customer: ["client"], "address.city": ["town"] }`. Decoding takes
+   * the first of the current name and these that has a value, and `where` does the same.
+   */
+  formerFields?: { [Name in Field]?: readonly string[] };
+  /** Returns the data in its current form. Selections do not see what it does, so rename a field with `formerFields`. */
   upcast?: (data: Record<string, unknown>, stored: Event) => object;
 }
 
 /** The event types of an application; {@link defineEvents} makes them. */
 export class Events<S extends Schemas> {
-  readonly #decoders = new Map<string, Decoder>();
+  readonly #codecs = new Map<string, Codec>();
 
   /** @internal */
   constructor(
@@ -47,14 +54,10 @@ export class Events<S extends Schemas> {
     versions: Partial<Record<string, Versions>>,
   ) {
     for (const type of Object.keys({ ...schemas, ...versions })) {
-      const [schema, { formerly = [], upcast }] = [this.#schemaOf(type), versions[type] ?? {}];
-      const read = (event: Event) => {
-        const data = parseExact(event.text()) as Record<string, unknown>;
-        return validate(schema, upcast ? upcast(data, event) : data);
-      };
-      for (const name of [type, formerly].flat()) {
-        if (this.#decoders.has(name)) throw new TypeError(`two event types are stored as ${name}: rename one`);
-        this.#decoders.set(name, { type, read });
+      const codec = new Codec(type, this.#schemaOf(type), versions[type] ?? {});
+      for (const name of [type, versions[type]?.formerly ?? []].flat()) {
+        if (this.#codecs.has(name)) throw new TypeError(`two event types are stored as ${name}: rename one`);
+        this.#codecs.set(name, codec);
       }
     }
   }
@@ -87,10 +90,8 @@ export class Events<S extends Schemas> {
   /** The events of these types, or of all. */
   select<T extends keyof S & string = keyof S & string>(...types: T[]): Selection<TypedEvent<S, T>> {
     for (const type of types) this.#schemaOf(type);
-    const decoders = new Map(
-      [...this.#decoders].filter(([, { type }]) => types.length === 0 || types.includes(type as T)),
-    );
-    return new Selection(tag("@type").in(decoders.keys()), decoders);
+    const codecs = new Map([...this.#codecs].filter(([, { type }]) => types.length === 0 || types.includes(type as T)));
+    return new Selection(tag("@type").in(codecs.keys()), codecs);
   }
 
   #schemaOf(type: string): Schemas[string] {
@@ -105,6 +106,8 @@ export class Events<S extends Schemas> {
     return andThen(validate(this.#schemaOf(type), parseExact(json), refusal), (read) => {
       const [before, after] = [Object(parseExact(json)), Object(parseExact(jsonOf(read, true)))];
       const changed = Object.keys(before).filter((key) => !isDeepStrictEqual(before[key], after[key]));
+      if (changed.length === 0 && losesParts(data, read))
+        throw new TypeError(`${refusal}a toJSON() drops a part of its value`);
       if (changed.length > 0) throw new TypeError(`${refusal}its schema changes or drops ${changed.join(", ")}`);
       return json;
     });
@@ -114,22 +117,7 @@ export class Events<S extends Schemas> {
 /** Declares the event types of an application, and how their old versions are read. */
 export function defineEvents<S extends Schemas>(
   schemas: S,
-  versions: { [T in keyof S & string]?: Versions } = {},
+  versions: { [T in keyof S & string]?: Versions<Path<StandardSchemaV1.InferOutput<S[T]>>> } = {},
 ): Events<S> {
   return new Events(schemas, versions);
-}
-
-function validate(schema: Schemas[string], data: unknown, refusal = ""): object | Promise<object> {
-  return andThen(schema["~standard"].validate(data), (result) => {
-    if (result.issues) throw new TypeError(refusal + result.issues.map(describe).join(", "));
-    return result.value;
-  });
-}
-
-function describe({ path = [], message }: StandardSchemaV1.Issue): string {
-  return `${path.map((step) => String(typeof step === "object" ? step.key : step)).join(".") || "data"}: ${message}`;
-}
-
-function andThen<T, U>(value: T | Promise<T>, next: (value: T) => U): U | Promise<U> {
-  return value instanceof Promise ? value.then(next) : next(value);
 }

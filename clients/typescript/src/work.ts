@@ -7,7 +7,10 @@ import { optionalQueryMessage, type QueryLike } from "./query.js";
 import { checkNames } from "./slips.js";
 import * as v1 from "./v1/index.js";
 
-/** The definition of a consumer group. A group that exists must have the same one. */
+/**
+ * The definition of a consumer group. It is used only if the group does not exist. A group that exists keeps its settings.
+ * If its query or order is another, the worker warns; see `changeQuery`.
+ */
 export interface Group {
   /** By default every event. */
   query?: QueryLike;
@@ -31,6 +34,11 @@ export interface Group {
 export interface WorkerOptions {
   /** Creates the group if it does not exist. */
   create?: Group;
+  /**
+   * Gives the group the query of `create` when the worker first connects, and the group keeps its progress. A node refuses
+   * that if it would drop events of the backlog.
+   */
+  changeQuery?: boolean;
   /** The handlers that run at a time, at most 10,000. Default 16. */
   concurrency?: number;
   /** How long handlers have to finish at the end. Default 20 s. */
@@ -84,13 +92,16 @@ export interface Summary {
   unconfirmed: number;
 }
 
-export function openMessage(boundary: string, group: string, { create: wanted, name }: WorkerOptions): v1.ConsumeOpen {
+export function openMessage(boundary: string, group: string, options: WorkerOptions): v1.ConsumeOpen {
+  const { create: wanted, name, changeQuery } = options;
+  if (changeQuery && !wanted) throw new TypeError("changeQuery needs the new query: give create: { query }");
   if (!group) throw new TypeError("a worker needs the name of a group");
   checkNames("group", wanted);
   return create(v1.ConsumeOpenSchema, {
     boundary,
     group,
     consumerName: name,
+    changeQuery,
     afterPosition: positionMessage(wanted?.after),
     create: wanted && {
       name: group,

@@ -26,6 +26,7 @@ export interface Plan {
   concurrency: number;
   graceMs: number;
   onError: (error: unknown, work?: Work) => void;
+  onStart: (started: v1.ConsumeStarted) => void;
 }
 
 interface Delivery {
@@ -137,6 +138,7 @@ export class Run {
       const { item: first } = await stream.receive(deadline - now());
       if (first.case !== "started" || !first.value.group) throw Failure.broken("the node has named no group");
       node.succeeded();
+      this.plan.onStart(first.value);
       startedAt = now();
       const session = new Session(stream, first.value.group, credit);
       this.session = session;

@@ -4,6 +4,7 @@ import type { Cluster } from "./cluster.js";
 import { milliseconds } from "./events.js";
 import { INT32_MAX, positive } from "./options.js";
 import { checkNames } from "./slips.js";
+import type { ConsumeStarted } from "./v1/index.js";
 import { onAbort } from "./waiting.js";
 import { type Handler, openMessage, type Summary, type Work, type WorkerOptions } from "./work.js";
 import { type Plan, Run } from "./worker-run.js";
@@ -21,6 +22,7 @@ export class Worker {
   readonly summary: Summary = { acked: 0, failed: 0, parked: 0, givenBack: 0, unconfirmed: 0 };
   private readonly plan: Plan;
   private readonly signal: AbortSignal | undefined;
+  private readonly differences = new Set<string>();
   private isStopped = false;
   private running: Run | undefined;
 
@@ -45,6 +47,7 @@ export class Worker {
       concurrency: positive("concurrency", options.concurrency ?? 16, CONCURRENCY_MAX),
       graceMs: Number(milliseconds("graceMs", Math.min(options.graceMs ?? 20_000, INT32_MAX))),
       onError: options.onError ?? warn,
+      onStart: (started) => this.onStart(started),
     };
   }
 
@@ -76,5 +79,16 @@ export class Worker {
   stop(): void {
     this.isStopped = true;
     this.running?.stop();
+  }
+
+  private onStart(started: ConsumeStarted): void {
+    const { opening } = this.plan;
+    const tooOld = `the node is too old to change the query of the group ${opening.group}: upgrade it, and start again`;
+    const difference = started.difference ?? (opening.changeQuery ? tooOld : "");
+    // Otherwise the workers of two releases would undo each other's change whenever they reconnect.
+    opening.changeQuery = false;
+    if (!difference || this.differences.has(difference)) return;
+    this.differences.add(difference);
+    console.warn(`tidemark: a worker in ${opening.boundary}: ${difference}`);
   }
 }

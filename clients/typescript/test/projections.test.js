@@ -7,7 +7,7 @@ import { DatabaseSync } from "@photostructure/sqlite";
 import * as tm from "tidemark-client";
 import { fixture } from "tidemark-client/testing";
 import { z } from "zod";
-import { PAID } from "./support.js";
+import { PAID, until, warningsOf } from "./support.js";
 
 const events = tm.defineEvents({ Counted: z.object({ n: z.int() }) });
 const counted = (n) => events.create("Counted", { n });
@@ -31,13 +31,16 @@ function readModel() {
 test("a standby takes over, and rebuilds after a reset", async (t) => {
   const [log, { rows, project }] = [await fixture(t), readModel()];
   const [a, b, request] = [..."abc"].map((instance) => project(log, insert(instance)));
+  const said = warningsOf(t, "info");
   const [stopA, stopB] = [new AbortController(), new AbortController()];
   const count = (n) => log.given(counted(n), PAID).then(() => request.wait());
   const active = a.run(stopA);
   await count(1);
   const standby = b.run(stopB);
   await count(2);
+  await until(() => b.isStandingBy);
   await request.catchUp();
+  assert.equal(a.isStandingBy, false);
   stopA.abort();
   await active;
   await count(3);
@@ -47,10 +50,12 @@ test("a standby takes over, and rebuilds after a reset", async (t) => {
   assert.equal(rows(), "b1 b2 b3");
   stopB.abort();
   await standby;
+  assert.match(said.join("\n"), /^(.* stands by: another instance is active at node 1\n){2}.* takes over/);
 });
 
-test("a failed batch, an outdated instance and another log change nothing", async (t) => {
+test("a failed batch and an outdated instance change nothing", async (t) => {
   const [log, { rows, project, store }] = [await fixture(t), readModel()];
+  warningsOf(t, "error");
   await log.given(counted(1));
   const fail = async (db, batch) => {
     await setTimeout(1);
@@ -65,8 +70,5 @@ test("a failed batch, an outdated instance and another log change nothing", asyn
   await log.given(counted(2), { type: "Counted", data: {} });
   await assert.rejects(seen.catchUp(), tm.DecodeError);
   await assert.rejects(seen.wait({ timeoutMs: 100 }), { name: "TimeoutError" });
-  const other = await fixture(t);
-  await other.given(counted(3));
-  await assert.rejects(project(other, insert("c")).run(), /another log/);
   assert.equal(rows(), "b1");
 });

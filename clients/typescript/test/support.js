@@ -56,3 +56,10 @@ export function numbered(count) {
 export function numbers(events) {
   return events.map((event) => event.json().n);
 }
+
+/** What the client logs at this level during the test. */
+export function warningsOf(t, level = "warn") {
+  const lines = [];
+  t.mock.method(console, level, (line) => lines.push(line));
+  return lines;
+}

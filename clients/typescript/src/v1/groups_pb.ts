@@ -18,7 +18,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/groups.proto.
  */
 export const file_tidemark_v1_groups: GenFile = /*@__PURE__*/
-  fileDesc("Chh0aWRlbWFyay92MS9ncm91cHMucHJvdG8SC3RpZGVtYXJrLnYxItQBCg9Hcm91cERlZmluaXRpb24SDAoEbmFtZRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5EhYKDmFja190aW1lb3V0X21zGAMgASgEEhQKDG1heF9hdHRlbXB0cxgEIAEoDRIbChNzaG9ydGVzdF9iYWNrb2ZmX21zGAUgASgEEhoKEmxvbmdlc3RfYmFja29mZl9tcxgGIAEoBBIVCg1tYXhfaW5fZmxpZ2h0GAcgASgNEhIKCm9yZGVyZWRfYnkYCCABKAkimAEKEkNyZWF0ZUdyb3VwUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIwCgpkZWZpbml0aW9uGAIgASgLMhwudGlkZW1hcmsudjEuR3JvdXBEZWZpbml0aW9uEi0KDmFmdGVyX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SDwoHY29uZmlybRgEIAEoCCJoChNDcmVhdGVHcm91cFJlc3BvbnNlEiEKBWdyb3VwGAEgASgLMhIudGlkZW1hcmsudjEuR3JvdXASLgoHcmVtb3ZlcxgCIAEoCzIdLnRpZGVtYXJrLnYxLlJldGVudGlvblByZXZpZXcisgEKEkNoYW5nZUdyb3VwUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIMCgRuYW1lGAIgASgJEhYKDmFja190aW1lb3V0X21zGAMgASgEEhQKDG1heF9hdHRlbXB0cxgEIAEoDRIbChNzaG9ydGVzdF9iYWNrb2ZmX21zGAUgASgEEhoKEmxvbmdlc3RfYmFja29mZl9tcxgGIAEoBBIVCg1tYXhfaW5fZmxpZ2h0GAcgASgNIjgKE0NoYW5nZUdyb3VwUmVzcG9uc2USIQoFZ3JvdXAYASABKAsyEi50aWRlbWFyay52MS5Hcm91cCKOAQoSUmV3aW5kR3JvdXBSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEgwKBG5hbWUYAiABKAkSLQoOYWZ0ZXJfcG9zaXRpb24YAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIpCgVzaW5jZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiOAoTUmV3aW5kR3JvdXBSZXNwb25zZRIhCgVncm91cBgBIAEoCzISLnRpZGVtYXJrLnYxLkdyb3VwIkUKEkRlbGV0ZUdyb3VwUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIMCgRuYW1lGAIgASgJEg8KB2NvbmZpcm0YAyABKAgiRQoTRGVsZXRlR3JvdXBSZXNwb25zZRIuCgdyZW1vdmVzGAEgASgLMh0udGlkZW1hcmsudjEuUmV0ZW50aW9uUHJldmlldyJkCg9HZXRHcm91cFJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSDAoEbmFtZRgCIAEoCRIxCgtjb25zaXN0ZW5jeRgDIAEoCzIcLnRpZGVtYXJrLnYxLlJlYWRDb25zaXN0ZW5jeSI1ChBHZXRHcm91cFJlc3BvbnNlEiEKBWdyb3VwGAEgASgLMhIudGlkZW1hcmsudjEuR3JvdXAiqAEKEUxpc3RHcm91cHNSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEhEKCWZyb21fbmFtZRgCIAEoCRINCgVjb3VudBgDIAEoDRIxCgtjb25zaXN0ZW5jeRgEIAEoCzIcLnRpZGVtYXJrLnYxLlJlYWRDb25zaXN0ZW5jeRIVCg1uYW1lX2NvbnRhaW5zGAUgASgJEhUKDWZyb21fYm91bmRhcnkYBiABKAkiYgoSTGlzdEdyb3Vwc1Jlc3BvbnNlEiIKBmdyb3VwcxgBIAMoCzISLnRpZGVtYXJrLnYxLkdyb3VwEhEKCW5leHRfbmFtZRgCIAEoCRIVCg1uZXh0X2JvdW5kYXJ5GAMgASgJIpQDCgVHcm91cBIwCgpkZWZpbml0aW9uGAEgASgLMhwudGlkZW1hcmsudjEuR3JvdXBEZWZpbml0aW9uEg0KBWVwb2NoGAIgASgEEi4KCmNyZWF0ZWRfYXQYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiQKBWZsb29yGAQgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SDwoHYmFja2xvZxgFIAEoBBIRCglpbl9mbGlnaHQYBiABKAQSEAoIcmV0cnlpbmcYByABKAQSDgoGcGFya2VkGAggASgEEhsKE29sZGVzdF91bnNldHRsZWRfbXMYCSABKAQSEQoJZGVsaXZlcmVkGAogASgEEhMKC3JlZGVsaXZlcmVkGAsgASgEEigKCWNvbnN1bWVycxgMIAMoCzIVLnRpZGVtYXJrLnYxLkNvbnN1bWVyEhMKC2luY2FybmF0aW9uGA0gASgEEhgKEGJhY2tsb2dfaXNfZXhhY3QYDiABKAgSEAoIYm91bmRhcnkYDyABKAkiPAoIQ29uc3VtZXISDAoEbmFtZRgBIAEoCRIPCgdub2RlX2lkGAIgASgEEhEKCWluX2ZsaWdodBgDIAEoBCKkAQoRTGlzdFBhcmtlZFJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSDQoFZ3JvdXAYAiABKAkSLAoNZnJvbV9wb3NpdGlvbhgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEg0KBWNvdW50GAQgASgNEjEKC2NvbnNpc3RlbmN5GAUgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5ImwKEkxpc3RQYXJrZWRSZXNwb25zZRIoCgZldmVudHMYASADKAsyGC50aWRlbWFyay52MS5QYXJrZWRFdmVudBIsCg1uZXh0X3Bvc2l0aW9uGAIgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iqgEKC1BhcmtlZEV2ZW50EiEKBWV2ZW50GAEgASgLMhIudGlkZW1hcmsudjEuRXZlbnQSJwoIcG9zaXRpb24YAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIQCghhdHRlbXB0cxgDIAEoDRIOCgZyZWFzb24YBCABKAkSLQoJcGFya2VkX2F0GAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKBAQoTUmVwbGF5UGFya2VkUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRINCgVncm91cBgCIAEoCRIkCgVmaXJzdBgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEiMKBGxhc3QYBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbiJWChRSZXBsYXlQYXJrZWRSZXNwb25zZRIQCghyZXBsYXllZBgBIAEoBBIsCg1uZXh0X3Bvc2l0aW9uGAIgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24ikQEKElB1cmdlUGFya2VkUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRINCgVncm91cBgCIAEoCRIkCgVmaXJzdBgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEiMKBGxhc3QYBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIPCgdjb25maXJtGAUgASgIIlUKE1B1cmdlUGFya2VkUmVzcG9uc2USDgoGcHVyZ2VkGAEgASgEEi4KB3JlbW92ZXMYAiABKAsyHS50aWRlbWFyay52MS5SZXRlbnRpb25QcmV2aWV3IoIBCg5Db25zdW1lUmVxdWVzdBIoCgRvcGVuGAEgASgLMhgudGlkZW1hcmsudjEuQ29uc3VtZU9wZW5IABIQCgZjcmVkaXQYAiABKA1IABIsCgZzZXR0bGUYAyABKAsyGi50aWRlbWFyay52MS5TZXR0bGVSZXF1ZXN0SABCBgoEaXRlbSKyAQoLQ29uc3VtZU9wZW4SEAoIYm91bmRhcnkYASABKAkSDQoFZ3JvdXAYAiABKAkSFQoNY29uc3VtZXJfbmFtZRgDIAEoCRIOCgZjcmVkaXQYBCABKA0SLAoGY3JlYXRlGAUgASgLMhwudGlkZW1hcmsudjEuR3JvdXBEZWZpbml0aW9uEi0KDmFmdGVyX3Bvc2l0aW9uGAYgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24ikwIKDVNldHRsZVJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoBBIsCgpkZWxpdmVyaWVzGAIgAygLMhgudGlkZW1hcmsudjEuRGVsaXZlcnlUYWcSHwoDYWNrGAMgASgLMhAudGlkZW1hcmsudjEuQWNrSAASIQoEbmFjaxgEIAEoCzIRLnRpZGVtYXJrLnYxLk5hY2tIABIlCgZleHRlbmQYBSABKAsyEy50aWRlbWFyay52MS5FeHRlbmRIABIhCgRwYXJrGAYgASgLMhEudGlkZW1hcmsudjEuUGFya0gAEicKB3JlbGVhc2UYByABKAsyFC50aWRlbWFyay52MS5SZWxlYXNlSABCCQoHdmVyZGljdCI0CgtEZWxpdmVyeVRhZxIUCgxkZWxpdmVyeV90YWcYASABKAwSDwoHYXR0ZW1wdBgCIAEoDSIFCgNBY2siOgoETmFjaxIVCghkZWxheV9tcxgBIAEoBEgAiAEBEg4KBnJlYXNvbhgCIAEoCUILCglfZGVsYXlfbXMiCAoGRXh0ZW5kIgkKB1JlbGVhc2UiFgoEUGFyaxIOCgZyZWFzb24YASABKAki3AEKD0NvbnN1bWVSZXNwb25zZRIuCgdzdGFydGVkGAEgASgLMhsudGlkZW1hcmsudjEuQ29uc3VtZVN0YXJ0ZWRIABItCgpkZWxpdmVyaWVzGAIgASgLMhcudGlkZW1hcmsudjEuRGVsaXZlcmllc0gAEi4KB3NldHRsZWQYAyABKAsyGy50aWRlbWFyay52MS5TZXR0bGVSZXNwb25zZUgAEjIKCWhlYXJ0YmVhdBgEIAEoCzIdLnRpZGVtYXJrLnYxLkNvbnN1bWVIZWFydGJlYXRIAEIGCgRpdGVtIkQKDkNvbnN1bWVTdGFydGVkEg8KB25vZGVfaWQYASABKAQSIQoFZ3JvdXAYAiABKAsyEi50aWRlbWFyay52MS5Hcm91cCI3CgpEZWxpdmVyaWVzEikKCmRlbGl2ZXJpZXMYASADKAsyFS50aWRlbWFyay52MS5EZWxpdmVyeSJUCghEZWxpdmVyeRIhCgVldmVudBgBIAEoCzISLnRpZGVtYXJrLnYxLkV2ZW50EhQKDGRlbGl2ZXJ5X3RhZxgCIAEoDBIPCgdhdHRlbXB0GAMgASgNIlAKDlNldHRsZVJlc3BvbnNlEhIKCnJlcXVlc3RfaWQYASABKAQSKgoHcmVzdWx0cxgCIAMoDjIZLnRpZGVtYXJrLnYxLlNldHRsZVJlc3VsdCISChBDb25zdW1lSGVhcnRiZWF0KtgBCgxTZXR0bGVSZXN1bHQSHQoZU0VUVExFX1JFU1VMVF9VTlNQRUNJRklFRBAAEhYKElNFVFRMRV9SRVNVTFRfRE9ORRABEhgKFFNFVFRMRV9SRVNVTFRfUEFSS0VEEAISFwoTU0VUVExFX1JFU1VMVF9TVEFMRRADEh0KGVNFVFRMRV9SRVNVTFRfVU5LTk9XTl9UQUcQBBIcChhTRVRUTEVfUkVTVUxUX0dST1VQX0dPTkUQBRIhCh1TRVRUTEVfUkVTVUxUX1VOS05PV05fT1VUQ09NRRAGMqgGCgZHcm91cHMSUAoLQ3JlYXRlR3JvdXASHy50aWRlbWFyay52MS5DcmVhdGVHcm91cFJlcXVlc3QaIC50aWRlbWFyay52MS5DcmVhdGVHcm91cFJlc3BvbnNlElAKC0RlbGV0ZUdyb3VwEh8udGlkZW1hcmsudjEuRGVsZXRlR3JvdXBSZXF1ZXN0GiAudGlkZW1hcmsudjEuRGVsZXRlR3JvdXBSZXNwb25zZRJHCghHZXRHcm91cBIcLnRpZGVtYXJrLnYxLkdldEdyb3VwUmVxdWVzdBodLnRpZGVtYXJrLnYxLkdldEdyb3VwUmVzcG9uc2USTQoKTGlzdEdyb3VwcxIeLnRpZGVtYXJrLnYxLkxpc3RHcm91cHNSZXF1ZXN0Gh8udGlkZW1hcmsudjEuTGlzdEdyb3Vwc1Jlc3BvbnNlEk0KCkxpc3RQYXJrZWQSHi50aWRlbWFyay52MS5MaXN0UGFya2VkUmVxdWVzdBofLnRpZGVtYXJrLnYxLkxpc3RQYXJrZWRSZXNwb25zZRJTCgxSZXBsYXlQYXJrZWQSIC50aWRlbWFyay52MS5SZXBsYXlQYXJrZWRSZXF1ZXN0GiEudGlkZW1hcmsudjEuUmVwbGF5UGFya2VkUmVzcG9uc2USUAoLUHVyZ2VQYXJrZWQSHy50aWRlbWFyay52MS5QdXJnZVBhcmtlZFJlcXVlc3QaIC50aWRlbWFyay52MS5QdXJnZVBhcmtlZFJlc3BvbnNlEkgKB0NvbnN1bWUSGy50aWRlbWFyay52MS5Db25zdW1lUmVxdWVzdBocLnRpZGVtYXJrLnYxLkNvbnN1bWVSZXNwb25zZSgBMAESUAoLQ2hhbmdlR3JvdXASHy50aWRlbWFyay52MS5DaGFuZ2VHcm91cFJlcXVlc3QaIC50aWRlbWFyay52MS5DaGFuZ2VHcm91cFJlc3BvbnNlElAKC1Jld2luZEdyb3VwEh8udGlkZW1hcmsudjEuUmV3aW5kR3JvdXBSZXF1ZXN0GiAudGlkZW1hcmsudjEuUmV3aW5kR3JvdXBSZXNwb25zZWIGcHJvdG8z", [file_google_protobuf_timestamp, file_tidemark_v1_boundaries, file_tidemark_v1_event_store, file_tidemark_v1_types]);
+  fileDesc("Chh0aWRlbWFyay92MS9ncm91cHMucHJvdG8SC3RpZGVtYXJrLnYxItQBCg9Hcm91cERlZmluaXRpb24SDAoEbmFtZRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5EhYKDmFja190aW1lb3V0X21zGAMgASgEEhQKDG1heF9hdHRlbXB0cxgEIAEoDRIbChNzaG9ydGVzdF9iYWNrb2ZmX21zGAUgASgEEhoKEmxvbmdlc3RfYmFja29mZl9tcxgGIAEoBBIVCg1tYXhfaW5fZmxpZ2h0GAcgASgNEhIKCm9yZGVyZWRfYnkYCCABKAkimAEKEkNyZWF0ZUdyb3VwUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIwCgpkZWZpbml0aW9uGAIgASgLMhwudGlkZW1hcmsudjEuR3JvdXBEZWZpbml0aW9uEi0KDmFmdGVyX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SDwoHY29uZmlybRgEIAEoCCJoChNDcmVhdGVHcm91cFJlc3BvbnNlEiEKBWdyb3VwGAEgASgLMhIudGlkZW1hcmsudjEuR3JvdXASLgoHcmVtb3ZlcxgCIAEoCzIdLnRpZGVtYXJrLnYxLlJldGVudGlvblByZXZpZXcisgEKEkNoYW5nZUdyb3VwUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIMCgRuYW1lGAIgASgJEhYKDmFja190aW1lb3V0X21zGAMgASgEEhQKDG1heF9hdHRlbXB0cxgEIAEoDRIbChNzaG9ydGVzdF9iYWNrb2ZmX21zGAUgASgEEhoKEmxvbmdlc3RfYmFja29mZl9tcxgGIAEoBBIVCg1tYXhfaW5fZmxpZ2h0GAcgASgNIjgKE0NoYW5nZUdyb3VwUmVzcG9uc2USIQoFZ3JvdXAYASABKAsyEi50aWRlbWFyay52MS5Hcm91cCKOAQoSUmV3aW5kR3JvdXBSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEgwKBG5hbWUYAiABKAkSLQoOYWZ0ZXJfcG9zaXRpb24YAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIpCgVzaW5jZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiOAoTUmV3aW5kR3JvdXBSZXNwb25zZRIhCgVncm91cBgBIAEoCzISLnRpZGVtYXJrLnYxLkdyb3VwIm0KF0NoYW5nZUdyb3VwUXVlcnlSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEgwKBG5hbWUYAiABKAkSIQoFcXVlcnkYAyABKAsyEi50aWRlbWFyay52MS5RdWVyeRIPCgdjb25maXJtGAQgASgIInAKGENoYW5nZUdyb3VwUXVlcnlSZXNwb25zZRIhCgVncm91cBgBIAEoCzISLnRpZGVtYXJrLnYxLkdyb3VwEg8KB2Ryb3BwZWQYAiABKAQSDgoGcGFzc2VkGAMgASgEEhAKCGlzX2V4YWN0GAQgASgIInQKElNraXBCYWNrbG9nUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIMCgRuYW1lGAIgASgJEi0KDnVudGlsX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SDwoHY29uZmlybRgEIAEoCCK6AQoTU2tpcEJhY2tsb2dSZXNwb25zZRIhCgVncm91cBgBIAEoCzISLnRpZGVtYXJrLnYxLkdyb3VwEg8KB3NraXBwZWQYAiABKAQSEAoIaXNfZXhhY3QYAyABKAgSLQoOdW50aWxfcG9zaXRpb24YBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIuCgdyZW1vdmVzGAUgASgLMh0udGlkZW1hcmsudjEuUmV0ZW50aW9uUHJldmlldyJFChJEZWxldGVHcm91cFJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdjb25maXJtGAMgASgIIkUKE0RlbGV0ZUdyb3VwUmVzcG9uc2USLgoHcmVtb3ZlcxgBIAEoCzIdLnRpZGVtYXJrLnYxLlJldGVudGlvblByZXZpZXciZAoPR2V0R3JvdXBSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEgwKBG5hbWUYAiABKAkSMQoLY29uc2lzdGVuY3kYAyABKAsyHC50aWRlbWFyay52MS5SZWFkQ29uc2lzdGVuY3kiNQoQR2V0R3JvdXBSZXNwb25zZRIhCgVncm91cBgBIAEoCzISLnRpZGVtYXJrLnYxLkdyb3VwIqgBChFMaXN0R3JvdXBzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIRCglmcm9tX25hbWUYAiABKAkSDQoFY291bnQYAyABKA0SMQoLY29uc2lzdGVuY3kYBCABKAsyHC50aWRlbWFyay52MS5SZWFkQ29uc2lzdGVuY3kSFQoNbmFtZV9jb250YWlucxgFIAEoCRIVCg1mcm9tX2JvdW5kYXJ5GAYgASgJImIKEkxpc3RHcm91cHNSZXNwb25zZRIiCgZncm91cHMYASADKAsyEi50aWRlbWFyay52MS5Hcm91cBIRCgluZXh0X25hbWUYAiABKAkSFQoNbmV4dF9ib3VuZGFyeRgDIAEoCSKUAwoFR3JvdXASMAoKZGVmaW5pdGlvbhgBIAEoCzIcLnRpZGVtYXJrLnYxLkdyb3VwRGVmaW5pdGlvbhINCgVlcG9jaBgCIAEoBBIuCgpjcmVhdGVkX2F0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIkCgVmbG9vchgEIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEg8KB2JhY2tsb2cYBSABKAQSEQoJaW5fZmxpZ2h0GAYgASgEEhAKCHJldHJ5aW5nGAcgASgEEg4KBnBhcmtlZBgIIAEoBBIbChNvbGRlc3RfdW5zZXR0bGVkX21zGAkgASgEEhEKCWRlbGl2ZXJlZBgKIAEoBBITCgtyZWRlbGl2ZXJlZBgLIAEoBBIoCgljb25zdW1lcnMYDCADKAsyFS50aWRlbWFyay52MS5Db25zdW1lchITCgtpbmNhcm5hdGlvbhgNIAEoBBIYChBiYWNrbG9nX2lzX2V4YWN0GA4gASgIEhAKCGJvdW5kYXJ5GA8gASgJIlAKCENvbnN1bWVyEgwKBG5hbWUYASABKAkSDwoHbm9kZV9pZBgCIAEoBBIRCglpbl9mbGlnaHQYAyABKAQSEgoKZGlmZmVyZW5jZRgEIAEoCSKkAQoRTGlzdFBhcmtlZFJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSDQoFZ3JvdXAYAiABKAkSLAoNZnJvbV9wb3NpdGlvbhgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEg0KBWNvdW50GAQgASgNEjEKC2NvbnNpc3RlbmN5GAUgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5ImwKEkxpc3RQYXJrZWRSZXNwb25zZRIoCgZldmVudHMYASADKAsyGC50aWRlbWFyay52MS5QYXJrZWRFdmVudBIsCg1uZXh0X3Bvc2l0aW9uGAIgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iqgEKC1BhcmtlZEV2ZW50EiEKBWV2ZW50GAEgASgLMhIudGlkZW1hcmsudjEuRXZlbnQSJwoIcG9zaXRpb24YAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIQCghhdHRlbXB0cxgDIAEoDRIOCgZyZWFzb24YBCABKAkSLQoJcGFya2VkX2F0GAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKBAQoTUmVwbGF5UGFya2VkUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRINCgVncm91cBgCIAEoCRIkCgVmaXJzdBgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEiMKBGxhc3QYBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbiJWChRSZXBsYXlQYXJrZWRSZXNwb25zZRIQCghyZXBsYXllZBgBIAEoBBIsCg1uZXh0X3Bvc2l0aW9uGAIgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24ikQEKElB1cmdlUGFya2VkUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRINCgVncm91cBgCIAEoCRIkCgVmaXJzdBgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEiMKBGxhc3QYBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIPCgdjb25maXJtGAUgASgIIlUKE1B1cmdlUGFya2VkUmVzcG9uc2USDgoGcHVyZ2VkGAEgASgEEi4KB3JlbW92ZXMYAiABKAsyHS50aWRlbWFyay52MS5SZXRlbnRpb25QcmV2aWV3IoIBCg5Db25zdW1lUmVxdWVzdBIoCgRvcGVuGAEgASgLMhgudGlkZW1hcmsudjEuQ29uc3VtZU9wZW5IABIQCgZjcmVkaXQYAiABKA1IABIsCgZzZXR0bGUYAyABKAsyGi50aWRlbWFyay52MS5TZXR0bGVSZXF1ZXN0SABCBgoEaXRlbSLIAQoLQ29uc3VtZU9wZW4SEAoIYm91bmRhcnkYASABKAkSDQoFZ3JvdXAYAiABKAkSFQoNY29uc3VtZXJfbmFtZRgDIAEoCRIOCgZjcmVkaXQYBCABKA0SLAoGY3JlYXRlGAUgASgLMhwudGlkZW1hcmsudjEuR3JvdXBEZWZpbml0aW9uEi0KDmFmdGVyX3Bvc2l0aW9uGAYgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SFAoMY2hhbmdlX3F1ZXJ5GAcgASgIIpMCCg1TZXR0bGVSZXF1ZXN0EhIKCnJlcXVlc3RfaWQYASABKAQSLAoKZGVsaXZlcmllcxgCIAMoCzIYLnRpZGVtYXJrLnYxLkRlbGl2ZXJ5VGFnEh8KA2FjaxgDIAEoCzIQLnRpZGVtYXJrLnYxLkFja0gAEiEKBG5hY2sYBCABKAsyES50aWRlbWFyay52MS5OYWNrSAASJQoGZXh0ZW5kGAUgASgLMhMudGlkZW1hcmsudjEuRXh0ZW5kSAASIQoEcGFyaxgGIAEoCzIRLnRpZGVtYXJrLnYxLlBhcmtIABInCgdyZWxlYXNlGAcgASgLMhQudGlkZW1hcmsudjEuUmVsZWFzZUgAQgkKB3ZlcmRpY3QiNAoLRGVsaXZlcnlUYWcSFAoMZGVsaXZlcnlfdGFnGAEgASgMEg8KB2F0dGVtcHQYAiABKA0iBQoDQWNrIjoKBE5hY2sSFQoIZGVsYXlfbXMYASABKARIAIgBARIOCgZyZWFzb24YAiABKAlCCwoJX2RlbGF5X21zIggKBkV4dGVuZCIJCgdSZWxlYXNlIhYKBFBhcmsSDgoGcmVhc29uGAEgASgJItwBCg9Db25zdW1lUmVzcG9uc2USLgoHc3RhcnRlZBgBIAEoCzIbLnRpZGVtYXJrLnYxLkNvbnN1bWVTdGFydGVkSAASLQoKZGVsaXZlcmllcxgCIAEoCzIXLnRpZGVtYXJrLnYxLkRlbGl2ZXJpZXNIABIuCgdzZXR0bGVkGAMgASgLMhsudGlkZW1hcmsudjEuU2V0dGxlUmVzcG9uc2VIABIyCgloZWFydGJlYXQYBCABKAsyHS50aWRlbWFyay52MS5Db25zdW1lSGVhcnRiZWF0SABCBgoEaXRlbSJsCg5Db25zdW1lU3RhcnRlZBIPCgdub2RlX2lkGAEgASgEEiEKBWdyb3VwGAIgASgLMhIudGlkZW1hcmsudjEuR3JvdXASFwoKZGlmZmVyZW5jZRgDIAEoCUgAiAEBQg0KC19kaWZmZXJlbmNlIjcKCkRlbGl2ZXJpZXMSKQoKZGVsaXZlcmllcxgBIAMoCzIVLnRpZGVtYXJrLnYxLkRlbGl2ZXJ5IlQKCERlbGl2ZXJ5EiEKBWV2ZW50GAEgASgLMhIudGlkZW1hcmsudjEuRXZlbnQSFAoMZGVsaXZlcnlfdGFnGAIgASgMEg8KB2F0dGVtcHQYAyABKA0iUAoOU2V0dGxlUmVzcG9uc2USEgoKcmVxdWVzdF9pZBgBIAEoBBIqCgdyZXN1bHRzGAIgAygOMhkudGlkZW1hcmsudjEuU2V0dGxlUmVzdWx0IhIKEENvbnN1bWVIZWFydGJlYXQq2AEKDFNldHRsZVJlc3VsdBIdChlTRVRUTEVfUkVTVUxUX1VOU1BFQ0lGSUVEEAASFgoSU0VUVExFX1JFU1VMVF9ET05FEAESGAoUU0VUVExFX1JFU1VMVF9QQVJLRUQQAhIXChNTRVRUTEVfUkVTVUxUX1NUQUxFEAMSHQoZU0VUVExFX1JFU1VMVF9VTktOT1dOX1RBRxAEEhwKGFNFVFRMRV9SRVNVTFRfR1JPVVBfR09ORRAFEiEKHVNFVFRMRV9SRVNVTFRfVU5LTk9XTl9PVVRDT01FEAYy2wcKBkdyb3VwcxJQCgtDcmVhdGVHcm91cBIfLnRpZGVtYXJrLnYxLkNyZWF0ZUdyb3VwUmVxdWVzdBogLnRpZGVtYXJrLnYxLkNyZWF0ZUdyb3VwUmVzcG9uc2USUAoLRGVsZXRlR3JvdXASHy50aWRlbWFyay52MS5EZWxldGVHcm91cFJlcXVlc3QaIC50aWRlbWFyay52MS5EZWxldGVHcm91cFJlc3BvbnNlEkcKCEdldEdyb3VwEhwudGlkZW1hcmsudjEuR2V0R3JvdXBSZXF1ZXN0Gh0udGlkZW1hcmsudjEuR2V0R3JvdXBSZXNwb25zZRJNCgpMaXN0R3JvdXBzEh4udGlkZW1hcmsudjEuTGlzdEdyb3Vwc1JlcXVlc3QaHy50aWRlbWFyay52MS5MaXN0R3JvdXBzUmVzcG9uc2USTQoKTGlzdFBhcmtlZBIeLnRpZGVtYXJrLnYxLkxpc3RQYXJrZWRSZXF1ZXN0Gh8udGlkZW1hcmsudjEuTGlzdFBhcmtlZFJlc3BvbnNlElMKDFJlcGxheVBhcmtlZBIgLnRpZGVtYXJrLnYxLlJlcGxheVBhcmtlZFJlcXVlc3QaIS50aWRlbWFyay52MS5SZXBsYXlQYXJrZWRSZXNwb25zZRJQCgtQdXJnZVBhcmtlZBIfLnRpZGVtYXJrLnYxLlB1cmdlUGFya2VkUmVxdWVzdBogLnRpZGVtYXJrLnYxLlB1cmdlUGFya2VkUmVzcG9uc2USSAoHQ29uc3VtZRIbLnRpZGVtYXJrLnYxLkNvbnN1bWVSZXF1ZXN0GhwudGlkZW1hcmsudjEuQ29uc3VtZVJlc3BvbnNlKAEwARJQCgtDaGFuZ2VHcm91cBIfLnRpZGVtYXJrLnYxLkNoYW5nZUdyb3VwUmVxdWVzdBogLnRpZGVtYXJrLnYxLkNoYW5nZUdyb3VwUmVzcG9uc2USUAoLUmV3aW5kR3JvdXASHy50aWRlbWFyay52MS5SZXdpbmRHcm91cFJlcXVlc3QaIC50aWRlbWFyay52MS5SZXdpbmRHcm91cFJlc3BvbnNlEl8KEENoYW5nZUdyb3VwUXVlcnkSJC50aWRlbWFyay52MS5DaGFuZ2VHcm91cFF1ZXJ5UmVxdWVzdBolLnRpZGVtYXJrLnYxLkNoYW5nZUdyb3VwUXVlcnlSZXNwb25zZRJQCgtTa2lwQmFja2xvZxIfLnRpZGVtYXJrLnYxLlNraXBCYWNrbG9nUmVxdWVzdBogLnRpZGVtYXJrLnYxLlNraXBCYWNrbG9nUmVzcG9uc2ViBnByb3RvMw", [file_google_protobuf_timestamp, file_tidemark_v1_boundaries, file_tidemark_v1_event_store, file_tidemark_v1_types]);
 
 /**
  * @generated from message tidemark.v1.GroupDefinition
@@ -269,6 +269,160 @@ export const RewindGroupResponseSchema: GenMessage<RewindGroupResponse> = /*@__P
   messageDesc(file_tidemark_v1_groups, 6);
 
 /**
+ * @generated from message tidemark.v1.ChangeGroupQueryRequest
+ */
+export type ChangeGroupQueryRequest = Message<"tidemark.v1.ChangeGroupQueryRequest"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * Absent: every event.
+   *
+   * @generated from field: tidemark.v1.Query query = 3;
+   */
+  query?: Query | undefined;
+
+  /**
+   * Allows the change although it drops events of the backlog. Without it, such a request gets INVALID_REQUEST for this field,
+   * with their number, and changes nothing.
+   *
+   * @generated from field: bool confirm = 4;
+   */
+  confirm: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.ChangeGroupQueryRequest.
+ * Use `create(ChangeGroupQueryRequestSchema)` to create a new message.
+ */
+export const ChangeGroupQueryRequestSchema: GenMessage<ChangeGroupQueryRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_groups, 7);
+
+/**
+ * @generated from message tidemark.v1.ChangeGroupQueryResponse
+ */
+export type ChangeGroupQueryResponse = Message<"tidemark.v1.ChangeGroupQueryResponse"> & {
+  /**
+   * @generated from field: tidemark.v1.Group group = 1;
+   */
+  group?: Group | undefined;
+
+  /**
+   * Events of the backlog that the new query does not match. They are not delivered.
+   *
+   * @generated from field: uint64 dropped = 2;
+   */
+  dropped: bigint;
+
+  /**
+   * Events up to the floor that only the new query matches. Only a rewind delivers them.
+   *
+   * @generated from field: uint64 passed = 3;
+   */
+  passed: bigint;
+
+  /**
+   * False if counting would have taken more than one page of a read may. Both numbers are lower bounds then.
+   *
+   * @generated from field: bool is_exact = 4;
+   */
+  isExact: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.ChangeGroupQueryResponse.
+ * Use `create(ChangeGroupQueryResponseSchema)` to create a new message.
+ */
+export const ChangeGroupQueryResponseSchema: GenMessage<ChangeGroupQueryResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_groups, 8);
+
+/**
+ * @generated from message tidemark.v1.SkipBacklogRequest
+ */
+export type SkipBacklogRequest = Message<"tidemark.v1.SkipBacklogRequest"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * Inclusive. Absent: the newest visible event.
+   *
+   * @generated from field: tidemark.v1.Position until_position = 3;
+   */
+  untilPosition?: Position | undefined;
+
+  /**
+   * Without it, the response is a preview, and nothing changes.
+   *
+   * @generated from field: bool confirm = 4;
+   */
+  confirm: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.SkipBacklogRequest.
+ * Use `create(SkipBacklogRequestSchema)` to create a new message.
+ */
+export const SkipBacklogRequestSchema: GenMessage<SkipBacklogRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_groups, 9);
+
+/**
+ * @generated from message tidemark.v1.SkipBacklogResponse
+ */
+export type SkipBacklogResponse = Message<"tidemark.v1.SkipBacklogResponse"> & {
+  /**
+   * @generated from field: tidemark.v1.Group group = 1;
+   */
+  group?: Group | undefined;
+
+  /**
+   * The unsettled events up to `until_position`; a lower bound unless `is_exact`.
+   *
+   * @generated from field: uint64 skipped = 2;
+   */
+  skipped: bigint;
+
+  /**
+   * @generated from field: bool is_exact = 3;
+   */
+  isExact: boolean;
+
+  /**
+   * Send it with the confirmation to skip no more than the preview has counted.
+   *
+   * @generated from field: tidemark.v1.Position until_position = 4;
+   */
+  untilPosition?: Position | undefined;
+
+  /**
+   * Set if the request lets retention remove events.
+   *
+   * @generated from field: tidemark.v1.RetentionPreview removes = 5;
+   */
+  removes?: RetentionPreview | undefined;
+};
+
+/**
+ * Describes the message tidemark.v1.SkipBacklogResponse.
+ * Use `create(SkipBacklogResponseSchema)` to create a new message.
+ */
+export const SkipBacklogResponseSchema: GenMessage<SkipBacklogResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_groups, 10);
+
+/**
  * @generated from message tidemark.v1.DeleteGroupRequest
  */
 export type DeleteGroupRequest = Message<"tidemark.v1.DeleteGroupRequest"> & {
@@ -295,7 +449,7 @@ export type DeleteGroupRequest = Message<"tidemark.v1.DeleteGroupRequest"> & {
  * Use `create(DeleteGroupRequestSchema)` to create a new message.
  */
 export const DeleteGroupRequestSchema: GenMessage<DeleteGroupRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 7);
+  messageDesc(file_tidemark_v1_groups, 11);
 
 /**
  * @generated from message tidemark.v1.DeleteGroupResponse
@@ -314,7 +468,7 @@ export type DeleteGroupResponse = Message<"tidemark.v1.DeleteGroupResponse"> & {
  * Use `create(DeleteGroupResponseSchema)` to create a new message.
  */
 export const DeleteGroupResponseSchema: GenMessage<DeleteGroupResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 8);
+  messageDesc(file_tidemark_v1_groups, 12);
 
 /**
  * @generated from message tidemark.v1.GetGroupRequest
@@ -343,7 +497,7 @@ export type GetGroupRequest = Message<"tidemark.v1.GetGroupRequest"> & {
  * Use `create(GetGroupRequestSchema)` to create a new message.
  */
 export const GetGroupRequestSchema: GenMessage<GetGroupRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 9);
+  messageDesc(file_tidemark_v1_groups, 13);
 
 /**
  * @generated from message tidemark.v1.GetGroupResponse
@@ -360,7 +514,7 @@ export type GetGroupResponse = Message<"tidemark.v1.GetGroupResponse"> & {
  * Use `create(GetGroupResponseSchema)` to create a new message.
  */
 export const GetGroupResponseSchema: GenMessage<GetGroupResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 10);
+  messageDesc(file_tidemark_v1_groups, 14);
 
 /**
  * @generated from message tidemark.v1.ListGroupsRequest
@@ -415,7 +569,7 @@ export type ListGroupsRequest = Message<"tidemark.v1.ListGroupsRequest"> & {
  * Use `create(ListGroupsRequestSchema)` to create a new message.
  */
 export const ListGroupsRequestSchema: GenMessage<ListGroupsRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 11);
+  messageDesc(file_tidemark_v1_groups, 15);
 
 /**
  * @generated from message tidemark.v1.ListGroupsResponse
@@ -446,7 +600,7 @@ export type ListGroupsResponse = Message<"tidemark.v1.ListGroupsResponse"> & {
  * Use `create(ListGroupsResponseSchema)` to create a new message.
  */
 export const ListGroupsResponseSchema: GenMessage<ListGroupsResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 12);
+  messageDesc(file_tidemark_v1_groups, 16);
 
 /**
  * @generated from message tidemark.v1.Group
@@ -556,7 +710,7 @@ export type Group = Message<"tidemark.v1.Group"> & {
  * Use `create(GroupSchema)` to create a new message.
  */
 export const GroupSchema: GenMessage<Group> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 13);
+  messageDesc(file_tidemark_v1_groups, 17);
 
 /**
  * A connected consumer.
@@ -580,6 +734,13 @@ export type Consumer = Message<"tidemark.v1.Consumer"> & {
    * @generated from field: uint64 in_flight = 3;
    */
   inFlight: bigint;
+
+  /**
+   * As in `ConsumeStarted`.
+   *
+   * @generated from field: string difference = 4;
+   */
+  difference: string;
 };
 
 /**
@@ -587,7 +748,7 @@ export type Consumer = Message<"tidemark.v1.Consumer"> & {
  * Use `create(ConsumerSchema)` to create a new message.
  */
 export const ConsumerSchema: GenMessage<Consumer> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 14);
+  messageDesc(file_tidemark_v1_groups, 18);
 
 /**
  * @generated from message tidemark.v1.ListParkedRequest
@@ -628,7 +789,7 @@ export type ListParkedRequest = Message<"tidemark.v1.ListParkedRequest"> & {
  * Use `create(ListParkedRequestSchema)` to create a new message.
  */
 export const ListParkedRequestSchema: GenMessage<ListParkedRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 15);
+  messageDesc(file_tidemark_v1_groups, 19);
 
 /**
  * @generated from message tidemark.v1.ListParkedResponse
@@ -652,7 +813,7 @@ export type ListParkedResponse = Message<"tidemark.v1.ListParkedResponse"> & {
  * Use `create(ListParkedResponseSchema)` to create a new message.
  */
 export const ListParkedResponseSchema: GenMessage<ListParkedResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 16);
+  messageDesc(file_tidemark_v1_groups, 20);
 
 /**
  * @generated from message tidemark.v1.ParkedEvent
@@ -691,7 +852,7 @@ export type ParkedEvent = Message<"tidemark.v1.ParkedEvent"> & {
  * Use `create(ParkedEventSchema)` to create a new message.
  */
 export const ParkedEventSchema: GenMessage<ParkedEvent> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 17);
+  messageDesc(file_tidemark_v1_groups, 21);
 
 /**
  * @generated from message tidemark.v1.ReplayParkedRequest
@@ -725,7 +886,7 @@ export type ReplayParkedRequest = Message<"tidemark.v1.ReplayParkedRequest"> & {
  * Use `create(ReplayParkedRequestSchema)` to create a new message.
  */
 export const ReplayParkedRequestSchema: GenMessage<ReplayParkedRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 18);
+  messageDesc(file_tidemark_v1_groups, 22);
 
 /**
  * @generated from message tidemark.v1.ReplayParkedResponse
@@ -749,7 +910,7 @@ export type ReplayParkedResponse = Message<"tidemark.v1.ReplayParkedResponse"> &
  * Use `create(ReplayParkedResponseSchema)` to create a new message.
  */
 export const ReplayParkedResponseSchema: GenMessage<ReplayParkedResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 19);
+  messageDesc(file_tidemark_v1_groups, 23);
 
 /**
  * @generated from message tidemark.v1.PurgeParkedRequest
@@ -790,7 +951,7 @@ export type PurgeParkedRequest = Message<"tidemark.v1.PurgeParkedRequest"> & {
  * Use `create(PurgeParkedRequestSchema)` to create a new message.
  */
 export const PurgeParkedRequestSchema: GenMessage<PurgeParkedRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 20);
+  messageDesc(file_tidemark_v1_groups, 24);
 
 /**
  * @generated from message tidemark.v1.PurgeParkedResponse
@@ -814,7 +975,7 @@ export type PurgeParkedResponse = Message<"tidemark.v1.PurgeParkedResponse"> & {
  * Use `create(PurgeParkedResponseSchema)` to create a new message.
  */
 export const PurgeParkedResponseSchema: GenMessage<PurgeParkedResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 21);
+  messageDesc(file_tidemark_v1_groups, 25);
 
 /**
  * @generated from message tidemark.v1.ConsumeRequest
@@ -853,7 +1014,7 @@ export type ConsumeRequest = Message<"tidemark.v1.ConsumeRequest"> & {
  * Use `create(ConsumeRequestSchema)` to create a new message.
  */
 export const ConsumeRequestSchema: GenMessage<ConsumeRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 22);
+  messageDesc(file_tidemark_v1_groups, 26);
 
 /**
  * @generated from message tidemark.v1.ConsumeOpen
@@ -899,6 +1060,14 @@ export type ConsumeOpen = Message<"tidemark.v1.ConsumeOpen"> & {
    * @generated from field: tidemark.v1.Position after_position = 6;
    */
   afterPosition?: Position | undefined;
+
+  /**
+   * If the group has another query than `create`, first change it as ChangeGroupQuery does without `confirm`, and with its
+   * permission. Do not set it when you reconnect, or the consumers of two releases would undo each other's change.
+   *
+   * @generated from field: bool change_query = 7;
+   */
+  changeQuery: boolean;
 };
 
 /**
@@ -906,7 +1075,7 @@ export type ConsumeOpen = Message<"tidemark.v1.ConsumeOpen"> & {
  * Use `create(ConsumeOpenSchema)` to create a new message.
  */
 export const ConsumeOpenSchema: GenMessage<ConsumeOpen> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 23);
+  messageDesc(file_tidemark_v1_groups, 27);
 
 /**
  * Reports the result of one or more deliveries.
@@ -977,7 +1146,7 @@ export type SettleRequest = Message<"tidemark.v1.SettleRequest"> & {
  * Use `create(SettleRequestSchema)` to create a new message.
  */
 export const SettleRequestSchema: GenMessage<SettleRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 24);
+  messageDesc(file_tidemark_v1_groups, 28);
 
 /**
  * @generated from message tidemark.v1.DeliveryTag
@@ -1003,7 +1172,7 @@ export type DeliveryTag = Message<"tidemark.v1.DeliveryTag"> & {
  * Use `create(DeliveryTagSchema)` to create a new message.
  */
 export const DeliveryTagSchema: GenMessage<DeliveryTag> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 25);
+  messageDesc(file_tidemark_v1_groups, 29);
 
 /**
  * @generated from message tidemark.v1.Ack
@@ -1016,7 +1185,7 @@ export type Ack = Message<"tidemark.v1.Ack"> & {
  * Use `create(AckSchema)` to create a new message.
  */
 export const AckSchema: GenMessage<Ack> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 26);
+  messageDesc(file_tidemark_v1_groups, 30);
 
 /**
  * @generated from message tidemark.v1.Nack
@@ -1042,7 +1211,7 @@ export type Nack = Message<"tidemark.v1.Nack"> & {
  * Use `create(NackSchema)` to create a new message.
  */
 export const NackSchema: GenMessage<Nack> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 27);
+  messageDesc(file_tidemark_v1_groups, 31);
 
 /**
  * @generated from message tidemark.v1.Extend
@@ -1055,7 +1224,7 @@ export type Extend = Message<"tidemark.v1.Extend"> & {
  * Use `create(ExtendSchema)` to create a new message.
  */
 export const ExtendSchema: GenMessage<Extend> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 28);
+  messageDesc(file_tidemark_v1_groups, 32);
 
 /**
  * Releasing also sets the consumer's credit to 0. Unless the consumer gives new credit, the end of its stream releases
@@ -1071,7 +1240,7 @@ export type Release = Message<"tidemark.v1.Release"> & {
  * Use `create(ReleaseSchema)` to create a new message.
  */
 export const ReleaseSchema: GenMessage<Release> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 29);
+  messageDesc(file_tidemark_v1_groups, 33);
 
 /**
  * @generated from message tidemark.v1.Park
@@ -1088,7 +1257,7 @@ export type Park = Message<"tidemark.v1.Park"> & {
  * Use `create(ParkSchema)` to create a new message.
  */
 export const ParkSchema: GenMessage<Park> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 30);
+  messageDesc(file_tidemark_v1_groups, 34);
 
 /**
  * @generated from message tidemark.v1.ConsumeResponse
@@ -1135,7 +1304,7 @@ export type ConsumeResponse = Message<"tidemark.v1.ConsumeResponse"> & {
  * Use `create(ConsumeResponseSchema)` to create a new message.
  */
 export const ConsumeResponseSchema: GenMessage<ConsumeResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 31);
+  messageDesc(file_tidemark_v1_groups, 35);
 
 /**
  * @generated from message tidemark.v1.ConsumeStarted
@@ -1154,6 +1323,14 @@ export type ConsumeStarted = Message<"tidemark.v1.ConsumeStarted"> & {
    * @generated from field: tidemark.v1.Group group = 2;
    */
   group?: Group | undefined;
+
+  /**
+   * For people: how the group's query or `ordered_by` differs from `create`, or which events a change of the query has passed.
+   * Empty: in no way. Absent: the node runs an earlier release, which also ignores `change_query`.
+   *
+   * @generated from field: optional string difference = 3;
+   */
+  difference?: string | undefined;
 };
 
 /**
@@ -1161,7 +1338,7 @@ export type ConsumeStarted = Message<"tidemark.v1.ConsumeStarted"> & {
  * Use `create(ConsumeStartedSchema)` to create a new message.
  */
 export const ConsumeStartedSchema: GenMessage<ConsumeStarted> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 32);
+  messageDesc(file_tidemark_v1_groups, 36);
 
 /**
  * @generated from message tidemark.v1.Deliveries
@@ -1178,7 +1355,7 @@ export type Deliveries = Message<"tidemark.v1.Deliveries"> & {
  * Use `create(DeliveriesSchema)` to create a new message.
  */
 export const DeliveriesSchema: GenMessage<Deliveries> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 33);
+  messageDesc(file_tidemark_v1_groups, 37);
 
 /**
  * @generated from message tidemark.v1.Delivery
@@ -1207,7 +1384,7 @@ export type Delivery = Message<"tidemark.v1.Delivery"> & {
  * Use `create(DeliverySchema)` to create a new message.
  */
 export const DeliverySchema: GenMessage<Delivery> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 34);
+  messageDesc(file_tidemark_v1_groups, 38);
 
 /**
  * @generated from message tidemark.v1.SettleResponse
@@ -1231,7 +1408,7 @@ export type SettleResponse = Message<"tidemark.v1.SettleResponse"> & {
  * Use `create(SettleResponseSchema)` to create a new message.
  */
 export const SettleResponseSchema: GenMessage<SettleResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 35);
+  messageDesc(file_tidemark_v1_groups, 39);
 
 /**
  * @generated from message tidemark.v1.ConsumeHeartbeat
@@ -1244,7 +1421,7 @@ export type ConsumeHeartbeat = Message<"tidemark.v1.ConsumeHeartbeat"> & {
  * Use `create(ConsumeHeartbeatSchema)` to create a new message.
  */
 export const ConsumeHeartbeatSchema: GenMessage<ConsumeHeartbeat> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_groups, 36);
+  messageDesc(file_tidemark_v1_groups, 40);
 
 /**
  * @generated from enum tidemark.v1.SettleResult
@@ -1405,6 +1582,26 @@ export const Groups: GenService<{
     methodKind: "unary";
     input: typeof RewindGroupRequestSchema;
     output: typeof RewindGroupResponseSchema;
+  },
+  /**
+   * Changes the query for the events after a group's floor. What was settled stays settled. Consumers are disconnected, too.
+   *
+   * @generated from rpc tidemark.v1.Groups.ChangeGroupQuery
+   */
+  changeGroupQuery: {
+    methodKind: "unary";
+    input: typeof ChangeGroupQueryRequestSchema;
+    output: typeof ChangeGroupQueryResponseSchema;
+  },
+  /**
+   * Moves a group's floor forward, so that its backlog is never delivered. Parked events stay. Consumers are disconnected, too.
+   *
+   * @generated from rpc tidemark.v1.Groups.SkipBacklog
+   */
+  skipBacklog: {
+    methodKind: "unary";
+    input: typeof SkipBacklogRequestSchema;
+    output: typeof SkipBacklogResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_tidemark_v1_groups, 0);

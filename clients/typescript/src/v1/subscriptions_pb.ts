@@ -18,7 +18,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/subscriptions.proto.
  */
 export const file_tidemark_v1_subscriptions: GenFile = /*@__PURE__*/
-  fileDesc("Ch90aWRlbWFyay92MS9zdWJzY3JpcHRpb25zLnByb3RvEgt0aWRlbWFyay52MSL3AQofQ2F0Y2hVcFN1YnNjcmliZVRvRXZlbnRzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5Ei0KDmFmdGVyX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SFwoPc3Vic2NyaWJlcl9uYW1lGAQgASgJEjEKC2NvbnNpc3RlbmN5GAUgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5Eg4KBnJlc3VtZRgGIAEoCBIUCgxoZWFydGJlYXRfbXMYByABKA0i4wEKIENhdGNoVXBTdWJzY3JpYmVUb0V2ZW50c1Jlc3BvbnNlEjMKB3N0YXJ0ZWQYASABKAsyIC50aWRlbWFyay52MS5TdWJzY3JpcHRpb25TdGFydGVkSAASKQoGZXZlbnRzGAIgASgLMhcudGlkZW1hcmsudjEuRXZlbnRCYXRjaEgAEioKCWNhdWdodF91cBgDIAEoCzIVLnRpZGVtYXJrLnYxLkNhdWdodFVwSAASKwoJaGVhcnRiZWF0GAQgASgLMhYudGlkZW1hcmsudjEuSGVhcnRiZWF0SABCBgoEaXRlbSKPAQoTU3Vic2NyaXB0aW9uU3RhcnRlZBIPCgdub2RlX2lkGAEgASgEEi0KDmFmdGVyX3Bvc2l0aW9uGAIgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SDQoFZXBvY2gYAyABKAQSKQoKcmVtb3ZlZF90bxgEIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uIjAKCkV2ZW50QmF0Y2gSIgoGZXZlbnRzGAEgAygLMhIudGlkZW1hcmsudjEuRXZlbnQiRQoIQ2F1Z2h0VXASJwoIcG9zaXRpb24YASABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIQCghjbG9ja19tcxgCIAEoBCI0CglIZWFydGJlYXQSJwoIcG9zaXRpb24YASABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbiJrChVDb21taXRQb3NpdGlvblJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSFwoPc3Vic2NyaWJlcl9uYW1lGAIgASgJEicKCHBvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iQQoWQ29tbWl0UG9zaXRpb25SZXNwb25zZRInCghwb3NpdGlvbhgBIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uIoEBChVEZWxldGVQb3NpdGlvblJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSGQoPc3Vic2NyaWJlcl9uYW1lGAIgASgJSAASDwoFcmVsYXkYAyABKAhIABIQCgZzb3VyY2UYBCABKAlIABIPCgdjb25maXJtGAUgASgIQgcKBW93bmVyIkgKFkRlbGV0ZVBvc2l0aW9uUmVzcG9uc2USLgoHcmVtb3ZlcxgBIAEoCzIdLnRpZGVtYXJrLnYxLlJldGVudGlvblByZXZpZXcinAEKFVJld2luZFBvc2l0aW9uUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIXCg9zdWJzY3JpYmVyX25hbWUYAiABKAkSLQoOYWZ0ZXJfcG9zaXRpb24YAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIpCgVzaW5jZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiQQoWUmV3aW5kUG9zaXRpb25SZXNwb25zZRInCghwb3NpdGlvbhgBIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uIk8KGExpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRISCgpmcm9tX3Rva2VuGAIgASgMEg0KBWNvdW50GAMgASgNIpIBChlMaXN0U3Vic2NyaXB0aW9uc1Jlc3BvbnNlEjAKDXN1YnNjcmlwdGlvbnMYASADKAsyGS50aWRlbWFyay52MS5TdWJzY3JpcHRpb24SLwoKdW5hbnN3ZXJlZBgCIAMoCzIbLnRpZGVtYXJrLnYxLlVuYW5zd2VyZWROb2RlEhIKCm5leHRfdG9rZW4YAyABKAwiMgoOVW5hbnN3ZXJlZE5vZGUSDwoHbm9kZV9pZBgBIAEoBBIPCgdwcm9ibGVtGAIgASgJIpUDCgxTdWJzY3JpcHRpb24SEAoIYm91bmRhcnkYASABKAkSFwoPc3Vic2NyaWJlcl9uYW1lGAIgASgJEg8KB25vZGVfaWQYAyABKAQSLgoKc3RhcnRlZF9hdBgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDQoFZXBvY2gYBSABKAQSJwoIcG9zaXRpb24YBiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIxChJjb21taXR0ZWRfcG9zaXRpb24YByABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIwCgxjb21taXR0ZWRfYXQYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmxhZ19ldmVudHMYCSABKAQSDgoGbGFnX21zGAogASgEEhMKC2V2ZW50c19zZW50GAsgASgEEiEKBXF1ZXJ5GAwgASgLMhIudGlkZW1hcmsudjEuUXVlcnkSCgoCaWQYDSABKAQSFAoMbGFnX2lzX2V4YWN0GA4gASgIMv8DCg1TdWJzY3JpcHRpb25zEnkKGENhdGNoVXBTdWJzY3JpYmVUb0V2ZW50cxIsLnRpZGVtYXJrLnYxLkNhdGNoVXBTdWJzY3JpYmVUb0V2ZW50c1JlcXVlc3QaLS50aWRlbWFyay52MS5DYXRjaFVwU3Vic2NyaWJlVG9FdmVudHNSZXNwb25zZTABElkKDkNvbW1pdFBvc2l0aW9uEiIudGlkZW1hcmsudjEuQ29tbWl0UG9zaXRpb25SZXF1ZXN0GiMudGlkZW1hcmsudjEuQ29tbWl0UG9zaXRpb25SZXNwb25zZRJiChFMaXN0U3Vic2NyaXB0aW9ucxIlLnRpZGVtYXJrLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBomLnRpZGVtYXJrLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVzcG9uc2USWQoORGVsZXRlUG9zaXRpb24SIi50aWRlbWFyay52MS5EZWxldGVQb3NpdGlvblJlcXVlc3QaIy50aWRlbWFyay52MS5EZWxldGVQb3NpdGlvblJlc3BvbnNlElkKDlJld2luZFBvc2l0aW9uEiIudGlkZW1hcmsudjEuUmV3aW5kUG9zaXRpb25SZXF1ZXN0GiMudGlkZW1hcmsudjEuUmV3aW5kUG9zaXRpb25SZXNwb25zZWIGcHJvdG8z", [file_google_protobuf_timestamp, file_tidemark_v1_boundaries, file_tidemark_v1_event_store, file_tidemark_v1_types]);
+  fileDesc("Ch90aWRlbWFyay92MS9zdWJzY3JpcHRpb25zLnByb3RvEgt0aWRlbWFyay52MSKRAgofQ2F0Y2hVcFN1YnNjcmliZVRvRXZlbnRzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5Ei0KDmFmdGVyX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SFwoPc3Vic2NyaWJlcl9uYW1lGAQgASgJEjEKC2NvbnNpc3RlbmN5GAUgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5Eg4KBnJlc3VtZRgGIAEoCBIUCgxoZWFydGJlYXRfbXMYByABKA0SGAoQcmVwb3J0c19wb3NpdGlvbhgIIAEoCCLjAQogQ2F0Y2hVcFN1YnNjcmliZVRvRXZlbnRzUmVzcG9uc2USMwoHc3RhcnRlZBgBIAEoCzIgLnRpZGVtYXJrLnYxLlN1YnNjcmlwdGlvblN0YXJ0ZWRIABIpCgZldmVudHMYAiABKAsyFy50aWRlbWFyay52MS5FdmVudEJhdGNoSAASKgoJY2F1Z2h0X3VwGAMgASgLMhUudGlkZW1hcmsudjEuQ2F1Z2h0VXBIABIrCgloZWFydGJlYXQYBCABKAsyFi50aWRlbWFyay52MS5IZWFydGJlYXRIAEIGCgRpdGVtIo8BChNTdWJzY3JpcHRpb25TdGFydGVkEg8KB25vZGVfaWQYASABKAQSLQoOYWZ0ZXJfcG9zaXRpb24YAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhINCgVlcG9jaBgDIAEoBBIpCgpyZW1vdmVkX3RvGAQgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iVAoKRXZlbnRCYXRjaBIiCgZldmVudHMYASADKAsyEi50aWRlbWFyay52MS5FdmVudBIVCghoYXNfbW9yZRgCIAEoCEgAiAEBQgsKCV9oYXNfbW9yZSJFCghDYXVnaHRVcBInCghwb3NpdGlvbhgBIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEhAKCGNsb2NrX21zGAIgASgEIjQKCUhlYXJ0YmVhdBInCghwb3NpdGlvbhgBIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uIsMBChVDb21taXRQb3NpdGlvblJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSFwoPc3Vic2NyaWJlcl9uYW1lGAIgASgJEicKCHBvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SDgoGcmV3aW5kGAQgASgIEi8KB2ZhaWx1cmUYBSABKAsyHi50aWRlbWFyay52MS5TdWJzY3JpYmVyRmFpbHVyZRIVCg1oYXNfcmVjb3ZlcmVkGAYgASgIInwKEVN1YnNjcmliZXJGYWlsdXJlEg8KB21lc3NhZ2UYASABKAkSJwoIcG9zaXRpb24YAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhItCglmYWlsZWRfYXQYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIkEKFkNvbW1pdFBvc2l0aW9uUmVzcG9uc2USJwoIcG9zaXRpb24YASABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbiKBAQoVRGVsZXRlUG9zaXRpb25SZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEhkKD3N1YnNjcmliZXJfbmFtZRgCIAEoCUgAEg8KBXJlbGF5GAMgASgISAASEAoGc291cmNlGAQgASgJSAASDwoHY29uZmlybRgFIAEoCEIHCgVvd25lciJIChZEZWxldGVQb3NpdGlvblJlc3BvbnNlEi4KB3JlbW92ZXMYASABKAsyHS50aWRlbWFyay52MS5SZXRlbnRpb25QcmV2aWV3IpwBChVSZXdpbmRQb3NpdGlvblJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSFwoPc3Vic2NyaWJlcl9uYW1lGAIgASgJEi0KDmFmdGVyX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SKQoFc2luY2UYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIkEKFlJld2luZFBvc2l0aW9uUmVzcG9uc2USJwoIcG9zaXRpb24YASABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbiJPChhMaXN0U3Vic2NyaXB0aW9uc1JlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSEgoKZnJvbV90b2tlbhgCIAEoDBINCgVjb3VudBgDIAEoDSKSAQoZTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZRIwCg1zdWJzY3JpcHRpb25zGAEgAygLMhkudGlkZW1hcmsudjEuU3Vic2NyaXB0aW9uEi8KCnVuYW5zd2VyZWQYAiADKAsyGy50aWRlbWFyay52MS5VbmFuc3dlcmVkTm9kZRISCgpuZXh0X3Rva2VuGAMgASgMIjIKDlVuYW5zd2VyZWROb2RlEg8KB25vZGVfaWQYASABKAQSDwoHcHJvYmxlbRgCIAEoCSLGAwoMU3Vic2NyaXB0aW9uEhAKCGJvdW5kYXJ5GAEgASgJEhcKD3N1YnNjcmliZXJfbmFtZRgCIAEoCRIPCgdub2RlX2lkGAMgASgEEi4KCnN0YXJ0ZWRfYXQYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWVwb2NoGAUgASgEEicKCHBvc2l0aW9uGAYgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SMQoSY29tbWl0dGVkX3Bvc2l0aW9uGAcgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SMAoMY29tbWl0dGVkX2F0GAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBISCgpsYWdfZXZlbnRzGAkgASgEEg4KBmxhZ19tcxgKIAEoBBITCgtldmVudHNfc2VudBgLIAEoBBIhCgVxdWVyeRgMIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5EgoKAmlkGA0gASgEEhQKDGxhZ19pc19leGFjdBgOIAEoCBIvCgdmYWlsdXJlGA8gASgLMh4udGlkZW1hcmsudjEuU3Vic2NyaWJlckZhaWx1cmUy/wMKDVN1YnNjcmlwdGlvbnMSeQoYQ2F0Y2hVcFN1YnNjcmliZVRvRXZlbnRzEiwudGlkZW1hcmsudjEuQ2F0Y2hVcFN1YnNjcmliZVRvRXZlbnRzUmVxdWVzdBotLnRpZGVtYXJrLnYxLkNhdGNoVXBTdWJzY3JpYmVUb0V2ZW50c1Jlc3BvbnNlMAESWQoOQ29tbWl0UG9zaXRpb24SIi50aWRlbWFyay52MS5Db21taXRQb3NpdGlvblJlcXVlc3QaIy50aWRlbWFyay52MS5Db21taXRQb3NpdGlvblJlc3BvbnNlEmIKEUxpc3RTdWJzY3JpcHRpb25zEiUudGlkZW1hcmsudjEuTGlzdFN1YnNjcmlwdGlvbnNSZXF1ZXN0GiYudGlkZW1hcmsudjEuTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZRJZCg5EZWxldGVQb3NpdGlvbhIiLnRpZGVtYXJrLnYxLkRlbGV0ZVBvc2l0aW9uUmVxdWVzdBojLnRpZGVtYXJrLnYxLkRlbGV0ZVBvc2l0aW9uUmVzcG9uc2USWQoOUmV3aW5kUG9zaXRpb24SIi50aWRlbWFyay52MS5SZXdpbmRQb3NpdGlvblJlcXVlc3QaIy50aWRlbWFyay52MS5SZXdpbmRQb3NpdGlvblJlc3BvbnNlYgZwcm90bzM", [file_google_protobuf_timestamp, file_tidemark_v1_boundaries, file_tidemark_v1_event_store, file_tidemark_v1_types]);
 
 /**
  * @generated from message tidemark.v1.CatchUpSubscribeToEventsRequest
@@ -70,6 +70,13 @@ export type CatchUpSubscribeToEventsRequest = Message<"tidemark.v1.CatchUpSubscr
    * @generated from field: uint32 heartbeat_ms = 7;
    */
   heartbeatMs: number;
+
+  /**
+   * The subscriber commits its position every few seconds. Its lag then counts from that position, and not from what was sent.
+   *
+   * @generated from field: bool reports_position = 8;
+   */
+  reportsPosition: boolean;
 };
 
 /**
@@ -172,6 +179,14 @@ export type EventBatch = Message<"tidemark.v1.EventBatch"> & {
    * @generated from field: repeated tidemark.v1.Event events = 1;
    */
   events: Event[];
+
+  /**
+   * Only in a subscription. False: the batch ends with a whole save. True: its last save may go on in the next batch, and
+   * `CaughtUp` follows the last of these batches. Absent: the node runs an earlier release.
+   *
+   * @generated from field: optional bool has_more = 2;
+   */
+  hasMore?: boolean | undefined;
 };
 
 /**
@@ -248,6 +263,28 @@ export type CommitPositionRequest = Message<"tidemark.v1.CommitPositionRequest">
    * @generated from field: tidemark.v1.Position position = 3;
    */
   position?: Position | undefined;
+
+  /**
+   * Store the position even if it is earlier, as after the reset of a read model.
+   * This field and the next two are ignored until all members support them.
+   *
+   * @generated from field: bool rewind = 4;
+   */
+  rewind: boolean;
+
+  /**
+   * Replaces the stored failure. Absent: that one stays.
+   *
+   * @generated from field: tidemark.v1.SubscriberFailure failure = 5;
+   */
+  failure?: SubscriberFailure | undefined;
+
+  /**
+   * The subscriber works again: remove the stored failure.
+   *
+   * @generated from field: bool has_recovered = 6;
+   */
+  hasRecovered: boolean;
 };
 
 /**
@@ -256,6 +293,41 @@ export type CommitPositionRequest = Message<"tidemark.v1.CommitPositionRequest">
  */
 export const CommitPositionRequestSchema: GenMessage<CommitPositionRequest> = /*@__PURE__*/
   messageDesc(file_tidemark_v1_subscriptions, 6);
+
+/**
+ * Why a subscriber makes no progress.
+ *
+ * @generated from message tidemark.v1.SubscriberFailure
+ */
+export type SubscriberFailure = Message<"tidemark.v1.SubscriberFailure"> & {
+  /**
+   * The first 512 bytes are stored. An erasure in the boundary empties it.
+   *
+   * @generated from field: string message = 1;
+   */
+  message: string;
+
+  /**
+   * The event that could not be handled. Absent: no event is the cause.
+   *
+   * @generated from field: tidemark.v1.Position position = 2;
+   */
+  position?: Position | undefined;
+
+  /**
+   * Set by the node.
+   *
+   * @generated from field: google.protobuf.Timestamp failed_at = 3;
+   */
+  failedAt?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message tidemark.v1.SubscriberFailure.
+ * Use `create(SubscriberFailureSchema)` to create a new message.
+ */
+export const SubscriberFailureSchema: GenMessage<SubscriberFailure> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_subscriptions, 7);
 
 /**
  * @generated from message tidemark.v1.CommitPositionResponse
@@ -274,7 +346,7 @@ export type CommitPositionResponse = Message<"tidemark.v1.CommitPositionResponse
  * Use `create(CommitPositionResponseSchema)` to create a new message.
  */
 export const CommitPositionResponseSchema: GenMessage<CommitPositionResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_subscriptions, 7);
+  messageDesc(file_tidemark_v1_subscriptions, 8);
 
 /**
  * @generated from message tidemark.v1.DeletePositionRequest
@@ -326,7 +398,7 @@ export type DeletePositionRequest = Message<"tidemark.v1.DeletePositionRequest">
  * Use `create(DeletePositionRequestSchema)` to create a new message.
  */
 export const DeletePositionRequestSchema: GenMessage<DeletePositionRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_subscriptions, 8);
+  messageDesc(file_tidemark_v1_subscriptions, 9);
 
 /**
  * @generated from message tidemark.v1.DeletePositionResponse
@@ -345,7 +417,7 @@ export type DeletePositionResponse = Message<"tidemark.v1.DeletePositionResponse
  * Use `create(DeletePositionResponseSchema)` to create a new message.
  */
 export const DeletePositionResponseSchema: GenMessage<DeletePositionResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_subscriptions, 9);
+  messageDesc(file_tidemark_v1_subscriptions, 10);
 
 /**
  * @generated from message tidemark.v1.RewindPositionRequest
@@ -381,7 +453,7 @@ export type RewindPositionRequest = Message<"tidemark.v1.RewindPositionRequest">
  * Use `create(RewindPositionRequestSchema)` to create a new message.
  */
 export const RewindPositionRequestSchema: GenMessage<RewindPositionRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_subscriptions, 10);
+  messageDesc(file_tidemark_v1_subscriptions, 11);
 
 /**
  * @generated from message tidemark.v1.RewindPositionResponse
@@ -400,7 +472,7 @@ export type RewindPositionResponse = Message<"tidemark.v1.RewindPositionResponse
  * Use `create(RewindPositionResponseSchema)` to create a new message.
  */
 export const RewindPositionResponseSchema: GenMessage<RewindPositionResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_subscriptions, 11);
+  messageDesc(file_tidemark_v1_subscriptions, 12);
 
 /**
  * @generated from message tidemark.v1.ListSubscriptionsRequest
@@ -433,7 +505,7 @@ export type ListSubscriptionsRequest = Message<"tidemark.v1.ListSubscriptionsReq
  * Use `create(ListSubscriptionsRequestSchema)` to create a new message.
  */
 export const ListSubscriptionsRequestSchema: GenMessage<ListSubscriptionsRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_subscriptions, 12);
+  messageDesc(file_tidemark_v1_subscriptions, 13);
 
 /**
  * @generated from message tidemark.v1.ListSubscriptionsResponse
@@ -466,7 +538,7 @@ export type ListSubscriptionsResponse = Message<"tidemark.v1.ListSubscriptionsRe
  * Use `create(ListSubscriptionsResponseSchema)` to create a new message.
  */
 export const ListSubscriptionsResponseSchema: GenMessage<ListSubscriptionsResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_subscriptions, 13);
+  messageDesc(file_tidemark_v1_subscriptions, 14);
 
 /**
  * @generated from message tidemark.v1.UnansweredNode
@@ -488,7 +560,7 @@ export type UnansweredNode = Message<"tidemark.v1.UnansweredNode"> & {
  * Use `create(UnansweredNodeSchema)` to create a new message.
  */
 export const UnansweredNodeSchema: GenMessage<UnansweredNode> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_subscriptions, 14);
+  messageDesc(file_tidemark_v1_subscriptions, 15);
 
 /**
  * @generated from message tidemark.v1.Subscription
@@ -545,8 +617,8 @@ export type Subscription = Message<"tidemark.v1.Subscription"> & {
   committedAt?: Timestamp | undefined;
 
   /**
-   * The matching events after the subscriber's position; an upper bound unless `lag_is_exact`. A stored position has no
-   * filter, so all events count while nobody is connected.
+   * The matching events after `position`, or with `reports_position` after the stored one; an upper bound unless `lag_is_exact`.
+   * A stored position has no filter, so all events count while nobody is connected.
    *
    * @generated from field: uint64 lag_events = 9;
    */
@@ -586,6 +658,13 @@ export type Subscription = Message<"tidemark.v1.Subscription"> & {
    * @generated from field: bool lag_is_exact = 14;
    */
   lagIsExact: boolean;
+
+  /**
+   * What the subscriber has reported last, unless it has recovered since.
+   *
+   * @generated from field: tidemark.v1.SubscriberFailure failure = 15;
+   */
+  failure?: SubscriberFailure | undefined;
 };
 
 /**
@@ -593,7 +672,7 @@ export type Subscription = Message<"tidemark.v1.Subscription"> & {
  * Use `create(SubscriptionSchema)` to create a new message.
  */
 export const SubscriptionSchema: GenMessage<Subscription> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_subscriptions, 15);
+  messageDesc(file_tidemark_v1_subscriptions, 16);
 
 /**
  * Streams events as they happen, from any node.
@@ -613,7 +692,7 @@ export const Subscriptions: GenService<{
     output: typeof CatchUpSubscribeToEventsResponseSchema;
   },
   /**
-   * Stores a subscriber's position. An earlier position than the stored one changes nothing.
+   * Stores a subscriber's position. An earlier position than the stored one is ignored, unless `rewind` is set.
    *
    * @generated from rpc tidemark.v1.Subscriptions.CommitPosition
    */

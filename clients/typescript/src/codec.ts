@@ -1,0 +1,113 @@
+// Reads the stored events of one type, in all their versions.
+
+import type { StandardSchemaV1 } from "@standard-schema/spec";
+import type { Event } from "./events.js";
+import { parseExact } from "./exact.js";
+import { pathOf } from "./probe.js";
+import { objectsOf } from "./schema-parts.js";
+import { hasValue, isObject, storedKind, valuesAt } from "./stored.js";
+import { keysOf, type StoredField, storedFields } from "./stored-field.js";
+import type { Versions } from "./typed.js";
+
+/** The event types and fields that this process has warned of. */
+const warned = new Set<string>();
+
+export class Codec {
+  readonly #upcast: Versions["upcast"];
+  /** Parents come before their fields. */
+  readonly #renames: { parent: string[]; key: string; former: readonly string[] }[];
+  readonly #fields = new Map<string, StoredField[]>();
+
+  constructor(
+    readonly type: string,
+    private readonly schema: StandardSchemaV1<unknown, object>,
+    { upcast, formerFields = {} }: Versions,
+  ) {
+    this.#upcast = upcast;
+    this.#renames = Object.entries(formerFields)
+      .map(([path, former = []]) => ({
+        parent: path.split(".").slice(0, -1),
+        key: path.replace(/.*\./, ""),
+        former: [former].flat(),
+      }))
+      .sort((one, other) => one.parent.length - other.parent.length);
+    for (const rename of this.#renames) this.#checkRename(rename.parent, rename.key, rename.former);
+  }
+
+  /** `compared` are the paths whose JSON type is checked. */
+  read(event: Event, compared: readonly string[] = []): object | Promise<object> {
+    const stored = parseExact(event.text()) as Record<string, unknown>;
+    for (const path of compared) this.#checkKind(event, stored, path);
+    const data = this.#upcast ? this.#upcast(stored, event) : stored;
+    for (const { parent, key, former } of this.#renames) {
+      for (const object of valuesAt(data, parent).filter(isObject)) rename(object, key, former);
+    }
+    return validate(this.schema, data);
+  }
+
+  readonly fieldsOf = (path: string): StoredField[] => {
+    let fields = this.#fields.get(path);
+    if (!fields) {
+      const formerNames = (at: string) =>
+        this.#renames.find(({ parent, key }) => [...parent, key].join(".") === at)?.former;
+      fields = storedFields(this.schema, keysOf(this.schema, path), (at) => formerNames(at) ?? []);
+      this.#fields.set(path, fields);
+    }
+    return fields;
+  };
+
+  /** A node compares by the stored type, so it may select other events than the decoded values suggest. */
+  #checkKind(event: Event, stored: unknown, path: string): void {
+    const fields = this.fieldsOf(path);
+    for (const keys of fields[0]?.storedKeys ?? []) {
+      for (const value of valuesAt(stored, keys)) {
+        const kind = storedKind(value);
+        if (kind === "null" || fields.some(({ kinds }) => kinds.size === 0 || kinds.has(kind))) continue;
+        if (warned.size === warned.add(`${event.type} ${path}`).size) return;
+        const declared = [...new Set(fields.flatMap(({ kinds }) => [...kinds]))].join(" or ");
+        console.warn(
+          `tidemark: the ${event.type} at ${event.position} has the JSON type ${kind} in ${path}, but its schema ` +
+            `declares ${declared}. A node compares what is stored, so a selection may miss such events: correct the ` +
+            "program that writes them",
+        );
+      }
+    }
+  }
+
+  #checkRename(parent: string[], key: string, former: readonly string[]): void {
+    let objects = objectsOf(this.schema);
+    for (const step of parent)
+      objects = objects?.flatMap(({ fields }) => (fields[step] && objectsOf(fields[step])) ?? []);
+    if (!objects?.length) return;
+    const has = (name: string) => objects.some(({ fields }) => Object.hasOwn(fields, name));
+    if (!has(key)) throw new TypeError(`${this.type} has no field ${key}: write formerFields: { current: ["former"] }`);
+    const clash = former.find(has);
+    if (clash) throw new TypeError(`${this.type} has a field ${clash}, so that cannot be a former name: use an upcast`);
+  }
+}
+
+function rename(object: Record<string, unknown>, key: string, former: readonly string[]): void {
+  const present = [key, ...former].filter((name) => Object.hasOwn(object, name));
+  const chosen = present.find((name) => hasValue(object[name])) ?? present[0];
+  if (chosen !== undefined) object[key] = object[chosen];
+  for (const name of present) if (name !== key) delete object[name];
+}
+
+export function validate(
+  schema: StandardSchemaV1<unknown, object>,
+  data: unknown,
+  refusal = "",
+): object | Promise<object> {
+  return andThen(schema["~standard"].validate(data), (result) => {
+    if (result.issues) throw new TypeError(refusal + result.issues.map(describe).join(", "));
+    return result.value;
+  });
+}
+
+function describe(issue: StandardSchemaV1.Issue): string {
+  return `${pathOf(issue).map(String).join(".") || "data"}: ${issue.message}`;
+}
+
+export function andThen<T, U>(value: T | Promise<T>, next: (value: T) => U): U | Promise<U> {
+  return value instanceof Promise ? value.then(next) : next(value);
+}
