@@ -82,8 +82,9 @@ def test_a_standby_takes_over_and_rebuilds_after_a_reset(client, boundary, conne
         b.wait()
         assert rows(connect()) == "b1 b2 b3"
     standby.result()
-    assert [message for message in caplog.messages if "takes over" in message] == ["the projection seen takes over"]
-    assert "stands by: another instance is active at node 1" in caplog.text
+    standing_by = "the projection seen stands by: another instance is active at node 1"
+    said = [message for message in caplog.messages if "projection" in message]
+    assert said[:3] == [standing_by, standing_by, "the projection seen takes over"]
 
 
 def test_a_batch_that_fails_changes_nothing(client, boundary, connect, project):

@@ -49,7 +49,7 @@ async def test_a_worker_changes_the_query_once_and_warns_once(mock, caplog, diff
             await client.worker("b", "g", create=tm.Group(), change_query=True).run(print)
     assert [request.open.change_query for request in mock.requests["Consume"]] == [True, False]
     [message] = caplog.messages
-    assert message.startswith("the group g of b") and said in message
+    assert message.startswith("a worker in b") and said in message
 
 
 async def test_a_worker_with_a_new_query_keeps_the_progress_of_its_group(async_client, boundary):

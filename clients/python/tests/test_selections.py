@@ -238,8 +238,8 @@ class Misc(pydantic.BaseModel):
     table: dict[str, int]
     mail: Annotated[str, AfterValidator(str.lower)]
     short: Annotated[str, Field(min_length=2)]
-    local: Annotated[datetime, PlainSerializer(datetime.isoformat)]
-    spelt: Annotated[Decimal, PlainSerializer(str)]
+    local: Annotated[datetime, PlainSerializer(lambda at: at.isoformat())]
+    spelt: Annotated[Decimal, PlainSerializer(lambda number: f"{number}")]
     due: Day
     account: Account
 
@@ -296,6 +296,22 @@ def test_a_comparison_that_needs_no_translation_keeps_its_query(condition, query
 def test_a_refusal_names_its_cause(condition, said):
     with pytest.raises(TypeError, match=said):
         select(Misc).where(condition)
+
+
+def test_a_serializer_may_need_other_fields_unless_it_changes_the_compared_one():
+    class Summed(pydantic.BaseModel):
+        n: int
+        factor: int
+
+        @pydantic.model_serializer(mode="wrap")
+        def write(self, plain):
+            return plain(self) | {"total": self.n * self.factor, "factor": self.factor + self.n}
+
+    assert query_message(select(Summed).where(lambda e: e.n == 2)) == query_message(
+        event_type("Summed") & tag("n").eq(2)
+    )
+    with pytest.raises(TypeError, match="this value alone"):
+        select(Summed).where(lambda e: e.factor == 2)
 
 
 def test_each_class_is_translated_by_itself(client, boundary):

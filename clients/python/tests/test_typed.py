@@ -143,7 +143,7 @@ def test_a_condition_that_a_node_cannot_check_is_refused(condition):
         (model_of(pydantic.SecretStr)(value="s"), "SecretStr"),
         (model_of(Pet)(value=Tame(name="a", owner="b")), "value would change"),
         (model_of(Pet | Plant)(value=Plant(name="a")), "value would change"),
-        (model_of(Annotated[datetime, pydantic.PlainSerializer(datetime.date)])(value=NOON), "would change"),
+        (model_of(Annotated[datetime, pydantic.PlainSerializer(lambda at: at.date())])(value=NOON), "would change"),
         (model_of(list[Annotated[float, pydantic.PlainSerializer(lambda n: round(n))]])(value=[1.5]), "value.0 would"),
         (Observation("a=1", NOTHING), "not Observation"),
         (Ordered, "not type"),

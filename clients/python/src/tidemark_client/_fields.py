@@ -89,7 +89,11 @@ def _fields_of(cls: Any) -> dict[str, Field]:
             cls.model_rebuild()
         fields = [_pydantic_field(cls, name, info) for name, info in cls.model_fields.items() if not info.exclude]
     elif dataclasses.is_dataclass(cls):
-        hints = get_type_hints(cls, include_extras=True)
+        try:
+            hints = get_type_hints(cls, include_extras=True)
+        except NameError:
+            # Inside a pydantic model, a dataclass may name classes that only pydantic can find.
+            hints = {field.name: field.type for field in dataclasses.fields(cls)}
         fields = [_dataclass_field(cls, field, hints[field.name]) for field in dataclasses.fields(cls)]
     else:
         fields = []

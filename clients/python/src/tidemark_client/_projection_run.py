@@ -217,7 +217,7 @@ class Runner:
     async def _follow(self, course: _Course) -> bool:
         """True at the target. It also ends when another instance has the name, or the checkpoint or the log changes."""
         text, log = await self._access.load(), await self._ask(self._log.describe())
-        course.checkpoint = None
+        course.checkpoint = course.failed_at = None
         checkpoint = course.checkpoint = await self._ask(self._log.verify(text, log))
         if course.lost and course.lost[0] == checkpoint:
             raise course.lost[1]

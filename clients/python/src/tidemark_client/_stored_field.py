@@ -58,11 +58,22 @@ class StoredField:
     def write(self, value: object) -> Any:
         if self._encoded_from is None:
             return value if type(value) in (str, int, bool) else as_stored(value)
-        steps, whole = self.steps[self._encoded_from :], value
+        steps = self.steps[self._encoded_from :]
+        try:
+            return self._dump(steps, value, is_padded=False)
+        except Untranslatable:
+            # The serializer of a model may need its other fields, and yet leave this one alone.
+            with contextlib.suppress(Untranslatable, TypeError):
+                if (stored := self._dump(steps, value, is_padded=True)) == as_stored(value):
+                    return stored
+            raise
+
+    def _dump(self, steps: tuple[Field, ...], value: object, is_padded: bool) -> Any:
+        whole = value
         included: object = True
         try:
             for step in reversed(steps):
-                whole, included = _partial(step, whole), {step.name: included} if step.written else included
+                whole, included = _partial(step, whole, is_padded), {step.name: included} if step.written else included
             data = _dumped(whole, None if included is True else included)
         except Exception as error:
             raise Untranslatable(f"its serializer fails on this value alone ({error})") from error
@@ -162,11 +173,12 @@ def _ranked(value: Any) -> Any:
     return _ranked(value.root) if is_pydantic(type(value)) else value
 
 
-def _partial(field: Field, value: object) -> Any:
-    """An instance that has only this field. No validator and no default factory runs."""
-    instance = object.__new__(field.owner)
+def _partial(field: Field, value: object, is_padded: bool = False) -> Any:
+    """An instance that has only this field, or made-up values in the others. No validator and no factory runs."""
+    instance, others = object.__new__(field.owner), fields_of(field.owner).values() if is_padded else ()
+    values = {one.name: [None, *(sample for cls in one.classes for sample in _samples_of(cls))][-1] for one in others}
     if is_pydantic(field.owner):
-        state = {"__dict__": {field.name: value}, "__pydantic_fields_set__": {field.name}}
+        state = {"__dict__": values | {field.name: value}, "__pydantic_fields_set__": {field.name}}
         extra: object = {} if field.owner.model_config.get("extra") == "allow" else None
         instance.__setstate__(state | {"__pydantic_extra__": extra, "__pydantic_private__": None})
     else:

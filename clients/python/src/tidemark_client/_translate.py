@@ -148,7 +148,10 @@ def _vacant_values(field: StoredField, depth: int) -> list[Any]:
         return reduce(lambda parent, child: getattr(parent, child.name, None), rest, value)
 
     def written(value: Any) -> Any:
-        return None if value is None else field.write(value)
+        try:
+            return None if value is None else field.write(value)
+        except TypeError:  # A sentinel, which equals no value.
+            return {}
 
     if (default := step.default) is not None:
         if all(one.is_default_constant for one in [step, *rest]):

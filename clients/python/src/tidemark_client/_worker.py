@@ -79,12 +79,14 @@ class AsyncWorker:
     def _on_start(self, started: v1.ConsumeStarted) -> None:
         difference = started.difference
         if self._opening.change_query and not started.HasField("difference"):
-            difference = "the node is too old to change the query of a group: upgrade it, and start the worker again"
+            difference = (
+                f"the node is too old to change the query of {self._opening.group}: upgrade it, and start again"
+            )
         # Otherwise the workers of two releases would undo each other's change whenever they reconnect.
         self._opening.change_query = False
         if difference and difference not in self._differences:
             self._differences.add(difference)
-            logger.warning("the group %s of %s: %s", self._opening.group, self._opening.boundary, difference)
+            logger.warning("a worker in %s: %s", self._opening.boundary, difference)
 
 
 async def _in_thread(threads: ThreadPoolExecutor, handler: Callable[[Work], object], work: Work) -> None:
