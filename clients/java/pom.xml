@@ -26,12 +26,23 @@
     <tidemark.repository>${project.basedir}/../../..</tidemark.repository>
     <tidemark.build>${tidemark.repository}/target/clients/java</tidemark.build>
 
-    <grpc.version>1.85.1</grpc.version>
-    <protobuf.version>4.36.2</protobuf.version>
-    <jackson.version>2.23.0</jackson.version>
+    <!-- The two ends of the range in the README. -->
+    <grpc.oldest>1.68.1</grpc.oldest>
+    <grpc.newest>1.85.1</grpc.newest>
+    <protobuf.oldest>3.25.5</protobuf.oldest>
+    <protobuf.newest>4.36.2</protobuf.newest>
+    <jackson.oldest>2.18.1</jackson.oldest>
+    <jackson.newest>2.23.0</jackson.newest>
+
+    <!-- What an application gets unless it chooses. -->
+    <grpc.version>${grpc.newest}</grpc.version>
+    <protobuf.version>${protobuf.newest}</protobuf.version>
+    <jackson.version>${jackson.newest}</jackson.version>
+
     <opentelemetry.version>1.68.0</opentelemetry.version>
     <junit.version>5.14.5</junit.version>
     <junit.platform.version>1.14.5</junit.platform.version>
+    <postgresql.version>42.7.15</postgresql.version>
     <sqlite.version>3.54.1.0</sqlite.version>
   </properties>
 
@@ -47,7 +58,20 @@
     <pluginManagement>
       <plugins>
         <plugin><artifactId>maven-compiler-plugin</artifactId><version>3.14.1</version></plugin>
-        <plugin><artifactId>maven-dependency-plugin</artifactId><version>3.8.1</version></plugin>
+        <plugin>
+          <artifactId>maven-dependency-plugin</artifactId>
+          <version>3.8.1</version>
+          <executions>
+            <execution>
+              <id>class-path</id>
+              <phase>package</phase>
+              <goals><goal>build-classpath</goal></goals>
+              <configuration>
+                <outputFile>${project.build.directory}/class-path</outputFile>
+              </configuration>
+            </execution>
+          </executions>
+        </plugin>
         <plugin><artifactId>maven-install-plugin</artifactId><version>3.1.4</version></plugin>
         <plugin><artifactId>maven-jar-plugin</artifactId><version>3.4.2</version></plugin>
         <plugin><artifactId>maven-resources-plugin</artifactId><version>3.3.1</version></plugin>
@@ -63,12 +87,25 @@
   </build>
 
   <profiles>
+    <!-- Code runs with newer libraries than it was built with, but not with older ones. A POM in a repository has no such
+         file beside it, so this profile is active only in a build. -->
+    <profile>
+      <id>oldest</id>
+      <activation><file><exists>${basedir}/pom.xml</exists></file></activation>
+      <properties>
+        <grpc.version>${grpc.oldest}</grpc.version>
+        <protobuf.version>${protobuf.oldest}</protobuf.version>
+        <jackson.version>${jackson.oldest}</jackson.version>
+      </properties>
+    </profile>
     <!-- For `tasks build`: adds the linters, the tests and the programs. -->
     <profile>
       <id>development</id>
       <modules>
         <module>examples</module>
         <module>conformance</module>
+        <module>spring</module>
+        <module>spring/boot-4</module>
       </modules>
       <properties>
         <maven.test.skip>false</maven.test.skip>

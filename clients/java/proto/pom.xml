@@ -9,6 +9,11 @@
   <artifactId>tidemark-proto</artifactId>
   <description>The messages and gRPC stubs of Tidemark's API, generated at build time.</description>
 
+  <properties>
+    <!-- With the versions in its name, because the plugin generates anew only if its sources change. -->
+    <tidemark.sources>${project.build.directory}/proto-${protobuf.version}-${grpc.version}</tidemark.sources>
+  </properties>
+
   <dependencies>
     <dependency>
       <groupId>com.google.protobuf</groupId>
@@ -39,7 +44,7 @@
             <goals><goal>run</goal></goals>
             <configuration>
               <target>
-                <copy todir="${project.build.directory}/proto" encoding="UTF-8">
+                <copy todir="${tidemark.sources}" encoding="UTF-8">
                   <fileset dir="${tidemark.repository}/proto/proto" includes="tidemark/v1/*.proto"/>
                   <filterchain>
                     <replacestring from="package tidemark.v1;" to="package tidemark.v1; option java_multiple_files = true;"/>
@@ -61,13 +66,14 @@
             <configuration>
               <protocVersion>${protobuf.version}</protocVersion>
               <sourceDirectories>
-                <sourceDirectory>${project.build.directory}/proto</sourceDirectory>
+                <sourceDirectory>${tidemark.sources}</sourceDirectory>
               </sourceDirectories>
               <binaryMavenPlugins>
                 <binaryMavenPlugin>
                   <groupId>io.grpc</groupId>
                   <artifactId>protoc-gen-grpc-java</artifactId>
                   <version>${grpc.version}</version>
+                  <options>@generated=omit</options>
                 </binaryMavenPlugin>
               </binaryMavenPlugins>
             </configuration>

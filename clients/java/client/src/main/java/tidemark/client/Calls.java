@@ -19,6 +19,13 @@ record Calls(Cluster cluster, long timeoutMs) {
           "DropIndex", Reason.NOT_FOUND,
           "RevokeToken", Reason.NOT_FOUND);
 
+  private static final long BRIEF_MS = 3000;
+
+  /** For calls whose failure does not matter. */
+  Calls brief() {
+    return new Calls(cluster, Math.min(timeoutMs, BRIEF_MS));
+  }
+
   Loop loop() {
     return cluster.loop;
   }

@@ -5,7 +5,6 @@ import static java.util.Objects.requireNonNull;
 import io.grpc.MethodDescriptor;
 import java.time.Duration;
 import java.util.List;
-import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.concurrent.CompletableFuture;
@@ -14,7 +13,6 @@ import tidemark.v1.BoundariesGrpc;
 import tidemark.v1.Boundary;
 import tidemark.v1.BoundaryDefinition;
 import tidemark.v1.CountEventsRequest;
-import tidemark.v1.CountEventsResponse;
 import tidemark.v1.CreateBoundaryRequest;
 import tidemark.v1.EraseResponse;
 import tidemark.v1.ErasuresGrpc;
@@ -59,7 +57,7 @@ public final class Client implements AutoCloseable {
    *
    * @throws UnavailableException after the request timeout
    * @throws ApiException with the reason {@code OTHER_CLUSTER} if no address leads to {@link
-   *     Options#clusterIdentity}
+   *     Options#clusterIdentity}; without a reason if the modules of gRPC do not fit together
    */
   public static Client connect(Options options) {
     Client client = create(options);
@@ -191,18 +189,8 @@ public final class Client implements AutoCloseable {
 
   /** Counts the events that match, up to the current head. */
   public long count(String boundary, Query query) {
-    var request = CountEventsRequest.newBuilder().setBoundary(boundary).setQuery(query.toMessage());
-    CountEventsResponse page = call(EventStoreGrpc.getCountEventsMethod(), request.build());
-    request.setUntilPosition(page.getHeadPosition());
-    long count = page.getCount();
-    while (page.hasNextPosition()) {
-      page =
-          call(
-              EventStoreGrpc.getCountEventsMethod(),
-              request.setFromPosition(page.getNextPosition()).build());
-      count += page.getCount();
-    }
-    return count;
+    return Pages.count(
+        calls, CountEventsRequest.newBuilder().setBoundary(boundary).setQuery(query.toMessage()));
   }
 
   /**
@@ -284,7 +272,7 @@ public final class Client implements AutoCloseable {
 
   /** Stores the position of a subscriber, unless a later one is stored. Returns the stored one. */
   public Position commitPosition(String boundary, String name, Position position) {
-    return SubscriptionFeed.commit(calls, boundary, name, position, Map.of());
+    return SubscriptionFeed.commit(calls, SubscriptionFeed.commitOf(boundary, name, position), "");
   }
 
   /** Makes a worker for a consumer group that exists. */

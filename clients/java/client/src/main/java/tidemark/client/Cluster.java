@@ -61,7 +61,7 @@ final class Cluster {
             });
         return;
       } catch (Failure failure) {
-        if (failure.reason() == Reason.OTHER_CLUSTER) {
+        if (failure.reason() == Reason.OTHER_CLUSTER || failure.isOfClassPath()) {
           throw failure.exception();
         }
         if (last == null || now() < deadline) {

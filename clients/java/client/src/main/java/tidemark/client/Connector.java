@@ -17,6 +17,7 @@ final class Connector {
   final TlsFiles tls;
 
   Connector(Settings settings) {
+    Libraries.prepare();
     this.settings = settings;
     List<String> addresses = settings.addresses();
     boolean isWanted =

@@ -1,7 +1,11 @@
 package tidemark.client;
 
+import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
+import java.util.function.Function;
+import java.util.stream.Stream;
 import tidemark.v1.Criterion;
 import tidemark.v1.Tag;
 
@@ -11,7 +15,21 @@ public final class Criteria extends Query {
   private static final String NOT = "not ";
 
   Criteria(List<Criterion> alternatives) {
-    super(tidemark.v1.Query.newBuilder().addAllCriteria(alternatives).build());
+    super(messageOf(alternatives));
+  }
+
+  private Criteria(List<Criterion> alternatives, List<Criterion> former) {
+    super(messageOf(alternatives), messageOf(former));
+  }
+
+  static Criteria union(List<Criteria> parts, boolean isUnordered) {
+    Stream<Criteria> ordered =
+        isUnordered
+            ? parts.stream().sorted(Comparator.comparing(Criteria::toString))
+            : parts.stream();
+    return new Criteria(
+        ordered.flatMap(part -> part.alternatives().stream()).toList(),
+        parts.stream().flatMap(part -> part.formerAlternatives().stream()).toList());
   }
 
   static Criteria of(Tag tag) {
@@ -24,22 +42,14 @@ public final class Criteria extends Query {
    * @throws IllegalArgumentException if that gives more than 1,024 alternatives
    */
   public Criteria and(Criteria other) {
-    if ((long) alternatives().size() * other.alternatives().size() > ALTERNATIVES_MAX) {
-      throw new IllegalArgumentException(
-          "written out, this query has more than "
-              + ALTERNATIVES_MAX
-              + " alternatives: ask for less");
-    }
-    List<Criterion> all =
-        alternatives().stream()
-            .flatMap(
-                left ->
-                    other.alternatives().stream()
-                        .map(right -> left.toBuilder().mergeFrom(right).build()))
-            .toList();
-    // A node refuses an impossible alternative, which is right only if there is no other.
-    List<Criterion> possible = all.stream().filter(Criteria::isPossible).toList();
-    return new Criteria(possible.isEmpty() ? all : possible);
+    return andEach(alternative -> other);
+  }
+
+  /** Joins each alternative with criteria of its own. */
+  Criteria andEach(Function<Criterion, Criteria> other) {
+    return new Criteria(
+        product(alternatives(), left -> other.apply(left).alternatives()),
+        product(formerAlternatives(), left -> other.apply(left).formerAlternatives()));
   }
 
   /** Whatever these criteria or the other ones match. */
@@ -52,23 +62,53 @@ public final class Criteria extends Query {
   }
 
   Criteria negated() {
-    return alternatives().stream()
-        .map(criterion -> anyOf(criterion.getTagsList().stream().map(Criteria::opposite).toList()))
-        .reduce(Criteria::and)
-        .orElseGet(Query::everyEvent);
+    return new Criteria(negationOf(alternatives()), negationOf(formerAlternatives()));
   }
 
   static String operatorOf(Tag tag) {
     return tag.getOperator().isEmpty() ? "eq" : tag.getOperator();
   }
 
-  static Criteria opposite(Tag tag) {
+  private List<Criterion> formerAlternatives() {
+    return former.getCriteriaList();
+  }
+
+  private static tidemark.v1.Query messageOf(List<Criterion> alternatives) {
+    return tidemark.v1.Query.newBuilder().addAllCriteria(alternatives).build();
+  }
+
+  private static List<Criterion> product(
+      List<Criterion> lefts, Function<Criterion, List<Criterion>> rights) {
+    var all = new ArrayList<Criterion>();
+    for (Criterion left : lefts) {
+      rights.apply(left).forEach(right -> all.add(left.toBuilder().mergeFrom(right).build()));
+      if (all.size() > ALTERNATIVES_MAX) {
+        throw new IllegalArgumentException(
+            "written out, this query has more than "
+                + ALTERNATIVES_MAX
+                + " alternatives: ask for less");
+      }
+    }
+    // A node refuses an impossible alternative, which is right only if there is no other.
+    List<Criterion> possible = all.stream().filter(Criteria::isPossible).toList();
+    return possible.isEmpty() ? all : possible;
+  }
+
+  private static List<Criterion> negationOf(List<Criterion> alternatives) {
+    return alternatives.stream()
+        .map(criterion -> criterion.getTagsList().stream().map(Criteria::opposite).toList())
+        .reduce((lefts, rights) -> product(lefts, left -> rights))
+        .orElseGet(() -> everyEvent().alternatives());
+  }
+
+  private static Criterion opposite(Tag tag) {
     String operator = operatorOf(tag);
-    return of(
-        tag.toBuilder()
-            .setOperator(
-                operator.startsWith(NOT) ? operator.substring(NOT.length()) : NOT + operator)
-            .build());
+    return Criterion.newBuilder()
+        .addTags(
+            tag.toBuilder()
+                .setOperator(
+                    operator.startsWith(NOT) ? operator.substring(NOT.length()) : NOT + operator))
+        .build();
   }
 
   /** Not if it wants two values of one field of the store, such as two types. */

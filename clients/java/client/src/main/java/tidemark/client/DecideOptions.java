@@ -20,6 +20,16 @@ public final class DecideOptions {
     return this;
   }
 
+  /**
+   * Stands for the request that the {@link #key} names, such as its body or a hash of that. A known
+   * key with another fingerprint is refused with the reason {@code IDEMPOTENCY_KEY_REUSED}. Without
+   * it, the client can only warn if the first save had other facts.
+   */
+  public DecideOptions fingerprint(String fingerprint) {
+    save.request.setFingerprint(Options.named("the fingerprint", fingerprint));
+    return this;
+  }
+
   /** Stores how far another log has been read, as {@link SaveOptions#tracking} does. */
   public DecideOptions tracking(String source, long position) {
     save.tracking(source, position);

@@ -3,15 +3,11 @@ package tidemark.client;
 import static java.util.Objects.requireNonNull;
 import static tidemark.client.Time.now;
 
-import io.grpc.Status;
 import java.util.List;
-import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ThreadLocalRandom;
-import tidemark.v1.EventStoreGrpc;
-import tidemark.v1.GetWriteResultRequest;
-import tidemark.v1.GetWriteResultResponse;
 import tidemark.v1.Reason;
+import tidemark.v1.SaveEventsRequest;
 
 /**
  * Reads, decides, and saves if the facts still hold. If they do not, it reads and decides again.
@@ -30,6 +26,10 @@ record Decider<X extends Exception>(
     if (facts.isEmpty()) {
       throw new IllegalArgumentException(
           "a decision needs facts: give at least one query, or use save()");
+    }
+    if (options.save.request.getIdempotencyKey().isEmpty()
+        && !options.save.request.getFingerprint().isEmpty()) {
+      throw new IllegalArgumentException("a fingerprint belongs to a key: give key() too");
     }
   }
 
@@ -110,24 +110,8 @@ record Decider<X extends Exception>(
   }
 
   private Optional<Written> lookUp(Bond bond) {
-    String key = options.save.request.getIdempotencyKey();
-    if (key.isEmpty()) {
-      return Optional.empty();
-    }
-    var request =
-        GetWriteResultRequest.newBuilder().setBoundary(boundary).setIdempotencyKey(key).build();
-    try {
-      GetWriteResultResponse result =
-          calls.unary(EventStoreGrpc.getGetWriteResultMethod(), request, bond, Map.of());
-      return result.hasWritten()
-          ? Optional.of(Written.of(result.getWritten().toBuilder().setAlreadyApplied(true).build()))
-          : Optional.empty();
-    } catch (ApiException e) {
-      // An older node. The key of the save still lets the decision take effect only once.
-      if (e.code() == Status.Code.UNIMPLEMENTED) {
-        return Optional.empty();
-      }
-      throw e;
-    }
+    SaveEventsRequest.Builder save = options.save.request;
+    return new KeyedResult(calls, boundary, save.getIdempotencyKey(), save.getFingerprint(), facts)
+        .find(bond);
   }
 }

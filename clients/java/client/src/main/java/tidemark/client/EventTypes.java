@@ -1,38 +1,27 @@
 package tidemark.client;
 
-import com.fasterxml.jackson.databind.BeanDescription;
-import com.fasterxml.jackson.databind.JavaType;
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.introspect.AnnotatedMember;
-import com.fasterxml.jackson.databind.introspect.BeanPropertyDefinition;
-import com.fasterxml.jackson.databind.introspect.NopAnnotationIntrospector;
+import static java.util.Objects.requireNonNull;
+
 import com.fasterxml.jackson.databind.json.JsonMapper;
-import com.fasterxml.jackson.databind.module.SimpleModule;
 import com.fasterxml.jackson.databind.node.ObjectNode;
-import java.io.IOException;
 import java.util.ArrayList;
-import java.util.Arrays;
-import java.util.Collection;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
 import java.util.function.Function;
-import java.util.stream.Collectors;
 import java.util.stream.Stream;
-import java.util.stream.StreamSupport;
 
 /**
  * The event types of an application: the records of a sealed interface. It is immutable, and needs
  * Jackson.
  *
  * <p>A stored event must have every component of its record that is not {@link MayBeAbsent}.
- * Further fields are ignored. Jackson's annotations and the modules on the class path apply.
+ * Further fields are ignored. The annotations of Jackson 2 and its modules on the class path apply.
+ * {@code @JsonAlias} gives the former names of a field: the first name that has a value is read.
  *
  * @param <E> the sealed interface
  */
@@ -44,20 +33,28 @@ public final class EventTypes<E> {
     void apply(ObjectNode data, Event stored);
   }
 
-  private final ObjectMapper mapper;
+  private record Field(Class<?> type, String path) {}
+
+  /** Paths into maps may come from outside. */
+  private static final int PATHS_MAX = 10_000;
+
+  private final TypedJson json;
 
   /** The stored types of each class, the current one first. */
   private final Map<Class<? extends E>, List<String>> names;
 
   private final Map<String, Class<? extends E>> classes = new HashMap<>();
   private final Map<Class<?>, Upcast> upcasts;
-  private final Set<List<?>> knownFields = ConcurrentHashMap.newKeySet();
+  private final List<Object> examples;
+  private final Map<Field, FieldPath> paths = new ConcurrentHashMap<>();
 
   private EventTypes(
-      ObjectMapper mapper,
+      TypedJson json,
       Map<Class<? extends E>, List<String>> names,
-      Map<Class<?>, Upcast> upcasts) {
-    this.mapper = mapper;
+      Map<Class<?>, Upcast> upcasts,
+      List<Object> examples) {
+    this.examples = examples;
+    this.json = json;
     this.names = names;
     this.upcasts = upcasts;
     names.forEach(
@@ -82,23 +79,13 @@ public final class EventTypes<E> {
   public static <E> EventTypes<E> of(Class<E> root, Consumer<JsonMapper.Builder> json) {
     var names = new LinkedHashMap<Class<? extends E>, List<String>>();
     leavesOf(root).forEach(type -> names.put(type.asSubclass(root), namesOf(type)));
-    JsonMapper.Builder builder =
-        Jackson.builder()
-            .addModule(
-                new SimpleModule("tidemark-typed") {
-                  private static final long serialVersionUID = 1;
-
-                  @Override
-                  public void setupModule(SetupContext context) {
-                    context.insertAnnotationIntrospector(new RequiredComponents());
-                  }
-                });
-    return new EventTypes<>(Options.configured(builder, json).build(), names, Map.of());
+    Json.require();
+    return new EventTypes<>(new TypedJson(json), names, Map.of(), List.of());
   }
 
   /**
-   * A copy that passes the stored data of this type through {@code upcast}. Queries match the
-   * stored data, so never rename a field that they compare.
+   * A copy that passes the stored data of this type through {@code upcast}. Selections do not know
+   * what it does, so never let it change a field that they compare.
    */
   public EventTypes<E> withUpcast(Class<? extends E> type, Upcast upcast) {
     storedTypes(type);
@@ -111,31 +98,31 @@ public final class EventTypes<E> {
               first.apply(data, stored);
               second.apply(data, stored);
             });
-    return new EventTypes<>(mapper, names, all);
+    return new EventTypes<>(json, names, all, examples);
+  }
+
+  /**
+   * A copy that knows a valid instance of an event class, or of a class within one. A selection
+   * finds the defaults of a class by decoding made-up data, and asks for this if the constructor
+   * refuses all of it.
+   */
+  public EventTypes<E> withExample(Object example) {
+    return new EventTypes<>(
+        json,
+        names,
+        upcasts,
+        Stream.concat(examples.stream(), Stream.of(requireNonNull(example))).toList());
   }
 
   /**
    * Makes an event to save.
    *
-   * @throws IllegalArgumentException if the same data would not be read back. Such an event would
+   * @throws IllegalArgumentException if the same value would not be read back. Such an event would
    *     stop every decision on it
    */
   public NewEvent encode(E event) {
     String type = storedTypes(event.getClass()).get(0);
-    byte[] data = Jackson.write(mapper, event);
-    String problem = "this " + type + " could not be read back: ";
-    try {
-      byte[] again = Jackson.write(mapper, mapper.readValue(data, event.getClass()));
-      if (data[0] != '{'
-          || (!Arrays.equals(data, again)
-              && !sorted(mapper.readTree(data)).equals(sorted(mapper.readTree(again))))) {
-        throw new IllegalArgumentException(
-            problem + "its class must write a JSON object, and neither change nor drop its fields");
-      }
-    } catch (IOException e) {
-      throw new IllegalArgumentException(problem + Jackson.problemOf(e), e);
-    }
-    return NewEvent.json(type, data);
+    return NewEvent.json(type, json.write(type, event));
   }
 
   /**
@@ -148,16 +135,7 @@ public final class EventTypes<E> {
     if (type == null) {
       throw new DecodeException(event, "no class has this type", null);
     }
-    try {
-      if (!upcasts.containsKey(type)) {
-        return mapper.readValue(event.data(), type);
-      }
-      ObjectNode data = mapper.readValue(event.data(), ObjectNode.class);
-      upcasts.get(type).apply(data, event);
-      return mapper.treeToValue(data, type);
-    } catch (IOException | RuntimeException e) {
-      throw new DecodeException(event, Jackson.problemOf(e), e);
-    }
+    return json.read(event, type, upcasts.get(type));
   }
 
   /** The events of one class, or of all that a sealed interface permits. */
@@ -175,36 +153,42 @@ public final class EventTypes<E> {
     return selection(types, this::decode);
   }
 
-  /** A key whose values are written as in events. */
-  Key key(Collection<Class<?>> types, String path) {
-    for (Class<?> type : types) {
-      if (!knownFields.contains(List.of(type, path)) && !has(mapper.constructType(type), path)) {
-        throw new IllegalArgumentException(
-            type.getSimpleName()
-                + " has no field "
-                + path
-                + ": correct the name, or use where(Criteria) for attributes and old names");
-      }
-      knownFields.add(List.of(type, path));
-    }
+  /**
+   * A key that compares the decoded values of a stored type.
+   *
+   * @throws IllegalArgumentException if its class has no such field
+   */
+  Key key(
+      String storedType,
+      String path,
+      boolean matchesDefaults,
+      Consumer<TypeWatch.Expected> expected) {
+    Class<?> type = classes.get(storedType);
+    pathOf(type, path);
     return new Key(
         path,
-        false,
-        (operator, value) -> {
-          JsonNode stored = mapper.valueToTree(value);
-          if (!stored.isValueNode() || stored.isNull()) {
-            throw new IllegalArgumentException(
-                "give a value that is stored as a string, a number or a boolean");
-          }
-          return stored.asText();
-        });
+        new Comparison(path, each -> pathOf(type, each), matchesDefaults, expected)::criteria);
+  }
+
+  private FieldPath pathOf(Class<?> type, String path) {
+    var field = new Field(type, path);
+    FieldPath found = paths.get(field);
+    if (found == null) {
+      found = FieldPath.of(json.mapper, type, path, examples);
+      if (paths.size() < PATHS_MAX) {
+        paths.put(field, found);
+      }
+    }
+    return found;
   }
 
   private <T> Selection<T> selection(List<Class<?>> given, Function<Event, T> decode) {
     Map<String, Function<Event, ? extends T>> decoders = new LinkedHashMap<>();
-    List<Class<?>> types = given.stream().flatMap(EventTypes::leavesOf).distinct().toList();
-    types.forEach(type -> storedTypes(type).forEach(name -> decoders.put(name, decode)));
-    return new Selection<>(Query.tag("@type").in(decoders.keySet()), this, types, decoders);
+    given.stream()
+        .flatMap(EventTypes::leavesOf)
+        .forEach(type -> storedTypes(type).forEach(name -> decoders.put(name, decode)));
+    Criteria all = Query.tag("@type").in(decoders.keySet());
+    return new Selection<>(all, this, decoders, Map.of(), () -> all);
   }
 
   private List<String> storedTypes(Class<?> type) {
@@ -214,40 +198,6 @@ public final class EventTypes<E> {
           type.getName() + " is not one of the event classes " + new TreeSet<>(classes.keySet()));
     }
     return all;
-  }
-
-  /** Below a map, or a class whose fields are not known, any name may exist. */
-  private boolean has(JavaType type, String path) {
-    BeanDescription bean = mapper.getSerializationConfig().introspect(type);
-    for (BeanPropertyDefinition property : bean.findProperties()) {
-      String name = property.getName();
-      if (path.equals(name)) {
-        return true;
-      }
-      if (path.startsWith(name + ".")) {
-        JavaType inner = property.getPrimaryType();
-        while (inner.isCollectionLikeType() || inner.isArrayType()) {
-          inner = inner.getContentType();
-        }
-        return inner.isMapLikeType()
-            || inner.isJavaLangObject()
-            || inner.isAbstract()
-            || inner.isTypeOrSubTypeOf(JsonNode.class)
-            || has(inner, path.substring(name.length() + 1));
-      }
-    }
-    return false;
-  }
-
-  /** A set may come back in another order. */
-  private static Object sorted(JsonNode node) {
-    if (node.isArray()) {
-      return StreamSupport.stream(node.spliterator(), false)
-          .collect(Collectors.groupingBy(EventTypes::sorted, Collectors.counting()));
-    }
-    var fields = new HashMap<String, Object>();
-    node.properties().forEach(field -> fields.put(field.getKey(), sorted(field.getValue())));
-    return node.isObject() ? fields : node;
   }
 
   private static Stream<Class<?>> leavesOf(Class<?> type) {
@@ -270,15 +220,5 @@ public final class EventTypes<E> {
             Stream.of(stored.value().isEmpty() ? type.getSimpleName() : stored.value()),
             Stream.of(stored.formerly()))
         .toList();
-  }
-
-  /** Jackson alone would read a missing component as null. */
-  private static final class RequiredComponents extends NopAnnotationIntrospector {
-    private static final long serialVersionUID = 1;
-
-    @Override
-    public Boolean hasRequiredMarker(AnnotatedMember member) {
-      return !member.hasAnnotation(MayBeAbsent.class);
-    }
   }
 }

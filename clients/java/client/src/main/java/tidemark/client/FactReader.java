@@ -16,6 +16,7 @@ import tidemark.v1.EventStoreGrpc;
 import tidemark.v1.GetLatestByCriteriaRequest;
 import tidemark.v1.GetLatestByCriteriaResponse;
 import tidemark.v1.ReadState;
+import tidemark.v1.Reason;
 
 /** Reads the facts of a decision, all as of one position. */
 record FactReader(Calls calls, String boundary, Bond bond) {
@@ -28,12 +29,13 @@ record FactReader(Calls calls, String boundary, Bond bond) {
   List<Found> read(List<? extends Facts> facts, int eventsMax) {
     Optional<List<Found>> found = readOneState(facts, eventsMax);
     long deadline = now() + calls.timeoutMs();
-    while (found.isEmpty()) {
+    for (int attempts = 1; found.isEmpty(); attempts++) {
       if (now() >= deadline) {
-        throw new UnavailableException(
-            ApiException.of(
-                Failure.error(
-                        Status.Code.ABORTED, "the facts changed each time while they were read")
+        throw new ContendedException(
+            attempts,
+            new ConflictException(
+                Failure.error(Status.Code.ABORTED, "they changed while they were read")
+                    .setReason(Reason.CONTEXT_CONFLICT)
                     .build()));
       }
       found = readOneState(facts, eventsMax);

@@ -86,6 +86,10 @@ final class Failure extends RuntimeException {
           error(Code.OUT_OF_RANGE, message + "; raise maxMessageBytes in the options of the client")
               .build());
     }
+    Throwable fault = Libraries.faultIn(status.getCause());
+    if (fault != null) {
+      return from(fault);
+    }
     var text = new StringBuilder(message);
     for (Throwable cause = status.getCause(); cause != null; cause = cause.getCause()) {
       if (cause.getMessage() != null && text.indexOf(cause.getMessage()) < 0) {
@@ -120,7 +124,14 @@ final class Failure extends RuntimeException {
 
   /** For work in the background, where nobody could catch another exception. */
   static Failure from(Throwable thrown) {
-    return thrown instanceof Failure failure ? failure : broken(thrown.toString());
+    if (thrown instanceof Failure failure) {
+      return failure;
+    }
+    Throwable fault = Libraries.faultIn(thrown);
+    return fault == null
+        ? broken(thrown.toString())
+        : new Failure(
+            Outcome.LOST, error(Code.FAILED_PRECONDITION, Libraries.describe(fault)).build());
   }
 
   Reason reason() {
@@ -137,6 +148,10 @@ final class Failure extends RuntimeException {
 
   boolean isAboutCaller() {
     return ApiException.isAboutCaller(reason());
+  }
+
+  boolean isOfClassPath() {
+    return Libraries.isFault(error.getMessage());
   }
 
   boolean mayBeWritten() {
@@ -159,7 +174,11 @@ final class Failure extends RuntimeException {
    * it.
    */
   Failure beforeSending() {
-    return outcome == Outcome.LOST ? new Failure(Outcome.NOT_SENT, error) : this;
+    if (outcome != Outcome.LOST) {
+      return this;
+    }
+    // No other node helps against a fault of the class path.
+    return new Failure(isOfClassPath() ? Outcome.REFUSED : Outcome.NOT_SENT, error);
   }
 
   Rule rule() {

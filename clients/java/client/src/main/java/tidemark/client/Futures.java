@@ -35,7 +35,7 @@ final class Futures {
   static <T> CompletableFuture<T> guarded(Supplier<CompletableFuture<T>> start) {
     try {
       return start.get();
-    } catch (RuntimeException thrown) {
+    } catch (RuntimeException | LinkageError thrown) {
       return failedFuture(thrown);
     }
   }

@@ -4,7 +4,10 @@ import java.time.Duration;
 import tidemark.v1.ConsumeOpen;
 import tidemark.v1.GroupDefinition;
 
-/** The definition of a consumer group. A group that exists must have the same one. */
+/**
+ * The definition of a new consumer group. A group that exists keeps its own, and the worker warns
+ * if that has another query or order; see {@link WorkerOptions#changeQuery}.
+ */
 public final class GroupOptions {
   private final ConsumeOpen.Builder opening;
   private final GroupDefinition.Builder definition;

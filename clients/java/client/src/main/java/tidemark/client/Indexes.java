@@ -40,13 +40,21 @@ public final class Indexes {
 
   /** The same for queries. */
   public List<String> ensure(List<? extends Query> queries) {
-    var missing = new TreeMap<String, List<String>>();
-    for (Query query : queries) {
+    var missing = new TreeMap<String, IndexDefinition>();
+    for (Query given : queries) {
+      Query query = given instanceof Selection<?> selection ? selection.withAnyValues() : given;
       for (CriterionPlan plan : IndexAdvice.plans(calls, boundary, query)) {
-        IndexAdvice.lacking(plan).forEach(keys -> missing.put(IndexAdvice.nameOf(keys), keys));
+        IndexAdvice.lacking(plan)
+            .forEach(index -> missing.put(index.definition().getName(), index.definition()));
       }
     }
-    missing.forEach((name, keys) -> create(definition(name, keys)));
+    // A node may have no use for a partial index that exists.
+    if (missing.values().stream().anyMatch(IndexDefinition::hasWhere)) {
+      list().stream()
+          .filter(index -> index.getState() == IndexState.INDEX_STATE_READY)
+          .forEach(index -> missing.remove(index.getDefinition().getName()));
+    }
+    missing.values().forEach(definition -> create(definition.toBuilder()));
     for (String name : missing.keySet()) {
       var request = GetIndexRequest.newBuilder().setBoundary(boundary).setName(name).build();
       while (calls.unary(IndexesGrpc.getGetIndexMethod(), request).getIndex().getState()
@@ -95,7 +103,7 @@ public final class Indexes {
         DropIndexRequest.newBuilder().setBoundary(boundary).setName(name).build());
   }
 
-  private static IndexDefinition.Builder definition(String name, List<String> keys) {
+  static IndexDefinition.Builder definition(String name, List<String> keys) {
     return IndexDefinition.newBuilder()
         .setName(name)
         .addAllFields(

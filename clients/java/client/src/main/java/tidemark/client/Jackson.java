@@ -1,13 +1,12 @@
 package tidemark.client;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
 import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.JsonDeserializer;
+import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.JsonSerializer;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.SerializationFeature;
@@ -16,6 +15,7 @@ import com.fasterxml.jackson.databind.cfg.JsonNodeFeature;
 import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.module.SimpleModule;
 import java.io.IOException;
+import java.math.BigDecimal;
 import java.time.DateTimeException;
 import java.time.Instant;
 import java.time.LocalDate;
@@ -24,15 +24,17 @@ import java.time.ZonedDateTime;
 import java.time.temporal.TemporalAccessor;
 import java.util.List;
 import java.util.function.Function;
+import java.util.stream.Stream;
 
 /** JSON whose numbers keep all their digits, and whose times sort as strings (ADR 038). */
 final class Jackson {
   private static final ObjectMapper UNTYPED = builder().build();
+  private static final StableJson WRITER = new StableJson(UNTYPED);
 
   private Jackson() {}
 
   static JsonMapper.Builder builder() {
-    var forms = new SimpleModule("tidemark");
+    var forms = new SimpleModule("tidemark").setSerializerModifier(new Jackson3());
     for (Class<? extends Number> type :
         List.of(Double.class, double.class, Float.class, float.class)) {
       forms.addSerializer(type, new NumberWriter());
@@ -54,8 +56,35 @@ final class Jackson {
         .disable(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES);
   }
 
-  static byte[] writeUntyped(Object value) {
-    return write(UNTYPED, value);
+  static Json.Text writeUntyped(Object value) {
+    return WRITER.write(value);
+  }
+
+  /** As it is read from the stored text, where a number may have another class. */
+  static JsonNode treeOf(ObjectMapper mapper, Object value) {
+    try {
+      return mapper.readTree(mapper.writeValueAsString(value));
+    } catch (JsonProcessingException e) {
+      throw new IllegalArgumentException(problemOf(e), e);
+    }
+  }
+
+  static List<String> formsOf(Enum<?> constant) {
+    JsonNode stored = UNTYPED.valueToTree(constant);
+    if (!stored.isValueNode() || stored.asText().equals(constant.name())) {
+      return List.of(constant.name());
+    }
+    boolean isNameOfAnother =
+        Stream.of(constant.getDeclaringClass().getEnumConstants())
+            .anyMatch(other -> UNTYPED.valueToTree(other).asText().equals(constant.name()));
+    return isNameOfAnother ? List.of(stored.asText()) : List.of(stored.asText(), constant.name());
+  }
+
+  /** Without the serializers of the application. */
+  static Object convertNumber(BigDecimal number, Class<?> type) {
+    BigDecimal digits = number.stripTrailingZeros();
+    boolean isInteger = digits.scale() <= 0 && type != BigDecimal.class;
+    return UNTYPED.convertValue(isInteger ? digits.toBigInteger() : number, type);
   }
 
   static <T> T readUntyped(Event event, Class<T> type) {
@@ -63,17 +92,6 @@ final class Jackson {
       return UNTYPED.readValue(event.data(), type);
     } catch (IOException e) {
       throw new DecodeException(event, problemOf(e), e);
-    }
-  }
-
-  static byte[] write(ObjectMapper mapper, Object value) {
-    try {
-      // By way of a string, which keeps characters outside the basic plane unescaped.
-      return mapper.writeValueAsString(value).getBytes(UTF_8);
-    } catch (JsonProcessingException e) {
-      throw new IllegalArgumentException(
-          "cannot write the " + value.getClass().getSimpleName() + " as JSON: " + e.getMessage(),
-          e);
     }
   }
 

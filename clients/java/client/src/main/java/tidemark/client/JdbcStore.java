@@ -3,10 +3,13 @@ package tidemark.client;
 import static java.util.Objects.requireNonNull;
 
 import java.sql.Connection;
-import java.sql.PreparedStatement;
-import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.sql.SQLRecoverableException;
+import java.sql.SQLTransientConnectionException;
 import java.sql.Savepoint;
+import java.util.Collections;
+import java.util.IdentityHashMap;
+import java.util.Set;
 import javax.sql.DataSource;
 
 /**
@@ -14,7 +17,12 @@ import javax.sql.DataSource;
  * tidemark_checkpoints}.
  *
  * <p>It creates that table if it is missing. It takes a connection for each batch, so give it a
- * pool if connections are expensive.
+ * pool if connections are expensive. The connection goes back as it came, also through pgbouncer in
+ * transaction mode.
+ *
+ * <p>In PostgreSQL it ends the session of another instance that holds the checkpoint and has been
+ * silent for 10 s, as after the death of its machine. So a handler should not pause that long
+ * between two statements.
  */
 public final class JdbcStore implements Store<Connection> {
   private static final String CREATE =
@@ -26,62 +34,154 @@ public final class JdbcStore implements Store<Connection> {
   private static final String SWAP =
       "UPDATE tidemark_checkpoints SET checkpoint = ? WHERE name = ? AND checkpoint = ?";
 
+  private static final Set<Integer> SQLITE_BUSY_OR_LOCKED = Set.of(5, 6);
+
+  private enum Kind {
+    SQLITE,
+    POSTGRES,
+    POSTGRES_BEHIND_POOLER
+  }
+
   private final DataSource database;
-  private volatile boolean hasTable;
+  private final Postgres.Timing timing;
+
+  /** Null until the table exists. */
+  private volatile Kind kind;
 
   /** It connects with its first call. */
   public JdbcStore(DataSource database) {
+    this(database, Postgres.Timing.DEFAULT);
+  }
+
+  JdbcStore(DataSource database, Postgres.Timing timing) {
     this.database = requireNonNull(database);
+    this.timing = timing;
   }
 
   @Override
   public String checkpoint(String name) throws SQLException {
-    try (Connection db = connect()) {
-      return load(db, name);
+    try (Connection db = database.getConnection()) {
+      Sql.Undo session = prepare(db);
+      try (session) {
+        // A transaction that stayed open would keep its snapshot.
+        Sql.Undo transaction = db.getAutoCommit() ? () -> {} : db::rollback;
+        try (transaction) {
+          return load(db, name);
+        }
+      }
     }
   }
 
   @Override
   public boolean advance(String name, String expected, String next, Change<Connection> change)
       throws Exception {
-    try (Connection db = connect()) {
-      db.setAutoCommit(false);
-      Rollback rollback = db::rollback;
-      try (rollback) {
-        if (expected.isEmpty()) {
-          update(db, INSERT, name);
+    try (Connection db = database.getConnection()) {
+      Sql.Undo session = prepare(db);
+      try (session) {
+        Sql.Undo transaction = Sql.transaction(db);
+        try (transaction) {
+          if (!lock(db, name, expected, next.isEmpty())) {
+            return false;
+          }
+          apply(db, name, change);
+          // The checkpoint changes last, so that a commit in the middle cannot skip events.
+          Sql.update(db, SWAP, next, name, expected);
+          db.commit();
+          return true;
         }
-        // This takes the lock. The checkpoint changes last, so that a commit in the middle cannot
-        // skip events.
-        if (update(db, SWAP, expected, name, expected) == 0) {
-          return false;
-        }
-        Savepoint guard = db.setSavepoint();
-        change.apply(db);
-        try {
-          db.releaseSavepoint(guard);
-        } catch (SQLException e) {
-          throw new ProjectionException(
-              name,
-              "has ended or aborted its transaction: do not commit, and reset the projection",
-              e);
-        }
-        update(db, SWAP, next, name, expected);
-        db.commit();
-        return true;
       }
     }
   }
 
-  private Connection connect() throws SQLException {
-    if (!hasTable) {
-      try (Connection db = database.getConnection()) {
-        db.setAutoCommit(true);
-        createTable(db);
+  /**
+   * True for a lost or refused connection, a shutdown, a lack of resources, a serialization
+   * failure, a deadlock, a locked database and a server that is only a replica, also among the
+   * causes.
+   */
+  @Override
+  public boolean isTransient(Exception failure) {
+    Set<Throwable> seen = Collections.newSetFromMap(new IdentityHashMap<>());
+    for (Throwable cause = failure; cause != null && seen.add(cause); cause = cause.getCause()) {
+      if (cause instanceof SQLException sql && mayPass(sql)) {
+        return true;
       }
-      hasTable = true;
     }
-    return database.getConnection();
+    return false;
+  }
+
+  private static boolean mayPass(SQLException failure) {
+    if (failure.getClass().getName().startsWith("org.sqlite.")) {
+      return SQLITE_BUSY_OR_LOCKED.contains(failure.getErrorCode() & 0xff);
+    }
+    return failure.getSQLState() == null
+        ? failure instanceof SQLTransientConnectionException
+            || failure instanceof SQLRecoverableException
+        : Postgres.isTransient(failure.getSQLState());
+  }
+
+  /** A reset has no mark, because no other instance may end it. */
+  private boolean lock(Connection db, String name, String expected, boolean isReset)
+      throws SQLException {
+    String lockTimeout = kind == Kind.SQLITE || isReset ? null : Postgres.mark(db, name, timing);
+    try {
+      if (expected.isEmpty()) {
+        Sql.update(db, INSERT, name);
+      }
+      if (Sql.update(db, SWAP, expected, name, expected) == 0) {
+        return false;
+      }
+    } catch (SQLException e) {
+      // With a stricter isolation, this is how PostgreSQL says that the row has changed.
+      if (Postgres.SERIALIZATION_FAILURE.equals(e.getSQLState())) {
+        return false;
+      }
+      if (lockTimeout != null && Postgres.LOCK_TIMEOUT.equals(e.getSQLState())) {
+        db.rollback();
+        Postgres.evictDeadHolders(db, name, timing);
+      }
+      throw e;
+    }
+    if (lockTimeout != null) {
+      Postgres.restore(db, lockTimeout);
+    }
+    return true;
+  }
+
+  private static void apply(Connection db, String name, Change<Connection> change)
+      throws Exception {
+    Savepoint guard = db.setSavepoint();
+    change.apply(db);
+    try {
+      db.releaseSavepoint(guard);
+    } catch (SQLException e) {
+      if (mayPass(e)) {
+        throw e;
+      }
+      throw new ProjectionException(
+          name, "has ended or aborted its transaction: do not commit, and reset the projection", e);
+    }
+  }
+
+  private Sql.Undo prepare(Connection db) throws SQLException {
+    if (kind == null) {
+      Sql.Undo autoCommit = Sql.autoCommit(db);
+      try (autoCommit) {
+        Kind found =
+            !db.getMetaData().getDatabaseProductName().equals("PostgreSQL")
+                ? Kind.SQLITE
+                : Postgres.isBehindPooler(db) ? Kind.POSTGRES_BEHIND_POOLER : Kind.POSTGRES;
+        Sql.Undo session = sessionFor(found, db);
+        try (session) {
+          createTable(db);
+        }
+        kind = found;
+      }
+    }
+    return sessionFor(kind, db);
+  }
+
+  private static Sql.Undo sessionFor(Kind kind, Connection db) throws SQLException {
+    return kind == Kind.POSTGRES_BEHIND_POOLER ? Postgres.withoutNamedStatements(db) : () -> {};
   }
 
   /**
@@ -90,7 +190,7 @@ public final class JdbcStore implements Store<Connection> {
    */
   private static void createTable(Connection db) throws SQLException {
     try {
-      update(db, CREATE);
+      Sql.update(db, CREATE);
     } catch (SQLException e) {
       try {
         load(db, "");
@@ -102,26 +202,6 @@ public final class JdbcStore implements Store<Connection> {
   }
 
   private static String load(Connection db, String name) throws SQLException {
-    try (PreparedStatement select = db.prepareStatement(SELECT)) {
-      select.setString(1, name);
-      try (ResultSet row = select.executeQuery()) {
-        return row.next() ? row.getString(1) : "";
-      }
-    }
-  }
-
-  private static int update(Connection db, String sql, String... values) throws SQLException {
-    try (PreparedStatement statement = db.prepareStatement(sql)) {
-      for (int index = 0; index < values.length; index++) {
-        statement.setString(index + 1, values[index]);
-      }
-      return statement.executeUpdate();
-    }
-  }
-
-  /** Some drivers commit what is open when their connection closes. */
-  private interface Rollback extends AutoCloseable {
-    @Override
-    void close() throws SQLException;
+    return Sql.column(db, SELECT, name).stream().findFirst().orElse("");
   }
 }

@@ -1,12 +1,31 @@
 package tidemark.client;
 
+import com.google.protobuf.ByteString;
+import java.util.List;
+
 /** Reaches Jackson, or says that it is missing. It has no type of Jackson, so it always loads. */
 final class Json {
   private static final boolean HAS_JACKSON = hasJackson();
 
+  /**
+   * JSON that is the same in every process.
+   *
+   * @param former with unordered containers as they iterate, which earlier releases have sent
+   */
+  record Text(ByteString bytes, ByteString former) {
+    static Text of(ByteString bytes) {
+      return new Text(bytes, bytes);
+    }
+  }
+
   private Json() {}
 
-  static byte[] write(Object value) {
+  /** The name of a constant, after the form in which Jackson stores it if that is another. */
+  static List<String> formsOf(Enum<?> constant) {
+    return HAS_JACKSON ? Jackson.formsOf(constant) : List.of(constant.name());
+  }
+
+  static Text write(Object value) {
     require();
     return Jackson.writeUntyped(value);
   }
@@ -16,11 +35,11 @@ final class Json {
     return Jackson.readUntyped(event, type);
   }
 
-  private static void require() {
+  static void require() {
     if (!HAS_JACKSON) {
       throw new IllegalStateException(
           "objects as JSON need the dependency com.fasterxml.jackson.core:jackson-databind: add it,"
-              + " or use strings");
+              + " also beside Jackson 3, or use strings");
     }
   }
 

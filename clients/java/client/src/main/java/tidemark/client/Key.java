@@ -3,6 +3,7 @@ package tidemark.client;
 import static java.util.Objects.requireNonNull;
 
 import java.util.Collection;
+import java.util.List;
 import java.util.function.BiFunction;
 import tidemark.v1.Tag;
 
@@ -11,25 +12,51 @@ import tidemark.v1.Tag;
  *
  * <p>A value is a string, a boolean, a finite number, an enum, a {@code UUID}, a {@code LocalDate},
  * or a time with a zone such as an {@code Instant}. Numbers are compared as exact decimals, and
- * strings by their bytes. If a field has several values, one match is enough.
+ * strings by their bytes. If a field has several values, one match is enough. A constant that
+ * Jackson renames is found in both forms. A key of {@link Selection#compare} takes the values of
+ * its field instead.
  */
 public final class Key {
   private static final String STORE_PREFIX = "__";
 
   private final String name;
   private final boolean isNegated;
-  private final BiFunction<String, Object, String> writer;
+  private final BiFunction<String, Object, Criteria> comparer;
 
-  /** {@code writer} gets the operator and the value. */
-  Key(String name, boolean isNegated, BiFunction<String, Object, String> writer) {
+  /** {@code comparer} gets the operator and the value. */
+  Key(String name, BiFunction<String, Object, Criteria> comparer) {
+    this(name, false, comparer);
+  }
+
+  private Key(String name, boolean isNegated, BiFunction<String, Object, Criteria> comparer) {
     this.name = requireNonNull(name);
     this.isNegated = isNegated;
-    this.writer = writer;
+    this.comparer = comparer;
+  }
+
+  /** Compares the stored data. {@code writer} gets the operator and the value. */
+  static Key raw(String name, BiFunction<String, Object, String> writer) {
+    return new Key(
+        name,
+        (operator, value) -> {
+          String text = writer.apply(operator, value);
+          return value instanceof Enum<?> constant
+              ? storedAsAny(name, operator, Json.formsOf(constant))
+              : stored(name, operator, text);
+        });
+  }
+
+  static Criteria stored(String name, String operator, String value) {
+    Tag.Builder tag =
+        name.startsWith(STORE_PREFIX)
+            ? Tag.newBuilder().setKey(name)
+            : Tag.newBuilder().setField(name);
+    return Criteria.of(tag.setOperator(operator).setValue(value).build());
   }
 
   /** Negates the comparison: {@code tag("a").not().eq(1)} also matches events without {@code a}. */
   public Key not() {
-    return new Key(name, !isNegated, writer);
+    return new Key(name, !isNegated, comparer);
   }
 
   /** The value is equal. */
@@ -43,7 +70,7 @@ public final class Key {
   public Criteria in(Collection<?> values) {
     return isNegated
         ? Query.not(not().in(values))
-        : Query.anyOf(values.stream().map(this::eq).toList());
+        : Criteria.union(values.stream().map(this::eq).toList(), Unordered.is(values));
   }
 
   /** The field has a value, and none is equal. */
@@ -82,16 +109,24 @@ public final class Key {
   }
 
   private Criteria compared(String operator, Object value) {
-    Tag.Builder tag =
-        name.startsWith(STORE_PREFIX)
-            ? Tag.newBuilder().setKey(name)
-            : Tag.newBuilder().setField(name);
     try {
-      tag.setOperator(operator).setValue(writer.apply(operator, value));
+      Criteria criteria = comparer.apply(operator, value);
+      return isNegated ? criteria.negated() : criteria;
     } catch (IllegalArgumentException e) {
       throw new IllegalArgumentException(
           "cannot compare " + name + " with " + value + ": " + e.getMessage(), e);
     }
-    return isNegated ? Criteria.opposite(tag.build()) : Criteria.of(tag.build());
+  }
+
+  /** Data has the form that Jackson writes, but an attribute may have the name of the constant. */
+  private static Criteria storedAsAny(String name, String operator, List<String> forms) {
+    if (forms.size() > 1 && !operator.isEmpty() && !operator.equals("ne")) {
+      throw new IllegalArgumentException(
+          "the constant is stored as " + forms.get(0) + ": give that");
+    }
+    return forms.stream()
+        .map(form -> stored(name, operator, form))
+        .reduce(operator.isEmpty() ? Criteria::or : Criteria::and)
+        .orElseThrow();
   }
 }

@@ -5,6 +5,7 @@ import static java.util.Objects.requireNonNull;
 import com.google.protobuf.ByteString;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.function.UnaryOperator;
 import tidemark.v1.Attribute;
 import tidemark.v1.EventToSave;
 
@@ -12,67 +13,72 @@ import tidemark.v1.EventToSave;
 public final class NewEvent {
   private final EventToSave message;
 
-  private NewEvent(EventToSave.Builder message) {
-    this.message = message.build();
+  /** See {@link Json.Text#former}. It is the same object unless it differs. */
+  final EventToSave former;
+
+  private NewEvent(EventToSave message, EventToSave former) {
+    this.message = message;
+    this.former = message.equals(former) ? message : former;
   }
 
   /**
    * An event whose data is a JSON object. A string or a byte array is stored as it is; Jackson
-   * writes any other value.
+   * writes any other value. Sets and maps without a defined order are written sorted.
    */
   public static NewEvent json(String type, Object data) {
-    return new NewEvent(EventToSave.newBuilder().setEventType(type).setData(jsonOf(data)));
+    Json.Text text = jsonOf(data);
+    EventToSave.Builder event = EventToSave.newBuilder().setEventType(type);
+    return new NewEvent(event.setData(text.bytes()).build(), event.setData(text.former()).build());
   }
 
   /** An event whose data is not JSON. Queries find it by its type and attributes only. */
   public static NewEvent binary(String type, String contentType, byte[] data) {
-    return new NewEvent(
-        EventToSave.newBuilder()
-            .setEventType(type)
-            .setContentType(contentType)
-            .setData(ByteString.copyFrom(data)));
+    return json(type, requireNonNull(data)).with(event -> event.setContentType(contentType));
   }
 
   /** With a label of at most 128 bytes. By default the node makes one. */
   public NewEvent withId(String id) {
-    return new NewEvent(message.toBuilder().setEventId(id));
+    return with(event -> event.setEventId(id));
   }
 
   /** With a JSON object that queries do not search, given as for {@link #json}. */
   public NewEvent withMetadata(Object metadata) {
-    return new NewEvent(message.toBuilder().setMetadata(jsonOf(metadata)));
+    Json.Text text = jsonOf(metadata);
+    return new NewEvent(
+        message.toBuilder().setMetadata(text.bytes()).build(),
+        former.toBuilder().setMetadata(text.former()).build());
   }
 
   /** With a further value to find the event by. A key may have several. */
   public NewEvent withAttribute(String key, String value) {
-    return new NewEvent(
-        message.toBuilder().addAttributes(Attribute.newBuilder().setKey(key).setText(value)));
+    return with(event -> event.addAttributes(Attribute.newBuilder().setKey(key).setText(value)));
   }
 
   /** With a further integer to find the event by. A key may have several. */
   public NewEvent withAttribute(String key, long value) {
-    return new NewEvent(
-        message.toBuilder().addAttributes(Attribute.newBuilder().setKey(key).setInteger(value)));
+    return with(event -> event.addAttributes(Attribute.newBuilder().setKey(key).setInteger(value)));
   }
 
   /** The event happens this long after it was saved. It replaces {@link #withDeliverAt}. */
   public NewEvent withDelay(Duration delay) {
-    return new NewEvent(message.toBuilder().setDelayMs(Time.millis("delay", delay)));
+    return with(event -> event.setDelayMs(Time.millis("delay", delay)));
   }
 
   /** The event happens at this time. It replaces {@link #withDelay}. */
   public NewEvent withDeliverAt(Instant time) {
-    return new NewEvent(message.toBuilder().setDeliverAtMs(time.toEpochMilli()));
+    return with(event -> event.setDeliverAtMs(time.toEpochMilli()));
   }
 
   /** The event is visible for this long after it has happened. */
   public NewEvent withTtl(Duration ttl) {
-    return new NewEvent(message.toBuilder().setTtlMs(Time.millis("ttl", ttl)));
+    return with(event -> event.setTtlMs(Time.millis("ttl", ttl)));
   }
 
   /** A scheduled event happens only if this fact, and those given before, hold when it is due. */
   public NewEvent withFireIf(Observation fact) {
-    return new NewEvent(message.toBuilder().addFireIf(fact.message));
+    return new NewEvent(
+        message.toBuilder().addFireIf(fact.message).build(),
+        former.toBuilder().addFireIf(fact.former).build());
   }
 
   /** The event as it is sent. */
@@ -96,11 +102,18 @@ public final class NewEvent {
     return "new " + message.getEventType();
   }
 
-  private static ByteString jsonOf(Object value) {
+  private NewEvent with(UnaryOperator<EventToSave.Builder> change) {
+    return new NewEvent(
+        change.apply(message.toBuilder()).build(), change.apply(former.toBuilder()).build());
+  }
+
+  private static Json.Text jsonOf(Object value) {
     if (value instanceof String text) {
-      return ByteString.copyFromUtf8(text);
+      return Json.Text.of(ByteString.copyFromUtf8(text));
     }
-    return ByteString.copyFrom(
-        value instanceof byte[] bytes ? bytes : Json.write(requireNonNull(value)));
+    if (value instanceof byte[] bytes) {
+      return Json.Text.of(ByteString.copyFrom(bytes));
+    }
+    return value instanceof Json.Text written ? written : Json.write(requireNonNull(value));
   }
 }

@@ -5,6 +5,9 @@ import java.util.function.Consumer;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
+import tidemark.v1.CountEventsRequest;
+import tidemark.v1.CountEventsResponse;
+import tidemark.v1.EventStoreGrpc;
 
 /** The pages of a list, each fetched when it is needed. */
 final class Pages {
@@ -24,5 +27,20 @@ final class Pages {
           advance.accept(page);
           return fetch.get();
         });
+  }
+
+  /** Adds up the pages of a count. Without an end, it counts up to the current head. */
+  static long count(Calls calls, CountEventsRequest.Builder request) {
+    return of(
+            () -> calls.unary(EventStoreGrpc.getCountEventsMethod(), request.build()),
+            CountEventsResponse::hasNextPosition,
+            page -> {
+              request.setFromPosition(page.getNextPosition());
+              if (!request.hasUntilPosition()) {
+                request.setUntilPosition(page.getHeadPosition());
+              }
+            })
+        .mapToLong(CountEventsResponse::getCount)
+        .sum();
   }
 }

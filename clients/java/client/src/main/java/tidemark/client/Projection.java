@@ -7,15 +7,25 @@ import static tidemark.client.Time.now;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.List;
-import java.util.concurrent.Callable;
+import java.util.Set;
 import java.util.concurrent.CancellationException;
-import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
+import java.util.function.UnaryOperator;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+import tidemark.v1.Reason;
 
 /**
  * Keeps a read model up to date, and applies each event exactly once.
  *
  * <p>Of the instances with one name, one is active and the others stand by. The name only spares
- * work: correctness rests on the compare-and-swap of the checkpoint.
+ * work: correctness rests on the compare-and-swap of the checkpoint. A transaction has whole saves.
+ *
+ * <p>The checkpoint knows its boundary, its history and its selection. If one of them no longer
+ * fits, the methods throw a {@link ProjectionException}; or an {@link ApiException} with the reason
+ * {@code HISTORY_LOST} if a restore has lost events that were applied.
  *
  * @param <E> its events
  * @param <T> a transaction of its store
@@ -31,34 +41,27 @@ public final class Projection<E, T> {
   public interface Handler<E, T> {
     /**
      * Runs in the transaction that stores the checkpoint, and must not end it. If it throws, the
-     * batch is rolled back and the projection ends.
+     * batch is rolled back. Unless the store {@linkplain Store#isTransient expects the failure to
+     * pass}, the projection then ends, after it has looked for the failing save in one more
+     * transaction that is rolled back.
      */
     void apply(T transaction, List<Decoded<E>> batch) throws Exception;
   }
 
-  /** An idle projection looks for a reset of its checkpoint this often. */
-  private static final long IDLE_MS = 500;
-
-  private static final long STANDBY_MS = 250;
-  private static final long REPORT_EVERY_MS = 5000;
   private static final long POLL_MAX_MS = 50;
+  private static final long STOP_TIMEOUT_MS = 20_000;
 
-  /** Stored as {@code POSITION INCARNATION@CLUSTER}, or as the empty string. */
-  private record Checkpoint(Position position, String origin) {
-    static Checkpoint parse(String text) {
-      int space = text.indexOf(' ');
-      return space < 0
-          ? new Checkpoint(Position.START, "")
-          : new Checkpoint(Position.parse(text.substring(0, space)), text.substring(space + 1));
-    }
-  }
+  final Client client;
+  final String boundary;
+  final String name;
+  final Selection<E> events;
+  final Database<T> database;
+  final Handler<E, T> handler;
+  final Set<Position> skipped;
+  final SelectionCheck selectionCheck;
 
-  private final Client client;
-  private final String boundary;
-  private final String name;
-  private final Selection<E> events;
-  private final Store<T> store;
-  private final Handler<E, T> handler;
+  /** The calls of this object that stand by. */
+  final AtomicInteger standbys = new AtomicInteger();
 
   /** {@code name} is its subscriber name in the boundary, and the key of its checkpoint. */
   public Projection(
@@ -68,53 +71,111 @@ public final class Projection<E, T> {
       Selection<E> events,
       Store<T> store,
       Handler<E, T> handler) {
+    this(client, boundary, name, events, store, handler, Set.of());
+  }
+
+  private Projection(
+      Client client,
+      String boundary,
+      String name,
+      Selection<E> events,
+      Store<T> store,
+      Handler<E, T> handler,
+      Set<Position> skipped) {
     this.client = requireNonNull(client);
     this.boundary = requireNonNull(boundary);
     this.name = Options.named("the name of the projection", name);
     this.events = requireNonNull(events);
-    this.store = requireNonNull(store);
     this.handler = requireNonNull(handler);
+    this.skipped = skipped;
+    database = new Database<>(requireNonNull(store), name, client.calls.loop());
+    selectionCheck = new SelectionCheck(name, events);
   }
 
   /**
-   * Applies events until the thread is interrupted, which it stays. It waits for an unavailable
-   * cluster for ever.
+   * A copy that neither decodes nor applies the events at these positions, and warns of each. It is
+   * the way past an event that cannot be applied. The other events of its save are applied.
+   */
+  public Projection<E, T> skipping(Position... positions) {
+    Set<Position> all =
+        Stream.concat(skipped.stream(), Stream.of(positions)).collect(Collectors.toSet());
+    return new Projection<>(client, boundary, name, events, database.store(), handler, all);
+  }
+
+  /**
+   * Applies events until the thread is interrupted, which it stays. It waits for ever for an
+   * unavailable cluster or database. A failure that ends it is also reported to the cluster.
    */
   public void run() {
-    while (!Thread.currentThread().isInterrupted()) {
-      try {
-        follow(null);
-      } catch (UnavailableException e) {
-        LOG.log(
-            Level.WARNING, "the projection {0} waits for the cluster: {1}", name, e.getMessage());
-      } catch (CancellationException e) {
-        if (!Thread.currentThread().isInterrupted()) {
-          throw e;
-        }
-      }
-    }
+    var run = new ProjectionRun<>(this, Time.FOREVER);
+    run.reporting(
+        () -> {
+          while (!Thread.currentThread().isInterrupted()) {
+            try {
+              run.follow(null);
+            } catch (UnavailableException e) {
+              LOG.log(
+                  Level.WARNING,
+                  "the projection {0} waits for the cluster: {1}",
+                  name,
+                  e.getMessage());
+            } catch (CancellationException e) {
+              if (!Thread.currentThread().isInterrupted()) {
+                throw e;
+              }
+            }
+          }
+        });
+  }
+
+  /** Gives what calls {@link #run}, and can be stopped and started again. It is not started yet. */
+  public Background inBackground() {
+    return new Background("projection " + name, STOP_TIMEOUT_MS, this::run);
+  }
+
+  /** Whether this object runs, and waits because another instance is active. */
+  public boolean isStandingBy() {
+    return standbys.get() > 0;
   }
 
   /**
-   * Applies the events that were saved before this call, or waits until the active instance has.
+   * Applies the events that were saved before this call, or waits until the active instance has. It
+   * waits for an unavailable database for the request timeout.
    */
   public void catchUp() {
-    Position target = latestMatch(client);
-    do {
-      follow(target);
-    } while (!hasReached(target));
+    var run = new ProjectionRun<>(this, client.calls.timeoutMs());
+    run.reporting(
+        () -> {
+          Position target = latestMatch(client);
+          boolean isDone = false;
+          while (!isDone) {
+            isDone =
+                run.follow(target)
+                    || (run.isStandingBy()
+                        && run.patience.outlast(
+                            () -> shows(target, client.calls, History.of(client.calls, boundary))));
+          }
+        });
   }
 
   /**
    * Waits until the read model shows all events that were saved before this call. The projection
    * may run in another process.
    *
-   * @throws ProjectionException if that takes longer than {@code timeout}
+   * @throws ProjectionException if that takes longer than {@code timeout}, or if the read model was
+   *     built with a selection that lacks events of this one
    */
   public void await(Duration timeout) {
     long deadline = now() + Time.timeout("timeout", timeout);
-    Position target = latestMatch(client.withTimeout(timeout));
-    for (int polls = 1; !hasReached(target); polls++) {
+    Client timed = client.withTimeout(timeout);
+    Position target = latestMatch(timed);
+    History history = History.of(timed.calls, boundary);
+    for (int polls = 1; ; polls++) {
+      if (database
+          .patience(deadline - now(), outage -> {})
+          .outlast(() -> shows(target, timed.calls, history))) {
+        return;
+      }
       if (now() >= deadline) {
         throw new ProjectionException(
             name, "has not caught up in time: check that it is running", null);
@@ -126,89 +187,77 @@ public final class Projection<E, T> {
   /**
    * Calls {@code clear} and empties the checkpoint in one transaction. The active instance then
    * rebuilds the read model.
+   *
+   * @throws ProjectionException if retention has removed events that a rebuild would need. Nothing
+   *     changes then; see {@link #resetAcceptingPartial}
    */
   public void reset(Store.Change<T> clear) {
-    while (!inStore(() -> store.advance(name, store.checkpoint(name), "", clear))) {
-      Futures.checkInterrupt();
-    }
+    Position cut = cut();
+    empty(
+        clear,
+        stored -> {
+          if (cut.isAfter(Position.START) && !stored.isEmpty()) {
+            throw new ProjectionException(
+                name,
+                ("cannot be rebuilt whole, because retention has removed the events of %s up to %s:"
+                        + " keep it, or call resetAcceptingPartial()")
+                    .formatted(boundary, cut),
+                null);
+          }
+        });
+  }
+
+  /** As {@link #reset}, also if the rebuild will lack removed events. It needs no cluster. */
+  public void resetAcceptingPartial(Store.Change<T> clear) {
+    empty(clear, stored -> {});
   }
 
   /**
-   * Ends at {@code target}, if there is one, or when another instance has the name or has changed
-   * the checkpoint.
+   * Lets the projection go on with this selection, although that differs from the one in its
+   * checkpoint on earlier events. The read model stays as it is. Stop the instances with the old
+   * selection first.
    */
-  private void follow(Position target) {
-    String checkpoint = checkpoint();
-    var start =
-        new SubscribeOptions()
-            .query(events)
-            .after(Checkpoint.parse(checkpoint).position)
-            .name(name);
-    var feed = new SubscriptionFeed(client.calls, start.request.setBoundary(boundary));
+  public void acceptSelection() {
+    History history = History.of(client.calls, boundary);
+    swap(
+        stored ->
+            stored.isEmpty()
+                ? stored
+                : Checkpoint.parse(name, stored).in(history, name).with(events).text(),
+        transaction -> {});
+  }
+
+  private void empty(Store.Change<T> clear, Consumer<String> check) {
+    swap(
+        stored -> {
+          check.accept(stored);
+          return "";
+        },
+        clear);
+    new Reports(client.calls, boundary, name).reset();
+  }
+
+  private void swap(UnaryOperator<String> next, Store.Change<T> change) {
+    Database.Patience patience = database.patience(client.calls.timeoutMs(), outage -> {});
+    Supplier<Boolean> attempt =
+        () -> {
+          String stored = database.checkpoint();
+          return database.advance(stored, next.apply(stored), change);
+        };
+    while (!patience.outlast(attempt)) {
+      Futures.checkInterrupt();
+    }
+  }
+
+  private Position cut() {
     try {
-      applyFrom(checkpoint, feed, target);
+      return History.of(client.calls, boundary).cut();
     } catch (ApiException e) {
-      if (!SubscriptionFeed.isAboutName(e.reason())) {
+      if (e.reason() != Reason.BOUNDARY_UNKNOWN) {
         throw e;
       }
-      client.calls.loop().pause(STANDBY_MS);
-    } finally {
-      feed.shutDown();
+      return Position.START;
     }
-  }
-
-  private void applyFrom(String first, SubscriptionFeed feed, Position target) {
-    String checkpoint = first;
-    String reported = "";
-    long reportAt = 0;
-    SubscriptionFeed.Batch latest = null;
-    for (boolean isDone = false; !isDone; ) {
-      Futures.checkInterrupt();
-      // If nothing comes, the latest batch has the position of the checkpoint, and is not applied
-      // again.
-      latest = feed.poll(IDLE_MS).orElse(latest);
-      if (latest == null || latest.position() == null) {
-        continue;
-      }
-      String next = next(checkpoint, latest);
-      if (!(next.equals(checkpoint)
-          ? checkpoint().equals(next)
-          : apply(checkpoint, next, latest))) {
-        return;
-      }
-      checkpoint = next;
-      isDone = target != null && !target.isAfter(latest.position());
-      // The cluster's copy of the position holds retention back, and shows the lag.
-      if (!next.equals(reported) && (isDone || now() >= reportAt)) {
-        feed.commit(latest.position());
-        reported = next;
-        reportAt = now() + REPORT_EVERY_MS;
-      }
-    }
-  }
-
-  private String next(String checkpoint, SubscriptionFeed.Batch batch) {
-    String known = Checkpoint.parse(checkpoint).origin;
-    if (!batch.origin().startsWith(known) && !known.startsWith(batch.origin())) {
-      throw new ProjectionException(
-          name,
-          "has a checkpoint of another log, such as the one before a restore: reset it",
-          null);
-    }
-    return batch.position() + " " + (known.startsWith(batch.origin()) ? known : batch.origin());
-  }
-
-  private boolean apply(String checkpoint, String next, SubscriptionFeed.Batch batch) {
-    List<Event> stored =
-        batch.items().stream().filter(Event.class::isInstance).map(Event.class::cast).toList();
-    List<Decoded<E>> decoded =
-        stored.stream().map(event -> new Decoded<>(events.decode(event), event)).toList();
-    Store.Change<T> change =
-        decoded.isEmpty() ? transaction -> {} : transaction -> handler.apply(transaction, decoded);
-    var isOurs = new AtomicBoolean();
-    client.inProcessSpan(
-        stored, () -> isOurs.set(inStore(() -> store.advance(name, checkpoint, next, change))));
-    return isOurs.get();
   }
 
   private Position latestMatch(Client reader) {
@@ -218,26 +267,12 @@ public final class Projection<E, T> {
         .orElse(Position.START);
   }
 
-  private boolean hasReached(Position target) {
-    return !target.isAfter(Checkpoint.parse(checkpoint()).position);
-  }
-
-  private String checkpoint() {
-    return inStore(() -> store.checkpoint(name));
-  }
-
-  private <R> R inStore(Callable<R> work) {
-    try {
-      return work.call();
-    } catch (RuntimeException e) {
-      throw e;
-    } catch (Exception e) {
-      if (e instanceof InterruptedException) {
-        Thread.currentThread().interrupt();
-      }
-      // A pool or a driver reports an interrupt with an exception of its own.
-      Futures.checkInterrupt();
-      throw new ProjectionException(name, "has failed in its database: " + e.getMessage(), e);
+  private boolean shows(Position target, Calls calls, History history) {
+    Checkpoint checkpoint = Checkpoint.parse(name, database.checkpoint()).in(history, name);
+    if (target.isAfter(checkpoint.position())) {
+      return false;
     }
+    selectionCheck.requireCovered(calls, checkpoint, history);
+    return true;
   }
 }

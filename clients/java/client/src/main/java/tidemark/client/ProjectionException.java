@@ -1,8 +1,8 @@
 package tidemark.client;
 
 /**
- * A projection cannot go on, or has not caught up in time. A checked exception of its database is
- * the cause.
+ * A projection cannot go on, or has not caught up in time. A checked exception of its database or
+ * of its function is the cause.
  */
 public final class ProjectionException extends TidemarkException {
   private static final long serialVersionUID = 1;

@@ -1,6 +1,7 @@
 package tidemark.client;
 
 import java.util.Collection;
+import java.util.List;
 import java.util.stream.Collectors;
 
 /**
@@ -12,8 +13,16 @@ import java.util.stream.Collectors;
 public sealed class Query implements Facts permits Criteria, Selection {
   private final tidemark.v1.Query message;
 
+  /** With unordered values as they iterate, which earlier releases have sent; often the same. */
+  final tidemark.v1.Query former;
+
   Query(tidemark.v1.Query message) {
+    this(message, message);
+  }
+
+  Query(tidemark.v1.Query message, tidemark.v1.Query former) {
     this.message = message;
+    this.former = former;
   }
 
   /**
@@ -31,8 +40,7 @@ public sealed class Query implements Facts permits Criteria, Selection {
    *     event_type}; see {@link #field}
    */
   public static Key tag(String name) {
-    return new Key(
-        Names.inStore(name), false, name.equals("@time") ? Values::moment : Values::text);
+    return Key.raw(Names.inStore(name), name.equals("@time") ? Values::moment : Values::text);
   }
 
   /**
@@ -40,7 +48,7 @@ public sealed class Query implements Facts permits Criteria, Selection {
    * {@code @type}.
    */
   public static Key field(String name) {
-    return new Key(name, false, Values::text);
+    return Key.raw(name, Values::text);
   }
 
   /** The events of this type. */
@@ -60,7 +68,7 @@ public sealed class Query implements Facts permits Criteria, Selection {
 
   /** Whatever one of the alternatives matches. A node refuses a query without any. */
   public static Criteria anyOf(Collection<Criteria> alternatives) {
-    return new Criteria(alternatives.stream().flatMap(one -> one.alternatives().stream()).toList());
+    return Criteria.union(List.copyOf(alternatives), Unordered.is(alternatives));
   }
 
   /** The events that the criteria do not match. */

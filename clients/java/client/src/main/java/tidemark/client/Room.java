@@ -33,7 +33,9 @@ final class Room {
         (nothing, never) -> {
           if (waiting.remove(woken)) {
             call.completeExceptionally(
-                loop.isClosed() ? new ClosedException("client") : new UnavailableException(null));
+                loop.isClosed()
+                    ? new ClosedException("client")
+                    : UnavailableException.ofFullClient());
           } else {
             occupy(call, start);
           }

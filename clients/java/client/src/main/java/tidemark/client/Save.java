@@ -1,5 +1,6 @@
 package tidemark.client;
 
+import static java.util.concurrent.CompletableFuture.failedFuture;
 import static tidemark.client.Futures.onDone;
 
 import java.util.List;
@@ -14,15 +15,23 @@ import tidemark.v1.Reason;
 import tidemark.v1.SaveEventsRequest;
 import tidemark.v1.WriteResult;
 
-/** One save, with one idempotency key for all its attempts and retries. */
-record Save(SaveEventsRequest request, Bond bond) {
+/**
+ * One save, with one idempotency key for all its attempts and retries.
+ *
+ * @param former what an earlier release may have sent with the same key, if that differs; or null
+ */
+record Save(SaveEventsRequest request, SaveEventsRequest former, Bond bond) {
   static Save of(String boundary, List<NewEvent> events, SaveOptions options, Bond bond) {
-    SaveEventsRequest.Builder request = options.request.setBoundary(boundary);
-    events.forEach(event -> request.addEvents(event.toMessage()));
-    if (request.getIdempotencyKey().isEmpty()) {
-      request.setIdempotencyKey(newKey());
+    SaveEventsRequest.Builder builder = options.request.setBoundary(boundary);
+    events.forEach(event -> builder.addEvents(event.toMessage()));
+    if (builder.getIdempotencyKey().isEmpty()) {
+      return new Save(builder.setIdempotencyKey(newKey()).build(), null, bond);
     }
-    return new Save(request.build(), bond);
+    SaveEventsRequest request = builder.build();
+    builder.clearEvents().clearConsistency().addAllConsistency(options.formerFacts);
+    events.forEach(event -> builder.addEvents(event.former));
+    SaveEventsRequest former = builder.build();
+    return new Save(request, former.equals(request) ? null : former, bond);
   }
 
   /** A UUID of version 7 (RFC 9562): nodes find the keys of one time faster than others. */
@@ -81,7 +90,7 @@ record Save(SaveEventsRequest request, Bond bond) {
               request,
               traced ->
                   SaveLimits.check(node, traced, attempt)
-                      .thenCompose(fits -> node.save(traced, attempt)));
+                      .thenCompose(fits -> sendTo(node, traced, attempt)));
         };
     CompletableFuture<WriteResult> sent =
         cluster.loop.submit(
@@ -108,6 +117,19 @@ record Save(SaveEventsRequest request, Bond bond) {
           }
         });
     return written;
+  }
+
+  private CompletableFuture<WriteResult> sendTo(
+      Node node, SaveEventsRequest traced, Attempt attempt) {
+    CompletableFuture<WriteResult> sent = node.save(traced, attempt);
+    return former == null
+        ? sent
+        : sent.exceptionallyCompose(
+            thrown ->
+                Futures.unwrap(thrown) instanceof Failure failure
+                        && failure.reason() == Reason.IDEMPOTENCY_KEY_REUSED
+                    ? node.save(former, attempt)
+                    : failedFuture(thrown));
   }
 
   private static boolean isUnknown(Throwable thrown, Attempts attempts) {

@@ -2,12 +2,16 @@ package tidemark.client;
 
 import java.util.Comparator;
 import java.util.HashMap;
+import java.util.HashSet;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.function.BiFunction;
 import java.util.function.Function;
 import java.util.function.Supplier;
+import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
@@ -19,38 +23,73 @@ import java.util.stream.Stream;
 public final class Selection<E> extends Query {
   private final Criteria criteria;
   private final EventTypes<?> owner;
-  private final List<Class<?>> types;
   private final Map<String, Function<Event, ? extends E>> decoders;
+
+  /** The compared fields of each stored type. */
+  private final Map<String, Set<TypeWatch.Expected>> compared;
+
+  /** The criteria if each comparison held for the default of its field. */
+  private final Supplier<Criteria> withDefaults;
 
   Selection(
       Criteria criteria,
       EventTypes<?> owner,
-      List<Class<?>> types,
-      Map<String, Function<Event, ? extends E>> decoders) {
-    super(criteria.toMessage());
+      Map<String, Function<Event, ? extends E>> decoders,
+      Map<String, Set<TypeWatch.Expected>> compared,
+      Supplier<Criteria> withDefaults) {
+    super(criteria.toMessage(), criteria.former);
     this.criteria = criteria;
     this.owner = owner;
-    this.types = types;
+    this.compared = compared;
+    this.withDefaults = withDefaults;
     this.decoders = decoders;
   }
 
   /**
-   * Only the events whose field has this value. Dots join the names of nested records.
+   * Only the events whose field decodes to this value, also by a default or from a former name.
+   * Dots join the names of nested records.
    *
-   * @throws IllegalArgumentException unless all selected classes have the field
+   * @throws IllegalArgumentException unless all selected classes have the field; if no event can
+   *     match; or if a node could not find exactly those that do
    */
   public Selection<E> where(String field, Object value) {
     return compare(field, key -> key.eq(value));
   }
 
-  /** Only the events that match built criteria, whose names are not checked. */
+  /**
+   * Only the events that match built criteria. These compare the stored data, and are not checked.
+   */
   public Selection<E> where(Criteria condition) {
-    return new Selection<>(criteria.and(condition), owner, types, decoders);
+    return new Selection<>(
+        criteria.and(condition),
+        owner,
+        decoders,
+        compared,
+        () -> withDefaults.get().and(condition));
   }
 
-  /** Only the events whose field compares so: {@code compare("price", price -> price.gt(20))}. */
+  /**
+   * Only the events whose decoded field compares so: {@code compare("price", price ->
+   * price.gt(20))}. Here {@code ne} also holds for null, and a list matches if one of its values
+   * does.
+   *
+   * @throws IllegalArgumentException as {@link #where(String, Object)} does, and for a range or a
+   *     prefix if the stored form does not sort as the values do
+   */
   public Selection<E> compare(String field, Function<Key, Criteria> comparison) {
-    return where(comparison.apply(owner.key(types, field)));
+    var fields = new HashMap<String, Set<TypeWatch.Expected>>();
+    Function<String, Key> exact =
+        type ->
+            owner.key(
+                type, field, false, fields.computeIfAbsent(type, none -> new HashSet<>())::add);
+    Function<String, Key> widened = type -> owner.key(type, field, true, expected -> {});
+    Criteria narrowed = andByType(criteria, exact.andThen(comparison));
+    return new Selection<>(
+        narrowed,
+        owner,
+        decoders,
+        union(compared, fields),
+        () -> andByType(withDefaults.get(), widened.andThen(comparison)));
   }
 
   /** The events of both selections, which must come from the same {@link EventTypes}. */
@@ -59,13 +98,14 @@ public final class Selection<E> extends Query {
       throw new IllegalArgumentException(
           "the selections come from two EventTypes: use one for both");
     }
-    var decoders = new HashMap<String, Function<Event, ? extends E>>(one.decoders);
+    var decoders = new LinkedHashMap<String, Function<Event, ? extends E>>(one.decoders);
     decoders.putAll(other.decoders);
     return new Selection<>(
         one.criteria.or(other.criteria),
         one.owner,
-        Stream.concat(one.types.stream(), other.types.stream()).toList(),
-        decoders);
+        decoders,
+        union(one.compared, other.compared),
+        () -> one.withDefaults.get().or(other.withDefaults.get()));
   }
 
   /**
@@ -109,6 +149,36 @@ public final class Selection<E> extends Query {
     if (decoder == null) {
       throw new DecodeException(event, "this type is not selected", null);
     }
+    TypeWatch.check(event, compared.getOrDefault(event.type(), Set.of()));
     return decoder.apply(event);
+  }
+
+  /** The alternatives that indexes must serve, whichever values the selection is built with. */
+  Query withAnyValues() {
+    try {
+      return new Criteria(
+          criteria.or(withDefaults.get()).alternatives().stream().distinct().toList());
+    } catch (IllegalArgumentException defaultIsRefused) {
+      return this;
+    }
+  }
+
+  /** Each alternative begins with its type. */
+  private Criteria andByType(Criteria alternatives, Function<String, Criteria> conditionOf) {
+    var conditions = new HashMap<String, Criteria>();
+    decoders.keySet().forEach(type -> conditions.put(type, conditionOf.apply(type)));
+    return alternatives.andEach(alternative -> conditions.get(alternative.getTags(0).getValue()));
+  }
+
+  private static <T> Map<String, Set<T>> union(Map<String, Set<T>> one, Map<String, Set<T>> other) {
+    var all = new HashMap<>(one);
+    other.forEach(
+        (type, fields) ->
+            all.merge(
+                type,
+                fields,
+                (old, more) ->
+                    Stream.concat(old.stream(), more.stream()).collect(Collectors.toSet())));
+    return all;
   }
 }

@@ -26,4 +26,12 @@ public interface Store<T> {
    * {@code next}. If another checkpoint is stored, it changes nothing and returns false.
    */
   boolean advance(String name, String expected, String next, Change<T> change) throws Exception;
+
+  /**
+   * Whether this failure of a call, or of a {@link Change} within it, may pass by itself. A
+   * projection then loads its checkpoint and goes on. By default every failure ends it.
+   */
+  default boolean isTransient(Exception failure) {
+    return false;
+  }
 }

@@ -25,7 +25,11 @@ final class SubscriptionFeed
    * @param position all matches up to here have arrived; null before the first
    * @param origin names the log, as {@code INCARNATION@CLUSTER}
    */
-  record Batch(List<? extends Subscription.Item> items, Position position, String origin) {}
+  record Batch(
+      List<? extends Subscription.Item> items,
+      Position position,
+      String origin,
+      CatchUpSubscribeToEventsResponse message) {}
 
   private final CatchUpSubscribeToEventsRequest request;
   private Position position;
@@ -48,26 +52,28 @@ final class SubscriptionFeed
     this.request = request.setHeartbeatMs(HEARTBEAT_MS).build();
   }
 
-  static Position commit(
-      Calls calls, String boundary, String name, Position position, Map<String, String> headers) {
-    var commit =
-        CommitPositionRequest.newBuilder()
-            .setBoundary(boundary)
-            .setSubscriberName(name)
-            .setPosition(position.toMessage());
+  static CommitPositionRequest.Builder commitOf(String boundary, String name, Position position) {
+    return CommitPositionRequest.newBuilder()
+        .setBoundary(boundary)
+        .setSubscriberName(name)
+        .setPosition(position.toMessage());
+  }
+
+  /** An empty {@code incarnation} allows any. */
+  static Position commit(Calls calls, CommitPositionRequest.Builder commit, String incarnation) {
     return Position.of(
         calls
-            .unary(SubscriptionsGrpc.getCommitPositionMethod(), commit.build(), new Bond(), headers)
+            .unary(
+                SubscriptionsGrpc.getCommitPositionMethod(),
+                commit.build(),
+                new Bond(),
+                Map.of(INCARNATION, incarnation))
             .getPosition());
   }
 
   Position commit(Position handled) {
     return commit(
-        calls,
-        request.getBoundary(),
-        request.getSubscriberName(),
-        handled,
-        Map.of(INCARNATION, incarnation));
+        calls, commitOf(request.getBoundary(), request.getSubscriberName(), handled), incarnation);
   }
 
   @Override
@@ -125,7 +131,7 @@ final class SubscriptionFeed
     if (!items.isEmpty()) {
       position = items.get(items.size() - 1).position();
     }
-    return new Batch(items, position, incarnation + "@" + (pin == null ? "" : pin.text));
+    return new Batch(items, position, incarnation + "@" + (pin == null ? "" : pin.text), response);
   }
 
   private Identity.Pin currentPin() {

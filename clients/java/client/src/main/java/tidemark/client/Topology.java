@@ -177,6 +177,9 @@ final class Topology {
         infos.add(answer);
         continue;
       }
+      if (failure.isOfClassPath()) {
+        return failedFuture(failure);
+      }
       node.learnFrom(failure);
       isCallerRefused |= failure.isAboutCaller();
       if (failure.foreignIdentity() != null && seeds.contains(node)) {

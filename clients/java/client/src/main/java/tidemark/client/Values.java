@@ -97,7 +97,7 @@ final class Values {
         + exponent;
   }
 
-  private static boolean isTime(Object value) {
+  static boolean isTime(Object value) {
     return value instanceof TemporalAccessor time && time.isSupported(ChronoField.INSTANT_SECONDS);
   }
 

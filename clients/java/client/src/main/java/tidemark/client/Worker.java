@@ -1,5 +1,6 @@
 package tidemark.client;
 
+import static java.util.Objects.requireNonNull;
 import static tidemark.client.Log.LOG;
 
 import java.lang.System.Logger.Level;
@@ -43,6 +44,9 @@ public final class Worker implements AutoCloseable {
   private volatile boolean isStopped;
 
   Worker(Calls calls, WorkerOptions options) {
+    if (options.changesQuery && !options.opening.hasCreate()) {
+      throw new IllegalArgumentException("changeQuery() needs a query: give create() too");
+    }
     this.calls = calls;
     this.options = options;
   }
@@ -74,6 +78,18 @@ public final class Worker implements AutoCloseable {
     } finally {
       running.set(null);
     }
+  }
+
+  /**
+   * Gives what runs a worker with the same options, and can be stopped and started again. It is not
+   * started yet, and is independent of this object.
+   */
+  public Background inBackground(Handler handler) {
+    requireNonNull(handler);
+    return new Background(
+        "worker of " + options.opening.getGroup(),
+        Time.FOREVER,
+        () -> new Worker(calls, options).run(handler));
   }
 
   /**

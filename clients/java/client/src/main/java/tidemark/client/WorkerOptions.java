@@ -13,6 +13,10 @@ public final class WorkerOptions {
 
   final ConsumeOpen.Builder opening;
   int concurrency = 16;
+
+  /** Only until the first start, or the workers of two releases would undo each other's change. */
+  volatile boolean changesQuery;
+
   long graceMs = 20_000;
   ThreadFactory threads = Loop.daemons("tidemark-handler");
 
@@ -23,9 +27,18 @@ public final class WorkerOptions {
             .setGroup(Options.named("the name of the group", group));
   }
 
-  /** Creates the group if it does not exist. */
+  /** Creates the group if it does not exist. One that exists keeps its definition. */
   public WorkerOptions create(Consumer<GroupOptions> group) {
     group.accept(new GroupOptions(opening));
+    return this;
+  }
+
+  /**
+   * Gives a group that exists the query of {@link #create}, once, when the worker first starts. The
+   * group keeps its progress. A node refuses a change that would drop events of the backlog.
+   */
+  public WorkerOptions changeQuery() {
+    changesQuery = true;
     return this;
   }
 

@@ -7,6 +7,7 @@ import static tidemark.client.Time.now;
 
 import java.lang.System.Logger.Level;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
@@ -19,6 +20,7 @@ import java.util.function.Consumer;
 import tidemark.v1.ConsumeOpen;
 import tidemark.v1.ConsumeRequest;
 import tidemark.v1.ConsumeResponse;
+import tidemark.v1.ConsumeStarted;
 import tidemark.v1.DeliveryTag;
 import tidemark.v1.GroupsGrpc;
 import tidemark.v1.Reason;
@@ -62,6 +64,8 @@ final class WorkerRun extends ResumingStream<ConsumeRequest, ConsumeResponse> {
 
   /** Handled with success and not known to be acknowledged, the oldest first. */
   private final Set<EventId> done = new LinkedHashSet<>();
+
+  private final Set<String> differences = new HashSet<>();
 
   private Session session;
   private Loop.Timer extending = Loop.Timer.NONE;
@@ -124,7 +128,8 @@ final class WorkerRun extends ResumingStream<ConsumeRequest, ConsumeResponse> {
   @Override
   ConsumeRequest opening() {
     openingCredit = wanted();
-    ConsumeOpen.Builder open = opening.toBuilder().setCredit(openingCredit);
+    ConsumeOpen.Builder open =
+        opening.toBuilder().setCredit(openingCredit).setChangeQuery(options.changesQuery);
     // If the group is gone after a start, somebody has deleted it, and it must stay so.
     return ConsumeRequest.newBuilder().setOpen(session == null ? open : open.clearCreate()).build();
   }
@@ -135,6 +140,7 @@ final class WorkerRun extends ResumingStream<ConsumeRequest, ConsumeResponse> {
       if (!response.getStarted().hasGroup()) {
         throw Failure.broken("the node has named no group");
       }
+      warnOfDifference(response.getStarted());
       session = new Session(call, loop, response.getStarted().getGroup(), openingCredit);
       keepExtending(session);
     } else {
@@ -171,6 +177,22 @@ final class WorkerRun extends ResumingStream<ConsumeRequest, ConsumeResponse> {
     } else if (!isStopping) {
       cause = why;
       stop();
+    }
+  }
+
+  private void warnOfDifference(ConsumeStarted started) {
+    String difference =
+        options.changesQuery && !started.hasDifference()
+            ? "the node is too old to change the query of the group: upgrade the cluster"
+            : started.getDifference();
+    options.changesQuery = false;
+    if (!difference.isEmpty() && differences.add(difference)) {
+      LOG.log(
+          Level.WARNING,
+          "the worker of {0} in {1}: {2}",
+          opening.getGroup(),
+          opening.getBoundary(),
+          difference);
     }
   }
 

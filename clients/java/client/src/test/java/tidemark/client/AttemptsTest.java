@@ -20,10 +20,8 @@ class AttemptsTest extends Support {
   @TestFactory
   Stream<DynamicTest> asInTheRustClient() throws IOException {
     JsonNode table = vectors("attempts.json");
-    String[] nodes = table.get("nodes").valueStream().map(JsonNode::asText).toArray(String[]::new);
-    return table
-        .get("attempts")
-        .valueStream()
+    String[] nodes = elements(table.get("nodes")).map(JsonNode::asText).toArray(String[]::new);
+    return elements(table.get("attempts"))
         .map(
             row ->
                 dynamicTest(

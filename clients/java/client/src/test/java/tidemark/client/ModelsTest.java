@@ -96,7 +96,7 @@ class ModelsTest extends Support {
     for (JsonNode row : vectors("typed.json").get("indexes")) {
       List<Query> query = List.of(Query.text(row.get("query").asText()));
       assertEquals(
-          row.get("names").valueStream().map(JsonNode::asText).toList(),
+          elements(row.get("names")).map(JsonNode::asText).toList(),
           indexes.ensure(query),
           query.toString());
       assertEquals(List.of(), indexes.ensure(query));

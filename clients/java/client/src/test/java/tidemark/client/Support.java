@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.google.protobuf.ByteString;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -27,6 +28,8 @@ import java.util.logging.Handler;
 import java.util.logging.LogRecord;
 import java.util.logging.Logger;
 import java.util.logging.SimpleFormatter;
+import java.util.stream.Stream;
+import java.util.stream.StreamSupport;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.function.Executable;
@@ -103,6 +106,24 @@ abstract class Support {
 
   static JsonNode vectors(String name) throws IOException {
     return new ObjectMapper().readTree(projectFile("clients/conformance/" + name));
+  }
+
+  static Event stored(String type, String data) {
+    return Event.of(
+        tidemark.v1.Event.newBuilder()
+            .setEventType(type)
+            .setData(ByteString.copyFromUtf8(data))
+            .setPosition(new Position(1, 2).toMessage())
+            .build());
+  }
+
+  /** How many lines of the log have this text. */
+  long count(String text) {
+    return warnings.stream().filter(line -> line.contains(text)).count();
+  }
+
+  static Stream<JsonNode> elements(JsonNode array) {
+    return StreamSupport.stream(array.spliterator(), false);
   }
 
   static List<String> types(List<Event> events) {

@@ -6,7 +6,6 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import com.fasterxml.jackson.annotation.JsonProperty;
 import com.fasterxml.jackson.annotation.JsonValue;
 import com.fasterxml.jackson.databind.JsonNode;
-import com.google.protobuf.ByteString;
 import java.io.IOException;
 import java.math.BigDecimal;
 import java.math.BigInteger;
@@ -61,8 +60,7 @@ class TypedTest extends Support {
       Value value = valueOf(row.get("kind").asText(), row.get("value").asText());
       EventToSave saved = VALUES.encode(value).toMessage();
       Function<String, List<String>> forms =
-          field ->
-              row.path(field).valueStream().map(form -> "{\"v\":" + form.asText() + "}").toList();
+          field -> elements(row.path(field)).map(form -> "{\"v\":" + form.asText() + "}").toList();
       assertTrue(
           forms.apply("stored").contains(saved.getData().toStringUtf8()),
           saved.getData().toStringUtf8());
@@ -114,7 +112,7 @@ class TypedTest extends Support {
         "Tagged has no field buyer",
         () -> SHOP.select(Placed.class, Tagged.class).where("buyer", "Ada"));
     assertInvalid(
-        "cannot compare buyer with null", () -> SHOP.select(Placed.class).where("buyer", null));
+        "cannot compare items with null", () -> SHOP.select(Placed.class).where("items", null));
     assertInvalid("is not sealed", () -> EventTypes.of(Runnable.class));
   }
 
@@ -165,14 +163,5 @@ class TypedTest extends Support {
 
   private static Object normal(Value value) {
     return value instanceof OfDecimal decimal ? decimal.v().stripTrailingZeros() : value;
-  }
-
-  private static Event stored(String type, String data) {
-    return Event.of(
-        tidemark.v1.Event.newBuilder()
-            .setEventType(type)
-            .setData(ByteString.copyFromUtf8(data))
-            .setPosition(new Position(1, 2).toMessage())
-            .build());
   }
 }

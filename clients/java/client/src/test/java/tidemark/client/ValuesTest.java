@@ -82,9 +82,7 @@ class ValuesTest extends Support {
     for (String type : List.of("A", "B")) {
       client.save(
           boundary,
-          vectors
-              .get("events")
-              .valueStream()
+          elements(vectors.get("events"))
               .map(data -> NewEvent.json(type, data))
               .toArray(NewEvent[]::new));
     }
@@ -114,7 +112,7 @@ class ValuesTest extends Support {
 
   private static Criteria built(JsonNode tree) {
     Supplier<Key> key = () -> tag(tree.get(1).asText());
-    List<String> values = tree.valueStream().skip(2).map(JsonNode::asText).toList();
+    List<String> values = elements(tree).skip(2).map(JsonNode::asText).toList();
     return switch (tree.get(0).asText()) {
       case "*" -> Query.everyEvent();
       case "not" -> Query.not(built(tree.get(1)));

@@ -5,11 +5,14 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Future;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.function.Consumer;
+import java.util.function.Function;
 import org.junit.jupiter.api.Test;
 import tidemark.v1.BoundariesGrpc;
 import tidemark.v1.ChangeBoundaryRequest;
@@ -107,6 +110,36 @@ class WorkerTest extends Support {
     assertTrue(refused.getMessage().contains("1 of them undelivered"));
     Position only = parked.list().findFirst().orElseThrow().position();
     assertEquals(1, parked.purgeAndLose(only, only));
+  }
+
+  @Test
+  void aWorkerWarnsOfAnotherQueryAndChangesItOnlyAtItsFirstStart() throws InterruptedException {
+    var handled = new LinkedBlockingQueue<String>();
+    Function<Consumer<WorkerOptions>, Background> background =
+        options -> closing(worker(options).inBackground(work -> handled.add(work.event().type())));
+    Consumer<WorkerOptions> old =
+        options -> options.create(group -> group.query(Query.eventType("Paid")));
+    Consumer<WorkerOptions> next =
+        options -> options.create(group -> group.query(Query.text("@type in (Paid, Sent)")));
+    Background changing = background.apply(next.andThen(WorkerOptions::changeQuery));
+    List<Background> releases =
+        List.of(
+            background.apply(old),
+            background.apply(next),
+            changing,
+            background.apply(old.andThen(WorkerOptions::changeQuery)),
+            changing);
+    var warned = new ArrayList<Long>();
+    for (Background release : releases) {
+      warnings.clear();
+      release.start();
+      client.save(boundary, PAID);
+      assertEquals("Paid", handled.take());
+      release.stop();
+      warned.add(count("the worker of g in " + boundary));
+    }
+    assertEquals(List.of(0L, 1L, 0L, 0L, 1L), warned);
+    assertInvalid("give create()", () -> client.worker(boundary, "g", WorkerOptions::changeQuery));
   }
 
   private Worker worker(Consumer<WorkerOptions> more) {

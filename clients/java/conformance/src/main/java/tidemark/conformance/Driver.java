@@ -21,9 +21,13 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
+import java.util.logging.Level;
+import java.util.logging.Logger;
+import java.util.logging.SimpleFormatter;
 import java.util.stream.Stream;
 import tidemark.client.Client;
 import tidemark.client.Decided;
@@ -54,7 +58,20 @@ public final class Driver {
   private final Map<Long, CompletableFuture<JsonNode>> replies = new ConcurrentHashMap<>();
   private final AtomicLong lastCall = new AtomicLong();
 
-  private Driver() {}
+  private final List<String> warnings = new CopyOnWriteArrayList<>();
+
+  /** A logger that nothing refers to may be collected, with its filter. */
+  private final Logger logger = Logger.getLogger("tidemark.client");
+
+  private Driver() {
+    logger.setFilter(
+        line -> {
+          if (line.getLevel().equals(Level.WARNING)) {
+            warnings.add(new SimpleFormatter().formatMessage(line));
+          }
+          return true;
+        });
+  }
 
   /** Serves the protocol of {@code clients/conformance/README.md} until its input ends. */
   public static void main(String[] arguments) throws IOException {
@@ -121,6 +138,13 @@ public final class Driver {
       case "work" -> work(id, client, boundary, command);
       case "stop" ->
           done(workers.containsKey(of) ? workers.get(of)::stop : subscriptions.get(of)::close);
+      case "warnings" ->
+          object()
+              .put(
+                  "count",
+                  warnings.stream()
+                      .filter(line -> line.contains(command.get("containing").asText()))
+                      .count());
       case "cancel" ->
           done(() -> Optional.ofNullable(running.get(of)).ifPresent(Thread::interrupt));
       default ->
@@ -237,6 +261,7 @@ public final class Driver {
               with(command, "attempts_max", JsonNode::asInt, options::attemptsMax);
               with(command, "events_max", JsonNode::asInt, options::eventsMax);
               with(command, "key", JsonNode::asText, options::key);
+              with(command, "fingerprint", JsonNode::asText, options::fingerprint);
             });
     return decided
         .written()
@@ -285,6 +310,9 @@ public final class Driver {
               with(command, "create", Driver::group, options::create);
               with(command, "concurrency", JsonNode::asInt, options::concurrency);
               with(command, "grace_ms", Translation::millis, options::grace);
+              if (command.path("change_query").asBoolean()) {
+                options.changeQuery();
+              }
             });
     workers.put(id, worker);
     Worker.Summary summary =

@@ -1,11 +1,14 @@
 package tidemark.conformance;
 
+import java.net.URI;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.List;
 import java.util.stream.IntStream;
+import javax.sql.DataSource;
+import org.postgresql.ds.PGSimpleDataSource;
 import org.sqlite.SQLiteConfig;
 import org.sqlite.SQLiteDataSource;
 import tidemark.client.Client;
@@ -21,22 +24,23 @@ import tidemark.client.testing.Fixture;
 public final class Projector {
   private static final String ADD =
       """
-      INSERT INTO totals VALUES (?, 1, ?2, ?2) ON CONFLICT DO UPDATE
-      SET events = events + 1, total = total + ?2, digest = (digest * 31 + ?2) % 1000000007\
+      INSERT INTO totals VALUES (?, 1, ?, ?) ON CONFLICT (account) DO UPDATE
+      SET events = totals.events + 1, total = totals.total + excluded.total,
+        digest = (totals.digest * 31 + excluded.total) % 1000000007\
       """;
 
   record Paid(String account, long amount) {}
 
   private Projector() {}
 
-  /** Takes a mode and the file of the database, and prints the seconds that the mode took. */
+  /**
+   * Takes a mode and the file or URL of the database, and prints the seconds that the mode took.
+   */
   public static void main(String[] arguments) {
-    var config = new SQLiteConfig();
-    config.setBusyTimeout(60_000);
-    // As in the other languages, whatever this driver's default is.
-    config.setSynchronous(SQLiteConfig.SynchronousMode.FULL);
-    var database = new SQLiteDataSource(config);
-    database.setUrl("jdbc:sqlite:" + arguments[1]);
+    DataSource database =
+        arguments[1].startsWith("postgresql://")
+            ? postgres(URI.create(arguments[1]))
+            : sqlite(arguments[1]);
     try (var client = Client.connect(Options.fromEnvironment())) {
       Selection<Paid> payments = EventTypes.of(Paid.class).select(Paid.class);
       var projection =
@@ -58,11 +62,30 @@ public final class Projector {
     }
   }
 
+  private static DataSource sqlite(String file) {
+    var config = new SQLiteConfig();
+    config.setBusyTimeout(60_000);
+    // As in the other languages, whatever this driver's default is.
+    config.setSynchronous(SQLiteConfig.SynchronousMode.FULL);
+    var database = new SQLiteDataSource(config);
+    database.setUrl("jdbc:sqlite:" + file);
+    return database;
+  }
+
+  /** A URL of JDBC has no user before its host. */
+  private static DataSource postgres(URI url) {
+    var database = new PGSimpleDataSource();
+    database.setUrl("jdbc:" + url.toString().replace(url.getRawUserInfo() + "@", ""));
+    database.setUser(url.getUserInfo());
+    return database;
+  }
+
   private static void add(Connection db, List<Decoded<Paid>> batch) throws SQLException {
     try (PreparedStatement add = db.prepareStatement(ADD)) {
       for (Decoded<Paid> paid : batch) {
         add.setString(1, paid.value().account());
         add.setLong(2, paid.value().amount());
+        add.setLong(3, paid.value().amount());
         add.addBatch();
       }
       add.executeBatch();

@@ -116,8 +116,8 @@ public final class Fixture implements AutoCloseable {
       EventToSave message = event.toMessage();
       String rest =
           TextFormat.printer()
-              .emittingSingleLine(true)
-              .printToString(message.toBuilder().clearEventId().clearMetadata().clearData());
+              .printToString(message.toBuilder().clearEventId().clearMetadata().clearData())
+              .replace('\n', ' ');
       try {
         return new Compared(
             rest,

@@ -1,0 +1,79 @@
+package tidemark.client;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.function.Function;
+import java.util.function.Predicate;
+import tidemark.v1.CatchUpSubscribeToEventsResponse;
+
+/** Holds back the events of a save until all of it has arrived. */
+final class WholeSaves {
+  private final Predicate<Event> endsItsSave;
+
+  /** The events of one save. */
+  private List<Event> pending = new ArrayList<>();
+
+  private boolean hasCaughtUp;
+
+  /** {@code endsItsSave} asks a node that does not mark its batches. */
+  WholeSaves(Predicate<Event> endsItsSave) {
+    this.endsItsSave = endsItsSave;
+  }
+
+  /** Each list has the events of one save. */
+  static <T> List<List<T>> split(List<T> items, Function<T, Event> eventOf) {
+    var saves = new ArrayList<List<T>>();
+    for (int first = 0, end = 1; end <= items.size(); end++) {
+      if (end == items.size()
+          || !isOneSave(eventOf.apply(items.get(first)), eventOf.apply(items.get(end)))) {
+        saves.add(items.subList(first, end));
+        first = end;
+      }
+    }
+    return saves;
+  }
+
+  static boolean isOneSave(Event one, Event other) {
+    return one.writeId().equals(other.writeId());
+  }
+
+  boolean holdsBack() {
+    return !pending.isEmpty();
+  }
+
+  /** Gives the events whose saves are now whole. */
+  List<Event> take(SubscriptionFeed.Batch batch) {
+    CatchUpSubscribeToEventsResponse message = batch.message();
+    if (message.hasStarted()) {
+      hasCaughtUp = false;
+    }
+    if (message.hasCaughtUp()) {
+      hasCaughtUp = true;
+      return release(pending.size());
+    }
+    if (!message.hasEvents()) {
+      return List.of();
+    }
+    int held = pending.size();
+    batch.items().forEach(item -> pending.add((Event) item));
+    Event last = pending.get(pending.size() - 1);
+    boolean isWhole =
+        message.getEvents().hasHasMore()
+            ? !message.getEvents().getHasMore()
+            : hasCaughtUp && endsItsSave.test(last);
+    int whole = pending.size();
+    while (!isWhole && whole > 0 && isOneSave(pending.get(whole - 1), last)) {
+      whole = whole <= held ? 0 : whole - 1;
+    }
+    return release(whole);
+  }
+
+  private List<Event> release(int count) {
+    if (count == 0) {
+      return List.of();
+    }
+    List<Event> whole = pending.subList(0, count);
+    pending = new ArrayList<>(pending.subList(count, pending.size()));
+    return whole;
+  }
+}
