@@ -39,9 +39,14 @@ impl Client {
             let plans = self.plans(boundary, query.into()).await?;
             missing.extend(plans.iter().flat_map(lacking).map(|index| (index.name.clone(), index)));
         }
-        let names = Vec::from_iter(missing.keys().cloned());
-        for index in missing.into_values() {
-            self.create_index(boundary, index).await?;
+        let mut names = Vec::new();
+        for (name, index) in missing {
+            // An older node does not use a partial index that is there.
+            let is_ready = |found: v1::Index| found.state() == v1::IndexState::Ready;
+            if index.r#where.is_none() || !self.get_index(boundary, &name).await.is_ok_and(is_ready) {
+                self.create_index(boundary, index).await?;
+                names.push(name);
+            }
         }
         for name in &names {
             while self.get_index(boundary, name).await?.state() != v1::IndexState::Ready {

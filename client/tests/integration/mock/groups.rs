@@ -64,13 +64,13 @@ impl Served {
             GroupDefinition { name: self.open.group.clone(), ack_timeout_ms, ..Default::default() };
         let group = Group { definition: Some(definition), epoch: 7, ..Default::default() };
         let group = Some(group).filter(|_| !self.open.group.is_empty());
-        self.send(Answer::Started(ConsumeStarted { node_id: 1, group }));
+        self.send(Answer::Started(ConsumeStarted { node_id: 1, group, ..Default::default() }));
     }
 
     /// As [`start`](Self::start), for a node that knows the verdict `release`: it names the incarnation.
     pub fn start_with_releases(&self) {
         let group = Some(Group { incarnation: 1, ..Default::default() });
-        self.send(Answer::Started(ConsumeStarted { node_id: 1, group }));
+        self.send(Answer::Started(ConsumeStarted { node_id: 1, group, ..Default::default() }));
     }
 
     /// Delivers the events with these numbers, all in one message.
