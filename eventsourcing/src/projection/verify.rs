@@ -22,8 +22,8 @@ pub(super) type Compared = Mutex<Option<Checkpoint>>;
 #[derive(Default)]
 pub(super) struct Verifier {
     pub(super) history: Option<History>,
-    /// The origin of the checkpoint for which the cluster was asked.
-    asked_for: String,
+    /// The origin of the checkpoint that was loaded last.
+    last_origin: String,
 }
 
 impl Verifier {
@@ -34,15 +34,16 @@ impl Verifier {
     ) -> Result<(String, Checkpoint), ProjectionError> {
         let text = projection.model.checkpoint(&projection.name).await?;
         let stored = Checkpoint::parse(&text, &projection.name, &projection.boundary)?;
-        let is_enough =
-            |known: &History| stored.origin == self.asked_for || is_same_log(&stored.origin, &known.origin());
+        // After a reset, retention may have moved on.
+        let is_enough = |known: &History| {
+            stored.origin == self.last_origin
+                || !stored.origin.is_empty() && is_same_log(&stored.origin, &known.origin())
+        };
         let history = match self.history.take().filter(is_enough) {
             Some(known) => known,
-            None => {
-                self.asked_for.clone_from(&stored.origin);
-                projection.history(&stored.origin).await?
-            }
+            None => projection.history(&stored.origin).await?,
         };
+        self.last_origin.clone_from(&stored.origin);
         Ok((text, self.history.insert(history).adopt(stored, &projection.name)?))
     }
 

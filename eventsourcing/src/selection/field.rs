@@ -30,7 +30,7 @@ pub(crate) struct Field {
     pub(super) expected: Expected,
     /// It is a field of a struct, and not a key of a map.
     pub(super) is_declared: bool,
-    /// Data that can be decoded and leads to the field. Without any, nothing below is known.
+    /// Data that can be decoded and leads to the field. Without any, the stored data is compared.
     pub(super) sample: Option<Json>,
     /// The first key whose value is a list.
     pub(super) first_list: Option<usize>,
@@ -70,12 +70,6 @@ impl Field {
             return Ok(Arc::clone(known));
         }
         let field = Arc::new(Self::examine(Codec::of::<E>(variant), place.clone())?);
-        if field.sample.is_none() && field.is_first_warning("sample") {
-            tracing::warn!(
-                "{name} of {variant} is compared as it is stored, without its default, because no {variant} could be made up: \
-                 return one from DomainEvent::examples"
-            );
-        }
         if fields().len() < CACHED_MAX {
             fields().insert(place, Arc::clone(&field));
         }
@@ -102,8 +96,14 @@ impl Field {
         };
         if let Some(sample) = field.sample.clone() {
             field.find_type(&sample);
-            field.find_current_names();
+            field.take_alias_literally();
             field.gaps = (0..field.keys.len()).flat_map(|depth| field.gaps_at(depth)).collect();
+        } else if field.is_first_warning("sample") {
+            let (_, variant, name) = &field.place;
+            tracing::warn!(
+                "{name} of {variant} is compared as it is stored, without its default, because no {variant} could be made up: \
+                 return one from DomainEvent::examples"
+            );
         }
         Ok(field)
     }
@@ -145,8 +145,8 @@ impl Field {
         self.first_list = first_list.or(self.is_list.then(|| self.keys.len() - 1));
     }
 
-    /// A selection may have named an alias. serde names the field itself when it meets two of its names.
-    fn find_current_names(&mut self) {
+    /// A selection that names an alias means what is stored under it. serde names the field itself when it meets two of its names.
+    fn take_alias_literally(&mut self) {
         for depth in 0..self.keys.len() {
             let (Some(sample), [_, other, ..]) = (&self.sample, &self.names[depth][..]) else { continue };
             let (keys, mut both) = (&self.keys[..=depth], sample.clone());
@@ -159,7 +159,6 @@ impl Field {
             object.extend([(keys[depth].clone(), value.clone()), (other.clone(), value)]);
             let error = self.codec.round_trip(&both).err().unwrap_or_default();
             if quoted_after("duplicate field", &error).is_some_and(|current| current != keys[depth]) {
-                // What is stored under that name is meant, as in a query.
                 self.sample = None;
             }
         }

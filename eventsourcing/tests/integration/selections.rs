@@ -378,6 +378,7 @@ fn a_comparison_is_translated_only_as_far_as_it_must_be() {
         trips().matching(tag("at").eq("2026-01-31T10:00:00.000000000Z")),
     );
     same(trips().with_value("tier", &Tier::Gold), trips().matching(tag("tier").is_in(["gold", "premium"])));
+    same(trips().with("title", "a"), trips().matching(tag("title").eq("a")));
     same(flat().with("meals", 1), flat().matching(tag("meals").eq(1) | (!tag("meals")).exists()));
 }
 
