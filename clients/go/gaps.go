@@ -5,6 +5,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"time"
 )
 
 // A gap is a place on the way to a compared field at which a stored event may have nothing. The decoder of the event
@@ -32,11 +33,26 @@ func (f *comparedField) findGaps() (gaps []gap) {
 				continue
 			}
 			g := gap{step: i, values: found[0]}
-			g.varies = slices.ContainsFunc(found, func(other []any) bool { return !reflect.DeepEqual(other, g.values) })
+			g.varies = slices.ContainsFunc(g.values, isNow) || slices.ContainsFunc(found, func(other []any) bool { return !reflect.DeepEqual(other, g.values) })
 			gaps = append(gaps, g)
 		}
 	}
 	return gaps
+}
+
+// isNow finds a default that is the present day or second, which looks like a constant when it is read twice.
+func isNow(value any) bool {
+	now := time.Now().UTC()
+	switch value := value.(type) {
+	case string:
+		day, err := time.Parse(time.DateOnly, value[:min(len(value), len(time.DateOnly))])
+		return err == nil && now.Sub(day).Abs() < 48*time.Hour
+	case json.Number:
+		n, _ := value.Int64()
+		return now.Sub(time.Unix(n, 0)).Abs() < time.Minute || now.Sub(time.UnixMilli(n)).Abs() < time.Minute
+	default:
+		return false
+	}
 }
 
 // omittedZero returns the zero value that a type's own encoder leaves out, if there is one.

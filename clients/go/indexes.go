@@ -43,8 +43,16 @@ func (c *Client) EnsureIndexes(ctx context.Context, boundary string, queries ...
 			}
 		}
 	}
-	names := slices.Sorted(maps.Keys(missing))
 	indexes := v1.NewIndexesClient(c.Conn())
+	// An older node does not use a partial index that is there.
+	maps.DeleteFunc(missing, func(name string, definition *v1.IndexDefinition) bool {
+		if definition.Where == nil {
+			return false
+		}
+		response, _ := indexes.GetIndex(ctx, &v1.GetIndexRequest{Boundary: boundary, Name: name})
+		return response.GetIndex().GetState() == v1.IndexState_INDEX_STATE_READY
+	})
+	names := slices.Sorted(maps.Keys(missing))
 	for _, name := range names {
 		if _, err := indexes.CreateIndex(ctx, &v1.CreateIndexRequest{Boundary: boundary, Definition: missing[name]}); err != nil {
 			return nil, err

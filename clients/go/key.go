@@ -139,7 +139,7 @@ func storedComparison(name, operator, text string, otherForms []string) Query {
 // otherForms returns the texts, other than the given one, as which an attribute or a typed event stores the value.
 func otherForms(operator string, value any, text string) (forms []string) {
 	v := reflect.Indirect(reflect.ValueOf(value))
-	if operator != "" && operator != "ne" || shapeOf(v.Type()).kind != opaqueShape {
+	if operator != "" && operator != "ne" || !v.IsValid() || shapeOf(v.Type()).kind != opaqueShape {
 		return nil
 	}
 	add := func(form string, err error) {

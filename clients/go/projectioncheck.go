@@ -24,7 +24,7 @@ func (r *projectionRun[E, Tx]) load(ctx context.Context) error {
 		return err
 	}
 	// What is known is enough for a checkpoint of the same log, so a standby and a wait ask the cluster once.
-	if h := r.history; h == nil || !c.isEmpty() && (c.incarnation != h.incarnation || !isSameCluster(c.cluster, h.cluster)) && stored != r.adopted {
+	if h := r.history; h == nil || stored != r.adopted && (c.incarnation != h.incarnation || !isSameCluster(c.cluster, h.cluster)) {
 		if err := r.describe(ctx, c); err != nil {
 			return err
 		}

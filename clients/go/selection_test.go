@@ -287,13 +287,14 @@ func TestASelectionIsRefusedOrMatchesExactlyTheEventsWhoseDecodedValueSatisfiesI
 type generated struct {
 	ID    string `json:"id"`
 	Limit *int   `json:"limit"`
+	Day   string `json:"day"`
 }
 
 func (generated) EventType() string { return "Generated" }
 
 func (g *generated) UnmarshalJSON(data []byte) error {
 	type plain generated
-	*g = generated{fmt.Sprint(rand.Int()), new(5)}
+	*g = generated{fmt.Sprint(rand.Int()), new(5), time.Now().Format(time.DateOnly)}
 	return json.Unmarshal(data, (*plain)(g))
 }
 
@@ -310,6 +311,7 @@ func TestAComparisonThatCannotBeExactIsRefusedWithItsCause(t *testing.T) {
 		"elements of a list":             trips.Where("lines.count", 0).Query(),
 		"has no prefix":                  trips.Compare("seat", func(key tidemark.Key, _ any) tidemark.Query { return key.HasPrefix("1") }, nil).Query(),
 		"not a constant":                 tidemark.Select(generated{}).Where("id", "a").Query(),
+		"gets a default that is not":     tidemark.Select(generated{}).Where("day", "2020-01-01").Query(),
 		"null and a missing field":       tidemark.Select(generated{}).Where("limit", 5).Query(),
 		"stores a time with any zone":    tidemark.Select(held[any]{}).Where("value", time.Now()).Query(),
 		"name one of its keys after a d": tidemark.Select(held[map[string]int]{}).Where("value", 1).Query(),
