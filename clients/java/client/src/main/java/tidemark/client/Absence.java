@@ -24,6 +24,9 @@ import java.util.stream.Stream;
 record Absence(List<Object> values, String doubt) {
   /** A node cannot tell missing, null and an object without values apart. */
   static Absence of(Property property, List<Object> examples) {
+    if (property.isDerived()) {
+      return new Absence(List.of(), null);
+    }
     Absence absence = missingOrNull(property, examples);
     var values = new ArrayList<>(absence.values);
     emptyObject(property).ifPresent(values::add);

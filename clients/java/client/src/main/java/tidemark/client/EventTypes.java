@@ -72,6 +72,7 @@ public final class EventTypes<E> {
 
   /** The classes that a sealed interface permits, at any depth; or one record. */
   public static <E> EventTypes<E> of(Class<E> root) {
+    Json.require();
     return of(root, json -> {});
   }
 
@@ -79,7 +80,6 @@ public final class EventTypes<E> {
   public static <E> EventTypes<E> of(Class<E> root, Consumer<JsonMapper.Builder> json) {
     var names = new LinkedHashMap<Class<? extends E>, List<String>>();
     leavesOf(root).forEach(type -> names.put(type.asSubclass(root), namesOf(type)));
-    Json.require();
     return new EventTypes<>(new TypedJson(json), names, Map.of(), List.of());
   }
 

@@ -183,6 +183,11 @@ final class Property {
     return reader != null && reader.isRequired() && isComponent();
   }
 
+  /** Its owner computes it, and does not read it. */
+  boolean isDerived() {
+    return reader == null && readerOf(mapper, owner) != null;
+  }
+
   /** The constructor takes it. */
   boolean isComponent() {
     return reader instanceof CreatorProperty;

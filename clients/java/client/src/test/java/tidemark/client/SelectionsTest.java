@@ -53,7 +53,12 @@ class SelectionsTest extends Support {
 
   record Sku(@JsonValue String text) {}
 
-  record Line(String sku, @MayBeAbsent int count) {}
+  record Line(String sku, @MayBeAbsent int count) {
+    @JsonProperty
+    int twice() {
+      return 2 * count;
+    }
+  }
 
   record Odd(
       AccountId account,
@@ -171,6 +176,7 @@ class SelectionsTest extends Support {
     assertTags("seat gt \"2.5\"", ODD.compare("seat", seat -> seat.gt(2.5)));
     assertTags("day gte \"2026-03\"", ODD.compare("day", day -> day.gte("2026-03")));
     assertTags("lines.count eq \"2\"", ODD.where("lines.count", 2));
+    assertTags("twice eq \"2\"", all(Line.class).where("twice", 2));
     assertTags("labels.a eq \"b\"", ODD.where("labels.a", "b"));
     assertTags("note not exists \"\"", BOUGHT.where("note", null));
     assertTags("at_city eq \"Oslo\"", all(Founded.class).where("address.city", "Oslo"));
