@@ -85,6 +85,7 @@ mod tests {
         tracker.settled(event, &failed, SettleOutcome::Done, NOW_MS);
         let (deliveries, _received) = mpsc::channel(1);
         let consumers = consumers.map(|(conduct, credit, active_until_ms)| Consumer {
+            difference: String::new(),
             name: String::new(),
             node_id: 1,
             credit,

@@ -122,8 +122,12 @@ mod tests {
     #[test]
     fn a_position_is_committed_under_a_name() {
         let position = Some(v1::Position { commit_position: 1, prepare_position: 2 });
-        let request =
-            v1::CommitPositionRequest { boundary: "b".to_owned(), subscriber_name: "s".to_owned(), position };
+        let request = v1::CommitPositionRequest {
+            boundary: "b".to_owned(),
+            subscriber_name: "s".to_owned(),
+            position,
+            ..Default::default()
+        };
         let checked = commit_position(&request, &Limits::DEFAULT);
         assert_eq!(checked, Ok(("s".to_owned(), Position { commit_position: 1, prepare_position: 2 })));
         for wrong in [
