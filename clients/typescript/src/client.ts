@@ -69,7 +69,7 @@ export class Client implements AsyncDisposable {
   static async connect(target: Target = DEFAULT_ADDRESS, { signal }: Cancellable = {}): Promise<Client> {
     const client = new Client(target);
     try {
-      await client.cluster.connect(signal);
+      await client.#cluster.connect(signal);
     } catch (error) {
       await client.close();
       throw error;

@@ -66,12 +66,8 @@ export class StoredField {
   /** How a stored value would be saved after it was decoded. Nothing if it is rejected, or if that is not known. */
   saved(stored: unknown): unknown[] | undefined {
     const reading = syncOnly(this.leaf.read(this.isArray ? [stored] : stored));
-    if (typeof reading === "string") return undefined;
-    try {
-      return [storedForm(reading.value)].flat();
-    } catch {
-      return undefined;
-    }
+    const forms = typeof reading === "string" ? [] : savedForms(reading.value);
+    return forms.length > 0 ? forms.flat() : undefined;
   }
 
   /** The fields that decide whether two of its objects are equal. Nothing if it may have any. */
@@ -93,7 +89,7 @@ export class StoredField {
     const below = this.steps.slice(depth + 1).map(({ names }) => names[0] as string);
     const vacantOf = (reading: Reading, again: Reading): Vacant | undefined => {
       if (typeof reading === "string") return reading === "unknown" ? reading : undefined;
-      const [values, others] = [reading, again].map((one) => valuesAt(Object(one).value, below).map(storedForm));
+      const [values, others] = [reading, again].map((one) => valuesAt(Object(one).value, below).flatMap(savedForms));
       const age = Math.min(...(values as unknown[]).map(ageOf));
       if (isDeepStrictEqual(values, others) && age > CLOCK_RANGE_MS) return values;
       const isTime = typeof values?.[0] === "string" ? age < 1000 : Math.abs(Number(values?.[0]) - Date.now()) < 1000;
@@ -144,6 +140,15 @@ function hiddenChild(schema: Schema, parent: readonly PropertyKey[], key: string
   const [plain, listed] = [new Probe(schema, [...parent, key]), new Probe(schema, [...parent, 0, key])];
   const isInArray = plain.isUnreachable() && !listed.isUnreachable();
   return { probe: isInArray ? listed : plain, isInArray };
+}
+
+/** None for what cannot be saved, such as the invalid Date that a transformation makes of nothing. */
+function savedForms(value: unknown): unknown[] {
+  try {
+    return [storedForm(value)];
+  } catch {
+    return [];
+  }
 }
 
 function valueIn(reading: Reading | Promise<Reading>): unknown {

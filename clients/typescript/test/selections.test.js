@@ -219,6 +219,7 @@ const misc = tm
       at: z.coerce.date().default(() => new Date()),
       day: z.string().default(() => new Date().toJSON().slice(0, 10)),
       born: z.coerce.date(),
+      seen: z.transform((text) => new Date(text)),
       died: z.coerce.date().optional(),
       amount: z.transform(tm.toDecimal),
       big: z.coerce.bigint(),
@@ -258,6 +259,7 @@ test("a comparison that needs no translation keeps its query", async () => {
       ["born", "gte", "2020-01-01"],
       ["died", "lt", NOON, time],
       ["died", "exists"],
+      ["seen", "lt", NOON, time],
     ],
     ...[
       ["amount", "gt", "0.10"],
