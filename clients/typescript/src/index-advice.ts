@@ -28,13 +28,10 @@ export class IndexAdvice {
 
   async ensure(boundary: string, queries: QueryLike[], options: CallOptions): Promise<string[]> {
     const plans = await Promise.all(queries.map((query) => this.plans(boundary, query, options)));
-    const missing = new Map(
-      plans
-        .flat()
-        .flatMap(lacking)
-        .sort((one, other) => (String(one.words) < String(other.words) ? -1 : 1))
-        .map((index) => [nameOf(index.words), index]),
-    );
+    const wanted = plans.flat().flatMap(lacking);
+    wanted.sort((one, other) => (String(one.words) < String(other.words) ? -1 : 1));
+    const absent = await this.absent(boundary, wanted, options);
+    const missing = new Map(absent.map((index) => [nameOf(index.words), index]));
     const { createIndex, getIndex } = v1.Indexes.method;
     for (const [name, { keys, where }] of missing) {
       const definition = {
@@ -44,7 +41,7 @@ export class IndexAdvice {
       };
       await this.client.call(createIndex, { boundary, definition }, options);
     }
-    for (const name of missing.keys()) {
+    for (const name of new Set(wanted.map(({ words }) => nameOf(words)))) {
       while ((await this.client.call(getIndex, { boundary, name }, options)).index?.state !== v1.IndexState.READY) {
         await sleep(POLL_MS);
       }
@@ -58,8 +55,8 @@ export class IndexAdvice {
       const shape = `${boundary},${shapeOf(criterion)}`;
       if (this.explained.has(shape) || this.explained.size >= SHAPES_MAX) continue;
       const plans = await this.plans(boundary, new Query([criterion]), options);
-      const fields = plans
-        .flatMap((plan) => lacking(plan).filter(({ where }) => where || scans(plan)))
+      const wanted = plans.flatMap((plan) => lacking(plan).filter(({ where }) => where || scans(plan)));
+      const fields = (await this.absent(boundary, wanted, options))
         .map(({ words, where }) => (where ? `the events without ${words.slice(1, -1).join(" and ")}` : words.at(-1)))
         .join(", ");
       if (fields && !this.explained.has(shape)) {
@@ -68,6 +65,14 @@ export class IndexAdvice {
       }
       this.explained.add(shape);
     }
+  }
+
+  /** A plan may pass over a partial index that exists, as those of older nodes do. */
+  private async absent(boundary: string, wanted: Index[], options: CallOptions): Promise<Index[]> {
+    if (!wanted.some(({ where }) => where)) return wanted;
+    const { indexes } = await this.client.call(v1.Indexes.method.listIndexes, { boundary }, options);
+    const names = indexes.map(({ definition }) => definition?.name);
+    return wanted.filter(({ words, where }) => !where || !names.includes(nameOf(words)));
   }
 
   private async plans(boundary: string, query: QueryLike, options: CallOptions): Promise<v1.CriterionPlan[]> {
