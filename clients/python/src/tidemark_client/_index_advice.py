@@ -39,7 +39,7 @@ class ScanWarnings:
         for shape, criterion in self.unknown(boundary, query).items():
             plans = await _plans(client, boundary, criterion)
             lacking = [index for plan in plans for index in _lacking(plan) if index.where is not None or _scans(plan)]
-            fields = ", ".join(map(_subject, lacking))
+            fields = ", ".join(map(_subject, await _absent(client, boundary, lacking)))
             if fields and shape not in self._known:
                 call = f"client.ensure_indexes({boundary!r}, model, …)"
                 logger.warning(
@@ -51,10 +51,10 @@ class ScanWarnings:
 async def ensure_indexes(client: AsyncCalls, boundary: str, queries: Iterable[QueryLike]) -> list[str]:
     plans = [plan for query in queries for plan in await _plans(client, boundary, query)]
     lacking = sorted((index for plan in plans for index in _lacking(plan)), key=lambda index: index.words)
-    missing = {_name_of(index.words): index for index in lacking}
+    missing = {_name_of(index.words): index for index in await _absent(client, boundary, lacking)}
     for name, index in missing.items():
         await create_index(client, boundary, name, index.fields, index.where)
-    for name in missing:
+    for name in {_name_of(index.words) for index in lacking}:
         request = v1.GetIndexRequest(boundary=boundary, name=name)
         while (await client.call("Indexes.GetIndex", request)).index.state != v1.INDEX_STATE_READY:  # noqa: ASYNC110
             await asyncio.sleep(_POLL)
@@ -67,6 +67,15 @@ async def create_index(
     definition = v1.IndexDefinition(name=name, fields=[v1.IndexField(json_key=key) for key in fields], where=where)
     request = v1.CreateIndexRequest(boundary=boundary, definition=definition)
     return (await client.call("Indexes.CreateIndex", request)).index
+
+
+async def _absent(client: AsyncCalls, boundary: str, indexes: list[_Index]) -> list[_Index]:
+    """A plan may pass over a partial index that exists, as those of older nodes do."""
+    if all(index.where is None for index in indexes):
+        return indexes
+    listed = await client.call("Indexes.ListIndexes", v1.ListIndexesRequest(boundary=boundary))
+    names = {index.definition.name for index in listed.indexes}
+    return [index for index in indexes if index.where is None or _name_of(index.words) not in names]
 
 
 async def _plans(client: AsyncCalls, boundary: str, query: QueryLike) -> Sequence[v1.CriterionPlan]:
