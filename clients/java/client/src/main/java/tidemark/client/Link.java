@@ -197,7 +197,7 @@ final class Link {
 
   private void keepWatch(boolean isSecondTry) {
     long askedAt = now();
-    if (awaited.isEmpty()) {
+    if (awaited.isEmpty() || isDropped) {
       isWatched = false;
     } else if (askedAt < heardAt + SILENCE_MAX_MS) {
       loop.schedule(heardAt + SILENCE_MAX_MS - askedAt, () -> keepWatch(false));

@@ -196,6 +196,18 @@ class SaveFailuresTest extends Support {
     assertEquals(1, node.saves().size());
   }
 
+  /** A link that was dropped during a ping pinged again and again, until the stack overflowed. */
+  @Test
+  void closingDuringAPingEndsTheWatch() {
+    node.on(SAVE, SILENT).on("Ping", SILENT);
+    // Several, because a link ends its calls in any order.
+    List<Client> clients = Stream.generate(() -> client(node.options())).limit(6).toList();
+    var saves = clients.stream().map(client -> client.saveAsync("b", PAID)).toList();
+    until(() -> node.received("Ping").size() >= clients.size());
+    clients.forEach(Client::close);
+    saves.forEach(save -> failureOf(TidemarkException.class, save));
+  }
+
   @Test
   void aSaveAboveTheLimitsIsNotSent() {
     node.on(

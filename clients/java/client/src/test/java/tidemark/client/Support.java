@@ -54,7 +54,10 @@ abstract class Support {
         new Handler() {
           @Override
           public void publish(LogRecord line) {
-            warnings.add(line.getLevel() + " " + new SimpleFormatter().formatMessage(line));
+            String text = line.getLevel() + " " + new SimpleFormatter().formatMessage(line);
+            // A bug needs its stack.
+            warnings.add(
+                text.startsWith("SEVERE") ? text + new SimpleFormatter().format(line) : text);
           }
 
           @Override
