@@ -115,7 +115,7 @@ async fn a_worker_warns_of_another_query_or_changes_it() {
     let both = || event_type("Old").or(event_type("New"));
     assert_eq!(worker(event_type("Old").into()).run(expect("Old")).await.unwrap().acked, 1);
     assert_eq!(worker(both()).run(expect("Old")).await.unwrap().acked, 1);
-    assert_eq!(crate::log().matches("the group renaming of test: ").count(), 1);
+    assert_eq!(crate::log().matches(r#"group="renaming""#).count(), 1);
     test.client.save(SaveRequest::new(test.boundary).event(EventToSave::new("New", "{}"))).await.unwrap();
     assert_eq!(worker(both()).change_query().run(expect("New")).await.unwrap().acked, 1);
     assert!(test.client.worker(test.boundary, "renaming").change_query().run(expect("New")).await.is_err());
