@@ -213,15 +213,12 @@ fn plan_criterion(criterion: &Criterion, usable: &[Usable]) -> Option<CriterionP
             kept.push(found);
         }
     }
-    let only_type = kept
-        .iter()
-        .flat_map(|kept| &kept.tags)
-        .all(|tag| criterion.tags[*tag].key == StoreField::EventType.key());
+    let is_type = |tag: &usize| criterion.tags[*tag].key == StoreField::EventType.key();
+    let only_type = kept.iter().flat_map(|kept| &kept.tags).all(is_type);
+    let is_narrow = |best: &Ranges| best.strength >= EQUAL_STRENGTH && !best.tags.iter().all(is_type);
     match best {
         // Few events have a certain value, many have a certain type.
-        Some(best) if kept.is_empty() || (only_type && best.strength >= EQUAL_STRENGTH) => {
-            Some(CriterionPlan::Ranges(best))
-        }
+        Some(best) if kept.is_empty() || (only_type && is_narrow(&best)) => Some(CriterionPlan::Ranges(best)),
         _ if kept.is_empty() => None,
         _ => Some(CriterionPlan::Intersect(kept)),
     }

@@ -244,6 +244,7 @@ async fn a_partial_index_finds_the_events_without_a_field() {
     let events = vec![EventToSave::new("Paid", r#"{"shop":"east"}"#); 200];
     operator.client.save(SaveRequest::new("orders").events(events)).await.unwrap();
     let query = "@type=Paid and not shop exists";
+    operator.ok("index create orders by_type_and_n --field @type --field n --wait").await;
     operator.ok(&format!("index create orders without_shop --field @type --where '{query}'")).await;
     let request = v1::ExplainQueryRequest {
         boundary: "orders".into(),
