@@ -141,6 +141,7 @@ impl<N: Nodes> Consumer<N> {
             credit: self.random.random_range(1..=8),
             create: Some(self.definition.clone()),
             after_position: Some(v1::Position::default()),
+            ..Default::default()
         };
         let stays = self.random.random_range(Duration::from_millis(200)..Duration::from_secs(6));
         let leaves_at = Some(Instant::now() + stays).filter(|leaves_at| *leaves_at < until);

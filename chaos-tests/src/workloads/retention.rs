@@ -139,9 +139,14 @@ impl<N: Nodes> RetentionClient<N> {
         self.hold = Some(self.hold?).max(self.recent(6));
         self.steps.push(Retained::Holds(self.hold));
         let (boundary, position) = (self.boundary.clone(), self.hold.map(to_message));
-        self.ask(v1::CommitPositionRequest { boundary, subscriber_name: SUBSCRIBER.to_owned(), position })
-            .await
-            .map(drop)
+        self.ask(v1::CommitPositionRequest {
+            boundary,
+            subscriber_name: SUBSCRIBER.to_owned(),
+            position,
+            ..Default::default()
+        })
+        .await
+        .map(drop)
     }
 
     async fn release(&mut self) {

@@ -116,6 +116,7 @@ impl<N: Nodes> Subscriber<N> {
             consistency: Some(v1::ReadConsistency { level: Some(level) }),
             resume: self.name.is_some(),
             heartbeat_ms,
+            ..Default::default()
         };
         let asked = self.nodes.now();
         let Some(mut messages) = self.nodes.subscribe(node, request) else { return Ended::Early };
@@ -178,6 +179,7 @@ impl<N: Nodes> Subscriber<N> {
             boundary: self.boundary.clone(),
             subscriber_name: name,
             position: Some(to_message(position)),
+            ..Default::default()
         };
         let (node, deadline) = (self.any_node(), Instant::now() + ATTEMPT);
         let answer = self.nodes.ask(node, request, deadline).await;
