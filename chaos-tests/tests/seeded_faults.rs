@@ -66,7 +66,7 @@ fn a_missing_tail_check_gives_one_name_to_two() {
 
 #[test]
 fn a_frontier_that_is_one_event_ahead_hides_that_event() {
-    caught(15, &["frontier-late"], &["contexts_held"]);
+    caught(25, &["frontier-late"], &["contexts_held"]);
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn a_read_without_a_barrier_misses_acknowledged_saves() {
 
 #[test]
 fn a_subscription_without_a_barrier_calls_itself_caught_up_too_early() {
-    caught(21, &["subscribes-without-barrier"], &["caught_up_is_fresh"]);
+    caught(27, &["subscribes-without-barrier"], &["caught_up_is_fresh"]);
 }
 
 #[test]
