@@ -90,7 +90,7 @@ async fn parts_that_hang_say_so_in_their_places_after_two_seconds() {
     let ((console, calls), began) =
         (console("/List", Duration::from_secs(60), ApiError::NoQuorum), Instant::now());
     let (status, page) = visit(console, HERE, "/console/", None).await;
-    assert_eq!((status, calls.load(SeqCst), began.elapsed()), (200, 4, Duration::from_secs(2)));
+    assert_eq!((status, calls.load(SeqCst), began.elapsed()), (200, 5, Duration::from_secs(2)));
     assert!(
         page.contains("The deadline passed")
             && page.contains("Some groups were not checked")
