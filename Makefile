@@ -52,7 +52,7 @@ test lint test-rust test-faults test-clients:
 	@scripts/test.sh $@
 
 verify: test ## Runs all five tiers, as CI does
-	@scripts/test.sh test-rust lint test-faults test-clients
+	@AFTER_TEST=yes scripts/test.sh test-rust lint test-faults test-clients
 
 clients: engine = $(or $(ENGINE),sqlite)
 clients: ## Plays the scenarios that every client must pass (ENGINE=sqlite or rocksdb, ARGS="--only answer_lost")

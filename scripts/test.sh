@@ -136,7 +136,10 @@ generated() {
 }
 rust_tests() {
     if cargo nextest --version >/dev/null 2>&1; then
-        cargo nextest run "${everything[@]}" --tests --test-threads "$threads"
+        local wanted='all()'
+        # That suite uses no engine, so only its tests of seeded faults differ from what `make test` has run.
+        [ -z "${AFTER_TEST:-}" ] || wanted='not binary_id(tidemark-state-machine::suite) or test(seeded_fault)'
+        cargo nextest run "${everything[@]}" --tests --test-threads "$threads" --filterset "$wanted"
     else
         cargo test "${everything[@]}" --tests --no-fail-fast -- --test-threads "$threads"
     fi
