@@ -51,8 +51,9 @@ type connectionError struct{ error }
 
 func (e connectionError) Unwrap() error { return e.error }
 
-// An unsentError is how pgx refuses to use a connection that has ended.
-type unsentError interface {
+// A wireError is how pgx reports a connection that has ended. Whether the statement was sent does not matter: the
+// projection reads its checkpoint again.
+type wireError interface {
 	error
 	SafeToRetry() bool
 }
@@ -60,9 +61,9 @@ type unsentError interface {
 // marked takes the error of one of the store's own statements.
 func marked(err error) error {
 	_, isNetwork := errors.AsType[net.Error](err)
-	unsent, isUnsent := errors.AsType[unsentError](err)
+	_, isWire := errors.AsType[wireError](err)
 	isEnd := slices.ContainsFunc([]error{driver.ErrBadConn, sql.ErrConnDone, io.EOF, io.ErrUnexpectedEOF}, func(end error) bool { return errors.Is(err, end) })
-	if sqlState(err) == "" && (isNetwork || isEnd || isUnsent && unsent.SafeToRetry()) {
+	if sqlState(err) == "" && (isNetwork || isEnd || isWire) {
 		return connectionError{err}
 	}
 	return err
