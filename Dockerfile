@@ -6,7 +6,7 @@
 #       -e TIDEMARK_LISTEN=0.0.0.0:7400 -e TIDEMARK_INSECURE=true tidemark
 #
 # These two variables open the node to anyone who can reach it, without TLS or authentication, so the image does not set
-# them. docs/security.md shows how to secure a node.
+# them. docs/operations/security.md shows how to secure a node.
 
 ARG RUNTIME=debian:bookworm-slim
 

@@ -67,8 +67,8 @@ fix: ## Formats the code and writes the generated files
 	cargo fmt --all
 	cargo run --locked -p tidemark-proto-generator --features generator -- proto/src/generated orisun/src/generated
 	$(call build,program,sqlite)
-	$(target_dir)/debug/tidemark server --config-reference > docs/configuration.md.new
-	mv docs/configuration.md.new docs/configuration.md
+	$(target_dir)/debug/tidemark server --config-reference > docs/reference/configuration.md.new
+	mv docs/reference/configuration.md.new docs/reference/configuration.md
 	WRITE_ATTEMPTS=1 cargo test --locked -p tidemark-client --lib the_table_for_the_other_clients
 	scripts/clients.sh fix
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Follows docs/deployment.md on four minimal Debian machines with systemd, then tests the life of the .deb there.
+"""Follows docs/operations/deployment.md on four minimal Debian machines with systemd, then tests the life of the .deb there.
 
 It runs each `sh` block of the page as printed, and types the password where a block asks for it. Needs root.
 """
@@ -27,7 +27,7 @@ def wait_until_ready(node: Container) -> None:
 
 def follow_the_page(operator: Container) -> None:
     began = time.monotonic()
-    for block in blocks_of(SCRIPTS.parent / "docs/deployment.md"):
+    for block in blocks_of(SCRIPTS.parent / "docs/operations/deployment.md"):
         if block.language == "sh":
             operator.output(block.text, typed="a long password\n")
             print(f"line {block.line} done after {time.monotonic() - began:.0f} s", flush=True)

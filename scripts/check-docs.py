@@ -38,8 +38,10 @@ from client_folders import FOLDERS, ROOT
 from local_nodes import PATIENCE_SECONDS, free_addresses
 from markdown_pages import Block, blocks_of, broken_links
 
-PAGES = [ROOT / "docs/getting-started.md", ROOT / "README.md", *sorted(ROOT.glob("docs/guides/*.md"))]
-TUTORIALS = sorted(ROOT.glob("docs/tutorial*.md"))
+TUTORIALS = sorted(ROOT.glob("docs/guides/tutorial*.md"))
+TESTED_ELSEWHERE = {ROOT / f"docs/guides/{name}.md" for name in ["embedding", "event-sourcing", "importing", "orisun"]}
+GUIDES = sorted(set(ROOT.glob("docs/guides/*.md")) - TESTED_ELSEWHERE - set(TUTORIALS))
+PAGES = [ROOT / "docs/getting-started.md", ROOT / "README.md", *GUIDES]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 RUST_PROGRAM = Path(os.environ.get("RUST_EXAMPLES", TARGET / "debug/examples")).resolve() / "guides"
 CLIENTS = {"python": "python", "ts": "typescript"}

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the pods of the Kubernetes manifests without Kubernetes, with the `tidemark` commands of docs/kubernetes.md.
+"""Runs the pods of the Kubernetes manifests without Kubernetes, with the `tidemark` commands of docs/operations/kubernetes.md.
 
 It founds a cluster, takes a backup, loses a volume, adds a pod and restores the backup. Needs root.
 """
@@ -19,7 +19,7 @@ from containers import SCRIPTS, network, require, run
 from local_nodes import stop, wait_until
 from pods import USER, Json, Pod
 
-PAGE = (SCRIPTS.parent / "docs/kubernetes.md").read_text()
+PAGE = (SCRIPTS.parent / "docs/operations/kubernetes.md").read_text()
 NODES = [f"tidemark-{number}" for number in range(1, 5)]
 DATA = "var/lib/tidemark/data"
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Secures three running nodes of an older build by the six steps of docs/security.md, while 20 clients save.
+"""Secures three running nodes of an older build by the six steps of docs/operations/security.md, while 20 clients save.
 
     scripts/check-securing.py "$(scripts/program-of.sh 9cced28)" target/release/tidemark
 
@@ -125,7 +125,7 @@ def main() -> None:
     print(f"{acknowledged} saves acknowledged, {stored} stored, {len(failed)} failed")
     print(f"failed before step 5 or with a token: {wrongly_failed}; passed without one after step 5: {wrongly_passed}")
     if wrongly_failed or wrongly_passed or stored != acknowledged or not failed:
-        sys.exit("securing the cluster did not go as docs/security.md says")
+        sys.exit("securing the cluster did not go as docs/operations/security.md says")
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ import sys
 
 HEAD = """# Results of the fault tests
 
-Each row is one run of all workloads against real processes. docs/nemeses.md describes the faults and says when a run passes.
+Each row is one run of all workloads against real processes. docs/internals/nemeses.md describes the faults and says when a run passes.
 """
 
 

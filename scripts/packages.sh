@@ -33,6 +33,7 @@ gather() {
     for unit in tidemark{,-backup}.service; do cat deploy/systemd/{"$unit",sandbox.conf} >"$files/systemd/$unit"; done
     cp deploy/systemd/*.timer "$files/systemd"
     cp -r deploy/{tidemark.toml,backup.env,kubernetes} LICENSE* README.md CHANGELOG.md docs "$files"
+    cp -r deploy/grafana "$files/docs"
     scripts/third-party-licences.py >"$files/LICENSE-THIRD-PARTY"
     chmod -R u=rwX,go=rX "$files"
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs tiers of checks: `test.sh TIER…`, with the names of their make targets. docs/testing.md describes them. It changes no source
+# Runs tiers of checks: `test.sh TIER…`, with the names of their make targets. docs/internals/testing.md describes them. It changes no source
 # file, and ends at the first step that fails.
 #
 # The workspace is compiled twice: with its default features for `test` and the demo, and with all features for the other tiers.
@@ -132,7 +132,7 @@ generated() {
     cargo run --locked -p tidemark-proto-generator --features generator -- "$built/generated" "$built/orisun" &&
         up_to_date proto/src/generated "$built/generated" &&
         up_to_date orisun/src/generated "$built/orisun" &&
-        up_to_date docs/configuration.md <("$built/tidemark" server --config-reference)
+        up_to_date docs/reference/configuration.md <("$built/tidemark" server --config-reference)
 }
 rust_tests() {
     if cargo nextest --version >/dev/null 2>&1; then
@@ -303,7 +303,7 @@ tier_release-check() {
     step "packages" make packages
     if [ "$(id -u)" = 0 ]; then
         step "each package installs and runs" scripts/check-packages.sh "$target/packages"
-        step "docs/deployment.md, on three machines with systemd" scripts/check-deployment.py "$target/packages"
+        step "docs/operations/deployment.md, on three machines with systemd" scripts/check-deployment.py "$target/packages"
     else
         skip "the tests of the packages need root"
     fi

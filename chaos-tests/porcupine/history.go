@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// A record is one line of history.ndjson, which docs/nemeses.md specifies.
+// A record is one line of history.ndjson, which docs/internals/nemeses.md specifies.
 type record struct {
 	Round        int             `json:"round"`
 	Kind         string          `json:"kind"`

@@ -28,7 +28,7 @@ pub const NO_CLIENT_PORT: CliError = CliError::Usage(
 ///
 /// Without any configuration it is a single durable node on 127.0.0.1:7400 in ./tidemark-data.
 ///
-/// Every key of the configuration file is also a flag and an environment variable; docs/configuration.md describes
+/// Every key of the configuration file is also a flag and an environment variable; docs/reference/configuration.md describes
 /// them. Stops within 10 seconds on SIGTERM and SIGINT.
 #[derive(Args, Debug)]
 pub struct ServerArgs {
@@ -38,7 +38,7 @@ pub struct ServerArgs {
     /// Prints the effective configuration and the source of each value, then exits.
     #[arg(long)]
     print_config: bool,
-    /// Prints docs/configuration.md and exits.
+    /// Prints docs/reference/configuration.md and exits.
     #[arg(long, hide = true)]
     config_reference: bool,
     /// Stops when standard input closes, so that the server cannot outlive its parent process.

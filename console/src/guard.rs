@@ -51,12 +51,12 @@ pub(crate) fn refusal(mode: AccessMode, visitor: Visitor, host: &Authority) -> O
     match mode {
         AccessMode::Open | AccessMode::Unspecified if !visitor.is_on_loopback || !is_loopback(host) => Some(
             "This console asks nobody for a login, so it answers only on its own machine, at localhost. \
-             Run `tidemark console --url ADDRESS` on your machine, or secure the cluster as docs/security.md says.",
+             Run `tidemark console --url ADDRESS` on your machine, or secure the cluster as docs/operations/security.md says.",
         ),
         AccessMode::Reported | AccessMode::Enforced if !visitor.is_on_loopback && !visitor.is_encrypted => {
             Some(
                 "Your password would cross the network in plain text. \
-             Use https://, or give the node a certificate as docs/security.md says.",
+             Use https://, or give the node a certificate as docs/operations/security.md says.",
             )
         }
         AccessMode::Open | AccessMode::Unspecified | AccessMode::Reported | AccessMode::Enforced => None,

@@ -1,4 +1,4 @@
-# A secured cluster of three nodes. See docs/kubernetes.md.
+# A secured cluster of three nodes. See docs/operations/kubernetes.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: tidemark

@@ -1,4 +1,4 @@
-//! The services `orisun.EventStore` and `orisun.Admin`, for programs that were written for Orisun. `docs/orisun.md` is the manual.
+//! The services `orisun.EventStore` and `orisun.Admin`, for programs that were written for Orisun. `docs/guides/orisun.md` is the manual.
 //!
 //! **Invariant**: every request becomes calls of `tidemark.v1`, so it gets the same validation, permissions, limits and metrics.
 

@@ -560,7 +560,7 @@ async fn recover(raft: Handle, catalog: Arc<Catalog>, api: Weak<Api>, readiness:
         && api.access().mode() != AccessMode::Enforced
     {
         tracing::info!(
-            "access is not enforced: whoever reaches this node may read and write everything; see docs/security.md"
+            "access is not enforced: whoever reaches this node may read and write everything; see docs/operations/security.md"
         );
     }
     readiness.send_if_modified(|readiness| {

@@ -17,7 +17,7 @@ use clap::Subcommand;
 pub use self::connection::Connection;
 use crate::{exit::CliError, output::Output};
 
-/// The commands of `docs/security.md`.
+/// The commands of `docs/operations/security.md`.
 #[derive(Subcommand, Debug)]
 pub enum Command {
     Access {

@@ -19,7 +19,7 @@ const DISCOVERY: [&str; 3] = ["Cluster.GetClusterInfo", "EventStore.GetServerInf
 /// `enforce` asks first if somebody would have been refused within this time.
 const RECENT: Duration = Duration::from_secs(3_600);
 
-/// Secures a cluster step by step: open, reported, enforced. See docs/security.md.
+/// Secures a cluster step by step: open, reported, enforced. See docs/operations/security.md.
 #[derive(Subcommand, Debug)]
 pub enum AccessCommand {
     /// Shows the mode, what each node encrypts, and who was or would have been refused in the last 24 hours.

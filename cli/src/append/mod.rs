@@ -77,7 +77,7 @@ const RESTARTS_MAX: u32 = 100;
 /// Names in camelCase, CloudEvents and KurrentDB's JSON are recognised too.
 ///
 /// A file that is repeated, grown, moved or renamed writes what is new and nothing twice. Standard input is new each
-/// time, unless you give --key. docs/importing.md has the rules.
+/// time, unless you give --key. docs/guides/importing.md has the rules.
 #[derive(Args, Debug)]
 pub struct AppendArgs {
     /// The boundary to append to.

@@ -20,12 +20,12 @@ pub use tidemark_proto::query_text::{
 
 /// The help of arguments that take a query.
 pub const HELP: &str = "Only events that match, for example \"@type in (Placed, Paid) and customer.name=Bob and amount>=100\". \
-    There are = != > >= < <= ^= (begins with) in exists, and, or, not and parentheses; docs/queries.md has the grammar";
+    There are = != > >= < <= ^= (begins with) in exists, and, or, not and parentheses; docs/reference/queries.md has the grammar";
 
 /// The help of `--expect`.
 pub const EXPECT_HELP: &str = "Appends only if the condition holds. 'none: QUERY': no event matches. '13/42: QUERY': the latest match is \
     at this position, which read --query QUERY --context prints. 'after 13/42: QUERY': nothing after this position matches. Repeat \
-    the flag for several conditions; all must hold. docs/queries.md has the grammar";
+    the flag for several conditions; all must hold. docs/reference/queries.md has the grammar";
 
 /// A query as people write it.
 #[derive(Clone, Debug, PartialEq)]

@@ -23,7 +23,7 @@ use crate::{
 /// Removes fields from the events that match, for example a person's name and address
 ///
 /// The events stay in their places with their other fields. Without --yes, it only reports what it would remove. Needs the
-/// permissions READ and MANAGE. The cluster stores neither the query nor the removed values; docs/erasure.md has the procedure.
+/// permissions READ and MANAGE. The cluster stores neither the query nor the removed values; docs/operations/erasure.md has the procedure.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("what").args(["fields", "all_except", "replay"]).required(true).multiple(true)))]
 #[command(group(ArgGroup::new("which").args(["query", "flagged_query", "replay"]).required(true)))]

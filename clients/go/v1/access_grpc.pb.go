@@ -40,7 +40,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Users, roles and tokens; see docs/security.md. These calls check their callers in every mode. They need the right ADMIN
+// Users, roles and tokens; see docs/operations/security.md. These calls check their callers in every mode. They need the right ADMIN
 // unless they say otherwise.
 type AccessClient interface {
 	// Gives a session of 12 hours for a password. Needs no credentials.
@@ -231,7 +231,7 @@ func (c *accessClient) ListRefusals(ctx context.Context, in *ListRefusalsRequest
 // All implementations must embed UnimplementedAccessServer
 // for forward compatibility.
 //
-// Users, roles and tokens; see docs/security.md. These calls check their callers in every mode. They need the right ADMIN
+// Users, roles and tokens; see docs/operations/security.md. These calls check their callers in every mode. They need the right ADMIN
 // unless they say otherwise.
 type AccessServer interface {
 	// Gives a session of 12 hours for a password. Needs no credentials.

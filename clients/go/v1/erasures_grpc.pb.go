@@ -27,7 +27,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Removes fields from stored events; see docs/erasure.md.
+// Removes fields from stored events; see docs/operations/erasure.md.
 type ErasuresClient interface {
 	// Without `confirm`, reports what would be erased. With it, erases and returns when nothing is left. It reads the whole
 	// boundary, so allow enough time. Repeat a call that fails or is cancelled with the same `id`.
@@ -68,7 +68,7 @@ func (c *erasuresClient) ListErasures(ctx context.Context, in *ListErasuresReque
 // All implementations must embed UnimplementedErasuresServer
 // for forward compatibility.
 //
-// Removes fields from stored events; see docs/erasure.md.
+// Removes fields from stored events; see docs/operations/erasure.md.
 type ErasuresServer interface {
 	// Without `confirm`, reports what would be erased. With it, erases and returns when nothing is left. It reads the whole
 	// boundary, so allow enough time. Repeat a call that fails or is cancelled with the same `id`.

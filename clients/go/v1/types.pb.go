@@ -748,7 +748,7 @@ func (x *Observation) GetAfter() *Position {
 type Query struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Criteria []*Criterion           `protobuf:"bytes,1,rep,name=criteria,proto3" json:"criteria,omitempty"`
-	// For example `@type=OrderPlaced and customer.name=Bob`; see docs/queries.md.
+	// For example `@type=OrderPlaced and customer.name=Bob`; see docs/reference/queries.md.
 	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1224,7 +1224,7 @@ type InvalidArgument struct {
 	Why   string `protobuf:"bytes,2,opt,name=why,proto3" json:"why,omitempty"`
 	// Set for a query text: the number of code points before the mistake.
 	At *uint32 `protobuf:"varint,3,opt,name=at,proto3,oneof" json:"at,omitempty"`
-	// With `at`: the kind of mistake, as docs/queries.md lists them.
+	// With `at`: the kind of mistake, as docs/reference/queries.md lists them.
 	Kind string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
 	// With `at`: a valid text that may have been meant; empty if there is none, or if it is long.
 	Instead       string `protobuf:"bytes,5,opt,name=instead,proto3" json:"instead,omitempty"`

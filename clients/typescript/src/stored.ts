@@ -1,4 +1,4 @@
-// Stored JSON as a node sees it (docs/queries.md).
+// Stored JSON as a node sees it (docs/reference/queries.md).
 
 import { Decimal, parseExact } from "./exact.js";
 import { jsonOf } from "./json.js";

@@ -24,7 +24,7 @@ fn visits_are_kept() {
 #[test]
 fn the_guide_shows_the_program() {
     let (_, program) = include_str!("../src/visits.rs").split_once("\nuse ").unwrap();
-    assert!(include_str!("../../../docs/embedding.md").contains(program));
+    assert!(include_str!("../../../docs/guides/embedding.md").contains(program));
 }
 
 #[test]

@@ -20,7 +20,7 @@ impl Nginx {
             skip::skip("no nginx; scripts/system-packages.sh browser installs it");
             return None;
         }
-        let manual = include_str!("../../../docs/reverse-proxy.md");
+        let manual = include_str!("../../../docs/operations/reverse-proxy.md");
         let server = manual
             .split("```")
             .nth(1)

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use crate::support::shell::Shell;
 
-const NODES: &str = include_str!("../../../docs/grafana/alerts.yaml");
-const BACKUPS: &str = include_str!("../../../docs/grafana/backup-alerts.yaml");
-const JOBS: &str = include_str!("../../../docs/grafana/kubernetes-alerts.yaml");
+const NODES: &str = include_str!("../../../deploy/grafana/alerts.yaml");
+const BACKUPS: &str = include_str!("../../../deploy/grafana/backup-alerts.yaml");
+const JOBS: &str = include_str!("../../../deploy/grafana/kubernetes-alerts.yaml");
 
 /// The alert, a series, and its value per minute on the healthy and on the sick node: a constant, a start and a step, or `_` for none.
 const CASES: &str = r#"

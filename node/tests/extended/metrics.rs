@@ -211,14 +211,14 @@ async fn the_documentation_lists_what_is_served() {
         }
     }
     assert!(served.len() > 40, "the page is complete");
-    let text = document("operations.md");
+    let text = document("docs/operations/operations.md");
     let is_row = |line: &&str| line.starts_with("| `tidemark_") || line.starts_with("| `process_");
     let documented: Vec<_> = text.lines().filter(is_row).collect();
-    assert!(documented == served, "docs/operations.md should list:\n{}", served.join("\n"));
+    assert!(documented == served, "docs/operations/operations.md should list:\n{}", served.join("\n"));
 }
 
 fn document(name: &str) -> String {
-    std::fs::read_to_string(format!("{}/../docs/{name}", env!("CARGO_MANIFEST_DIR"))).expect("it is there")
+    std::fs::read_to_string(format!("{}/../{name}", env!("CARGO_MANIFEST_DIR"))).expect("it is there")
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
@@ -273,11 +273,11 @@ async fn the_dashboard_and_the_alerts_ask_for_what_is_served() {
     let wrong = r#"sum by (peer) (tidemark_saves_total{result=~"written|lost"}) + tidemark_save {{role}}"#;
     assert_eq!(missing(wrong, &pages), ["tidemark_save", "peer=", "role=", r#"result="lost""#]);
 
-    let alerts = document("grafana/alerts.yaml");
+    let alerts = document("deploy/grafana/alerts.yaml");
     let mut queries: Vec<_> = alerts.split("- alert: ").skip(1).map(str::to_owned).collect();
     assert!(queries.len() > 10 && queries.iter().all(|alert| alert.contains("summary: ")));
     let dashboard: serde_json::Value =
-        serde_json::from_str(&document("grafana/tidemark.json")).expect("it is JSON");
+        serde_json::from_str(&document("deploy/grafana/tidemark.json")).expect("it is JSON");
     let text = |value: &serde_json::Value| value.as_str().unwrap_or_default().to_owned();
     for panel in
         dashboard["panels"].as_array().expect("it has panels").iter().filter(|panel| panel["type"] != "row")

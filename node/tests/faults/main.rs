@@ -1,5 +1,5 @@
 //! Disks that fill and data that is damaged, on real processes: one node stops and says where, the others go on, and no
-//! client is ever served what was not written. `docs/operations.md` has the table of what happens.
+//! client is ever served what was not written. `docs/operations/operations.md` has the table of what happens.
 
 #![expect(clippy::print_stdout, reason = "what was measured")]
 

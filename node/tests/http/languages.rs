@@ -24,7 +24,7 @@ fn command(program: &str) -> Command {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_curl_lines_of_the_documents_run() {
-    for (document, wanted) in [("README.md", "OrderPlaced"), ("docs/http.md", "already_exists")] {
+    for (document, wanted) in [("README.md", "OrderPlaced"), ("docs/reference/http.md", "already_exists")] {
         let cluster = Cluster::start(1, |_| {}).await;
         let text = std::fs::read_to_string(Path::new(ROOT).join(document)).unwrap();
         let blocks = text.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap());

@@ -1,4 +1,4 @@
-//! The commands of `docs/security.md`, as a shell runs them.
+//! The commands of `docs/operations/security.md`, as a shell runs them.
 
 use std::{
     io::Write,

@@ -1,4 +1,4 @@
-//! The recipes of docs/security.md and docs/troubleshooting.md, with the flags that they name.
+//! The recipes of docs/operations/security.md and docs/operations/troubleshooting.md, with the flags that they name.
 
 use tokio::process::Child;
 
@@ -53,7 +53,7 @@ async fn a_lost_disk_a_lost_majority_and_a_lost_password_are_recovered_from() {
         .await;
 }
 
-/// Follows docs/security.md. Only the hosts and directories differ from the page.
+/// Follows docs/operations/security.md. Only the hosts and directories differ from the page.
 struct Operator {
     shell: Shell,
     hosts: [String; 3],
@@ -67,7 +67,7 @@ impl Operator {
     }
 
     fn block(containing: &str) -> &'static str {
-        let mut blocks = include_str!("../../../docs/security.md").split("```").skip(1).step_by(2);
+        let mut blocks = include_str!("../../../docs/operations/security.md").split("```").skip(1).step_by(2);
         blocks.find(|block| block.contains(containing)).expect("the page has it").trim_start_matches("toml")
     }
 

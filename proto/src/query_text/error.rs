@@ -5,7 +5,7 @@ use std::fmt;
 use crate::ApiError;
 
 /// Where people find the grammar.
-pub const GRAMMAR: &str = "docs/queries.md has the grammar";
+pub const GRAMMAR: &str = "docs/reference/queries.md has the grammar";
 
 /// In the error of a request, these stand before the place and before the suggestion.
 const PLACE: &str = " (character ";

@@ -3,7 +3,7 @@
 //! Entries are readable as soon as they are appended and leave memory only when they are durable and old. One
 //! writer owns the files: it takes what is queued, writes it with one call, syncs once, and completes in order. A
 //! fault is final: the kernel may drop what it could not write, so nothing is retried. The format is described in
-//! `docs/on-disk-format.md`.
+//! `docs/internals/on-disk-format.md`.
 //!
 //! **Invariant**: what was reported durable is there after a crash, or opening the log fails and says what is
 //! damaged.

@@ -1,4 +1,4 @@
-//! Who calls, and what that caller may do; `docs/security.md` is the manual.
+//! Who calls, and what that caller may do; `docs/operations/security.md` is the manual.
 //!
 //! A call shows a credential (`credentials`), which the replicated state turns into a caller (`state`). The request says what it
 //! needs (`permissions`), and the gate compares the two.

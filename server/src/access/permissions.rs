@@ -1,4 +1,4 @@
-//! What each RPC needs; `docs/security.md` has the same table. A request that is missing here cannot pass the gate, so its RPC
+//! What each RPC needs; `docs/operations/security.md` has the same table. A request that is missing here cannot pass the gate, so its RPC
 //! does not compile.
 
 use tidemark_proto::{

@@ -49,7 +49,7 @@ pub enum ConfigError {
     /// An address can be reached from outside, and nothing protects it.
     #[error(
         "{key} is {address}, which is reachable from outside this machine, and connections are not encrypted: \
-         set tls.certificate and tls.key (docs/security.md), listen on a loopback address, or set \
+         set tls.certificate and tls.key (docs/operations/security.md), listen on a loopback address, or set \
          insecure = true (--insecure) if the network is trusted"
     )]
     NotLoopback {
@@ -168,6 +168,6 @@ fn placed(origin: &Origin) -> String {
 fn suggested(suggestion: Option<&str>) -> String {
     match suggestion {
         Some(name) => format!("; did you mean {name}?"),
-        None => "; docs/configuration.md lists all keys".to_owned(),
+        None => "; docs/reference/configuration.md lists all keys".to_owned(),
     }
 }

@@ -21,7 +21,8 @@ pub(super) fn apply(effective: &mut Effective, environment: &[(String, String)])
         all.split(',').any(|one| one.trim().eq_ignore_ascii_case("tracecontext"))
     });
     for name in std::mem::take(&mut variables.unused).into_keys() {
-        variables.ignore(name, "docs/tracing.md does not list it with this value and these settings");
+        variables
+            .ignore(name, "docs/operations/tracing.md does not list it with this value and these settings");
     }
 }
 

@@ -1,4 +1,4 @@
-//! The configuration in words: the reference in `docs/configuration.md` and the effective values of one node.
+//! The configuration in words: the reference in `docs/reference/configuration.md` and the effective values of one node.
 
 use std::fmt::Write;
 
@@ -23,7 +23,7 @@ and where each of them comes from. Nothing has to be set: `tidemark server` runs
 127.0.0.1:7400 in `./tidemark-data`.
 ";
 
-/// The text of `docs/configuration.md`.
+/// The text of `docs/reference/configuration.md`.
 pub fn reference() -> String {
     let defaults = Config::default();
     let mut out = INTRODUCTION.to_owned();

@@ -1,6 +1,6 @@
 //! The one table of configuration keys: each declaration gives the field, its documentation, its notation and
 //! its default. The typed structures, the flags, the environment variables, `--print-config` and
-//! `docs/configuration.md` all come from it.
+//! `docs/reference/configuration.md` all come from it.
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
@@ -194,7 +194,7 @@ settings! {
         optional: bool as Flag = false;
     }
 
-    /// Encrypts the connections of clients; `docs/security.md` has the steps. The files are in PEM, and a running node
+    /// Encrypts the connections of clients; `docs/operations/security.md` has the steps. The files are in PEM, and a running node
     /// reloads those that change.
     tls: TlsConfig {
         /// This node's certificate, for the host in `advertise`. It may be that of `peer_tls`.
@@ -205,7 +205,7 @@ settings! {
         client_ca: Option<PathBuf> as Optional<Path> = None, shown "none: no client is asked for a certificate";
     }
 
-    /// JSON, Connect and gRPC-Web on `listen`; `docs/http.md` is the manual.
+    /// JSON, Connect and gRPC-Web on `listen`; `docs/reference/http.md` is the manual.
     http: HttpConfig {
         /// Off: the port speaks only gRPC, and has no console.
         enabled: bool as Flag = true;
@@ -216,13 +216,13 @@ settings! {
         allowed_origins: Vec<String> as Origins = Vec::new(), shown "none";
     }
 
-    /// The web console; `docs/console.md` is the manual.
+    /// The web console; `docs/operations/console.md` is the manual.
     console: ConsoleConfig {
         /// Serves the console at `/console/` on `listen`, if `http.enabled` is on and the program was built with it.
         enabled: bool as Flag = true;
     }
 
-    /// The gRPC API of Orisun; `docs/orisun.md` is the manual.
+    /// The gRPC API of Orisun; `docs/guides/orisun.md` is the manual.
     orisun: OrisunConfig {
         /// Serves `orisun.EventStore` and `orisun.Admin` on `listen`, if the program was built with them.
         enabled: bool as Flag = true;
@@ -407,14 +407,14 @@ settings! {
         missing_stream: MissingStream as Name = MissingStream::Stop;
     }
 
-    /// Figures for Prometheus; `docs/operations.md` lists them.
+    /// Figures for Prometheus; `docs/operations/operations.md` lists them.
     metrics: MetricsConfig {
         /// The address that serves `/metrics`, `/livez` and `/readyz`. Port 0 takes any free one. Beyond loopback and without
         /// `insecure` it takes HTTPS only, and `/metrics` needs a token with the permission `OBSERVE`.
         listen: Option<Address> as Optional<HostPort> = None, shown "nowhere";
     }
 
-    /// Spans for OpenTelemetry; `docs/tracing.md` lists them.
+    /// Spans for OpenTelemetry; `docs/operations/tracing.md` lists them.
     traces: TracesConfig {
         /// The collector, which takes OTLP over gRPC. It needs a build with the feature `traces`; packages have it.
         endpoint: Option<String> as Optional<Collector> = None, shown "none: no spans are exported";

@@ -206,7 +206,7 @@ fn flags_and_variables_of_keys_are_unique() {
 
 #[test]
 fn the_reference_in_docs_is_current() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/configuration.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/configuration.md");
     let text = std::fs::read_to_string(path).unwrap_or_default();
-    assert!(text == reference(), "run `make fix` to regenerate docs/configuration.md");
+    assert!(text == reference(), "run `make fix` to regenerate docs/reference/configuration.md");
 }

@@ -1,4 +1,4 @@
-//! The lines of `history.ndjson`, for other checkers. `docs/nemeses.md` specifies them.
+//! The lines of `history.ndjson`, for other checkers. `docs/internals/nemeses.md` specifies them.
 
 use std::time::Duration;
 

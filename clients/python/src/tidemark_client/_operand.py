@@ -62,7 +62,7 @@ def operand_of(field: StoredField, how: str, value: Any) -> Operand:
 
 
 def holds(stored: Any, how: str, text: str) -> bool:
-    """As a node compares; see docs/queries.md."""
+    """As a node compares; see docs/reference/queries.md."""
     match kind_of(stored):
         case "array":
             return any(holds(item, how, text) for item in stored)

@@ -1104,7 +1104,7 @@ export const AuditLevelSchema: GenEnum<AuditLevel> = /*@__PURE__*/
   enumDesc(file_tidemark_v1_access, 2);
 
 /**
- * Users, roles and tokens; see docs/security.md. These calls check their callers in every mode. They need the right ADMIN
+ * Users, roles and tokens; see docs/operations/security.md. These calls check their callers in every mode. They need the right ADMIN
  * unless they say otherwise.
  *
  * @generated from service tidemark.v1.Access

@@ -422,7 +422,7 @@ export const ErasureStateSchema: GenEnum<ErasureState> = /*@__PURE__*/
   enumDesc(file_tidemark_v1_erasures, 0);
 
 /**
- * Removes fields from stored events; see docs/erasure.md.
+ * Removes fields from stored events; see docs/operations/erasure.md.
  *
  * @generated from service tidemark.v1.Erasures
  */

@@ -185,7 +185,7 @@ export type Query = Message<"tidemark.v1.Query"> & {
   criteria: Criterion[];
 
   /**
-   * For example `@type=OrderPlaced and customer.name=Bob`; see docs/queries.md.
+   * For example `@type=OrderPlaced and customer.name=Bob`; see docs/reference/queries.md.
    *
    * @generated from field: string text = 2;
    */
@@ -404,7 +404,7 @@ export type InvalidArgument = Message<"tidemark.v1.InvalidArgument"> & {
   at?: number | undefined;
 
   /**
-   * With `at`: the kind of mistake, as docs/queries.md lists them.
+   * With `at`: the kind of mistake, as docs/reference/queries.md lists them.
    *
    * @generated from field: string kind = 4;
    */

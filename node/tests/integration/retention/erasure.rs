@@ -19,7 +19,7 @@ impl Operator {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_manual_works_as_printed_and_a_scrub_follows_by_itself() {
     let operator = Operator::new().await;
-    let blocks = include_str!("../../../../docs/erasure.md")
+    let blocks = include_str!("../../../../docs/operations/erasure.md")
         .split("```sh\n")
         .skip(1)
         .map(|block| block.split("```").next().unwrap());

@@ -67,7 +67,7 @@ pub struct Observation {
 pub struct Query {
     #[prost(message, repeated, tag = "1")]
     pub criteria: ::prost::alloc::vec::Vec<Criterion>,
-    /// For example `@type=OrderPlaced and customer.name=Bob`; see docs/queries.md.
+    /// For example `@type=OrderPlaced and customer.name=Bob`; see docs/reference/queries.md.
     #[prost(string, tag = "2")]
     pub text: ::prost::alloc::string::String,
 }
@@ -154,7 +154,7 @@ pub struct InvalidArgument {
     /// Set for a query text: the number of code points before the mistake.
     #[prost(uint32, optional, tag = "3")]
     pub at: ::core::option::Option<u32>,
-    /// With `at`: the kind of mistake, as docs/queries.md lists them.
+    /// With `at`: the kind of mistake, as docs/reference/queries.md lists them.
     #[prost(string, tag = "4")]
     pub kind: ::prost::alloc::string::String,
     /// With `at`: a valid text that may have been meant; empty if there is none, or if it is long.
@@ -10513,7 +10513,7 @@ pub mod access_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Users, roles and tokens; see docs/security.md. These calls check their callers in every mode. They need the right ADMIN
+    /// Users, roles and tokens; see docs/operations/security.md. These calls check their callers in every mode. They need the right ADMIN
     /// unless they say otherwise.
     #[derive(Debug, Clone)]
     pub struct AccessClient<T> {
@@ -11079,7 +11079,7 @@ pub mod access_server {
             tonic::Status,
         >;
     }
-    /// Users, roles and tokens; see docs/security.md. These calls check their callers in every mode. They need the right ADMIN
+    /// Users, roles and tokens; see docs/operations/security.md. These calls check their callers in every mode. They need the right ADMIN
     /// unless they say otherwise.
     #[derive(Debug)]
     pub struct AccessServer<T> {
@@ -12395,7 +12395,7 @@ pub mod erasures_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Removes fields from stored events; see docs/erasure.md.
+    /// Removes fields from stored events; see docs/operations/erasure.md.
     #[derive(Debug, Clone)]
     pub struct ErasuresClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -12554,7 +12554,7 @@ pub mod erasures_server {
             tonic::Status,
         >;
     }
-    /// Removes fields from stored events; see docs/erasure.md.
+    /// Removes fields from stored events; see docs/operations/erasure.md.
     #[derive(Debug)]
     pub struct ErasuresServer<T> {
         inner: Arc<T>,

@@ -288,7 +288,7 @@ pub struct EventToAppend {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Idempotency {
-    /// The key's 16 bytes if it is a UUID of version 7, otherwise derived from its BLAKE3 (see docs/on-disk-format.md).
+    /// The key's 16 bytes if it is a UUID of version 7, otherwise derived from its BLAKE3 (see docs/internals/on-disk-format.md).
     #[prost(bytes = "bytes", tag = "1")]
     pub key_hash: ::prost::bytes::Bytes,
     /// BLAKE3 of the request: events and consistency.
