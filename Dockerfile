@@ -18,7 +18,7 @@ RUN cargo --version
 # RocksDB by itself: this layer is built again only when its version or the scripts change.
 COPY scripts scripts
 COPY storage/rocksdb-lib storage/rocksdb-lib
-RUN scripts/system-packages.sh rocksdb && scripts/rocksdb-lib.sh
+RUN scripts/system-packages.sh rocksdb && scripts/setup/rocksdb-lib.sh
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \

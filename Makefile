@@ -39,7 +39,7 @@ docs: ## Writes the API references of the clients into target/doc
 	@ls $(target_dir)/doc/*/index.html
 
 rocksdb-lib: ## Compiles RocksDB once for this machine (about 10 CPU-minutes)
-	@scripts/rocksdb-lib.sh
+	@scripts/setup/rocksdb-lib.sh
 
 ##@ Test
 
@@ -99,8 +99,8 @@ nemeses worst-nemeses:
 	for nemesis in $(NEMESES); do \
 	  report=$(REPORTS)/$(engine)/$$nemesis; \
 	  $(target_dir)/release/chaos run --nemesis $$nemesis --time $(TIME) --engine $(engine) $(ARGS) --report $$report || exit 1; \
-	  if command -v go >/dev/null; then scripts/porcupine.sh $$report || exit 1; else echo "SKIPPED Porcupine: it needs Go"; fi; done
-	scripts/nemeses-summary.py $(REPORTS) > $(REPORTS)/summary.md
+	  if command -v go >/dev/null; then scripts/check/porcupine.sh $$report || exit 1; else echo "SKIPPED Porcupine: it needs Go"; fi; done
+	scripts/check/nemeses-summary.py $(REPORTS) > $(REPORTS)/summary.md
 
 kill-loop: N ?= 50
 kill-loop: ## Kills servers under load and checks their data (N=50)
@@ -137,7 +137,7 @@ subscriptions: ## Measures subscriptions and kills the nodes that serve them
 relay: N ?= 20
 relay: ## Interrupts relays and NATS, with two releases of NATS (N=20)
 	$(call build,release,$(engine))
-	servers=$$(scripts/nats-servers.sh) && for nats in $${servers//:/ }; do $(target_dir)/release/chaos relay --rounds $(N) --engine $(engine) --nats $$nats || exit 1; done
+	servers=$$(scripts/setup/nats-servers.sh) && for nats in $${servers//:/ }; do $(target_dir)/release/chaos relay --rounds $(N) --engine $(engine) --nats $$nats || exit 1; done
 
 schedules: ## Measures events that happen later or expire (ARGS="--part flood …")
 	$(call build,release,$(engine))
@@ -155,9 +155,9 @@ lost-volumes: ## Takes the volume of one node five times under load, without an 
 	$(MAKE) recovery ARGS="--part volumes $(ARGS)"
 
 fuzz: SECONDS_EACH ?= 600
-fuzz: TARGETS ?= $(notdir $(wildcard fuzz/seeds/*))
+fuzz: TARGETS ?= $(notdir $(wildcard chaos-tests/fuzz/seeds/*))
 fuzz: ## Feeds random input to the parsers, all targets at once (SECONDS_EACH=600 TARGETS="csv query")
-	@scripts/fuzz.sh $(SECONDS_EACH) $(TARGETS)
+	@scripts/check/fuzz.sh $(SECONDS_EACH) $(TARGETS)
 
 ##@ Benchmarks (ENGINE=rocksdb or sqlite)
 
@@ -165,12 +165,12 @@ bench: release ## Measures saves per second and their latency on this machine (A
 	$(target_dir)/release/tidemark bench --engine $(engine) $(ARGS)
 
 bench-peers: release ## Compares Tidemark with those of Tephra, UmaDB, etcd and NATS that are installed; takes 20 minutes (PEERS=install installs them)
-	scripts/bench-peers.sh $(ARGS) peers --engine $(engine)
+	benchmarks/bench-peers.sh $(ARGS) peers --engine $(engine)
 
 measure: release ## Measures a table of docs/benchmarks.md (TABLE=builds, conditions, counts, growth, operations, console, traces or soak)
 	$(if $(TABLE),,$(error name a table: make measure TABLE=builds, conditions, counts, growth, operations, console, traces or soak))
 	$(if $(filter counts,$(TABLE)),@scripts/system-packages.sh perf)
-	scripts/measure.py --tidemark $(target_dir)/release/tidemark $(TABLE) --engine $(engine) $(ARGS)
+	benchmarks/measure.py --tidemark $(target_dir)/release/tidemark $(TABLE) --engine $(engine) $(ARGS)
 
 boundaries: N ?= 10000
 boundaries: ## Measures what thousands of boundaries cost (N=10000)
@@ -187,8 +187,8 @@ release: ## Builds the optimised binary with all features: target/release/tidema
 
 packages: program = $(target_dir)/release/tidemark$(if $(filter no,$(PGO)),,-pgo)
 packages: ## Writes the archive, .deb, image, wheels, npm packages and crates into target/packages (PGO=no is quicker)
-	$(if $(filter no,$(PGO)),$(MAKE) release,scripts/with-rocksdb.sh scripts/build-pgo.py $(program))
-	scripts/packages.sh $(program) $(target_dir)/packages
+	$(if $(filter no,$(PGO)),$(MAKE) release,scripts/with-rocksdb.sh scripts/release/build-pgo.py $(program))
+	scripts/release/packages.sh $(program) $(target_dir)/packages
 
 release-check: ## Checks source compatibility, a rolling upgrade and all packages; needs root (PGO=no is quicker)
 	@scripts/test.sh $@
@@ -198,13 +198,13 @@ upgrade: ENGINES ?= sqlite rocksdb mixed
 upgrade: ## Upgrades from an older commit or tag and downgrades again, node by node, under load (FROM=8900afc N=1)
 	$(if $(FROM),,$(error name the older program: make upgrade FROM=COMMIT))
 	$(call build,debug,rocksdb)
-	program=$$(scripts/program-of.sh $(FROM)) && \
+	program=$$(scripts/setup/program-of.sh $(FROM)) && \
 	  for engine in $(ENGINES); do $(target_dir)/debug/chaos upgrade --from $$program --rounds $(N) --engine $$engine || exit 1; done
 
 fresh-machine: ## Runs make demo and make rocksdb-lib on a minimal Debian in a folder; needs root
-	scripts/fresh-machine.sh
+	scripts/check/fresh-machine.sh
 
 screenshots: ## Writes the pictures of the console in docs/images
 	@scripts/system-packages.sh browser
 	$(call build,program,sqlite)
-	scripts/screenshots.py --tidemark $(target_dir)/debug/tidemark
+	scripts/release/screenshots.py --tidemark $(target_dir)/debug/tidemark

@@ -43,7 +43,7 @@ check() { # language program
         { echo "the generated code of clients/$1 is out of date: run make fix" >&2; exit 1; }
     cmp LICENSE-MIT "clients/$1/LICENSE-MIT"
     cmp LICENSE-APACHE "clients/$1/LICENSE-APACHE"
-    python3 -B scripts/with-test-nodes.py "$2" "clients/$1/tasks" check
+    python3 -B scripts/check/with-test-nodes.py "$2" "clients/$1/tasks" check
 }
 
 case ${1:-} in

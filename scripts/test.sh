@@ -60,14 +60,14 @@ side_by_side() {
 on_both_engines() { side_by_side "$1" sqlite -- "$1" rocksdb; }
 
 install_nats() {
-    NATS_SERVERS=$(scripts/nats-servers.sh)
+    NATS_SERVERS=$(scripts/setup/nats-servers.sh)
     export NATS_SERVERS
 }
 
 # The examples turn on the features of the tests' dependencies, which would otherwise be compiled a second time.
 build() { # more targets
     [ ! -e "$built/tidemark" ] || return 0
-    [ -n "${ROCKSDB_LIB_DIR:-}" ] || step "RocksDB's library" scripts/rocksdb-lib.sh
+    [ -n "${ROCKSDB_LIB_DIR:-}" ] || step "RocksDB's library" scripts/setup/rocksdb-lib.sh
     step "build with all features" cargo build "${everything[@]}" --bin tidemark --bin chaos --examples "$@"
     cp "$target"/debug/{tidemark,chaos} "$target"/debug/examples/{courses,driver,flights,guides,projector} "$built"
 }
@@ -80,8 +80,8 @@ tier_test() {
     step "integration tests (PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED)" "${tests[@]}" --no-fail-fast -- --test-threads "$threads"
 }
 
-script_tests() { scripts/tests/system-packages.sh && scripts/tests/rocksdb-lib.sh; }
-format() { cargo fmt --all --check && cargo fmt --manifest-path scripts/benchmarks/competitors/Cargo.toml --check; }
+script_tests() { scripts/setup/tests/system-packages.sh && scripts/setup/tests/rocksdb-lib.sh; }
+format() { cargo fmt --all --check && cargo fmt --manifest-path benchmarks/competitors/Cargo.toml --check; }
 clippy() { cargo clippy --locked --workspace --all-targets --features full,generator -- -D warnings; }
 # With an example, to reuse the dependencies that clippy has checked.
 docs() { RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps --features full,generator --lib --bins --example flights; }
@@ -94,13 +94,13 @@ install_linters() {
     scripts/system-packages.sh lint
     # Checks link nothing, so they need RocksDB's headers and not its library.
     scripts/system-packages.sh rocksdb
-    PATH=$PATH:$(scripts/cargo-tool.sh deny)
+    PATH=$PATH:$(scripts/setup/cargo-tool.sh deny)
 }
 
 tier_lint() {
     install_linters
     step "tests of scripts" script_tests
-    step "scripts: ruff, mypy, shellcheck" scripts/lint-scripts.sh
+    step "scripts: ruff, mypy, shellcheck" scripts/check/lint-scripts.sh
     step "format" format
     step "clippy" clippy
     step "rustdoc" docs
@@ -152,12 +152,12 @@ tier_test-rust() {
     scripts/system-packages.sh alerts
     scripts/system-packages.sh disks
     scripts/system-packages.sh browser || skip "the console's browser tests need Chromium"
-    TYPESCRIPT_EXAMPLE=$(scripts/typescript-example.sh)
+    TYPESCRIPT_EXAMPLE=$(scripts/setup/typescript-example.sh)
     export TYPESCRIPT_EXAMPLE
     [ -n "$TYPESCRIPT_EXAMPLE" ] || skip "examples/typescript needs Node.js"
     [ -w /dev/fuse ] || skip "the tests of the simulated disk need /dev/fuse"
     unshare --map-root-user --mount true || skip "the tests of full disks and host names need namespaces"
-    PATH=$PATH:$(scripts/cargo-tool.sh nextest)
+    PATH=$PATH:$(scripts/setup/cargo-tool.sh nextest)
     build --tests
     step "generated files are up to date" generated
     step "all Rust tests, with seeded faults (PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED)" rust_tests
@@ -180,11 +180,11 @@ failed_calls() { "$built/chaos" syscalls --short --engine "$1"; }
 workloads() { "$built/chaos" run --nemesis "$2" --time 1 --engine "$1" --time-limits report --report "$built/histories/$2" "${@:3}"; }
 linearizable() {
     local report
-    for report in "$built"/histories/*; do scripts/porcupine.sh "$report" || return; done
+    for report in "$built"/histories/*; do scripts/check/porcupine.sh "$report" || return; done
 }
 porcupine_fault() { # fault nemesis
     finds_problems run --workload decisions,ledger,registration --nemesis "$2" --time 1 --engine sqlite --time-limits report \
-        --fault "$1" --report "$built/$1" >/dev/null && ends_with_1 scripts/porcupine.sh "$built/$1"
+        --fault "$1" --report "$built/$1" >/dev/null && ends_with_1 scripts/check/porcupine.sh "$built/$1"
 }
 races() { "$built/chaos" racers --rounds 10 --kills 2 --engine "$1"; }
 relays() { "$built/chaos" relay --part interruptions --rounds 1 --engine "$1" --nats "$2"; }
@@ -240,25 +240,25 @@ client_faults() {
 # Only CI installs the packages, because that asks the registries each time.
 readmes() {
     if [ "${CI:-}" != true ]; then
-        scripts/check-clients.py "$built/tidemark" "${languages[@]}"
+        scripts/check/check-clients.py "$built/tidemark" "${languages[@]}"
     else
         scripts/clients.sh package "$built/packages" &&
-            scripts/check-clients.py --packages "$built/packages" "$built/tidemark" "${languages[@]}"
+            scripts/check/check-clients.py --packages "$built/packages" "$built/tidemark" "${languages[@]}"
     fi
 }
-rust_readme() { RUST_EXAMPLES=$built scripts/check-clients.py "$built/tidemark" rust; }
+rust_readme() { RUST_EXAMPLES=$built scripts/check/check-clients.py "$built/tidemark" rust; }
 server_packages() {
     strip -o "$built/stripped" "$built/tidemark" &&
-        scripts/package-server.py "$built/stripped" "$built/server" && scripts/check-server-packages.py "$built/server"
+        scripts/release/package-server.py "$built/stripped" "$built/server" && scripts/check/check-server-packages.py "$built/server"
 }
-tutorials() { cp "$built"/server/* "$built/packages" && scripts/check-docs.py "$built/packages"; }
-projections() { RUST_EXAMPLES=$built scripts/check-projections.py "$built/tidemark" rust "${languages[@]}" --kills 3; }
+tutorials() { cp "$built"/server/* "$built/packages" && scripts/check/check-docs.py "$built/packages"; }
+projections() { RUST_EXAMPLES=$built scripts/check/check-projections.py "$built/tidemark" rust "${languages[@]}" --kills 3; }
 rust_courses() {
     # shellcheck disable=SC2016 # The inner shell has the variable.
-    scripts/with-test-nodes.py "$built/tidemark" sh -c 'cd "$0" && TIDEMARK_URL=$TEST_ADDRESS ./courses' "$built" |
+    scripts/check/with-test-nodes.py "$built/tidemark" sh -c 'cd "$0" && TIDEMARK_URL=$TEST_ADDRESS ./courses' "$built" |
         grep "Pottery has 0 free seats"
 }
-manual() { RUST_EXAMPLES=$built scripts/check-docs.py "$built/tidemark"; }
+manual() { RUST_EXAMPLES=$built scripts/check/check-docs.py "$built/tidemark"; }
 
 tier_test-clients() {
     local languages line
@@ -293,17 +293,17 @@ tier_release-check() {
     local baseline
     scripts/system-packages.sh base
     for baseline in "${baselines[@]}"; do
-        step "source compatibility with $baseline" scripts/check-compatibility.sh "$baseline"
+        step "source compatibility with $baseline" scripts/check/check-compatibility.sh "$baseline"
         step "rolling upgrade from $baseline" make upgrade FROM="$baseline"
     done
     step "tests compile with SQLite alone" one_engine sqlite --all-targets
     step "tests compile with RocksDB alone" one_engine rocksdb --all-targets
     step "cargo install gives a program that runs the demo" installation
-    step "an update under Kubernetes keeps the quorum" scripts/check-rollout.py "$built/bin/tidemark"
+    step "an update under Kubernetes keeps the quorum" scripts/check/check-rollout.py "$built/bin/tidemark"
     step "packages" make packages
     if [ "$(id -u)" = 0 ]; then
-        step "each package installs and runs" scripts/check-packages.sh "$target/packages"
-        step "docs/operations/deployment.md, on three machines with systemd" scripts/check-deployment.py "$target/packages"
+        step "each package installs and runs" scripts/check/check-packages.sh "$target/packages"
+        step "docs/operations/deployment.md, on three machines with systemd" scripts/check/check-deployment.py "$target/packages"
     else
         skip "the tests of the packages need root"
     fi

@@ -4,5 +4,5 @@
 set -euo pipefail
 scripts=$(cd "$(dirname "$0")" && pwd)
 "$scripts/system-packages.sh" rocksdb >&2
-"$scripts/rocksdb-lib.sh" >/dev/null
+"$scripts/setup/rocksdb-lib.sh" >/dev/null
 exec "$@"

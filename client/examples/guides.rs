@@ -1,6 +1,6 @@
 //! The Rust code of the manual. The argument names a page, such as `subscriptions`; run that page's commands first.
 //!
-//! `scripts/check-docs.py` runs each part, and checks that the pages quote it verbatim.
+//! `scripts/check/check-docs.py` runs each part, and checks that the pages quote it verbatim.
 
 #![allow(clippy::print_stdout, reason = "it shows what it does")]
 

@@ -11,13 +11,13 @@ import (
 	v1 "tidemark/v1"
 )
 
-// A secureNode is that of scripts/with-test-nodes.py.
+// A secureNode is that of scripts/check/with-test-nodes.py.
 type secureNode struct{ address, secrets string }
 
 func newSecureNode(t *testing.T) secureNode {
 	node := secureNode{os.Getenv("TEST_SECURE_ADDRESS"), os.Getenv("TEST_SECRETS")}
 	if node.address == "" {
-		t.Fatal("there is no node with TLS: run the tests through scripts/with-test-nodes.py")
+		t.Fatal("there is no node with TLS: run the tests through scripts/check/with-test-nodes.py")
 	}
 	return node
 }

@@ -12,8 +12,8 @@ use std::{
     process::Command,
 };
 
-/// The version of `librocksdb-sys` from whose `build.rs` the flags below were taken. `scripts/rocksdb-lib.sh` compiles any
-/// other one upstream's way; `scripts/tests/rocksdb-lib.sh` fails while this is not the version in use.
+/// The version of `librocksdb-sys` from whose `build.rs` the flags below were taken. `scripts/setup/rocksdb-lib.sh` compiles any
+/// other one upstream's way; `scripts/setup/tests/rocksdb-lib.sh` fails while this is not the version in use.
 const KNOWN: &str = "0.19.0+11.8.1";
 
 /// How many units there are. Fewer leave a core without work at the end, more read the headers more often.
@@ -43,7 +43,7 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 fn variable(name: &str) -> Result<String, String> {
-    env::var(name).map_err(|_| format!("{name} is not set: run this through scripts/rocksdb-lib.sh"))
+    env::var(name).map_err(|_| format!("{name} is not set: run this through scripts/setup/rocksdb-lib.sh"))
 }
 
 fn compiler(sources: &Path, lz4: &str) -> cc::Build {

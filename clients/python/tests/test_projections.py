@@ -1,4 +1,4 @@
-"""Projections into real SQLite and PostgreSQL. `scripts/check-projections.py` kills them."""
+"""Projections into real SQLite and PostgreSQL. `scripts/check/check-projections.py` kills them."""
 
 import asyncio
 import sqlite3

@@ -1,4 +1,4 @@
-// Projections into real SQLite. `scripts/check-projections.py` kills them.
+// Projections into real SQLite. `scripts/check/check-projections.py` kills them.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

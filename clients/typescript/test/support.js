@@ -10,7 +10,7 @@ import { Client } from "tidemark-client";
 export const PAID = { type: "Paid", data: {} };
 
 export function variable(name) {
-  const how = "scripts/with-test-nodes.py PROGRAM clients/typescript/tasks check";
+  const how = "scripts/check/with-test-nodes.py PROGRAM clients/typescript/tasks check";
   return process.env[name] ?? assert.fail(`this test needs ${name}: run it by ${how}`);
 }
 

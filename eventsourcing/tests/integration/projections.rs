@@ -1,4 +1,4 @@
-//! Projections into a real SQLite file. `scripts/check-projections.py` kills them.
+//! Projections into a real SQLite file. `scripts/check/check-projections.py` kills them.
 
 use std::{path::Path, sync::Arc, time::Duration};
 

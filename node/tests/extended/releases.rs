@@ -1,5 +1,5 @@
 //! What earlier builds stored opens, whole: data directories, backups and exports that their programs wrote
-//! (`scripts/release-fixture.sh`), and what their commands printed about them.
+//! (`scripts/release/release-fixture.sh`), and what their commands printed about them.
 
 use std::{
     fs,

@@ -2,8 +2,8 @@
 
 use super::{KeySource, OidcOptions, credentials::Bearer, jwt};
 
-const KEY_SET: &[u8] = include_bytes!("../../../fuzz/seeds/jwks/keys");
-const JWT: &str = include_str!("../../../fuzz/seeds/jwt/unsigned");
+const KEY_SET: &[u8] = include_bytes!("../../../chaos-tests/fuzz/seeds/jwks/keys");
+const JWT: &str = include_str!("../../../chaos-tests/fuzz/seeds/jwt/unsigned");
 
 /// Reads the value of the header `authorization`.
 pub fn header(bytes: &[u8]) {

@@ -22,7 +22,7 @@ import (
 
 func variable(t *testing.T, name string) string {
 	if os.Getenv(name) == "" {
-		t.Skipf("%s is not set: run the tests with scripts/with-test-nodes.py", name)
+		t.Skipf("%s is not set: run the tests with scripts/check/with-test-nodes.py", name)
 	}
 	return os.Getenv(name)
 }

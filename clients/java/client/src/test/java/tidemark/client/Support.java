@@ -37,7 +37,7 @@ import tidemark.v1.Reason;
 
 /**
  * Closes what a test has opened, and collects the client's warnings. {@code
- * scripts/with-test-nodes.py} runs the nodes.
+ * scripts/check/with-test-nodes.py} runs the nodes.
  */
 abstract class Support {
   static final NewEvent PAID = NewEvent.json("Paid", "{}");

@@ -1,0 +1,111 @@
+#!/usr/bin/env python3
+"""Runs the pods of the Kubernetes manifests without Kubernetes, with the `tidemark` commands of docs/operations/kubernetes.md.
+
+It founds a cluster, takes a backup, loses a volume, adds a pod and restores the backup. Needs root.
+"""
+
+import argparse
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+from contextlib import ExitStack
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
+
+from containers import SCRIPTS, network, require, run
+from local_nodes import stop, wait_until
+from pods import USER, Json, Pod
+
+PAGE = (SCRIPTS.parent / "docs/operations/kubernetes.md").read_text()
+NODES = [f"tidemark-{number}" for number in range(1, 5)]
+DATA = "var/lib/tidemark/data"
+
+
+def printed(start: str) -> str:
+    """The arguments of the page's first command that starts like this."""
+    return str(re.findall(rf"(?:^|-- )tidemark ({start}[^|;`\n]*)", PAGE, re.MULTILINE)[0])
+
+
+def write_image(program: Path, image: Path, addresses: dict[str, str]) -> None:
+    run("mkdir", "-p", image / "etc", image / "proc")
+    shutil.copy(program, image / "tidemark")
+    run("cp", "--parents", *re.findall(r"/\S+", subprocess.check_output(["ldd", program], text=True)), image)
+    hosts = [f"{addresses[name]} {name}.tidemark-peers.tidemark.svc.cluster.local\n" for name in NODES]
+    (image / "etc/hosts").write_text("".join([*hosts, f"{addresses[NODES[2]]} tidemark\n"]))
+    (image / "etc/nsswitch.conf").write_text("hosts: files\n")
+
+
+def start(pods: list[Pod], at_end: ExitStack) -> list[subprocess.Popen[bytes]]:
+    processes = [pod.start(at_end) for pod in pods]
+    for pod in pods:
+        wait_until(f"{pod.name} passes its probes", pod.passes_probes)
+    return processes
+
+
+def voters(pod: Pod) -> list[int]:
+    return [member["node_id"] for member in json.loads(pod.tidemark("cluster status --json"))["members"] if member["voter"]]
+
+
+def check(program: Path, objects: list[Json], directory: Path, at_end: ExitStack) -> None:
+    write_image(program, directory / "image", network([*NODES, "backup"], directory.name, at_end))
+    subprocess.run([program, *shlex.split(printed("cert"))], cwd=directory, check=True)
+    files = {one["metadata"]["name"]: one["data"] for one in objects if one["kind"] == "ConfigMap"}
+    sources = re.findall(r"--from-file=(\S+)=(certificates/\S+)", PAGE)
+    files["tidemark-tls"] = {key: (directory / path).read_text() for key, path in sources}
+    specs = {one["kind"]: one.get("spec", {}) for one in objects}
+    *founders, further = [Pod(name, specs["StatefulSet"]["template"]["spec"], directory, files) for name in NODES]
+    first, second, _ = founders
+
+    running = start(founders, at_end)
+    first.tidemark(printed("user create anna"), typed="a long password\n")
+    for line in printed("user create backup"), "boundary create b", "put b Before":
+        first.tidemark(line)
+    require(voters(first) == [1, 2, 3], "three pods found a cluster")
+
+    files["tidemark-backup"] = {"token": first.tidemark(printed("token create"))}
+    job = Pod("backup", specs["CronJob"]["jobTemplate"]["spec"]["template"]["spec"], directory, files)
+    require(job.start(at_end).wait() == 0, "the job takes a backup")
+    image = "tidemark:" + first.tidemark("--version").split()[1]
+    require(first.container["image"] == job.container["image"] == image, f"the image is {image}")
+
+    first.tidemark("cluster drain 2")
+    wait_until("a drained pod is not ready", lambda: not second.passes_probes())
+    stop(running[1:2])
+    shutil.rmtree(second.root / DATA)
+    running += start([second], at_end)
+    require(voters(first) == [1, 3, 4], "a pod with a new volume is ready only once it votes")
+    first.tidemark(printed("cluster remove 2"))
+    running += start([further], at_end)
+    wait_until("the fourth pod votes", lambda: voters(first) == [1, 3, 4, 5])
+    second.tidemark("put b After")
+    require(further.tidemark("count b") == "2\n", "a pod with a new volume and a fourth one have joined")
+
+    stop(running)
+    (backup,) = (job.root / "backups").iterdir()
+    for pod in founders:
+        shutil.rmtree(pod.root / DATA)
+        os.chown(shutil.copy(backup, pod.root / "tmp/backup"), USER, USER)
+        pod.tidemark(printed("restore"))
+    start(founders, at_end)
+    require(second.tidemark("count b") == "1\n", "the backup is restored")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program", type=Path)
+    parser.add_argument("objects", type=Path, help="the manifest as a JSON array")
+    options = parser.parse_args()
+    os.umask(0o022)
+    with ExitStack() as at_end:
+        directory = Path(at_end.enter_context(tempfile.TemporaryDirectory(prefix="tidemark-")))
+        check(options.program.resolve(), json.loads(options.objects.read_text()), directory, at_end)
+
+
+if __name__ == "__main__":
+    main()

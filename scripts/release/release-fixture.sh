@@ -1,0 +1,226 @@
+#!/usr/bin/env bash
+# Saves the data that one build writes into node/tests/fixtures/releases/NAME, for the tests of all later builds:
+# `release-fixture.sh PROGRAM NAME`. It runs only PROGRAM, and skips the commands that PROGRAM lacks.
+#
+#   configuration.toml                   what the nodes were started with
+#   sqlite.tar.gz, rocksdb.tar.gz        data directories: stopped in order, started again, and ended by SIGKILL
+#   sqlite.json, rocksdb.json            what commands print about them, by command line
+#   backup.tidemark, export.ndjson.gz    of the first engine, if the program makes them
+#   ENGINE-USER.token                    the valid token of shop and the revoked one of kiosk, if it has users
+#   erasures.ndjson, unerased.tidemark   the record of an erasure and a backup from before it, if it erases
+#   metrics.txt                          names and kinds of metrics, if it has any
+#
+# `interfaces.txt` is written by the test of that name, in a checkout of the release. The import from Orisun needs a `python3`
+# with grpcio-tools.
+set -euo pipefail
+[ $# -eq 2 ] || { echo "usage: scripts/release/release-fixture.sh PROGRAM NAME" >&2; exit 2; }
+program=$(realpath "$1")
+scripts=$(cd "$(dirname "$0")" && pwd)
+out=$scripts/../../node/tests/fixtures/releases/$2
+mkdir -p "$out"
+work=$(mktemp -d)
+server=
+trap 'kill -9 $(jobs -p) 2>/dev/null || true; rm -rf "$work"' EXIT
+export TIDEMARK_URL=127.0.0.1:17400
+metrics=127.0.0.1:17401
+
+# Segments are filled with zeros in advance.
+cat >"$out/configuration.toml" <<'TOML'
+[raft]
+segment_bytes = "1 MiB"
+
+[limits]
+max_entry_bytes = "256 KiB"
+max_save_bytes = "128 KiB"
+max_event_bytes = "64 KiB"
+peer_append_bytes = "256 KiB"
+
+[sequencer]
+entry_bytes = "128 KiB"
+TOML
+
+can() { "$program" help "$@" >/dev/null 2>&1; }
+has_metrics() { "$program" server --config-reference | grep -q '^### `metrics.listen`'; }
+start() {
+    local arguments=(--config "$out/configuration.toml" --data-dir "$work/data" --engine "$1" --listen "$TIDEMARK_URL")
+    if has_metrics; then arguments+=(--metrics-listen "$metrics"); fi
+    "$program" server "${arguments[@]}" 2>>"$work/log" >/dev/null &
+    server=$!
+    for _ in $(seq 200); do
+        "$program" boundary list >/dev/null 2>&1 && return
+        sleep 0.05
+    done
+    cat "$work/log" >&2
+    exit 1
+}
+end() { # signal
+    kill "-$1" "$server"
+    wait "$server" 2>/dev/null || true
+    server=
+}
+events() { # label, count, more fields
+    local number
+    for number in $(seq "$2"); do
+        printf '{"event_id":"%s-%d","event_type":"%s","data":{"order":"o-%d","total":%d.5},"attributes":{"shop":"s-%d","line":%d}%s}\n' \
+            "$1" "$number" "$1" $((number % 17)) "$number" $((number % 3)) "$number" "${3:-}"
+    done
+}
+append() { "$program" append --boundary "$1" --source "$2" --batch 40 >/dev/null; }
+# Two conditional saves, with fields that the nested indexes cover.
+fill_cart() { # cart
+    local seen
+    "$program" put carts Opened "cart=$1" 'customer:={"address":{"city":"Oslo"}}' --expect "none: cart=$1"
+    seen=$("$program" read carts --query "cart=$1" --context)
+    "$program" put carts Filled "cart=$1" 'items:=[{"sku":"a","count":2},{"sku":"b","count":5}]' \
+        --expect "$seen: cart=$1" --expect "after $seen: items.sku in (a, b) and not @type=Opened"
+} >/dev/null
+until_count_is() { # boundary, count
+    for _ in $(seq 200); do
+        [ "$("$program" count "$1")" != "$2" ] || return 0
+        sleep 0.05
+    done
+    return 1
+}
+# A cut that a subscriber holds, a queue, and an age limit.
+retain() {
+    "$program" boundary create clicks --partial-history
+    events Clicked 30 | append clicks first
+    "$program" subscribe clicks --name stats --resume --all --limit 15
+    "$program" boundary change clicks --keep-events 10 --yes
+    until_count_is clicks 15
+    "$program" boundary create jobs --until-settled
+    "$program" group create jobs workers --all
+    events Queued 8 | append jobs first
+    "$program" consume jobs --group workers --limit 3
+    until_count_is jobs 5
+    "$program" boundary create visits --keep 36500d
+    events Visited 5 | append visits first
+}
+erase() { # engine
+    local name record=()
+    "$program" boundary create people
+    for name in ann bob; do
+        "$program" put people Registered "customer=$name" "email=$name@example.org" --expect "none: email=$name@example.org"
+    done
+    if [ "$1" = sqlite ]; then
+        rm -f "$out/erasures.ndjson" "$out/unerased.tidemark"
+        "$program" backup --to "$out/unerased.tidemark"
+        record=(--record "$out/erasures.ndjson")
+    fi
+    "$program" erase people customer=ann --fields email --release email --reference T-1 "${record[@]}" --yes
+}
+trace() {
+    "$program" boundary create traced
+    curl -sf "http://$TIDEMARK_URL/tidemark.v1.EventStore/SaveEvents" -H 'Content-Type: application/json' \
+        -H "Authorization: Bearer $(cat "$TIDEMARK_TOKEN_FILE")" -H 'tracestate: shop=7' \
+        -H 'traceparent: 00-0123456789abcdef0123456789abcdef-0123456789abcdef-01' \
+        -d '{"boundary": "traced", "events": [{"eventType": "Paid", "data": {"order": "o-1"}}]}'
+}
+import_orisun() {
+    coproc orisun { exec "$scripts/release/orisun-source.py" 127.0.0.1:17403; }
+    read -r <&"${orisun[0]}"
+    "$program" import-orisun --from 127.0.0.1:17403 --boundary legacy --password-file - <<<unchecked
+    kill $!
+    wait $! || true
+    "$program" put legacy Shipped order=o-0
+}
+print() { # a command line whose output later programs must repeat
+    printf '%s"%s":[%s]' "$comma" "$*" "$("$program" "$@" | paste -sd,)"
+    comma=,
+}
+
+for engine in sqlite rocksdb; do
+    rm -rf "$work/data"
+    unset TIDEMARK_TOKEN_FILE
+    start "$engine"
+    "$program" boundary create orders --description "of \"all\" shops" --idempotency-retention 1h >/dev/null
+    "$program" boundary create wide --time-bucket-ms 1000 >/dev/null
+    "$program" boundary create empty >/dev/null
+    comma='{'
+    print boundary list --json >"$out/$engine.json"
+    events Placed 120 | append orders first
+    events Sent 30 ',"metadata":{"by":"fixture"}' | append wide first
+    if can group; then
+        "$program" index create --boundary orders --field total:numeric --wait by_total >/dev/null
+        "$program" group create --boundary orders --all --max-attempts 1 billing >/dev/null
+        "$program" group create --boundary orders --all --ordered-by shop --query "shop=s-1" shipping >/dev/null
+        "$program" consume --boundary orders --group billing --limit 7 >/dev/null
+        "$program" consume --boundary orders --group billing --limit 3 --exec 'echo "no such customer" >&2; exit 1' >/dev/null 2>&1 || true
+        "$program" consume --boundary orders --group shipping --limit 2 --exec 'exit 1' >/dev/null 2>&1 || true
+        "$program" subscribe --boundary orders --name mirror --resume --all --limit 11 >/dev/null
+    fi
+    if can schedule; then
+        # In 50 years.
+        events Reminded 3 ',"delay_ms":1577880000000' | append orders later
+        events Cancelled 2 ',"delay_ms":1577880000000,"fire_if":["none: order=o-1 and @type=Paid"]' | append orders perhaps
+    fi
+    if can group; then
+        "$program" boundary create gone >/dev/null
+        events Gone 400 | append gone first
+    fi
+    if can user; then
+        export TIDEMARK_TOKEN_FILE=$work/data/admin.token
+        "$program" boundary create carts
+        "$program" boundary quota carts --events-per-second 1000
+        "$program" index create carts by_city --field customer.address.city:text --wait
+        "$program" index create carts by_item --field items.sku --field items.count:number --where @type=Filled --wait
+        fill_cart c-1
+        "$program" role create readers --grant 'READ:cart*'
+        "$program" user create operator --role admin --password <<<"the fixture's password"
+        "$program" user create shop --role readers --grant APPEND:carts --identity certificate:shop
+        "$program" user create kiosk --role readers
+        for user in shop kiosk; do "$program" token create "$user" --expires never >"$out/$engine-$user.token"; done
+        "$program" access enforce --yes
+    fi >/dev/null
+    end TERM
+
+    start "$engine"
+    events Paid 25 | append orders second
+    credentials=()
+    if can user; then
+        fill_cart c-2
+        "$program" token revoke "$(cut -d_ -f2 "$out/$engine-kiosk.token")" >/dev/null
+        credentials=(--with-credentials)
+    fi
+    if can import-orisun; then
+        retain
+        erase "$engine"
+        trace
+        import_orisun
+    fi >/dev/null
+    if [ "$engine" = sqlite ] && can backup; then
+        "$program" backup "${credentials[@]}" --to "$out/backup.tidemark" >/dev/null
+        "$program" export --boundary orders --to "$out/export.ndjson.gz" >/dev/null
+    fi
+    {
+        print read --boundary orders
+        print read --boundary wide
+        print read --boundary empty
+        if can group; then
+            print index list --boundary orders --json
+            print group parked --boundary orders billing --json
+        fi
+        if can schedule; then print schedule list --boundary orders --json; fi
+        if can user; then
+            print read carts
+            print read carts --query customer.address.city=Oslo
+            print index list carts --json
+            for write in $("$program" read carts | jq -r .write_id); do print context carts "$write" --json; done
+            print user list --json
+            print role list --json
+            print token list shop --json
+        fi
+        if can import-orisun; then
+            for boundary in clicks jobs visits people traced legacy; do print read "$boundary"; done
+            for boundary in clicks jobs; do print boundary show "$boundary" --json; done
+            for write in $("$program" read people | jq -r .write_id); do print context people "$write" --json; done
+            print read legacy --since 2024-01-01T00:00:09Z
+        fi
+        echo '}'
+    } >>"$out/$engine.json"
+    if has_metrics; then curl -sf "http://$metrics/metrics" | grep '^# TYPE' | sort >"$out/metrics.txt"; fi
+    if can group; then "$program" boundary delete gone --confirm gone --wait 0 >/dev/null; fi
+    end KILL
+    tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner -cz -f "$out/$engine.tar.gz" data
+done
+ls -l "$out" >&2

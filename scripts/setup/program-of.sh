@@ -1,0 +1,45 @@
+#!/usr/bin/env bash
+# Builds `tidemark` from another commit or tag, with both engines, and prints its path: `program-of.sh 50a98eb`. The
+# binary is built once per machine and kept beside the RocksDB library that it links. With `--release` it is the optimised
+# build of that commit's `make release`, for comparisons of speed.
+set -euo pipefail
+here=$(cd "$(dirname "$0")/../.." && pwd)
+name=tidemark profile=debug minutes=5
+# Optimising the dependencies would double the build time and change no behaviour.
+flags=(--config 'profile.dev.package."*".opt-level=0' --config 'profile.dev.package.libsqlite3-sys.opt-level=1')
+if [ "${1:-}" = --release ]; then
+    name=tidemark-release profile=release minutes=25 flags=(--release)
+    shift
+fi
+[ $# -eq 1 ] || { echo "usage: scripts/setup/program-of.sh [--release] COMMIT" >&2; exit 2; }
+commit=$(git -C "$here" rev-parse --verify --quiet "$1^{commit}") ||
+    { echo "this clone has no commit $1: fetch its whole history first (git fetch --unshallow --tags)" >&2; exit 2; }
+programs="${XDG_CACHE_HOME:-$HOME/.cache}/tidemark/programs"
+program="$programs/$commit/$name"
+
+if [ ! -x "$program" ]; then
+    mkdir -p "$programs"
+    exec 9>"$programs/lock"
+    flock 9
+fi
+if [ ! -x "$program" ]; then
+    version() { sed -n '/^name = "librocksdb-sys"$/{n;s/^version = "\(.*\)"$/\1/p}'; }
+    if [ "$(git -C "$here" show "$commit:Cargo.lock" | version)" != "$(version <"$here/Cargo.lock")" ]; then
+        echo "$1 links another version of RocksDB: build it in a clone of its own, with its make release" >&2
+        exit 1
+    fi
+    echo "building the program of $1 once for this machine (about $minutes CPU-minutes) into ${program%/*}" >&2
+    source="$programs/$commit/source"
+    rm -rf "$source"
+    mkdir -p "$source"
+    git -C "$here" archive "$commit" | tar -x -C "$source"
+    library=$("$here/scripts/setup/rocksdb-lib.sh")
+    features=rocksdb
+    ! grep -q '^full = ' "$source/node/Cargo.toml" || features=full
+    (cd "$source" && ROCKSDB_LIB_DIR="$library" ROCKSDB_STATIC=1 CARGO_TARGET_DIR="$programs/build" cargo build --locked \
+        "${flags[@]}" -p tidemark-node --bin tidemark --features "$features") >&2
+    cp "$programs/build/$profile/tidemark" "$program.partial"
+    mv "$program.partial" "$program"
+    rm -rf "$source"
+fi
+echo "$program"
