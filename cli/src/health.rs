@@ -10,16 +10,13 @@ use std::{
 use clap::Args;
 use hyper_util::rt::TokioIo;
 use serde_json::json;
-use tidemark_proto::{tls::Pinned, with_causes};
+use tidemark_proto::{
+    tls::{Pinned, first_in, grpc_client, provider},
+    with_causes,
+};
 use tidemark_server::config::Address;
 use tokio::net::TcpStream;
-use tokio_rustls::{
-    TlsConnector,
-    rustls::{
-        ClientConfig, crypto,
-        pki_types::{CertificateDer, pem::PemObject},
-    },
-};
+use tokio_rustls::TlsConnector;
 use tonic::transport::Endpoint;
 use tonic_health::pb::{
     HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient,
@@ -89,17 +86,8 @@ fn reachable(listen: &Address) -> Address {
 }
 
 fn trusting(certificate: &Path) -> Result<TlsConnector, BoxError> {
-    let pem = std::fs::read_to_string(certificate)?;
-    let certificate = CertificateDer::from_pem_slice(pem.trim_start_matches('\u{feff}').as_bytes())?;
-    #[expect(deprecated, reason = "the node has the same provider")]
-    let provider = Arc::new(crypto::ring::default_provider());
-    let mut config = ClientConfig::builder_with_provider(Arc::clone(&provider))
-        .with_safe_default_protocol_versions()?
-        .dangerous()
-        .with_custom_certificate_verifier(Pinned::new(certificate, provider)?)
-        .with_no_client_auth();
-    config.alpn_protocols = vec![b"h2".to_vec()];
-    Ok(Arc::new(config).into())
+    let pinned = Pinned::new(first_in(&std::fs::read(certificate)?)?, provider())?;
+    Ok(Arc::new(grpc_client(provider(), pinned, None)?).into())
 }
 
 async fn ask(address: &Address, tls: Option<TlsConnector>) -> Result<ServingStatus, BoxError> {

@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use prost::Message;
@@ -121,7 +120,7 @@ impl Client {
         let (options, topology) = (self.options(), self.topology());
         let deadline = Instant::now() + request.timeout.unwrap_or(options.request_timeout);
         if request.message.idempotency_key.is_empty() {
-            request.message.idempotency_key = new_key();
+            request.message.idempotency_key = tidemark_proto::idempotency::new_key();
         }
         let message = &mut request.message;
         let is_traced_by_client = message.traceparent.is_empty();
@@ -181,12 +180,4 @@ impl Client {
 /// A node looks for the key only after it has accepted the caller. A refusal without a reason may come from a proxy.
 fn settles_earlier_attempts(refusal: &ApiError) -> bool {
     !refusal.is_about_caller() && refusal.reason() != v1::Reason::Unspecified
-}
-
-/// A UUID of version 7: nodes find the keys of one time faster than others. Its random part comes from the thread's generator,
-/// for the system's would cost a system call for each save.
-fn new_key() -> String {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let millis = u64::try_from(now.as_millis()).unwrap_or_default();
-    uuid::Builder::from_unix_timestamp_millis(millis, &rand::random()).into_uuid().to_string()
 }

@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tidemark_proto::ApiError;
-use tidemark_proto::tls::{Verifier, unsupported};
+use tidemark_proto::tls::{Verifier, all_in, first_in, grpc_client, provider, unsupported};
 use tokio::time::Instant;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
-use tokio_rustls::rustls::{ClientConfig, crypto};
+use tokio_rustls::rustls::{ClientConfig, crypto::CryptoProvider};
 
 use crate::options::Tls;
 
@@ -78,41 +77,27 @@ impl Contents {
     }
 
     fn config(&self) -> Result<Arc<ClientConfig>, ApiError> {
-        let mut config = self.parse().map_err(|error| {
+        self.parse().map(Arc::new).map_err(|error| {
             ApiError::invalid("tls", format!("its certificates or its key cannot be used: {error}"))
-        })?;
-        config.alpn_protocols = vec![b"h2".to_vec()];
-        Ok(Arc::new(config))
+        })
     }
 
     fn parse(&self) -> Result<ClientConfig, Box<dyn std::error::Error>> {
-        let certificates =
-            |pem: &str| CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
+        let certificates = |pem: &str| all_in(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
         let authorities = match &self.ca {
             Some(ca) => certificates(ca)?,
             None => rustls_native_certs::load_native_certs().certs,
         };
-        #[expect(
-            deprecated,
-            reason = "it lacks post-quantum key exchange; the alternative needs another library in C"
-        )]
-        let provider = crypto::CryptoProvider::get_default()
-            .cloned()
-            .unwrap_or_else(|| crypto::ring::default_provider().into());
+        let provider = CryptoProvider::get_default().cloned().unwrap_or_else(provider);
         let verifier = Verifier::new(authorities, &[], Arc::clone(&provider))
             .map_err(|_| "there is no certificate of an authority")?;
-        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
-            .with_safe_default_protocol_versions()?
-            .dangerous()
-            .with_custom_certificate_verifier(verifier);
-        let Some((certificate, key)) = &self.identity else { return Ok(builder.with_no_client_auth()) };
+        let Some((certificate, key)) = &self.identity else {
+            return Ok(grpc_client(provider, verifier, None)?);
+        };
         if let Some(why) = unsupported(certificate.as_bytes(), key.as_bytes(), &provider) {
             return Err(why.into());
         }
-        Ok(builder.with_client_auth_cert(
-            certificates(certificate)?,
-            PrivateKeyDer::from_pem_slice(key.as_bytes())?,
-        )?)
+        Ok(grpc_client(provider, verifier, Some((certificates(certificate)?, first_in(key.as_bytes())?)))?)
     }
 }
 
@@ -121,9 +106,5 @@ fn read(field: &str, path: &Path) -> Result<String, ApiError> {
         ApiError::invalid(field, format!("cannot use {}: {why}", path.display()))
     };
     let pem = std::fs::read_to_string(path).map_err(|error| unusable(&error))?;
-    if pem.contains("-----BEGIN ") {
-        Ok(pem.trim_start_matches('\u{feff}').to_owned())
-    } else {
-        Err(unusable(&"it is not in PEM"))
-    }
+    if pem.contains("-----BEGIN ") { Ok(pem) } else { Err(unusable(&"it is not in PEM")) }
 }

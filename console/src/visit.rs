@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::http::{Extensions, HeaderMap, Method, Uri, uri::Authority};
 use tidemark_proto::{
     ApiError, UnknownCause,
+    names::{matches, matches_boundary},
     v1::{self, AccessMode, NodeState, Right, read_consistency::Level},
 };
 use tonic::{Request, Response, Status};
@@ -131,7 +132,7 @@ impl Visit {
     /// Whether the caller has `right` in the boundary, or in the cluster if that is empty. Pages ask first where most callers
     /// would be refused, because the audit lists each refusal.
     pub(crate) fn is_granted(&self, right: Right, boundary: &str) -> bool {
-        self.has_grant(right, |grant| covers_boundary(grant, boundary))
+        self.has_grant(right, |grant| matches_boundary(&grant.boundary, boundary))
     }
 
     /// Whether to offer an action that needs `right`. The node decides again when it is taken.
@@ -146,7 +147,7 @@ impl Visit {
     /// For the group that the path names.
     pub(crate) fn may_consume(&self) -> bool {
         let covers = |grant: &v1::Grant| {
-            covers_boundary(grant, self.boundary())
+            matches_boundary(&grant.boundary, self.boundary())
                 && (grant.names.is_empty() || matches(&grant.names, self.params.text("group")))
         };
         !self.is_enforced() || self.has_grant(Right::Consume, covers)
@@ -173,15 +174,4 @@ impl Visit {
 
 pub(crate) fn local() -> Option<v1::ReadConsistency> {
     Some(v1::ReadConsistency { level: Some(Level::Local(v1::Local {})) })
-}
-
-fn covers_boundary(grant: &v1::Grant, boundary: &str) -> bool {
-    match boundary {
-        "tidemark_admin" | "tidemark_audit" => grant.boundary == boundary,
-        _ => matches(&grant.boundary, boundary),
-    }
-}
-
-fn matches(pattern: &str, name: &str) -> bool {
-    pattern.strip_suffix('*').map_or(pattern == name, |prefix| name.starts_with(prefix))
 }

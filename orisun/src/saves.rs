@@ -1,8 +1,8 @@
 //! Both generations of saves.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use tidemark_proto::{ApiError, Retry, TRACEPARENT_KEY, TRACESTATE_KEY, v1};
+use tidemark_proto::{ApiError, Retry, TRACEPARENT_KEY, TRACESTATE_KEY, idempotency::new_key, v1};
 use tokio::time::{Instant, sleep_until};
 
 use crate::{
@@ -99,11 +99,4 @@ impl<S: Store> Call<S> {
         }
         Ok(self.services.store.save_events(request).await?.into_inner())
     }
-}
-
-/// UUIDs of version 7 are the keys that a node checks fastest.
-fn new_key() -> String {
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    let millis = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-    uuid::Builder::from_unix_timestamp_millis(millis, &rand::random()).into_uuid().to_string()
 }

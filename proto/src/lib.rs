@@ -17,8 +17,13 @@ mod event_batch;
 mod history_lost;
 #[cfg(feature = "grpc")]
 mod history_removed;
+#[cfg(feature = "idempotency")]
+#[doc(hidden)]
+pub mod idempotency;
 #[cfg(feature = "grpc")]
 mod in_process;
+#[doc(hidden)]
+pub mod names;
 #[cfg(feature = "outbound")]
 #[doc(hidden)]
 pub mod outbound;

@@ -6,14 +6,14 @@ use hyper_util::{client::legacy::connect::HttpConnector, rt::TokioIo};
 use tokio_rustls::{
     TlsConnector,
     rustls::{
-        ClientConfig, crypto,
-        pki_types::{CertificateDer, ServerName, pem::PemObject},
+        ClientConfig,
+        pki_types::{CertificateDer, ServerName},
     },
 };
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::{ServiceExt, service_fn};
 
-use crate::tls::Verifier;
+use crate::tls::{Verifier, all_in, grpc_client, provider};
 
 // TCP notices a peer that has vanished from an idle connection. Pings of HTTP/2 would not do: gRPC for Go closes a connection
 // that has more than one in five minutes.
@@ -35,9 +35,7 @@ pub fn channel(url: &str, ca: Option<&Path>, connect_timeout: Duration) -> Resul
         return Ok(probed.tcp_keepalive_retries(PROBES).connect_lazy());
     }
     let name = ServerName::try_from(target.host().unwrap_or_default().trim_matches(['[', ']']).to_owned())?;
-    let mut tls = tls(ca)?;
-    tls.alpn_protocols = vec![b"h2".to_vec()];
-    let (tls, mut tcp) = (TlsConnector::from(Arc::new(tls)), HttpConnector::new());
+    let (tls, mut tcp) = (TlsConnector::from(Arc::new(grpc_tls(ca)?)), HttpConnector::new());
     tcp.set_keepalive(PROBE_AFTER);
     tcp.set_keepalive_interval(PROBE_EVERY);
     tcp.set_keepalive_retries(PROBES);
@@ -59,6 +57,12 @@ pub fn channel(url: &str, ca: Option<&Path>, connect_timeout: Duration) -> Resul
 /// # Errors
 /// The file cannot be read, or there is no authority.
 pub fn tls(ca: Option<&Path>) -> Result<ClientConfig, Box<dyn Error>> {
+    let mut config = grpc_tls(ca)?;
+    config.alpn_protocols.clear();
+    Ok(config)
+}
+
+fn grpc_tls(ca: Option<&Path>) -> Result<ClientConfig, Box<dyn Error>> {
     let (authorities, if_none) = match ca {
         Some(path) => (
             read_authorities(path).map_err(|error| format!("read the ca {}: {error}", path.display()))?,
@@ -69,15 +73,10 @@ pub fn tls(ca: Option<&Path>) -> Result<ClientConfig, Box<dyn Error>> {
             "the system has no certificate of an authority: install ca-certificates, or name a file as the ca".to_owned(),
         ),
     };
-    #[expect(deprecated, reason = "the alternative needs another library in C")]
-    let provider = Arc::new(crypto::ring::default_provider());
-    let verifier = Verifier::new(authorities, &[], Arc::clone(&provider)).map_err(|_| if_none)?;
-    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-    Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
+    let verifier = Verifier::new(authorities, &[], provider()).map_err(|_| if_none)?;
+    Ok(grpc_client(provider(), verifier, None)?)
 }
 
 fn read_authorities(path: &Path) -> Result<Vec<CertificateDer<'static>>, Box<dyn Error>> {
-    let bytes = std::fs::read(path)?;
-    let pem = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-    Ok(CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>()?)
+    Ok(all_in(&std::fs::read(path)?).collect::<Result<_, _>>()?)
 }

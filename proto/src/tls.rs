@@ -1,21 +1,69 @@
-//! Verifies certificates for nodes and the Rust client, and explains those that rustls cannot use.
+//! Reads and verifies certificates for nodes and the Rust client, and explains those that rustls cannot use.
 
 use std::sync::Arc;
 
 use tokio_rustls::rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
+    CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, DistinguishedName, Error,
+    RootCertStore, SignatureScheme, WantsVerifier,
     client::{
         VerifierBuilderError, WebPkiServerVerifier,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         verify_server_name,
     },
-    crypto::CryptoProvider,
-    pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
+    crypto::{CryptoProvider, ring},
+    pki_types::{
+        CertificateDer, PrivateKeyDer, ServerName, UnixTime,
+        pem::{self, PemObject},
+    },
     server::{
         ParsedCertificate, WebPkiClientVerifier,
         danger::{ClientCertVerified, ClientCertVerifier},
     },
 };
+
+/// A chain of certificates, and the key of the first one.
+pub type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
+
+/// The cryptography of nodes, and of clients whose program installs no other.
+pub fn provider() -> Arc<CryptoProvider> {
+    #[expect(
+        deprecated,
+        reason = "it lacks post-quantum key exchange; the alternative needs another library in C"
+    )]
+    Arc::new(ring::default_provider())
+}
+
+/// The certificates or the keys in a PEM file, which an editor may have begun with a byte order mark.
+pub fn all_in<T: PemObject>(file: &[u8]) -> impl Iterator<Item = Result<T, pem::Error>> {
+    T::pem_slice_iter(file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file))
+}
+
+/// The first of [`all_in`].
+pub fn first_in<T: PemObject>(file: &[u8]) -> Result<T, pem::Error> {
+    all_in(file).next().unwrap_or(Err(pem::Error::NoItemsFound))
+}
+
+/// Begins the settings of any outgoing connection. Fails if `provider` has no usable ciphers.
+pub fn client_builder(
+    provider: Arc<CryptoProvider>,
+) -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Error> {
+    ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()
+}
+
+/// The settings of a gRPC connection. Fails if the key of `identity` does not fit its certificate.
+pub fn grpc_client(
+    provider: Arc<CryptoProvider>,
+    verifier: Arc<dyn ServerCertVerifier>,
+    identity: Option<Identity>,
+) -> Result<ClientConfig, Error> {
+    let builder = client_builder(provider)?.dangerous().with_custom_certificate_verifier(verifier);
+    let mut config = match identity {
+        Some((chain, key)) => builder.with_client_auth_cert(chain, key)?,
+        None => builder.with_no_client_auth(),
+    };
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    Ok(config)
+}
 
 /// Why a certificate and its key, both in PEM, cannot be used, in the cases that rustls does not explain.
 pub fn unsupported(certificate: &[u8], key: &[u8], provider: &CryptoProvider) -> Option<&'static str> {
@@ -23,12 +71,12 @@ pub fn unsupported(certificate: &[u8], key: &[u8], provider: &CryptoProvider) ->
     if text.contains("BEGIN ENCRYPTED ") || text.contains("Proc-Type: 4,ENCRYPTED") {
         return Some("the key is encrypted: remove its passphrase with `openssl pkey -in KEY -out NEW`");
     }
-    if provider.key_provider.load_private_key(PrivateKeyDer::from_pem_slice(key).ok()?).is_err() {
+    if provider.key_provider.load_private_key(first_in(key).ok()?).is_err() {
         return Some(
             "the key has an unsupported type, curve or size: use ECDSA with P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits",
         );
     }
-    explanation(&ParsedCertificate::try_from(&CertificateDer::from_pem_slice(certificate).ok()?).err()?)
+    explanation(&ParsedCertificate::try_from(&first_in::<CertificateDer>(certificate).ok()?).err()?)
 }
 
 fn cause(error: &Error) -> Option<&webpki::Error> {
@@ -210,4 +258,19 @@ impl ServerCertVerifier for Pinned {
     }
 
     verify_signatures_with!(signatures);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_windows_saved_has_all_its_certificates() {
+        let one = |body| format!("-----BEGIN CERTIFICATE-----\r\n{body}\r\n-----END CERTIFICATE-----\r\n");
+        let file = format!("\u{feff}{}{}", one("AQID"), one("BAUG"));
+        let found: Vec<_> =
+            all_in::<CertificateDer>(file.as_bytes()).map(|one| one.unwrap().to_vec()).collect();
+        assert_eq!(found, [[1, 2, 3], [4, 5, 6]]);
+        assert!(matches!(first_in::<PrivateKeyDer>(file.as_bytes()), Err(pem::Error::NoItemsFound)));
+    }
 }

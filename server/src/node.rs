@@ -59,7 +59,6 @@ use self::{
         engine, grpc_options, half_of_the_cores, history_check_options, nats_source, relay_options,
         sequencer_options,
     },
-    peer_handler::NodePeerHandler,
     raft_group::{RaftGroupParts, start_group},
     security::{AdminTokenFile, Port},
     threads::ConsensusThreads,
@@ -82,6 +81,8 @@ pub use clean_backup::{CleanError, UnpackedBackup};
 pub use descriptors::raise_descriptor_limit;
 pub use examine::examine;
 pub use force_new::force_new;
+#[doc(hidden)]
+pub use peer_handler::NodePeerHandler;
 pub use restore::{RestoreError, restore};
 pub use start_error::StartError;
 pub use threads::start_runtime;
@@ -281,7 +282,7 @@ impl Node {
             security::access_options(&config, (certificate.clone(), grpc.certificates.clone()), admin_token),
         ));
         api.scrubber().scrub_after(config.storage.scrub_after);
-        raft.set_peer_handler(Arc::new(NodePeerHandler { api: Arc::downgrade(&api) }));
+        raft.set_peer_handler(Arc::new(NodePeerHandler::new(&api)));
         client_tasks.spawn(Box::pin({
             let api = Arc::clone(&api);
             async move { api.access().warn_of_expiries().await }

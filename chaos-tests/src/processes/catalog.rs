@@ -420,10 +420,10 @@ async fn interrupt(
         }
         Interrupt::Pause => {
             let pid = cluster.pid(node).ok_or(LookError::NotRunning(node))?;
-            process::signal(pid, Signal::Stop).await?;
+            process::signal(pid, Signal::Stop)?;
             let away = Instant::now();
             sleep(ABSENCE).await;
-            process::signal(pid, Signal::Continue).await?;
+            process::signal(pid, Signal::Continue)?;
             away
         }
     };

@@ -1,13 +1,8 @@
 //! Pauses, resumes and measures a running server through signals and `/proc`.
 
-use std::{
-    fs, io,
-    path::PathBuf,
-    process::{ExitStatus, Stdio},
-    time::Duration,
-};
+use std::{fs, io, path::PathBuf, time::Duration};
 
-use tokio::process::Command;
+use rustix::{io::Errno, process};
 
 /// Ticks per second of the times in `/proc`; the same on every architecture that Linux runs on here.
 const TICKS_PER_SECOND: u64 = 100;
@@ -21,7 +16,7 @@ pub enum LookError {
     /// There is no such process.
     #[error("node {0} is not running")]
     NotRunning(u64),
-    /// `kill` could not be run.
+    /// The signal was not sent.
     #[error("send SIG{signal} to process {pid}: {source}")]
     Kill {
         /// Its name.
@@ -31,16 +26,6 @@ pub enum LookError {
         /// The cause.
         #[source]
         source: io::Error,
-    },
-    /// The signal was not sent.
-    #[error("send SIG{signal} to process {pid}: kill ended with {status}")]
-    NotSent {
-        /// Its name.
-        signal: &'static str,
-        /// Of the process.
-        pid: u32,
-        /// Of `kill`.
-        status: ExitStatus,
     },
     /// A file of `/proc` could not be read.
     #[error("read {}: {source}", path.display())]
@@ -65,16 +50,14 @@ pub(super) enum Signal {
     Continue,
 }
 
-/// Sends a signal by way of the shell: this program has no unsafe code to call `kill` with.
-pub(super) async fn signal(pid: u32, signal: Signal) -> Result<(), LookError> {
-    let signal = match signal {
-        Signal::Stop => "STOP",
-        Signal::Continue => "CONT",
+pub(super) fn signal(pid: u32, signal: Signal) -> Result<(), LookError> {
+    let (signal, number) = match signal {
+        Signal::Stop => ("STOP", process::Signal::STOP),
+        Signal::Continue => ("CONT", process::Signal::CONT),
     };
-    let mut command = Command::new("/bin/sh");
-    command.args(["-c", "kill -s \"$0\" \"$1\"", signal, &pid.to_string()]).stdin(Stdio::null());
-    let status = command.status().await.map_err(|source| LookError::Kill { signal, pid, source })?;
-    if status.success() { Ok(()) } else { Err(LookError::NotSent { signal, pid, status }) }
+    let target = i32::try_from(pid).ok().and_then(process::Pid::from_raw).ok_or(Errno::SRCH);
+    let sent = target.and_then(|target| process::kill_process(target, number));
+    sent.map_err(|errno| LookError::Kill { signal, pid, source: errno.into() })
 }
 
 /// Resident memory, in bytes.

@@ -232,9 +232,9 @@ impl Relayed {
             Interruption::HolderPaused => {
                 let holder = self.holder().await?;
                 let pid = self.cluster.pid(holder).ok_or(LookError::NotRunning(holder))?;
-                process::signal(pid, Signal::Stop).await?;
+                process::signal(pid, Signal::Stop)?;
                 sleep(ABSENCE).await;
-                process::signal(pid, Signal::Continue).await?;
+                process::signal(pid, Signal::Continue)?;
             }
             Interruption::NatsKilled => {
                 self.nats.kill().await?;

@@ -4,13 +4,12 @@ use std::{
     collections::BTreeMap,
     path::Path,
     sync::{
-        Arc, LazyLock, Weak,
+        Arc, LazyLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
-use async_trait::async_trait;
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_node::{
@@ -18,17 +17,14 @@ use tidemark_node::{
     api::{Api, Parts, Readiness, limits::Limits},
     catalog,
     leader::{
-        ClockOptions, HistoryCheckOptions, Router, Sequencer, SequencerOptions, WritePath, accept, features,
-        janitor,
+        ClockOptions, HistoryCheckOptions, Router, Sequencer, SequencerOptions, WritePath, features, janitor,
     },
     lease_holder::LeaseHolder,
+    node::NodePeerHandler,
 };
-use tidemark_proto::peer;
 use tidemark_raft::{
     Handle, Identity, Leadership, Retention, Role, SimulatedRuntime, Timing, cluster_id,
     environment::{Environment, Executor},
-    network::service::PeerHandler,
-    peer::{PeerError, Stream},
     vfs::SimulatedDisk,
 };
 use tidemark_storage::model::{ModelDisk, ModelEngine};
@@ -290,7 +286,13 @@ impl Node {
         access.admin_token = Some(ADMIN_TOKEN.clone());
         let api = Arc::new(Api::with_access(parts, access));
         let (node, trace) = (self.inner.id, self.inner.trace.clone());
-        raft.set_peer_handler(Arc::new(SimulatedUpcalls { node, trace, api: Arc::downgrade(&api) }));
+        raft.set_peer_handler(Arc::new(NodePeerHandler::with_consume(
+            &api,
+            Box::new(move |api, requests| {
+                let trace = trace.clone();
+                Box::pin(async move { consumer::serve(&api, node, trace, requests).await })
+            }),
+        )));
         let (recovering, served) = (raft.clone(), Arc::clone(&readiness));
         executor.spawn(Box::pin(async move {
             recovering.wait_for_recovery().await;
@@ -412,60 +414,5 @@ impl Node {
             tokio::time::sleep(LAST_MOMENTS).await;
             itself.crash(Crash::Kill);
         }));
-    }
-}
-
-struct SimulatedUpcalls {
-    node: u64,
-    trace: Trace,
-    /// Weak, for the API holds the group that holds this.
-    api: Weak<Api>,
-}
-
-impl SimulatedUpcalls {
-    fn api(&self) -> Result<Arc<Api>, PeerError> {
-        self.api.upgrade().ok_or_else(|| PeerError::Unavailable("the node is down".to_owned()))
-    }
-}
-
-#[async_trait]
-impl PeerHandler for SimulatedUpcalls {
-    async fn forward(
-        &self,
-        requests: Stream<peer::ForwardRequest>,
-    ) -> Result<Stream<Result<peer::ForwardResponse, PeerError>>, PeerError> {
-        Ok(accept(self.api()?.write_path().clone(), requests))
-    }
-
-    async fn describe(&self) -> Result<peer::DescribeResponse, PeerError> {
-        Ok(self.api()?.describe().await)
-    }
-
-    async fn list_subscriptions(
-        &self,
-        request: peer::ListSubscriptionsRequest,
-    ) -> Result<peer::ListSubscriptionsResponse, PeerError> {
-        self.api()?.subscriptions_here(&request).await
-    }
-
-    async fn consume(
-        &self,
-        requests: Stream<peer::ConsumeRequest>,
-    ) -> Result<Stream<Result<peer::ConsumeResponse, PeerError>>, PeerError> {
-        Ok(consumer::serve(&self.api()?, self.node, self.trace.clone(), requests).await)
-    }
-
-    async fn describe_groups(
-        &self,
-        request: peer::DescribeGroupsRequest,
-    ) -> Result<peer::DescribeGroupsResponse, PeerError> {
-        Ok(self.api()?.groups_here(&request).await)
-    }
-
-    async fn change_members(
-        &self,
-        request: peer::ChangeMembersRequest,
-    ) -> Result<peer::ChangeMembersResponse, PeerError> {
-        Ok(self.api()?.change_members_here(request).await)
     }
 }

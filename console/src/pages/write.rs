@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
+    idempotency::new_key,
     query_text::{ObservationTextError, parse_observation},
     v1::{self, event_store_client::EventStoreClient, event_to_save::Delivery},
 };
@@ -97,10 +98,6 @@ fn condition(line: &str) -> Result<v1::Observation, ApiError> {
         query: Some(v1::Query { text: text.trim().to_owned(), criteria: Vec::new() }),
         ..observation
     })
-}
-
-fn new_key() -> String {
-    uuid::Uuid::new_v4().to_string()
 }
 
 fn fields(visit: &Visit, values: &Params, key: &str, label: &str) -> Markup {

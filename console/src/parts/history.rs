@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use serde_json::Value;
 use tidemark_proto::{
     ApiError,
+    names::{ADMIN_BOUNDARY, AUDIT_BOUNDARY},
     query_text::query_text,
     v1::{self, Right, Tag, event_store_client::EventStoreClient},
 };
@@ -18,9 +19,6 @@ use crate::{
     visit::{Visit, call},
 };
 
-const CATALOG: &str = "tidemark_admin";
-const AUDIT: &str = "tidemark_audit";
-
 /// Changes that are read of each.
 const CHANGES_MAX: u32 = 20;
 
@@ -33,7 +31,7 @@ pub(crate) async fn of(visit: &Visit, boundary: Option<&str>) -> Markup {
     let in_catalog = [named("boundary"), [named("name"), typed("QuotaChanged")].concat()];
     let in_catalog = boundary.map(|_| in_catalog.into_iter().map(|tags| v1::Criterion { tags }).collect());
     let in_audit = [v1::Criterion { tags: [named("boundary"), typed("Changed")].concat() }];
-    let sources = [(CATALOG, in_catalog), (AUDIT, Some(in_audit.into_iter().collect()))];
+    let sources = [(ADMIN_BOUNDARY, in_catalog), (AUDIT_BOUNDARY, Some(in_audit.into_iter().collect()))];
     let sources: Vec<_> = sources
         .into_iter()
         .filter(|(name, _)| visit.is_open() || visit.is_granted(Right::Read, name))
@@ -68,7 +66,7 @@ pub(crate) async fn of(visit: &Visit, boundary: Option<&str>) -> Markup {
             (CHANGES.of(changes.iter().map(|(source, event)| row(source, event)), "No change is recorded."))
         }
         @for note in notes { (note) }
-        @if sources.len() < 2 { p.muted { "To see all changes, you need the right READ for " (CATALOG) " and " (AUDIT) "." } }
+        @if sources.len() < 2 { p.muted { "To see all changes, you need the right READ for " (ADMIN_BOUNDARY) " and " (AUDIT_BOUNDARY) "." } }
     }
 }
 

@@ -13,7 +13,7 @@ use arc_swap::ArcSwap;
 use futures::StreamExt;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use tidemark_proto::tls::{Verifier, unsupported};
+use tidemark_proto::tls::{Identity, Verifier, all_in, first_in, grpc_client, provider, unsupported};
 use tokio::{
     io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader},
     net::{TcpListener, TcpStream},
@@ -24,8 +24,7 @@ use tokio_rustls::{
     rustls::{
         self, ClientConfig, RootCertStore, ServerConfig,
         client::danger::ServerCertVerifier,
-        crypto::{CryptoProvider, ring},
-        pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
+        pki_types::{CertificateDer, ServerName, UnixTime},
         server::danger::ClientCertVerifier,
     },
     server::TlsStream,
@@ -376,17 +375,9 @@ fn advice(error: &io::Error) -> &'static str {
     }
 }
 
-fn provider() -> Arc<CryptoProvider> {
-    #[expect(
-        deprecated,
-        reason = "it lacks post-quantum key exchange; the alternative needs another library in C"
-    )]
-    Arc::new(ring::default_provider())
-}
-
 fn roots(authorities: &[u8]) -> Result<Arc<RootCertStore>, CertificateError> {
     let mut roots = RootCertStore::empty();
-    for authority in CertificateDer::pem_slice_iter(authorities) {
+    for authority in all_in(authorities) {
         let authority = authority.map_err(CertificateError::Authority)?;
         roots.add(authority).map_err(CertificateError::InvalidAuthority)?;
     }
@@ -396,22 +387,16 @@ fn roots(authorities: &[u8]) -> Result<Arc<RootCertStore>, CertificateError> {
     Ok(Arc::new(roots))
 }
 
-fn identity(
-    certificate: &[u8],
-    key: &[u8],
-) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), CertificateError> {
+fn identity(certificate: &[u8], key: &[u8]) -> Result<Identity, CertificateError> {
     if let Some(why) = unsupported(certificate, key, &provider()) {
         return Err(CertificateError::Unsupported(why));
     }
-    let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<Vec<_>, _>>();
-    Ok((
-        chain.map_err(CertificateError::Certificate)?,
-        PrivateKeyDer::from_pem_slice(key).map_err(CertificateError::Key)?,
-    ))
+    let chain = all_in(certificate).collect::<Result<Vec<_>, _>>();
+    Ok((chain.map_err(CertificateError::Certificate)?, first_in(key).map_err(CertificateError::Key)?))
 }
 
 fn certificates_in(pem: &[u8]) -> Vec<CertificateDer<'static>> {
-    CertificateDer::pem_slice_iter(pem).map_while(Result::ok).collect()
+    all_in(pem).map_while(Result::ok).collect()
 }
 
 fn earliest_expiry_ms(pem: &[u8]) -> Option<u64> {
@@ -435,14 +420,8 @@ fn load(pem: &Pem, client_authority: &[u8]) -> Result<Loaded, CertificateError> 
         .with_single_cert(chain.clone(), key.clone_key())
         .map_err(CertificateError::Mismatch)?;
     server.alpn_protocols = vec![HTTP2.to_vec()];
-    let client = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let mut client = client
-        .map_err(CertificateError::Mismatch)?
-        .dangerous()
-        .with_custom_certificate_verifier(verifier.clone())
-        .with_client_auth_cert(chain.clone(), key)
+    let client = grpc_client(provider, verifier.clone(), Some((chain.clone(), key)))
         .map_err(CertificateError::Mismatch)?;
-    client.alpn_protocols = vec![HTTP2.to_vec()];
     Ok(Loaded {
         server: Arc::new(server),
         client: Arc::new(client),

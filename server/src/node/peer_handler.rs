@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use tidemark_proto::peer;
 use tidemark_raft::{
     network::service::PeerHandler,
@@ -11,13 +12,26 @@ use tidemark_raft::{
 
 use crate::{api::Api, write_path::accept};
 
+type Responses = Stream<Result<peer::ConsumeResponse, PeerError>>;
+type Consume = dyn Fn(Arc<Api>, Stream<peer::ConsumeRequest>) -> BoxFuture<'static, Responses> + Send + Sync;
+
 /// Answers from the [`Api`].
-pub(super) struct NodePeerHandler {
+pub struct NodePeerHandler {
     /// Weak, for the API holds the group that holds this.
-    pub(super) api: Weak<Api>,
+    api: Weak<Api>,
+    consume: Box<Consume>,
 }
 
 impl NodePeerHandler {
+    pub(super) fn new(api: &Arc<Api>) -> Self {
+        Self::with_consume(api, Box::new(|api, requests| Box::pin(async move { api.consume_here(requests) })))
+    }
+
+    /// Serves forwarded consumers through `consume`, so that the simulator can record their deliveries.
+    pub fn with_consume(api: &Arc<Api>, consume: Box<Consume>) -> Self {
+        Self { api: Arc::downgrade(api), consume }
+    }
+
     fn api(&self) -> Result<Arc<Api>, PeerError> {
         self.api.upgrade().ok_or_else(|| PeerError::Unavailable("the node is stopping".to_owned()))
     }
@@ -54,11 +68,8 @@ impl PeerHandler for NodePeerHandler {
         self.api()?.subscriptions_here(&request).await
     }
 
-    async fn consume(
-        &self,
-        requests: Stream<peer::ConsumeRequest>,
-    ) -> Result<Stream<Result<peer::ConsumeResponse, PeerError>>, PeerError> {
-        Ok(self.api()?.consume_here(requests))
+    async fn consume(&self, requests: Stream<peer::ConsumeRequest>) -> Result<Responses, PeerError> {
+        Ok((self.consume)(self.api()?, requests).await)
     }
 
     async fn describe_groups(

@@ -1,9 +1,11 @@
 //! What a grant must look like, and what it covers.
 
-use tidemark_proto::record::{Grant, Right};
+use tidemark_proto::{
+    names::{matches, matches_boundary},
+    record::{Grant, Right},
+};
 
-use super::AUDIT_BOUNDARY;
-use crate::{boundary, catalog::ADMIN_BOUNDARY};
+use crate::boundary;
 
 /// Bytes of a pattern, an identity or a claim.
 pub(super) const TEXT_BYTES_MAX: usize = 256;
@@ -23,10 +25,7 @@ pub fn covers(grant: &Grant, right: Right, boundary: &str, name: Option<&str>) -
     if has(Right::Admin) || !has(right) || !BOUNDARY_RIGHTS.contains(&right) {
         return has(Right::Admin) || has(right);
     }
-    let is_of_store = [ADMIN_BOUNDARY, AUDIT_BOUNDARY].contains(&boundary);
-    let in_boundary =
-        if is_of_store { grant.boundary == boundary } else { matches(&grant.boundary, boundary) };
-    (in_boundary || crate::seeded!(RightsOfAnyBoundary))
+    (matches_boundary(&grant.boundary, boundary) || crate::seeded!(RightsOfAnyBoundary))
         && (!has_names(right)
             || grant.names.is_empty()
             || name.is_none_or(|name| matches(&grant.names, name)))
@@ -63,10 +62,6 @@ fn has_names(right: Right) -> bool {
     matches!(right, Right::Subscribe | Right::Consume)
 }
 
-fn matches(pattern: &str, name: &str) -> bool {
-    pattern.strip_suffix('*').map_or(pattern == name, |beginning| name.starts_with(beginning))
-}
-
 /// Why the grant is refused. One that gives less or more than it seems to would go unnoticed.
 pub(super) fn problem(grant: &Grant) -> Option<&'static str> {
     let rights: Vec<Right> = grant.rights().filter(|right| *right != Right::Unspecified).collect();
@@ -95,6 +90,7 @@ pub(super) fn problem(grant: &Grant) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{access::AUDIT_BOUNDARY, catalog::ADMIN_BOUNDARY};
 
     fn grant(rights: &[Right], boundary: &str, names: &str) -> Grant {
         Grant {

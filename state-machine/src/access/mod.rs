@@ -18,7 +18,7 @@ pub use event::{AccessEvent, SUBJECT_ATTRIBUTE, Subject, Verifier};
 pub use rules::{Refusal, check};
 
 /// The boundary of the audit records that are no events of the catalog.
-pub const AUDIT_BOUNDARY: &str = "tidemark_audit";
+pub const AUDIT_BOUNDARY: &str = tidemark_proto::names::AUDIT_BOUNDARY;
 
 /// The built-in role with the right `ADMIN`.
 pub const ADMIN_ROLE: &str = "admin";

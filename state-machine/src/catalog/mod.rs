@@ -32,7 +32,7 @@ pub(crate) use event::{is_about_import, is_about_retention, removes_settled, to_
 pub use BoundaryLife as Life;
 
 /// The boundary whose events are the catalog. It comes with the cluster.
-pub const ADMIN_BOUNDARY: &str = "tidemark_admin";
+pub const ADMIN_BOUNDARY: &str = tidemark_proto::names::ADMIN_BOUNDARY;
 
 /// The hash of [`ADMIN_BOUNDARY`].
 pub fn admin_hash() -> BoundaryHash {

@@ -113,7 +113,7 @@ impl Stage {
     pub(super) async fn restore(&mut self) -> Result<(), Error> {
         for (pid, resuming) in std::mem::take(&mut self.paused) {
             resuming.abort();
-            signal(pid, Signal::Continue).await?;
+            signal(pid, Signal::Continue)?;
         }
         self.peer_proxies.values().for_each(|(proxy, _)| proxy.set(OPEN));
         for (id, proxy) in &mut self.proxies {
@@ -154,11 +154,11 @@ impl Stage {
 
     async fn pause(&mut self, id: u64, time: Duration) -> Result<(), Error> {
         let pid = self.cluster.pid(id).ok_or(LookError::NotRunning(id))?;
-        signal(pid, Signal::Stop).await?;
+        signal(pid, Signal::Stop)?;
         // If this fails, `restore` tries again and says why.
         let resuming = tokio::spawn(async move {
             sleep(time).await;
-            let _ = signal(pid, Signal::Continue).await;
+            let _ = signal(pid, Signal::Continue);
         });
         self.paused.push((pid, resuming));
         Ok(())

@@ -37,9 +37,9 @@ pub(super) async fn run(args: &Args, random: &mut SmallRng) -> Result<Vec<String
         let before = *seen.borrow();
         let holder = relayed.holder().await?;
         let pid = relayed.cluster.pid(holder).ok_or(LookError::NotRunning(holder))?;
-        process::signal(pid, Signal::Stop).await?;
+        process::signal(pid, Signal::Stop)?;
         sleep(ABSENCE).await;
-        process::signal(pid, Signal::Continue).await?;
+        process::signal(pid, Signal::Continue)?;
         // Whatever it still sends comes now, and the next holder's hints go on.
         let began = Instant::now();
         while seen.borrow().epoch == before.epoch {

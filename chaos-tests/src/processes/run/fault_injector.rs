@@ -163,7 +163,7 @@ impl FaultInjector {
             Nemesis::Pause => {
                 holds.paused = Some(victim);
                 if let Some(pid) = cluster.pid(victim) {
-                    signal(pid, Signal::Stop).await?;
+                    signal(pid, Signal::Stop)?;
                 }
                 format!("node {victim} paused")
             }

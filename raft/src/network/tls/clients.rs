@@ -4,6 +4,7 @@ use std::{io, sync::Arc};
 
 use arc_swap::ArcSwap;
 use futures::Stream;
+use tidemark_proto::tls::{client_builder, provider};
 use tokio_rustls::rustls::{
     ClientConfig, RootCertStore, ServerConfig,
     client::verify_server_name,
@@ -12,8 +13,7 @@ use tokio_rustls::rustls::{
 };
 
 use super::{
-    Accepted, CertificateError, Entrance, HTTP2, accepted::accept_all, earliest_expiry_ms, identity,
-    provider, roots,
+    Accepted, CertificateError, Entrance, HTTP2, accepted::accept_all, earliest_expiry_ms, identity, roots,
 };
 use crate::network::listener::Connection;
 
@@ -131,8 +131,7 @@ fn load(pem: &ClientsPem) -> Result<Loaded, CertificateError> {
 pub fn system_roots() -> ClientConfig {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
-    builder
+    client_builder(provider())
         .expect("the provider has ciphers for both versions")
         .with_root_certificates(roots)
         .with_no_client_auth()

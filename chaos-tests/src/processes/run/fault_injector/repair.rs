@@ -65,7 +65,7 @@ impl FaultInjector {
         let Open { nemesis, what, began, is_alone, holds } = open;
         self.mend(&holds.cuts)?;
         if let Some(pid) = holds.paused.filter(|id| !self.is_paused(*id)).and_then(|id| cluster.pid(id)) {
-            signal(pid, Signal::Continue).await?;
+            signal(pid, Signal::Continue)?;
         }
         if let Some((id, _)) = holds.clock.filter(|(id, _)| cluster.ids().contains(id)) {
             let mut others = self.open.iter().rev().filter_map(|open| open.holds.clock);
@@ -136,7 +136,7 @@ impl FaultInjector {
         }
         cluster.start(id)?;
         if let Some(pid) = cluster.pid(id).filter(|_| self.is_paused(id)) {
-            signal(pid, Signal::Stop).await?;
+            signal(pid, Signal::Stop)?;
         }
         Ok(())
     }

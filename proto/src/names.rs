@@ -1,0 +1,20 @@
+//! The names of the store's own boundaries, and the patterns with which grants name things.
+
+/// The boundary that holds the catalog.
+pub const ADMIN_BOUNDARY: &str = "tidemark_admin";
+
+/// The boundary that holds the audit log.
+pub const AUDIT_BOUNDARY: &str = "tidemark_audit";
+
+/// A pattern is a name, or a prefix followed by `*`.
+pub fn matches(pattern: &str, name: &str) -> bool {
+    pattern.strip_suffix('*').map_or(pattern == name, |prefix| name.starts_with(prefix))
+}
+
+/// No `*` covers the store's own boundaries.
+pub fn matches_boundary(pattern: &str, boundary: &str) -> bool {
+    match boundary {
+        ADMIN_BOUNDARY | AUDIT_BOUNDARY => pattern == boundary,
+        _ => matches(pattern, boundary),
+    }
+}
