@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use tidemark_storage::{Direction, KeyRange, Read};
+use tidemark_storage::{Direction, KeyRange, Overlay, Read};
 
 use crate::{fault::Fault, read::Budget};
 
@@ -16,6 +16,19 @@ pub(crate) fn first_key(source: &(impl Read + ?Sized), range: &KeyRange) -> Resu
         })?;
     }
     Ok(first)
+}
+
+/// The first keys of `range`, at most `most`.
+pub(crate) fn some_keys(source: &Overlay<'_>, range: &KeyRange, most: usize) -> Result<Vec<Bytes>, Fault> {
+    let mut keys = Vec::new();
+    if range.is_empty() {
+        return Ok(keys);
+    }
+    source.scan(range, Direction::Ascending, &mut |key, _| {
+        keys.push(Bytes::copy_from_slice(key));
+        if keys.len() < most { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    Ok(keys)
 }
 
 /// The first rows in `direction`, until there are `count_max` or their values have `bytes_max`.

@@ -1,22 +1,17 @@
 //! The API of a node, callable without a socket. The gRPC services are a thin layer over it.
 
 mod access;
-mod activity;
-mod administer;
 mod backup;
 mod boundaries;
 mod cluster;
-mod connections;
-mod drain;
 mod erasures;
+mod first_format;
 mod groups;
 pub mod grpc;
 mod imports;
 mod indexes;
-pub mod join;
 pub mod json;
 mod leases;
-mod members;
 mod page;
 mod read;
 mod retention;
@@ -55,8 +50,9 @@ use crate::{
     write_path::{Router, WritePath},
 };
 
-pub(crate) use administer::Diagnostics;
 pub use backup::BackupStream;
+pub(crate) use cluster::administer::Diagnostics;
+pub use cluster::join;
 pub use read::EventStream;
 pub(crate) use stats::ApiStats;
 pub(crate) use subscriptions::Deliveries;

@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use tidemark_proto::{ApiError, TraceContext, v1};
 use tidemark_state_machine::{
-    AppendOutcome, Fingerprint, ObservationKind,
+    Fingerprint,
     access::AUDIT_BOUNDARY,
     catalog::ADMIN_BOUNDARY,
     command::{AppendRequest, FEATURE_LEVEL_APPLICATIONS, FEATURE_LEVEL_TRACES},
-    first_format, read,
 };
-use tidemark_storage::{BoundaryHash, Position};
+use tidemark_storage::Position;
 use tokio::time::Instant;
 
 use super::{
@@ -20,7 +19,6 @@ use super::{
 };
 use crate::{
     convert::{errors, write_result},
-    reads::ReadLevel,
     write_path::{SaveTrace, WriteAnswer, WriteRequest},
 };
 
@@ -77,7 +75,7 @@ impl Api {
     }
 
     fn valid_save(&self, request: v1::SaveEventsRequest) -> Result<(String, Save), ApiError> {
-        let first = if self.catalog.may_have_first_keys() { FirstIdempotency::of(&request) } else { None };
+        let first = self.first_idempotency(&request);
         let fingerprint =
             validate::fingerprint(&request.fingerprint, &request.idempotency_key)?.map(Box::new);
         let (ValidSave { boundary, mut request, observation_indexes, conditional, .. }, context) =
@@ -88,10 +86,7 @@ impl Api {
         let request = AppendRequest::from_record(request)
             .map(|request| Arc::new(AppendRequest { context, ..request }))
             .map_err(|error| ApiError::invalid("events", error.to_string()))?;
-        Ok((
-            boundary,
-            Save { request, observation_indexes, conditional, first: first.map(Box::new), fingerprint },
-        ))
+        Ok((boundary, Save { request, observation_indexes, conditional, first, fingerprint }))
     }
 
     pub(super) async fn save_checked(
@@ -171,48 +166,6 @@ impl Api {
         answer.map_err(|error| {
             errors::with_boundary(errors::with_observation(error, &save.observation_indexes), name)
         })
-    }
-
-    /// Refuses a `fire_if` with an `after` beyond the head. The history check sees it only when the event is due.
-    async fn check_later_conditions(
-        &self,
-        name: &str,
-        request: &AppendRequest,
-        deadline: Instant,
-    ) -> Result<(), ApiError> {
-        let contexts =
-            request.events.iter().enumerate().filter_map(|(at, event)| Some((at, event.fire_if.as_ref()?)));
-        let afters = contexts.flat_map(|(event, context)| {
-            let afters = context.iter().enumerate().filter(|(_, (_, kind))| *kind == ObservationKind::After);
-            afters.map(move |(index, (observation, _))| (observation.position, event, index))
-        });
-        let Some((latest, event, index)) = afters.max() else { return Ok(()) };
-        let head = |level| {
-            self.reads.read(name, level, deadline, |snapshot, boundary| read::head(snapshot, boundary))
-        };
-        if head(ReadLevel::Local).await.is_ok_and(|(head, _)| latest <= head) {
-            return Ok(());
-        }
-        match head(ReadLevel::Linearizable).await? {
-            (head, _) if latest <= head => Ok(()),
-            (head, _) => Err(errors::beyond_head(format!("events[{event}].fire_if[{index}].after"), head)),
-        }
-    }
-
-    /// The outcome of a request that was accepted before there was a catalog, and is repeated now. Everything of that
-    /// time is applied here once the catalog is known.
-    async fn saved_at_first(
-        &self,
-        name: &str,
-        first: FirstIdempotency,
-    ) -> Result<Option<AppendOutcome>, ApiError> {
-        if !self.catalog.may_have_first_keys() {
-            return Ok(None);
-        }
-        let (db, boundary) = (self.raft.database(), BoundaryHash::of(name));
-        let look = move || first_format::recorded_save(&*db, boundary, first.key_hash);
-        let found = self.environment.blocking(look).await.map_err(|fault| errors::fault(&fault))?;
-        Ok(found.map(|save| save.repeated(first.request_digest)))
     }
 
     pub(super) fn new_event_id(&self) -> String {

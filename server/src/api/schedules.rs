@@ -3,8 +3,8 @@
 use prost::Message;
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
-    Boundary, ChangeScheduledOutcome, ConditionalEvent, Event, Fault, ScheduleRejection,
-    command::{ChangeScheduled, ScheduledEvent},
+    Boundary, ChangeScheduledOutcome, ConditionalEvent, Event, Fault, ObservationKind, ScheduleRejection,
+    command::{AppendRequest, ChangeScheduled, ScheduledEvent},
     conditional::{PendingPage, conditional_event, read_pending},
     counters::counters,
     outcome::DELAY_MS_MAX,
@@ -17,7 +17,8 @@ use tokio::time::Instant;
 use super::{Api, page::PageSize, validate};
 use crate::{
     config::limits::GRPC_MESSAGE_BYTES,
-    convert::{event, position_to_message},
+    convert::{errors, event, position_to_message},
+    reads::ReadLevel,
     write_path::{UnstampedCommand, WriteAnswer, WriteRequest},
 };
 
@@ -166,6 +167,32 @@ impl Api {
             }
         };
         self.reads.with_boundary(boundary, deadline, submit).await
+    }
+
+    /// Refuses a `fire_if` with an `after` beyond the head. The history check sees it only when the event is due.
+    pub(super) async fn check_later_conditions(
+        &self,
+        name: &str,
+        request: &AppendRequest,
+        deadline: Instant,
+    ) -> Result<(), ApiError> {
+        let contexts =
+            request.events.iter().enumerate().filter_map(|(at, event)| Some((at, event.fire_if.as_ref()?)));
+        let afters = contexts.flat_map(|(event, context)| {
+            let afters = context.iter().enumerate().filter(|(_, (_, kind))| *kind == ObservationKind::After);
+            afters.map(move |(index, (observation, _))| (observation.position, event, index))
+        });
+        let Some((latest, event, index)) = afters.max() else { return Ok(()) };
+        let head = |level| {
+            self.reads.read(name, level, deadline, |snapshot, boundary| read::head(snapshot, boundary))
+        };
+        if head(ReadLevel::Local).await.is_ok_and(|(head, _)| latest <= head) {
+            return Ok(());
+        }
+        match head(ReadLevel::Linearizable).await? {
+            (head, _) if latest <= head => Ok(()),
+            (head, _) => Err(errors::beyond_head(format!("events[{event}].fire_if[{index}].after"), head)),
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use prometheus_client::metrics::{counter::Counter, family::Family, histogram::Histogram};
 use tidemark_proto::{ApiError, Retry, v1};
 
-use super::activity::LastHour;
+use super::cluster::activity::LastHour;
 use crate::telemetry::durations::{Label, seconds};
 
 /// Counts since the node started.

@@ -1,6 +1,10 @@
-//! The top-level modules of the server import only modules below them.
+//! The top-level modules of the server import only modules below them, and apply is the top of the state machine.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+};
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
@@ -66,19 +70,25 @@ fn stem(path: &Path) -> &str {
     path.file_stem().and_then(|stem| stem.to_str()).expect("a name in UTF-8")
 }
 
-fn violations(module: &str, path: &Path, depth: usize) -> Vec<String> {
+/// Each file at or under `path` with each item that it imports.
+fn imports_under(path: &Path, depth: usize) -> Vec<(PathBuf, String)> {
     if stem(path) == "tests" {
         return Vec::new();
     }
     if path.is_dir() {
         let entries = fs::read_dir(path).expect("readable").map(|entry| entry.expect("readable").path());
-        return entries.flat_map(|entry| violations(module, &entry, depth + 1)).collect();
+        return entries.flat_map(|entry| imports_under(&entry, depth + 1)).collect();
     }
     let source = fs::read_to_string(path).expect("readable").parse().expect("it is Rust");
     let imports = imports(source, depth - usize::from(stem(path) == "mod")).into_iter();
-    imports
-        .filter(|other| !may_import(module, other))
-        .map(|other| {
+    imports.map(|other| (path.to_owned(), other)).collect()
+}
+
+fn violations(module: &str, path: &Path, depth: usize) -> Vec<String> {
+    imports_under(path, depth)
+        .into_iter()
+        .filter(|(_, other)| !may_import(module, other))
+        .map(|(path, other)| {
             format!("{} must not import {other}: move what both need into a lower module", path.display())
         })
         .collect()
@@ -92,6 +102,14 @@ fn imports_point_down() {
     assert_eq!(modules, MODULES.iter().map(|(name, _)| *name).collect(), "each module has a line in MODULES");
     let found: Vec<_> = entries.iter().flat_map(|entry| violations(stem(entry), entry, 1)).collect();
     assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+#[test]
+fn only_chunk_imports_apply() {
+    let source = Path::new(SOURCE).join("../../state-machine/src");
+    let mut imports = imports_under(&source, 0);
+    imports.retain(|(path, other)| other == "apply" && !path.starts_with(source.join("apply")));
+    assert_eq!(imports, [(source.join("chunk.rs"), "apply".to_owned())]);
 }
 
 #[test]

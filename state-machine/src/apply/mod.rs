@@ -4,7 +4,7 @@
 //! means that the state or the log is damaged.
 
 mod acquire_lease;
-pub(crate) mod append_batch;
+mod append_batch;
 mod bootstrap;
 mod change_scheduled;
 mod commit_positions;
@@ -12,7 +12,7 @@ mod consumer_groups;
 mod create_index;
 mod digest;
 mod drop_index;
-pub(crate) mod erase_boundary;
+mod erase_boundary;
 mod erase_rows;
 mod give_node_ids;
 mod import_rows;
@@ -26,10 +26,7 @@ mod tail_check;
 mod tick;
 mod trim;
 
-use std::ops::ControlFlow;
-
-use bytes::Bytes;
-use tidemark_storage::{BoundaryHash, Direction, EventId, KeyRange, Overlay};
+use tidemark_storage::{BoundaryHash, EventId};
 
 use self::consumer_groups::{
     advance_floors, change_groups, create_group, delete_group, purge_parked, replay_parked, settle,
@@ -107,17 +104,4 @@ fn index_rejection(
     } else {
         None
     })
-}
-
-/// The first keys of `range`, at most `most`.
-pub(crate) fn some_keys(source: &Overlay<'_>, range: &KeyRange, most: usize) -> Result<Vec<Bytes>, Fault> {
-    let mut keys = Vec::new();
-    if range.is_empty() {
-        return Ok(keys);
-    }
-    source.scan(range, Direction::Ascending, &mut |key, _| {
-        keys.push(Bytes::copy_from_slice(key));
-        if keys.len() < most { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    })?;
-    Ok(keys)
 }

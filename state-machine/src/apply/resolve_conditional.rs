@@ -5,10 +5,7 @@ use std::sync::Arc;
 
 use tidemark_storage::{EventId, EventKey, Position, tables};
 
-use super::{
-    append_batch::id_after,
-    tail_check::{self, TailResult},
-};
+use super::tail_check::{self, TailResult};
 use crate::{
     boundary::{Boundary, BoundaryState},
     command::{FireOrDrop, Resolution, ResolveConditional},
@@ -16,6 +13,7 @@ use crate::{
     context::{CheckedHistory, Observation, ObservationKind},
     fault::Fault,
     outcome::{Outcome, ResolutionOutcome},
+    placement::id_after,
     read::{PreparedQuery, latest},
     retention, seeded,
     state::State,

@@ -7,13 +7,13 @@ use tidemark_storage::{
     tables::{self, Expiring},
 };
 
-use super::some_keys;
 use crate::{
     command::Sweep,
     fault::Fault,
     idempotency::expiry,
     outcome::Outcome,
     scan::first_rows,
+    scan::some_keys,
     schedule::{expired_until, forgotten_until, happened_until},
     seeded,
     state::State,

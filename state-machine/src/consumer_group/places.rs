@@ -15,7 +15,7 @@ use super::{
     read::page,
     rows::{Group, GroupProgress, Parked, Retry, SettledRange, places_from},
 };
-use crate::{apply::some_keys, fault::Fault, seeded};
+use crate::{fault::Fault, scan::some_keys, seeded};
 
 /// The places of one group over pending writes. [`Self::store`] writes floor and counts.
 pub(crate) struct GroupPlaces<'o, 'b> {

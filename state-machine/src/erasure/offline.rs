@@ -5,8 +5,8 @@ use tidemark_storage::{Db, Durability, Overlay, metadata, tables};
 
 use super::{PlanError, Planner, Report, Request, rows};
 use crate::{
-    apply::erase_boundary::erase_from,
     boundary::BoundaryState,
+    boundary_rows::erase_from,
     command::{FEATURE_LEVEL, FEATURE_LEVEL_ERASURE},
     fault::Fault,
     read::{self, Unlimited},

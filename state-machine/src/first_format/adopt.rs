@@ -13,7 +13,6 @@ use tidemark_storage::{
 
 use super::AdoptedKeys;
 use crate::{
-    apply::some_keys,
     boundary::{Boundary, BoundaryState},
     catalog::{self, CatalogEvent},
     counters::Counters,
@@ -21,6 +20,7 @@ use crate::{
     idempotency::{RecordedSave, expiry},
     index::{BoundaryIndexes, progress::Progress},
     read,
+    scan::some_keys,
     state::State,
     stored_event::{Event, EventHeader, EventTimes, append_times},
 };

@@ -10,15 +10,18 @@ use tidemark_storage::{
 
 use super::{expiry_key, parse_expiry_key};
 use crate::{
-    apply::append_batch::{EXPIRED_ROWS_PER_REQUEST_MAX, fire_at, id_after, place},
     boundary::{
         self, Boundary, BoundaryDefinition, BoundaryState, DESCRIPTION_BYTES_MAX,
         IDEMPOTENCY_RETENTION_MS_DEFAULT, IDEMPOTENCY_RETENTION_MS_MAX, TIME_BUCKET_MS_MAX,
     },
     command::{AppendBatch, AppendRequest, CreateBoundary},
     fault::Fault,
-    idempotency::{self, RecordedSave, expiry::Accepted},
+    idempotency::{
+        self, RecordedSave,
+        expiry::{self, Accepted},
+    },
     outcome::{AppendOutcome, AppendRejection, Outcome, WrittenEvents},
+    placement::{fire_at, id_after, place},
     state::State,
     stored_event::append_times,
 };
@@ -64,7 +67,7 @@ pub(crate) fn append_batch(state: &mut State<'_>, batch: &AppendBatch) -> Result
     if batch.first_event_id <= state.cache.last_id {
         return Ok(Outcome::StaleBatch { last_id: state.cache.last_id });
     }
-    remove_expired(state, now_ms, EXPIRED_ROWS_PER_REQUEST_MAX * batch.requests.len())?;
+    remove_expired(state, now_ms, expiry::ROWS_PER_REQUEST_MAX * batch.requests.len())?;
     let mut next_id = batch.first_event_id;
     let mut outcomes = Vec::with_capacity(batch.requests.len());
     for request in &batch.requests {

@@ -16,6 +16,10 @@ use tidemark_storage::{
 
 use crate::{fault::Fault, state::State};
 
+/// Each request removes at most this many expired idempotency rows: twice what it can add, so that the table
+/// shrinks under load, and bounded, so that apply stays so.
+pub(crate) const ROWS_PER_REQUEST_MAX: usize = 2;
+
 /// Names one list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct List {

@@ -2,3 +2,4 @@
 
 mod engines_against_a_model;
 mod layers;
+mod sizes;

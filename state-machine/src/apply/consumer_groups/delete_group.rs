@@ -6,11 +6,11 @@ use tidemark_storage::{
 };
 
 use crate::{
-    apply::some_keys,
     command::DeleteGroup,
     consumer_group::{self, Group},
     fault::Fault,
     outcome::{DeleteGroupOutcome, Outcome},
+    scan::some_keys,
     state::State,
 };
 

@@ -13,8 +13,10 @@ use tidemark_raft::{
 use tidemark_state_machine::command::GiveNodeIds;
 use tokio::time::Instant;
 
-use super::Api;
-use crate::write_path::{self, UnstampedCommand, WriteAnswer, WriteRequest};
+use crate::{
+    api::Api,
+    write_path::{self, UnstampedCommand, WriteAnswer, WriteRequest},
+};
 
 /// A node that was wrong about the leader looks again after this long, or when it learns of a change.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -11,7 +11,8 @@ use tidemark_proto::{
 };
 use tokio::time::Instant;
 
-use super::{Api, cluster::DESCRIBE_TIMEOUT};
+use super::DESCRIBE_TIMEOUT;
+use crate::api::Api;
 
 const MINUTES: u64 = 60;
 const MINUTE_MS: u64 = 60_000;
@@ -19,7 +20,7 @@ const BUCKETS_PER_DOUBLING: f64 = 4.0;
 
 /// Each minute replaces the one an hour before it.
 #[derive(Debug)]
-pub(super) struct LastHour(Mutex<Vec<peer::ActivityMinute>>);
+pub(in crate::api) struct LastHour(Mutex<Vec<peer::ActivityMinute>>);
 
 impl Default for LastHour {
     fn default() -> Self {
@@ -28,7 +29,7 @@ impl Default for LastHour {
 }
 
 impl LastHour {
-    pub(super) fn count(&self, result: &str, took: Duration, now_ms: u64) {
+    pub(in crate::api) fn count(&self, result: &str, took: Duration, now_ms: u64) {
         let bucket = ((took.as_secs_f64() * 1e6).log2() * BUCKETS_PER_DOUBLING).ceil() as usize;
         let (minute, mut minutes) = (now_ms / MINUTE_MS, self.0.lock());
         let counts = &mut minutes[(minute % MINUTES) as usize];
@@ -47,7 +48,7 @@ impl Api {
         peer::Activity { minutes: self.stats.last_hour.0.lock().clone() }
     }
 
-    pub(super) async fn activity(
+    pub(in crate::api) async fn activity(
         &self,
         request: v1::GetActivityRequest,
         deadline: Instant,

@@ -6,7 +6,7 @@ use tidemark_proto::{ApiError, v1};
 use tidemark_raft::MemberStatus;
 use tokio::time::Instant;
 
-use super::Api;
+use crate::api::Api;
 
 /// A member that takes longer to apply what is committed would hold up saves if another one stopped.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);

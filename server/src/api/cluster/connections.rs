@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tidemark_proto::{ApiError, v1};
 
-use super::Api;
+use crate::api::Api;
 
 impl Api {
     pub(super) async fn connections_here(

@@ -1,5 +1,12 @@
 //! The cluster as this node sees it, and the comparison of its replicas.
 
+pub(super) mod activity;
+pub(super) mod administer;
+mod connections;
+mod drain;
+pub mod join;
+mod members;
+
 use std::time::Duration;
 
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -17,7 +24,7 @@ use crate::{
 };
 
 /// A member that does not describe itself within this time is shown as unreachable.
-pub(super) const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(800);
+const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// A node has no leader if none with a quorum answers within this time.
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(500);

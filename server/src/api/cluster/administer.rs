@@ -11,7 +11,7 @@ use tidemark_proto::{
 use tidemark_raft::peer::PeerError;
 use tokio::time::{Instant, timeout_at};
 
-use super::Api;
+use crate::api::Api;
 
 /// Gathers what only the whole node knows.
 pub(crate) type Diagnostics = Box<dyn Fn() -> BoxFuture<'static, v1::GetDiagnosticsResponse> + Send + Sync>;
@@ -22,7 +22,7 @@ impl Api {
         let _ = self.diagnostics.set(diagnostics);
     }
 
-    pub(super) async fn drain(
+    pub(in crate::api) async fn drain(
         &self,
         request: v1::DrainRequest,
         deadline: Instant,
@@ -35,7 +35,7 @@ impl Api {
     }
 
     /// The id 0 means this node.
-    pub(super) async fn administer<R: Message + Default>(
+    pub(in crate::api) async fn administer<R: Message + Default>(
         &self,
         node_id: u64,
         call: fn(Bytes) -> Call,

@@ -12,7 +12,7 @@ use tidemark_state_machine::command::FEATURE_LEVEL_COMMON;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
-use super::{Api, grpc};
+use crate::api::{Api, grpc};
 
 /// The service. It holds the API weakly: a connection must not keep the database of a stopped node open.
 #[derive(Clone)]
