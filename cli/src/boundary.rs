@@ -44,7 +44,7 @@ pub enum BoundaryCommand {
         override_usage = "tidemark boundary delete [OPTIONS] --confirm <NAME> <NAME>"
     )]
     Delete(DeleteArgs),
-    /// Shows or sets a boundary's quota. The leader refuses saves beyond it; clients retry those that exceed a rate.
+    /// Shows or sets a boundary's quota. The leader refuses appends beyond it; clients retry those that exceed a rate.
     Quota(quota::QuotaArgs),
     /// Provisions a failed boundary again and waits until it accepts events.
     Retry {

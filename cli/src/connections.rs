@@ -13,7 +13,9 @@ use crate::{
     output::{Form, Output, Table, duration_ms, grouped, or_dash, up_to},
 };
 
-/// Lists the client connections of all nodes, with their subscriptions and consumers, the most lagging first
+/// Lists the client connections of all nodes, the most lagging first
+///
+/// Each is shown with its subscriptions and consumers.
 #[derive(Args, Debug)]
 pub struct ConnectionsArgs {
     /// Only the connections of this node.

@@ -11,8 +11,9 @@ use tokio::net::TcpListener;
 
 use crate::{access::Connection, exit::CliError, output::Output, signals::interrupted};
 
-/// Serves the console on this machine, for a cluster that is elsewhere. It calls with your credentials, so every program on this
-/// machine has your rights while it runs.
+/// Serves the console on this machine, for a cluster that is elsewhere
+///
+/// It calls with your credentials, so every program on this machine has your permissions while it runs.
 #[derive(Args, Debug)]
 pub struct ConsoleArgs {
     /// The address for the browser, on loopback. Port 0 takes any free one.

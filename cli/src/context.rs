@@ -14,13 +14,13 @@ use crate::{
     output::{Form, Output, note},
 };
 
-/// Shows the facts that a save depended on, in the format of append --expect
+/// Shows the conditions of an append, in the format of append --expect
 #[derive(Args, Debug)]
 pub struct ContextArgs {
     /// The boundary.
     #[arg(long, short)]
     boundary: String,
-    /// The write id of the save; `tidemark read` prints it with each event.
+    /// The write id of the append; `tidemark read` prints it with each event.
     write_id: String,
 }
 
@@ -49,7 +49,7 @@ pub async fn run(client: &Client, args: ContextArgs, output: Output) -> Result<(
         return output.json(&context.observations.iter().map(observation).collect::<Vec<_>>());
     }
     if context.observations.is_empty() {
-        return output.line("the save was unconditional");
+        return output.line("the append was unconditional");
     }
     context.observations.iter().try_for_each(|observation| output.line(expectation_text(observation)))
 }

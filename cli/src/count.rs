@@ -32,7 +32,7 @@ pub struct CountArgs {
     flagged_query: Option<QueryText>,
     #[command(flatten)]
     times: TimeSpan,
-    /// Read consistency: linearizable (includes every acknowledged save), local (the node's current state), or a
+    /// Read consistency: linearizable (includes every acknowledged append), local (the node's current state), or a
     /// position that the node must have reached.
     #[arg(long, default_value = "linearizable", value_name = "LEVEL")]
     consistency: Consistency,

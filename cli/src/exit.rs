@@ -15,7 +15,7 @@ use crate::{api::is_unavailable_or_unknown, boundary::valid_name, index::create_
 /// How long a server that has failed waits for a stalled standard error to take the reason.
 const REASON_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
-/// What `tidemark --help` says about exit codes.
+/// What `tidemark --help` says about exit codes. A test compares these lines with those of earlier releases.
 pub const EXIT_CODES: &str = "\
 Exit codes:
     0  done
@@ -81,7 +81,7 @@ pub enum CliError {
     },
     /// Another save has taken the place of this one in its input.
     #[error(
-        "{place}: another import has saved other events at this place of its input; if it was an earlier run of this \
+        "{place}: another import has appended other events at this place of its input; if it was an earlier run of this \
          one, repeat it with the same input and --batch, otherwise run this command again"
     )]
     Contested {
@@ -237,7 +237,7 @@ impl CliError {
             (ApiError::Unauthenticated { why }, _) if !why.contains("token file") => {
                 "give --token-file (a node's admin.token is in its data directory), or run: tidemark login USER".to_owned()
             }
-            (ApiError::PermissionDenied { what }, _) if what.contains("without the right") => {
+            (ApiError::PermissionDenied { what }, _) if what.contains(" without the ") => {
                 "`tidemark whoami` shows the caller's grants, and an administrator adds one with `tidemark user change`".to_owned()
             }
             (ApiError::ContextConflict { .. }, Some(boundary)) => {

@@ -26,7 +26,7 @@ const HINT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Shows which indexes a query uses, what it costs, and what to index
 ///
-/// Runs the search for the latest match on one node, as a consistency check does.
+/// Runs the search for the latest match on one node, as the check of a condition does.
 #[derive(Args, Debug)]
 pub struct ExplainArgs {
     /// The boundary.

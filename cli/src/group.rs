@@ -32,7 +32,9 @@ use crate::{
     retention::{Loss, report},
 };
 
-/// Manages consumer groups: consumers that share the events of a boundary. `consume` receives a group's events.
+/// Manages consumer groups: consumers that share the events of a boundary
+///
+/// `consume` receives a group's events.
 #[derive(Subcommand, Debug)]
 pub enum GroupCommand {
     /// Creates a group, which starts collecting events. Succeeds if it already exists with the same definition.

@@ -35,7 +35,7 @@ pub enum IndexCommand {
         #[arg(long)]
         all: bool,
     },
-    /// Shows one index and its build progress on the node that answers.
+    /// Shows one index and its build progress on the node that responds.
     #[command(visible_alias = "show")]
     Get {
         /// The boundary.
@@ -44,7 +44,7 @@ pub enum IndexCommand {
         /// Name of the index.
         name: String,
     },
-    /// Drops an index. Queries give the same answers without it, only slower.
+    /// Drops an index. Queries give the same results without it, only slower.
     #[command(visible_alias = "delete")]
     Drop {
         /// The boundary.
@@ -70,7 +70,7 @@ pub struct CreateArgs {
     /// Indexes only matching events. The index then serves queries that have all comparisons of one alternative of this one.
     #[arg(long = "where", value_name = "QUERY")]
     condition: Option<QueryText>,
-    /// Waits until existing events are indexed on the node that answers.
+    /// Waits until existing events are indexed on the node that responds.
     #[arg(long)]
     wait: bool,
 }
@@ -160,7 +160,7 @@ fn print(index: &Index, output: Output) -> Result<(), CliError> {
         text => format!(" where {text}"),
     };
     output.line(format!(
-        "index {} on {}{condition} is {} on the node that answers{}",
+        "index {} on {}{condition} is {} on the node that responds{}",
         definition.name,
         fields_text(&definition),
         state_text(index),

@@ -11,7 +11,7 @@ use crate::{
     output::{Form, Output, Table, duration_ms, grouped, note, or_dash, up_to},
 };
 
-/// Shows leases: each gives one node at a time the right to run a duty.
+/// Shows leases: each lets one node at a time run a duty.
 #[derive(Subcommand, Debug)]
 pub enum LeaseCommand {
     /// Lists every lease with its purpose, holder and remaining time.

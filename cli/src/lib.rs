@@ -63,7 +63,7 @@ use self::{
 /// A preview goes on without a cluster after this time.
 const PREVIEW_TIMEOUT_SECONDS: u64 = 3;
 
-/// A replicated event store: append events and say which facts each decision was based on.
+/// A replicated event store: append events on the condition that what you read is still current.
 #[derive(Parser, Debug)]
 #[command(name = "tidemark", version, after_help = EXIT_CODES)]
 struct Cli {

@@ -32,7 +32,7 @@ pub struct PutArgs {
     /// The type of the event.
     #[arg(value_name = "TYPE", value_parser = event_type)]
     event_type: String,
-    /// The fields of data. A value is a number, true or false if it is written like one, and otherwise a text.
+    /// The fields of data. A value is a number, true or false if it is written like one, and otherwise a string.
     /// NAME:=JSON gives any other value, for example 'items:=["a","b"]' or 'zip:="12345"'.
     #[arg(value_name = "NAME=VALUE")]
     fields: Vec<Field>,
@@ -44,7 +44,7 @@ pub struct PutArgs {
     /// A field of metadata, written like one of data; may be repeated.
     #[arg(long, value_name = "NAME=VALUE")]
     metadata: Vec<Field>,
-    /// An attribute: an integer or a text. May be repeated, also with the same name.
+    /// An attribute: an integer or a string. May be repeated, also with the same name.
     #[arg(long = "attribute", value_name = "NAME=VALUE")]
     attributes: Vec<Field>,
     /// The event happens at this time, for example 2026-12-24T18:00:00Z; a date alone is midnight UTC.

@@ -67,7 +67,7 @@ pub struct ReadArgs {
     /// Keeps running and prints new events, one JSON object per line.
     #[arg(long, conflicts_with_all = ["descending", "latest", "context", "format", "until"])]
     follow: bool,
-    /// Read consistency: linearizable (includes every acknowledged save), local (the node's current state), or a
+    /// Read consistency: linearizable (includes every acknowledged append), local (the node's current state), or a
     /// position that the node must have reached.
     #[arg(long, default_value = "linearizable", value_name = "LEVEL")]
     consistency: Consistency,

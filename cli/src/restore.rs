@@ -91,7 +91,7 @@ pub fn run(args: RestoreArgs, output: Output) -> Result<(), CliError> {
                 hex(&identity.cluster_id)
             ))?;
             output.line(format!(
-                "what was saved after event id {} is lost: requests with such positions get HISTORY_LOST",
+                "what was appended after event id {} is lost: requests with such positions get HISTORY_LOST",
                 header.last_event_id
             ))?;
             if config.cluster.initial_members.len() > 1 {

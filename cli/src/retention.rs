@@ -88,7 +88,7 @@ pub struct ChangeArgs {
     /// A new description.
     #[arg(long)]
     description: Option<String>,
-    /// How long the idempotency keys of later saves are kept, for example 12h.
+    /// How long the idempotency keys of later appends are kept, for example 12h.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     idempotency_retention: Option<Duration>,
     /// Applies a tighter retention, or resumes one that removes old events. Without this flag, the command only reports what would

@@ -25,7 +25,9 @@ use crate::{
     retention,
 };
 
-/// Manages scheduled events. To schedule one, give `append` a line with delay_ms or deliver_at_ms.
+/// Manages scheduled events; `put --at TIME` and `put --in DELAY` create them
+///
+/// `append` schedules the lines that have delay_ms or deliver_at_ms.
 ///
 /// A conditional event also has a fire_if, such as ["none: flightId=TM-2 and @type=FlightDeparted"], and happens only
 /// if that holds when it is due. It has a handle instead of a position.

@@ -23,7 +23,9 @@ use crate::{
 /// Positions are committed at most this often.
 const COMMIT_EVERY: Duration = Duration::from_millis(500);
 
-/// Prints events as they happen, one JSON object per line. Starts at the latest match by default, and at the oldest one with --since or --until.
+/// Prints events as they happen, one JSON object per line
+///
+/// Starts at the latest match by default, and at the oldest one with --since or --until.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("start").args(["after", "all", "new"])))]
 pub struct SubscribeArgs {
@@ -55,7 +57,7 @@ pub struct SubscribeArgs {
     /// Exits after printing all events that have already happened.
     #[arg(long)]
     until_caught_up: bool,
-    /// Consistency of the first read: linearizable (includes every acknowledged save), local (the node's current
+    /// Consistency of the first read: linearizable (includes every acknowledged append), local (the node's current
     /// state), or a position that the node must have reached.
     #[arg(long, default_value = "linearizable", value_name = "LEVEL")]
     consistency: Consistency,

@@ -16,7 +16,7 @@ use crate::{
     retention::{Loss, report},
 };
 
-/// Shows running subscriptions, and manages stored positions.
+/// Shows running subscriptions, and manages checkpoints.
 #[derive(Subcommand, Debug)]
 pub enum SubscriptionCommand {
     /// Lists the subscriptions on all nodes, with their lag and the position stored for each name.
@@ -25,7 +25,7 @@ pub enum SubscriptionCommand {
         #[arg(long, short)]
         boundary: Option<String>,
     },
-    /// Deletes a stored position, which releases the events that it holds. A connected subscriber stores it again.
+    /// Deletes a checkpoint, which releases the events that it holds. A connected subscriber stores it again.
     Delete {
         /// The boundary.
         #[arg(long, short)]
@@ -39,7 +39,7 @@ pub enum SubscriptionCommand {
         #[command(flatten)]
         loss: Loss,
     },
-    /// Moves a stored position back. Stop the subscriber first.
+    /// Moves a checkpoint back. Stop the subscriber first.
     Rewind {
         /// The boundary.
         #[arg(long, short)]
@@ -80,7 +80,7 @@ pub async fn run(client: &Client, command: SubscriptionCommand, output: Output) 
 /// Deletes a stored position.
 pub async fn delete(client: &Client, request: DeletePositionRequest, output: Output) -> Result<(), CliError> {
     let deleted = client.delete_position_reporting(request).await?;
-    report(json!({"deleted": true}), "the stored position is deleted", deleted.removes, output)
+    report(json!({"deleted": true}), "the checkpoint is deleted", deleted.removes, output)
 }
 
 fn list(found: &ListSubscriptionsResponse, output: Output) -> Result<(), CliError> {
@@ -94,7 +94,7 @@ fn list(found: &ListSubscriptionsResponse, output: Output) -> Result<(), CliErro
         }));
     }
     if found.subscriptions.is_empty() {
-        note("there is no subscriber and no stored position");
+        note("there is no subscriber and no checkpoint");
     } else {
         table(&found.subscriptions).print(&output)?;
     }
@@ -104,7 +104,7 @@ fn list(found: &ListSubscriptionsResponse, output: Output) -> Result<(), CliErro
     }
     found.unanswered.iter().try_for_each(|node| {
         let text = format!(
-            "node {} did not answer, so its subscriptions are not shown: {}",
+            "node {} did not respond, so its subscriptions are not shown: {}",
             node.node_id, node.problem
         );
         output.line(output.paint(Tone::Warning, &text))

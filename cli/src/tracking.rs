@@ -17,7 +17,7 @@ pub struct TrackingArgs {
     /// The boundary.
     #[arg(long, short)]
     boundary: String,
-    /// Name of the source, as given in the tracking of its saves.
+    /// Name of the source, as given in the tracking of its appends.
     source: String,
     /// Deletes the position. The boundary then accepts events of this source again that it already has.
     #[arg(long)]

@@ -13,7 +13,7 @@ use crate::{
     output::{Form, Output, Tone, bytes, counted},
 };
 
-/// Checks a backup without a server
+/// Checks a backup file; `cluster verify` compares the replicas of a cluster
 ///
 /// Reads the whole file and checks every checksum, the order of the rows, their digest, and that the file is complete.
 #[derive(Args, Debug)]

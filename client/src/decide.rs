@@ -66,7 +66,7 @@ pub enum DecideError<E> {
     #[error("{0}")]
     Refused(E),
     /// Every attempt conflicted with another save; nothing was written.
-    #[error("the facts changed during each of {attempts} attempts: {last}")]
+    #[error("a condition failed in each of {attempts} attempts: {last}")]
     Contended {
         /// How often the decision was made.
         attempts: u32,
@@ -289,7 +289,7 @@ impl Decide {
             && self.client.had_other_facts(boundary, &written.write_id, &self.facts).await
         {
             tracing::warn!(
-                "a decision in {boundary} returns the result of an earlier one with its key {key:?}, which had other facts: \
+                "a decision in {boundary} returns the result of an earlier one with its key {key:?}, which had other conditions: \
                  if two requests can share a key, pass a fingerprint"
             );
         }

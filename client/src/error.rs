@@ -12,7 +12,7 @@ pub enum Error {
     /// conditions and this key, returns the first result if it was, and writes it if it was not. Only
     /// [`Decide::try_run`](crate::Decide::try_run) returns the conditions of a decision.
     #[error(
-        "the outcome is unknown: save again with the idempotency key {idempotency_key:?} and the same conditions to find out, \
+        "the outcome is unknown: repeat the append with the idempotency key {idempotency_key:?} and the same conditions to find out, \
          or repeat the decision with that key"
     )]
     OutcomeUnknown {

@@ -111,7 +111,7 @@ impl FactReader<'_> {
                 return Ok(Context::new(attempt, found));
             }
             if Instant::now() >= deadline {
-                let what = "reading several facts as of one position while they keep changing".to_owned();
+                let what = "reading several queries as of one position while they keep changing".to_owned();
                 return Err(Error::Unavailable { last: Some(ApiError::NotSupported { what }) }.into());
             }
         }

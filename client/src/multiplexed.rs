@@ -336,7 +336,7 @@ impl<R: Response> Shared<R> {
             // It says nothing about the request.
             None => Err(Failure::Lost(ApiError::Transport {
                 code: Code::Unknown,
-                message: "the node sent an answer without a result".to_owned(),
+                message: "the node sent a response without a result".to_owned(),
             })),
         };
         let mut sent = self.sent.lock();
@@ -361,7 +361,7 @@ impl<R: Response> Shared<R> {
 pub(crate) fn no_answer() -> ApiError {
     ApiError::Transport {
         code: Code::DeadlineExceeded,
-        message: "the node did not answer in time".to_owned(),
+        message: "the node did not respond in time".to_owned(),
     }
 }
 

@@ -196,8 +196,9 @@ pub(crate) fn failure_of(status: &Status) -> Failure {
     if error.reason() == tidemark_proto::v1::Reason::Unspecified
         && let ApiError::Transport { code: Code::OutOfRange, message } = &mut error
     {
-        message
-            .push_str("; to receive larger answers, raise `max_message_bytes` in the options of the client");
+        message.push_str(
+            "; to receive larger responses, raise `max_message_bytes` in the options of the client",
+        );
     }
     if error.is_lost() { Failure::Lost(error) } else { Failure::Refused(error) }
 }

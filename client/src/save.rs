@@ -29,7 +29,7 @@ pub enum SaveError<E = Error> {
 
 /// A save that may have been written, with its events, its conditions and its idempotency key.
 #[derive(Clone, thiserror::Error)]
-#[error("the outcome of the save with the idempotency key {:?} is unknown: call retry() to find out", .request.message.idempotency_key)]
+#[error("the outcome of the append with the idempotency key {:?} is unknown: call retry() to find out", .request.message.idempotency_key)]
 pub struct UnknownOutcome {
     client: Client,
     request: SaveRequest,

@@ -53,7 +53,7 @@ func (c *Client) Decide(ctx context.Context, boundary string, facts Facts, decid
 		return Decided{}, d.err
 	}
 	if len(d.facts) == 0 {
-		return Decided{}, invalidf("a decision needs facts: give at least one query, or use Save")
+		return Decided{}, invalidf("a decision needs a condition: give at least one query, or use Save")
 	}
 	return d.run(ctx)
 }
@@ -166,7 +166,7 @@ func (d *decision) lookUp(ctx context.Context, b *bond) (*Written, error) {
 		return nil, err
 	}
 	if !response.FingerprintMatches && d.hadOtherFacts(ctx, response.Written.WriteId) {
-		d.client.options.Logger.Warn("tidemark: a decision returns the result of an earlier one with its key, which had other facts: "+
+		d.client.options.Logger.Warn("tidemark: a decision returns the result of an earlier one with its key, which had other conditions: "+
 			"if two requests can share a key, pass a fingerprint", "boundary", d.boundary, "key", d.key)
 	}
 	response.Written.AlreadyApplied = true

@@ -13,7 +13,7 @@ import (
 
 var (
 	// ErrConflict matches every [*ConflictError].
-	ErrConflict = errors.New("tidemark: a fact has changed")
+	ErrConflict = errors.New("tidemark: a condition no longer holds")
 	// ErrClosed means that the client or the subscription was closed.
 	ErrClosed = errors.New("tidemark: the client or the subscription is closed")
 	// ErrTooManyEvents means that more events match the facts of a decision than it may read. Nothing was written.
@@ -132,7 +132,7 @@ func (e *ContendedError) Is(target error) bool {
 }
 
 func (e *ContendedError) Error() string {
-	return fmt.Sprintf("tidemark: the facts changed during each of %d attempts: %s", e.Attempts, e.Last.Message)
+	return fmt.Sprintf("tidemark: a condition failed in each of %d attempts: %s", e.Attempts, e.Last.Message)
 }
 
 // DecodeError means that a stored event does not fit its Go type.

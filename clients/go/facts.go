@@ -72,7 +72,7 @@ func (r *factReader) read(ctx context.Context, facts []fact) ([]Found, error) {
 		case deadline.IsZero():
 			deadline = time.Now().Add(r.client.options.RequestTimeout)
 		case time.Now().After(deadline):
-			return nil, &UnavailableError{&APIError{Code: codes.Aborted, Message: "the facts changed each time while they were read"}}
+			return nil, &UnavailableError{&APIError{Code: codes.Aborted, Message: "the events changed each time while they were read"}}
 		}
 	}
 }

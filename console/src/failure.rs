@@ -106,7 +106,7 @@ fn sentence(visit: &Visit, error: &ApiError) -> String {
 fn advice(visit: &Visit, error: &ApiError) -> Option<Markup> {
     let settings = |name| html! { a href=(links::tab(name, "settings")) { "Its settings" } " say more." };
     Some(match error {
-        _ if is_unknown(visit, error) => html! { "Ask again to find out. A save is written only once." },
+        _ if is_unknown(visit, error) => html! { "Ask again to find out. An append is written only once." },
         _ if is_boundary_gone(error) => {
             html! { "Choose or create one in the " a href=(links::HOME) { "list of boundaries" } "." }
         }
@@ -118,7 +118,7 @@ fn advice(visit: &Visit, error: &ApiError) -> Option<Markup> {
             a href=(links::event(visit.boundary(), *actual)) { "the latest match" } " and decide again."
         },
         _ if error.is_about_caller() && visit.credentials == Credentials::OfVisitor => html! {
-            "Ask an administrator for the right, or " a href=(links::LOGIN) { "log in" } " as another user."
+            "Ask an administrator for the permission, or " a href=(links::LOGIN) { "log in" } " as another user."
         },
         _ if error.is_about_caller() => html! {
             "Run " code { "tidemark login" } " or choose another profile, and start " code { "tidemark console" } " again."
@@ -132,7 +132,7 @@ fn advice(visit: &Visit, error: &ApiError) -> Option<Markup> {
             }
         }
         _ if error.retryable() != Retry::Never && visit.uri.path() != links::CLUSTER => html! {
-            "Try again in a moment. The " a href=(links::CLUSTER) { "cluster page" } " shows which nodes answer and have room."
+            "Try again in a moment. The " a href=(links::CLUSTER) { "cluster page" } " shows which nodes respond and have room."
         },
         _ => return None,
     })

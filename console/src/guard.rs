@@ -50,7 +50,7 @@ pub(crate) fn is_own_form(headers: &HeaderMap, host: &Authority) -> bool {
 pub(crate) fn refusal(mode: AccessMode, visitor: Visitor, host: &Authority) -> Option<&'static str> {
     match mode {
         AccessMode::Open | AccessMode::Unspecified if !visitor.is_on_loopback || !is_loopback(host) => Some(
-            "This console asks nobody for a login, so it answers only on its own machine, at localhost. \
+            "This console asks nobody for a login, so it responds only on its own machine, at localhost. \
              Run `tidemark console --url ADDRESS` on your machine, or secure the cluster as docs/operations/security.md says.",
         ),
         AccessMode::Reported | AccessMode::Enforced if !visitor.is_on_loopback && !visitor.is_encrypted => {

@@ -48,7 +48,7 @@ pub enum ProcessError {
         log: String,
     },
     /// A node does not answer in time.
-    #[error("node {id} did not answer within {seconds} s; its log ends with\n{log}")]
+    #[error("node {id} did not respond within {seconds} s; its log ends with\n{log}")]
     Silent {
         /// The node.
         id: u64,

@@ -37,7 +37,7 @@ pub enum ApiError {
     )]
     IdempotencyKeyReused,
     /// A fact that the save was based on has changed; nothing was written. Read again and decide again.
-    #[error("observation {observation_index} no longer holds: {}", conflict(.expected, .actual))]
+    #[error("condition {observation_index} no longer holds: {}", conflict(.expected, .actual))]
     ContextConflict {
         /// Index of the observation in the request.
         observation_index: u32,
@@ -158,7 +158,7 @@ pub enum ApiError {
     },
     /// The position of a tracked source is not larger than the one that the boundary has; nothing was written.
     #[error(
-        "source {tracked:?} is at {current} already, but the save carries {given}: continue after {current}"
+        "source {tracked:?} is at {current} already, but the append carries {given}: continue after {current}"
     )]
     TrackingNotAdvanced {
         /// Name of the source.
@@ -254,9 +254,10 @@ pub enum ApiError {
         /// The level that the request needs.
         needed_level: u32,
     },
-    /// A failure without a typed detail. It comes from the connection, a proxy, or a node of another release. A save
-    /// that was already sent may have been written.
-    #[error("{message} ({code:?})")]
+    /// An error without a variant of its own. If [`reason`](Self::reason) knows it, a node has refused the request, and nothing
+    /// was written. Otherwise it comes from the connection, a proxy, or a node of another release, and
+    /// [`is_lost`](Self::is_lost) says whether an append may have been written.
+    #[error("{message}{}", code_unless_known(self.reason(), *.code))]
     Transport {
         /// The gRPC code.
         code: Code,
@@ -443,6 +444,10 @@ fn conflict(expected: &Position, actual: &Position) -> String {
     format!("the latest match is at {}, expected {}", Shown(actual), Shown(expected))
 }
 
+fn code_unless_known(reason: Reason, code: Code) -> String {
+    if reason == Reason::Unspecified { format!(" ({code:?})") } else { String::new() }
+}
+
 fn index_advice(fields: &[String]) -> String {
     if fields.is_empty() {
         return "no index can help: give each alternative a comparison with =, ^=, < or > on an indexed field".to_owned();
@@ -512,7 +517,7 @@ impl std::fmt::Display for Exceeded<'_> {
             ),
             _ if limit.starts_with("quota.") => write!(
                 f,
-                "the boundary's {limit} is {maximum}; save more slowly, or raise it with `tidemark boundary quota`"
+                "the boundary's {limit} is {maximum}; append more slowly, or raise it with `tidemark boundary quota`"
             ),
             (_, Some((limit, field))) => {
                 write!(f, "{field} is too large: it has {actual}, and {limit} is {maximum}")

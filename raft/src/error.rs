@@ -194,7 +194,7 @@ pub enum ChangeError {
     LastVoter(NodeId),
     /// The voters that would be left could not elect a leader.
     #[error(
-        "of the {voters} voters that would be left {answering} answer, which is no majority: nothing could be written \
+        "of the {voters} voters that would be left {answering} respond, which is no majority: nothing could be written \
          any more; bring one back, or add one, first"
     )]
     NoMajority {
@@ -223,7 +223,7 @@ pub enum ChangeError {
         entries: u64,
     },
     /// The member does not answer the leader, or is to lead and has an unhealthy disk.
-    #[error("node {0} does not answer: check that it runs and can be reached")]
+    #[error("node {0} does not respond: check that it runs and can be reached")]
     Silent(NodeId),
     /// The member has no vote.
     #[error("node {0} does not vote, so it cannot lead: promote it first")]

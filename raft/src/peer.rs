@@ -43,16 +43,16 @@ pub enum PeerError {
     #[error("cannot reach the member: {0}")]
     Unreachable(String),
     /// No answer in time.
-    #[error("no answer from the member in time")]
+    #[error("no response from the member in time")]
     TimedOut,
     /// The member is of another cluster or has another id than expected.
     #[error("refused by the member: {0}")]
     Refused(String),
     /// The member cannot do it now, for example because it does not lead.
-    #[error("the member cannot answer now: {0}")]
+    #[error("the member cannot respond now: {0}")]
     Unavailable(String),
     /// The member answered with an error, or with something that is invalid.
-    #[error("the member answered with an error: {0}")]
+    #[error("the member responded with an error: {0}")]
     Failed(String),
 }
 

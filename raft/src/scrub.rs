@@ -46,7 +46,7 @@ pub enum ScrubError {
     #[error("was interrupted by a snapshot or by a lack of disk space, and begins again")]
     Interrupted,
     /// The copy lacks too many writes.
-    #[error("could not keep up with the saves, and begins again")]
+    #[error("could not keep up with the appends, and begins again")]
     Overtaken,
     /// A database cannot be read or written.
     #[error("failed, and tries again: {0}")]

@@ -99,7 +99,7 @@ pub enum Malformed {
     #[error("the digest of a request is not 32 bytes long")]
     RequestDigestLength,
     /// The context of a save, or what was found about it, is not as a leader writes it.
-    #[error("the context of a save is not well formed")]
+    #[error("the condition of an append is not well formed")]
     Context,
     /// The definition of an index is not as a leader writes it.
     #[error("the definition of an index is not well formed")]
@@ -114,7 +114,7 @@ pub enum Malformed {
     #[error("a consumer group, or a settlement of its events, is not well formed")]
     Group,
     /// A save in the log has a context that no leader checked.
-    #[error("the context of a save was not checked against the history")]
+    #[error("the condition of an append was not checked against the history")]
     ContextUnchecked,
     /// A step of an erasure is not as a node writes it.
     #[error("a step of an erasure is not well formed")]

@@ -46,7 +46,7 @@ impl fmt::Display for WriteId {
 
 /// The text is no write id: 48 lower-case hexadecimal digits are needed, with positions within `i64`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("not a write id: expected the 48 lower-case hexadecimal digits that a save returned")]
+#[error("not a write id: expected the 48 lower-case hexadecimal digits that an append returned")]
 pub struct InvalidWriteId;
 
 impl FromStr for WriteId {

@@ -19,14 +19,16 @@ const DISCOVERY: [&str; 3] = ["Cluster.GetClusterInfo", "EventStore.GetServerInf
 /// `enforce` asks first if somebody would have been refused within this time.
 const RECENT: Duration = Duration::from_secs(3_600);
 
-/// Secures a cluster step by step: open, reported, enforced. See docs/operations/security.md.
+/// Secures a cluster step by step: open, reported, enforced
+///
+/// See docs/operations/security.md.
 #[derive(Subcommand, Debug)]
 pub enum AccessCommand {
     /// Shows the mode, what each node encrypts, and who was or would have been refused in the last 24 hours.
     Status,
-    /// Lets everybody through, and lists those who lack credentials or rights.
+    /// Lets everybody through, and lists those who lack credentials or permissions.
     Report,
-    /// Refuses those who lack credentials or rights.
+    /// Refuses those who lack credentials or permissions.
     Enforce {
         /// Also if somebody would have been refused within the last hour, or that is not known.
         #[arg(long)]
@@ -47,7 +49,7 @@ pub enum Level {
     Catalog,
     /// Also all other changes, refusals and failed logins.
     Changes,
-    /// Also who used which right, by the minute.
+    /// Also who used which permission, by the minute.
     Use,
 }
 
@@ -63,7 +65,7 @@ pub(super) fn explained(mode: AccessMode) -> String {
     let meaning = match mode {
         AccessMode::Open | AccessMode::Unspecified => "nobody is refused",
         AccessMode::Reported => "nobody is refused yet",
-        AccessMode::Enforced => "callers need credentials and rights",
+        AccessMode::Enforced => "callers need credentials and permissions",
     };
     format!("{}: {meaning}", name(mode))
 }
@@ -124,7 +126,7 @@ async fn status(client: &Client, output: Output) -> Result<(), CliError> {
     let (access, ListRefusalsResponse { refusals, unanswered }) =
         tokio::try_join!(client.get_access(), client.list_refusals())?;
     for node in &unanswered {
-        warn(format!("node {} does not answer: {}", node.node_id, node.problem));
+        warn(format!("node {} does not respond: {}", node.node_id, node.problem));
     }
     if output.form() == Form::Json {
         return output.json(&json!({

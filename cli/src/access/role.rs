@@ -34,7 +34,7 @@ pub enum RoleCommand {
         name: String,
         #[command(flatten)]
         added: RoleParts,
-        /// Takes rights away, written as for --grant.
+        /// Takes permissions away, written as for --grant.
         #[arg(long, value_name = "GRANT", value_parser = grant::parse)]
         remove_grant: Vec<Grant>,
         /// Takes a claim away.

@@ -25,7 +25,7 @@ pub enum TokenCommand {
         /// What the token is for.
         #[arg(long, default_value = "", value_name = "TEXT")]
         description: String,
-        /// Limits the token to these of its user's rights, written as for `tidemark user create`.
+        /// Limits the token to these of its user's permissions, written as for `tidemark user create`.
         #[arg(long, value_name = "RIGHTS[:BOUNDARY[:NAMES]]", value_parser = grant::parse)]
         grant: Vec<Grant>,
     },

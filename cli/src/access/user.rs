@@ -31,7 +31,7 @@ pub enum UserCommand {
         /// Its name.
         name: String,
     },
-    /// Gives a user something or takes it away. Open streams that lose their right end within a second.
+    /// Gives a user something or takes it away. Open streams that lose their permission end within a second.
     Change {
         /// Its name.
         name: String,
@@ -46,7 +46,7 @@ pub enum UserCommand {
         /// Its name.
         name: String,
     },
-    /// Sets a password, and revokes the user's sessions. Without the right ADMIN it asks for the old one first.
+    /// Sets a password, and revokes the user's sessions. Without the permission ADMIN it asks for the old one first.
     Password {
         /// The user [default: the caller].
         name: Option<String>,
@@ -73,7 +73,7 @@ pub struct Removed {
     /// Takes a role away.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     remove_role: Vec<String>,
-    /// Takes rights away, written as for --grant.
+    /// Takes permissions away, written as for --grant.
     #[arg(long, value_name = "GRANT", value_parser = grant::parse)]
     remove_grant: Vec<Grant>,
     /// Takes an identity away.

@@ -58,12 +58,14 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// A file is begun again at most this often because other imports took the place of its next save.
 const RESTARTS_MAX: u32 = 100;
 
-/// Appends events from JSON or CSV, in order and without duplicates
+/// Appends new events from any JSON or CSV file, in order and without duplicates
+///
+/// The events get new positions. To move a whole boundary with its positions, use `tidemark export` and `tidemark import`.
 ///
 /// The input has one JSON object per line, or is a list of them. It may be compressed with gzip. Only event_type is
 /// required:
 ///
-/// {"event_id":"…","event_type":"…","data":{…},"metadata":{…},"attributes":{"key":"text or integer"}}
+/// {"event_id":"…","event_type":"…","data":{…},"metadata":{…},"attributes":{"key":"string or integer"}}
 ///
 /// delay_ms or deliver_at_ms schedules an event for later. With fire_if, it happens only if the conditions hold at that
 /// time:
@@ -86,14 +88,14 @@ pub struct AppendArgs {
     /// The file, or - for standard input.
     #[arg(default_value = "-", value_name = "FILE")]
     file: PathBuf,
-    /// Events per save.
+    /// Events per append.
     #[arg(long, default_value = "100", value_name = "EVENTS")]
     batch: NonZeroUsize,
     /// Sends several batches at once. Faster, but batches may be reordered; the order within a batch is kept.
     #[arg(long)]
     unordered: bool,
-    /// Maximum number of concurrent saves with --unordered.
-    #[arg(long, default_value = "16", value_name = "SAVES", requires = "unordered")]
+    /// Maximum number of concurrent appends with --unordered.
+    #[arg(long, default_value = "16", value_name = "APPENDS", requires = "unordered")]
     in_flight: NonZeroUsize,
     /// Looks for repeats only among the inputs with this key. So a new key writes a file again, and the same key makes
     /// standard input safe to repeat.
@@ -108,7 +110,7 @@ pub struct AppendArgs {
     /// Converts the times in these root fields of data to UTC with nine decimals, so that queries compare them correctly.
     #[arg(long, value_name = "FIELD,…", value_delimiter = ',')]
     utc: Vec<String>,
-    /// Records in FILE.BOUNDARY.progress how many lines of JSON are saved, and skips these without asking the cluster.
+    /// Records in FILE.BOUNDARY.progress how many lines of JSON are appended, and skips these without asking the cluster.
     #[arg(long)]
     resume: bool,
     /// The progress file; implies --resume.
@@ -117,7 +119,7 @@ pub struct AppendArgs {
     #[arg(
         long = "expect",
         value_name = "POSITION:QUERY",
-        help = format!("{EXPECT_HELP}. All events then go into one save"),
+        help = format!("{EXPECT_HELP}. All events then go into one append"),
         conflicts_with_all = ["batch", "unordered", "resume", "progress", "rate", "skip_invalid"],
     )]
     expectations: Vec<Expectation>,
@@ -127,7 +129,7 @@ pub struct AppendArgs {
     /// Skips, counts and names invalid lines instead of stopping.
     #[arg(long)]
     skip_invalid: bool,
-    /// How long to retry a batch while no node answers.
+    /// How long to retry a batch while no node responds.
     #[arg(long, default_value = "60", value_name = "SECONDS")]
     patience: u64,
     #[command(flatten)]

@@ -89,7 +89,7 @@ impl<'a> Planner<'a> {
         let events = self.entries.peek(usize::MAX, MAX_BATCH_BYTES).await?.len();
         if self.entries.peek(events + 1, usize::MAX).await?.len() > events {
             return Err(CliError::Usage(
-                "with --expect all events are one save, and these are too many for one: split the input",
+                "with --expect all events are one append, and these are too many for one: split the input",
             ));
         }
         let batch = batch_of(self.pass(events));

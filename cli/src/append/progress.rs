@@ -41,7 +41,7 @@ pub enum Mismatch {
     Source(String),
     /// The file was written with another batch size.
     #[error(
-        "was written with --batch {0}: use the same value, or the events that were in flight may be saved twice"
+        "was written with --batch {0}: use the same value, or the events that were in flight may be appended twice"
     )]
     Batch(usize),
     /// The lines that were saved are not the lines of the input.

@@ -29,7 +29,7 @@ pub use self::file::{PartFile, directory_of};
 /// Writes everything that a cluster stores into one file
 ///
 /// The file holds the state at one moment, with positions, ids, indexes, groups and schedules, and can be restored with
-/// any engine. The first node in --url that answers sends it; name a follower to keep the load off the leader. An
+/// any engine. The first node in --url that responds sends it; name a follower to keep the load off the leader. An
 /// existing file is replaced only after the new one is complete and verified. If the command is interrupted, run it
 /// again.
 #[derive(Args, Debug)]
@@ -49,7 +49,7 @@ pub struct BackupArgs {
     /// Uses the node's local state, even if the node lags or the cluster has no quorum.
     #[arg(long)]
     local: bool,
-    /// Includes the hashes of passwords and tokens, so that they are valid after a restore. Needs the right ADMIN.
+    /// Includes the hashes of passwords and tokens, so that they are valid after a restore. Needs the permission ADMIN.
     #[arg(long)]
     with_credentials: bool,
 }

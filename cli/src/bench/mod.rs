@@ -36,11 +36,11 @@ use crate::{
 /// How long nodes may take to start and to elect a leader.
 const START_PATIENCE: Duration = Duration::from_secs(60);
 
-/// Measures saves or reads per second and their latency, and prints one line.
+/// Measures appends or reads per second and their latency.
 ///
 /// Starts its own nodes on loopback and removes them at the end; with --nodes 0 it uses a running cluster. Prints
-/// events_per_second, p50_ms and p99_ms of acknowledged saves, errors, and fsync_p50_ms: the time of a 4 KiB append
-/// with fdatasync on the file system of the data directories, measured just before. A save cannot be faster than that.
+/// events_per_second, p50_ms and p99_ms of acknowledged appends, errors, and fsync_p50_ms: the time of a 4 KiB append
+/// with fdatasync on the file system of the data directories, measured just before. An append cannot be faster than that.
 #[derive(Args, Debug)]
 pub struct BenchArgs {
     /// Storage engine of the nodes that are started.
@@ -49,10 +49,10 @@ pub struct BenchArgs {
     /// Number of nodes to start; 0 uses the cluster at --url.
     #[arg(long, default_value_t = 3)]
     nodes: u64,
-    /// The workload. save: plain saves. indexed: saves with an indexed field. conditional: indexed saves that observe
+    /// The workload. save: plain appends. indexed: appends with an indexed field. conditional: indexed appends on the condition
     /// that no event has their value of that field. contended: the same, and every tenth is in conflict. update:
-    /// indexed saves that observe the latest of an account's ten old events. unindexed: conditional saves without the
-    /// index. decide: reads the latest event of one of a million accounts and saves on it, again after a conflict; a few
+    /// indexed appends that are conditional on the latest of an account's ten old events. unindexed: conditional appends without the
+    /// index. decide: reads the latest event of one of a million accounts and appends on it, again after a conflict; a few
     /// accounts are chosen often. read: linearizable reads of an account's ten events through an index.
     /// read-at-least: the same reads from the node's local state.
     #[arg(long, value_enum, default_value_t)]
@@ -60,7 +60,7 @@ pub struct BenchArgs {
     /// Number of concurrent clients, each with one request in flight.
     #[arg(long, default_value = "64")]
     clients: NonZeroUsize,
-    /// Events per save, 256 bytes of data each.
+    /// Events per append, 256 bytes of data each.
     #[arg(long, default_value = "1", value_name = "EVENTS")]
     batch: NonZeroUsize,
     /// Events that the boundary has before the run, in steps of 100,000: ten for each account. Updates and reads choose
@@ -277,8 +277,7 @@ async fn measure(
 
 /// The path of the running binary, for starting servers.
 pub fn current_program() -> Result<PathBuf, CliError> {
-    std::env::current_exe()
-        .map_err(|source| CliError::System { what: "find this program's own file", source })
+    std::env::current_exe().map_err(|source| CliError::System { what: "find this binary's own file", source })
 }
 
 #[cfg(test)]

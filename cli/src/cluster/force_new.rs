@@ -20,7 +20,7 @@ use crate::{
 const WARNING: &str = "\
 This makes a new cluster out of this one node. Do it only if most of the other nodes are lost for good.
 
- * Saves that only the other nodes held are lost, even if they were acknowledged. Their positions get HISTORY_LOST.
+ * Appends that only the other nodes held are lost, even if they were acknowledged. Their positions get HISTORY_LOST.
  * The old cluster must never run again: both would take writes, and they could never be merged.
  * Any remaining nodes must start again with empty data directories and --join.
 

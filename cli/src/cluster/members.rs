@@ -204,7 +204,7 @@ fn tell(progress: &ProgressBar, member: &MemberInfo) {
     progress.set_message(if member.reachable {
         format!("node {node_id} lags by {} entries", grouped(member.lag_entries))
     } else {
-        format!("node {node_id} does not answer yet: {}", member.problem)
+        format!("node {node_id} does not respond yet: {}", member.problem)
     });
 }
 

@@ -36,7 +36,7 @@ const LISTS_TIMEOUT: Duration = Duration::from_secs(2);
 pub enum ClusterCommand {
     /// Shows all members, and explains which of them lag and why.
     Status,
-    /// Compares the digests of all replicas at one entry of the log.
+    /// Compares the digests of all replicas at one entry of the log. To check a backup file, use `tidemark verify`.
     Verify(VerifyArgs),
     /// Replaces the files of all members, so that deleted, expired and removed events leave their disks.
     Scrub(scrub::ScrubArgs),
@@ -86,7 +86,7 @@ pub async fn run(api: &Client, command: ClusterCommand, output: Output) -> Resul
 async fn status(client: &Client, output: Output) -> Result<(), CliError> {
     let info = &client.cluster_info().await?;
     if health::lacks_permission(info) {
-        let what = "seeing the state of the members without the right OBSERVE".to_owned();
+        let what = "seeing the state of the members without the permission OBSERVE".to_owned();
         return Err(CliError::Client(tidemark_proto::ApiError::PermissionDenied { what }.into()));
     }
     let verdict = verdict(info);
@@ -295,7 +295,7 @@ fn difference(compared: &CompareReplicasResponse) -> &'static str {
         compared.replicas.iter().filter(|replica| !replica.digest.is_empty()).map(|r| &r.digest);
     let first = digests.next();
     if digests.all(|digest| Some(digest) == first) {
-        "not every replica could be compared; those that answered are equal"
+        "not every replica could be compared; those that responded are equal"
     } else {
         "replicas differ"
     }

@@ -187,7 +187,7 @@ impl Report {
                     && secured.refused_stranger
                     && secured.acknowledged > 0,
                 format!(
-                    "{} saves, {} lost or too many, {} failed with the right; the stranger was {}refused",
+                    "{} appends, {} lost or too many, {} failed with the permission; the stranger was {}refused",
                     grouped(secured.acknowledged),
                     secured.wrong,
                     secured.failed_early,

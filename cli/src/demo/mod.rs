@@ -74,7 +74,7 @@ pub struct DemoArgs {
     /// Events per second; limited so that the failover happens during the import.
     #[arg(long, default_value = "4000", value_name = "EVENTS")]
     rate: NonZeroU32,
-    /// Events per save.
+    /// Events per append.
     #[arg(long, default_value = "100", value_name = "EVENTS")]
     batch: NonZeroUsize,
     /// Keeps the temporary directory, with data and logs of all nodes.

@@ -20,7 +20,7 @@ use crate::{
     signals,
 };
 
-/// Removes fields from the events that match, for example a person's name and address
+/// Removes fields from the events that match, such as a person's name
 ///
 /// The events stay in their places with their other fields. Without --yes, it only reports what it would remove. Needs the
 /// permissions READ and MANAGE. The cluster stores neither the query nor the removed values; docs/operations/erasure.md has the procedure.
@@ -49,7 +49,7 @@ pub struct EraseArgs {
     /// Free text for the audit, such as a ticket number.
     #[arg(long, value_name = "TEXT")]
     reference: Option<String>,
-    /// Continues this interrupted erasure, or confirms this dry run of the same request. Events that were saved after it began are spared.
+    /// Continues this interrupted erasure, or confirms this dry run of the same request. Events that were appended after it began are spared.
     #[arg(long)]
     id: Option<String>,
     /// Adds the request to this file first, for --replay. The file has the query, so treat it as personal data.

@@ -88,7 +88,7 @@ fn left(erasure: &Erasure, report: &ErasureReport) -> Vec<String> {
     });
     let spared = (report.spared > 0).then(|| {
         format!(
-            "spared {} saved after {}; to erase copies of earlier events, begin a new erasure",
+            "spared {} appended after {}; to erase copies of earlier events, begin a new erasure",
             counted(report.spared, "matching event"),
             erasure.until.as_ref().map(timestamp).unwrap_or_default(),
         )

@@ -49,11 +49,12 @@ pub(super) const UNREMARKED_WAIT_MS: u64 = 5_000;
 /// How long an imported boundary may take until it takes requests.
 const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Recreates a boundary from the output of `tidemark export`, with the same positions and ids
+/// Recreates a whole boundary from `export`; for any other file, use `append`
 ///
+/// The events keep their positions and ids.
 /// The boundary must not exist. It accepts requests once the import is complete and this cluster's clock has reached
 /// the source cluster's. If the command is interrupted, run it again to continue, or abandon the import with `tidemark
-/// boundary delete`. For events from other sources, use `tidemark append`.
+/// boundary delete`.
 #[derive(Args, Debug)]
 pub struct ImportArgs {
     /// The file, compressed with gzip or not; - for standard input.

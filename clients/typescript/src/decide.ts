@@ -161,7 +161,7 @@ export class Decider {
 }
 
 function checkQuestion({ facts, options }: Question): void {
-  if (facts.length === 0) throw new TypeError("a decision needs facts: give at least one query, or use save()");
+  if (facts.length === 0) throw new TypeError("a decision needs a condition: give at least one query, or use save()");
   checkNames("decide", options);
   if (options.key !== undefined && !(typeof options.key === "string" && options.key)) {
     throw new TypeError("the key of a decision must be a non-empty string: name the request, or leave it out");

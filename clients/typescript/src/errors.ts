@@ -126,7 +126,7 @@ export class ContendedError extends TidemarkError {
     /** The last conflict. */
     readonly last: ConflictError,
   ) {
-    super(`the facts changed during each of ${attempts} attempts: ${last.message}`);
+    super(`a condition failed in each of ${attempts} attempts: ${last.message}`);
   }
 }
 

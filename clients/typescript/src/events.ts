@@ -210,7 +210,7 @@ function bytesOf(payload: Payload): Uint8Array {
   if (typeof payload === "string") return Buffer.from(payload);
   const kind = kindOf(payload);
   if (kind !== "Object" && kind !== "Array") {
-    throw new TypeError(`data and metadata must be an object, a text or a Uint8Array, not ${kind}`);
+    throw new TypeError(`data and metadata must be an object, a string or a Uint8Array, not ${kind}`);
   }
   return Buffer.from(jsonOf(payload));
 }

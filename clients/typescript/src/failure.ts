@@ -39,7 +39,7 @@ export class Failure {
   ) {}
 
   static noAnswer(outcome: Outcome): Failure {
-    return new Failure(outcome, localError(status.DEADLINE_EXCEEDED, "the node did not answer in time"));
+    return new Failure(outcome, localError(status.DEADLINE_EXCEEDED, "the node did not respond in time"));
   }
 
   static broken(why: string, outcome: Outcome = "lost"): Failure {

@@ -62,7 +62,7 @@ export function positionOf(message: v1.Position | undefined): Position {
 export function positionMessage(position: Position | undefined): v1.Position | undefined {
   if (position === undefined) return undefined;
   if (!(position instanceof Position)) {
-    throw new TypeError(`${String(position)} is no Position: Position.parse() reads one from a text`);
+    throw new TypeError(`${String(position)} is no Position: Position.parse() reads one from a string`);
   }
   return { $typeName: "tidemark.v1.Position", commitPosition: position.commit, preparePosition: position.prepare };
 }

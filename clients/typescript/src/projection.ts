@@ -102,7 +102,7 @@ export class Projection<E extends { data: object }, Db> {
   async wait({ timeoutMs = 30_000, signal }: CallOptions = {}): Promise<void> {
     const { name, store } = this.options;
     const ending = new AbortController();
-    let advice = "no node has answered";
+    let advice = "no node has responded";
     const poll = async (signal: AbortSignal) => {
       const [target, log] = await Promise.all([this.#log.latestMatch(signal), this.#log.describe(signal)]);
       for (let polls = 1; !signal.aborted; polls++) {

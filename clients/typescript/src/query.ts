@@ -96,7 +96,7 @@ export class Key<Bound extends Operand = Ordered> {
     // A condition on a value that no event can have, such as `undefined`, would guard nothing.
     if (!(["string", "bigint", "boolean"].includes(typeof value) || Number.isFinite(value))) {
       throw new TypeError(
-        `cannot compare ${this.name} with ${String(value)}: give a text, a finite number or a boolean`,
+        `cannot compare ${this.name} with ${String(value)}: give a string, a finite number or a boolean`,
       );
     }
     if (typeof this.kind === "function") return this.kind(how, value);

@@ -91,7 +91,7 @@ fn own_rights(visit: &Visit) -> Answer {
             }
         }
         p.notice {
-            "Users, roles and tokens need the right ADMIN. "
+            "Users, roles and tokens need the permission ADMIN. "
             @if visit.credentials == Credentials::OfVisitor {
                 a href=(links::with(links::LOGIN, &[("next", links::ACCESS)])) { "Log in" }
                 " as an administrator, or with the file "
@@ -108,9 +108,9 @@ fn mode(mode: AccessMode) -> &'static str {
             "The cluster is open: everybody who reaches it may read and write."
         }
         AccessMode::Reported => {
-            "Access is reported: calls without the rights go through, and are listed as refused."
+            "Access is reported: calls without the permissions go through, and are listed as refused."
         }
-        AccessMode::Enforced => "Access is enforced: calls without the rights are refused.",
+        AccessMode::Enforced => "Access is enforced: calls without the permissions are refused.",
     }
 }
 
@@ -118,7 +118,7 @@ fn settings(access: &v1::GetAccessResponse) -> Markup {
     let audit = match access.audit() {
         AuditLevel::Catalog | AuditLevel::Unspecified => "changes of boundaries, users, roles and tokens",
         AuditLevel::Changes => "all changes and refusals",
-        AuditLevel::Use => "all changes and refusals, and who uses which right",
+        AuditLevel::Use => "all changes and refusals, and who uses which permission",
     };
     html! { p { (mode(access.mode())) " The audit records " (audit) ". " code { "tidemark access" } " changes both." } }
 }

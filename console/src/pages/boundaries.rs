@@ -127,7 +127,7 @@ async fn health(visit: &Visit) -> Markup {
             "The members",
             &cluster,
             |cluster| !health::lacks_permission(cluster),
-            "that needs the right OBSERVE",
+            "that needs the permission OBSERVE",
         ),
         unchecked("Scheduled events", &node, |_| true, ""),
         unchecked("Some boundaries", &all, |page| page.next_name.is_empty(), "there are too many"),
@@ -142,7 +142,7 @@ async fn health(visit: &Visit) -> Markup {
         @if is_well {
             p.notice.good {
                 strong { "Nothing is wrong right now." }
-                " All nodes answer, keep up and have room. No group has parked events."
+                " All nodes respond, keep up and have room. No group has parked events."
             }
         } @else if !found.is_empty() {
             h2 { "What is wrong right now" }

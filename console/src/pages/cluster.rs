@@ -92,7 +92,7 @@ fn summary(visit: &Visit, cluster: &v1::GetClusterInfoResponse) -> String {
         _ => "no leader".to_owned(),
     };
     if health::lacks_permission(cluster) {
-        return format!("{leader} · figures need the right OBSERVE");
+        return format!("{leader} · figures need the permission OBSERVE");
     }
     let mut versions: Vec<_> =
         cluster.members.iter().filter(|member| member.reachable).map(|member| &*member.version).collect();
@@ -101,7 +101,7 @@ fn summary(visit: &Visit, cluster: &v1::GetClusterInfoResponse) -> String {
     versions.dedup();
     let (all, level) = (cluster.members.len(), cluster.feature_level);
     format!(
-        "{answering} of {all} answer · {leader} · feature level {level} · version {}",
+        "{answering} of {all} respond · {leader} · feature level {level} · version {}",
         versions.join(" and ")
     )
 }
@@ -119,7 +119,7 @@ fn row(visit: &Visit, cluster: &v1::GetClusterInfoResponse, member: &MemberInfo)
     let node = form::hidden("node", &member.node_id.to_string());
     cells![
         { "node " (member.node_id) " " span.position { (member.client_address) } },
-        { (role) @if !member.reachable && !health::lacks_permission(cluster) { span.badge.bad { "does not answer" } } },
+        { (role) @if !member.reachable && !health::lacks_permission(cluster) { span.badge.bad { "does not respond" } } },
         { (known(format!("{} entries", grouped(member.lag_entries)))) },
         { (known(format!("{:.1} ms", member.fsync_p99_us as f64 / 1e3))) },
         { (known(bytes(member.log_bytes))) },

@@ -62,10 +62,10 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
         section { h2 { "Led to" } (led_to) }
         section {
             h2 { "Written with" }
-            @if siblings.is_empty() { p.empty { "No event next to this one is of the same save." } }
+            @if siblings.is_empty() { p.empty { "No event next to this one is of the same append." } }
             ul.related { @for sibling in &siblings { (related(boundary, sibling)) } }
             @if !siblings.is_empty() {
-                p { a href=(search(boundary, "__writeId", &event.write_id)) { "All events of this save" } }
+                p { a href=(search(boundary, "__writeId", &event.write_id)) { "All events of this append" } }
             }
         }
     };
@@ -198,7 +198,7 @@ async fn because_of(visit: &Visit, write_id: &str) -> Markup {
     };
     let causes = join_all(context.observations.iter().map(|observation| cause(visit, observation))).await;
     html! {
-        @if causes.is_empty() { p.empty { "Its save had no condition." } }
+        @if causes.is_empty() { p.empty { "Its append had no condition." } }
         ul.related { @for cause in causes { (cause) } }
         @if !context.erased_fields.is_empty() {
             p.muted { "An erasure has replaced the comparisons of " code { (context.erased_fields.join(", ")) } " by " code { "exists" } "." }
@@ -254,14 +254,14 @@ async fn led_to(visit: &Visit, position: Position) -> Markup {
         let next = page.next_position.map(|next| observed_text(Some(&next)));
         html! {
             @if page.dependents.is_empty() && next.is_none() {
-                p.empty { "No " @if from_position.is_some() { "further " } "save had this event in its condition." }
+                p.empty { "No " @if from_position.is_some() { "further " } "append had this event in its condition." }
             }
             ul.related {
                 @for dependent in &page.dependents {
                     @if let Some(event) = &dependent.event { (related(boundary, event)) } @else {
                         li {
                             span {
-                                "A save at " span.position { (observed_text(dependent.position.as_ref())) }
+                                "An append at " span.position { (observed_text(dependent.position.as_ref())) }
                                 ", whose first event has not happened or is gone"
                             }
                         }

@@ -107,7 +107,7 @@ fn lease(lease: &v1::Lease) -> [Markup; 6] {
         },
         {
             @match lease.relay.as_ref().map(v1::RelayStatus::state) {
-                None if lease.kind() == LeaseKind::Relay => span.badge.warn { "its node does not answer" },
+                None if lease.kind() == LeaseKind::Relay => span.badge.warn { "its node does not respond" },
                 None | Some(RelayState::Unspecified) => "held",
                 Some(RelayState::Running) => "running",
                 Some(RelayState::Connecting) => span.badge { "connecting" },

@@ -187,7 +187,7 @@ fn confirmation(
                 (form::hidden("first", &text(choice.first)))
                 (form::hidden("last", &text(choice.last)))
             }
-            @if visit.may_consume() { (button) } @else { p.notice { "This needs the right CONSUME for the group." } }
+            @if visit.may_consume() { (button) } @else { p.notice { "This needs the permission CONSUME for the group." } }
         }
     };
     Page::new(format!("{title}?"), body).into()

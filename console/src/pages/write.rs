@@ -102,7 +102,7 @@ fn condition(line: &str) -> Result<v1::Observation, ApiError> {
 
 fn fields(visit: &Visit, values: &Params, key: &str, label: &str) -> Markup {
     if !visit.may(v1::Right::Append, visit.boundary()) {
-        return html! { p.notice { "Writing needs the right APPEND in this boundary. Ask an administrator for it." } };
+        return html! { p.notice { "Writing needs the permission APPEND in this boundary. Ask an administrator for it." } };
     }
     let conditions =
         "One per line, such as “none: orderId=o-1” or “1357387083000/42: orderId=o-1”. Empty: in any case.";

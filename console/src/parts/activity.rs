@@ -33,11 +33,11 @@ pub(crate) async fn graphs(visit: &Visit) -> Markup {
         html! {
             h2 { "Last hour" }
             div.graphs {
-                (graph("Saves", &grouped(saves.iter().sum()), &saves, per_minute))
+                (graph("Appends", &grouped(saves.iter().sum()), &saves, per_minute))
                 (graph("Conflicts", &grouped(conflicts.iter().sum()), &conflicts, per_minute))
-                (graph("Save latency, latest p99", &latency(latest), &latencies, latency))
+                (graph("Append latency, latest p99", &latency(latest), &latencies, latency))
             }
-            @for node_id in &activity.missing_node_ids { p.muted { "The saves that node " (node_id) " received are missing." } }
+            @for node_id in &activity.missing_node_ids { p.muted { "The appends that node " (node_id) " received are missing." } }
         }
     })
 }

@@ -66,7 +66,7 @@ pub(crate) async fn of(visit: &Visit, boundary: Option<&str>) -> Markup {
             (CHANGES.of(changes.iter().map(|(source, event)| row(source, event)), "No change is recorded."))
         }
         @for note in notes { (note) }
-        @if sources.len() < 2 { p.muted { "To see all changes, you need the right READ for " (ADMIN_BOUNDARY) " and " (AUDIT_BOUNDARY) "." } }
+        @if sources.len() < 2 { p.muted { "To see all changes, you need the permission READ for " (ADMIN_BOUNDARY) " and " (AUDIT_BOUNDARY) "." } }
     }
 }
 

@@ -165,7 +165,7 @@ fn state(visit: &Visit) -> Markup {
             strong { (what) } " This is what node " (node.node_id) " had"
             @if node.quorum_contact_ms.is_some() { " at " (time::of_ms(had_at_ms)) } @else { " when it started" }
             ". Buttons that write are off. "
-            @if visit.uri.path() != links::CLUSTER { a href=(links::CLUSTER) { "See which nodes answer" } }
+            @if visit.uri.path() != links::CLUSTER { a href=(links::CLUSTER) { "See which nodes respond" } }
         }
     }
 }

@@ -94,7 +94,7 @@ impl Call {
         let mut response = match self.protocol.answers {
             Framing::Whole => {
                 let answer =
-                    answers.message().await?.ok_or_else(|| Status::internal("the call has no answer"))?;
+                    answers.message().await?.ok_or_else(|| Status::internal("the call has no response"))?;
                 // The status follows the message.
                 answers.trailers().await?;
                 whole_response(StatusCode::OK, self.protocol.content_type(), self.answer_of(answer).await?)

@@ -196,7 +196,7 @@ fn bytes(field: &FieldDescriptor, json: &str, path: &Path<'_>) -> Result<Vec<u8>
     let text = text(json, path).ok();
     text.and_then(|text| ALPHABETS.iter().find_map(|alphabet| alphabet.decode(&text).ok())).ok_or_else(|| {
         let object = if is_payload { "a JSON object without quotes around it, or " } else { "" };
-        path.invalid(format!("must be {object}a text in base64"))
+        path.invalid(format!("must be {object}a string in base64"))
     })
 }
 

@@ -106,5 +106,5 @@ fn typed<M: Message + Default>(message: &DynamicMessage) -> Result<M, ApiError> 
 }
 
 fn unreadable(error: impl std::fmt::Display) -> ApiError {
-    ApiError::Internal { what: format!("write an answer as JSON: {error}") }
+    ApiError::Internal { what: format!("write a response as JSON: {error}") }
 }

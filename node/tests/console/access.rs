@@ -47,8 +47,8 @@ async fn a_visitor_logs_in_has_only_her_rights_and_ends_her_session() {
     assert_eq!(anna.post("/console/login", &login(&next)).await.value("q"), "a=1");
 
     assert_eq!(anna.get("/console/").await.says(200, "needs the right OBSERVE").rows(), ["shop"]);
-    anna.get("/console/b/tidemark_admin").await.says(200, "without the right READ");
-    anna.post("/console/b/shop/write", &[("type", "T")]).await.says(403, "without the right APPEND");
+    anna.get("/console/b/tidemark_admin").await.says(200, "without the permission READ");
+    anna.post("/console/b/shop/write", &[("type", "T")]).await.says(403, "without the permission APPEND");
     anna.get("/console/access").await.says(200, "READ,MANAGE:shop").says(200, "need the right ADMIN");
     anna.post("/console/access/users", &[("name", "eve"), ("roles", "admin")]).await.says(403, "ADMIN");
 

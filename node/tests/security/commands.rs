@@ -130,8 +130,8 @@ async fn an_administrator_gets_from_certificates_to_a_revoked_token() {
     assert_eq!(shell.json("access enforce --yes"), json!({"mode": "enforced", "audit": "changes"}));
     shell.fails(&format!("{stranger} put orders Placed"), "1: ");
     shell.ok(&format!("TIDEMARK_TOKEN={token} put orders Placed"));
-    shell.fails(&format!("TIDEMARK_TOKEN={token} read orders"), "without the right READ");
-    shell.fails(&format!("TIDEMARK_TOKEN={token} cluster status"), "without the right OBSERVE");
+    shell.fails(&format!("TIDEMARK_TOKEN={token} read orders"), "without the permission READ");
+    shell.fails(&format!("TIDEMARK_TOKEN={token} cluster status"), "without the permission OBSERVE");
     shell.ok(&format!("token revoke {}", shell.json("token list shop")[0]["id"].as_str().unwrap()));
     shell.fails(&format!("TIDEMARK_TOKEN={token} put orders Placed"), "the credentials are not valid");
     shell.ok("boundary quota orders --events-per-second 100");

@@ -333,7 +333,7 @@ async fn a_refusal_does_not_tell_whether_the_boundary_exists() {
             .collect::<Vec<_>>()
     };
     let unknown = refusals().await;
-    assert_eq!(unknown[5].1, r#"GetEvents in "missing" without the right READ is not permitted"#);
+    assert_eq!(unknown[5].1, r#"GetEvents in "missing" without the permission READ is not permitted"#);
     create(&secured.admin, boundary(TARGET)).await;
     assert_eq!(refusals().await, unknown);
     secured.admin.delete_boundary(TARGET).await.unwrap();

@@ -124,7 +124,7 @@ async fn a_stream_ends_with_its_right_or_its_token_and_a_save_stream_outlives_a_
     let elsewhere = shop.save(SaveRequest::new("archive").event(EventToSave::new("T", "{}"))).await;
     assert_eq!(
         refusal(elsewhere),
-        r#"SaveEventsStream in "archive" without the right APPEND is not permitted"#
+        r#"SaveEventsStream in "archive" without the permission APPEND is not permitted"#
     );
     let brief = secured
         .admin
@@ -218,7 +218,7 @@ async fn an_open_stream_of_reads_answers_nothing_after_a_right_or_a_token_is_gon
     secured.admin.put_user(User { grants: vec![grant("READ:orders")], ..known }).await.unwrap();
     assert_eq!(
         refusal(read("archive").await),
-        r#"GetEvents in "archive" without the right READ is not permitted"#
+        r#"GetEvents in "archive" without the permission READ is not permitted"#
     );
     read("orders").await.unwrap();
     secured.admin.revoke_token(issued.token.unwrap().id).await.unwrap();

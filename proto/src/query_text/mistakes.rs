@@ -58,7 +58,7 @@ pub(super) fn in_name(word: &str) -> Option<Mistake> {
 
 pub(super) fn in_value(word: &str, name: &str, operator: &str) -> Option<Mistake> {
     if matches!(word, "null" | "NULL") {
-        return Mistake::new("null is equal to nothing; in quotes it is a text", None);
+        return Mistake::new("null is equal to nothing; in quotes it is a string", None);
     }
     if let Some(mistake) = in_any(word) {
         return Some(mistake);
@@ -86,7 +86,7 @@ pub(super) fn in_value(word: &str, name: &str, operator: &str) -> Option<Mistake
     }
     if compares_order(operator) && is_nearly_number(word) {
         return Mistake::new(
-            "this is no number as JSON writes it, so it would be compared as a text",
+            "this is no number as JSON writes it, so it would be compared as a string",
             number(word).as_deref(),
         );
     }
@@ -94,7 +94,7 @@ pub(super) fn in_value(word: &str, name: &str, operator: &str) -> Option<Mistake
 }
 
 pub(super) fn begins_with_nothing() -> Mistake {
-    Mistake { why: "everything begins with an empty text".to_owned(), instead: None }
+    Mistake { why: "everything begins with an empty string".to_owned(), instead: None }
 }
 
 /// Mistakes that can occur in both names and values.

@@ -131,7 +131,7 @@ fn unquoted(written: &str, quote: char) -> Result<(String, usize), &'static str>
             _ if character == quote => {
                 let text = String::from_utf16(&text).map_err(|_| "this string has half a character in it")?;
                 if text.contains('\0') {
-                    return Err("this string has a NUL in it, which no text has");
+                    return Err("this string has a NUL in it, which no value may have");
                 }
                 return Ok((text, place + quote.len_utf8()));
             }

@@ -3,7 +3,7 @@
 use crate::v1::{Grant, Right};
 
 /// How a grant is written.
-pub const HELP: &str = "Rights in a boundary, like READ,APPEND:orders or CONSUME:orders:mailer, or in the cluster, like OBSERVE. A \
+pub const HELP: &str = "Permissions in a boundary, like READ,APPEND:orders or CONSUME:orders:mailer, or in the cluster, like OBSERVE. A \
     name may end with *. In a boundary: READ, APPEND, SUBSCRIBE, CONSUME, MANAGE. In the cluster: OBSERVE, OPERATE, BACKUP, ADMIN";
 
 /// Reads a grant. The node checks whether the parts fit together.
@@ -19,7 +19,7 @@ pub fn parse(text: &str) -> Result<Grant, String> {
         known
             .filter(|right| *right != Right::Unspecified)
             .map(i32::from)
-            .ok_or(format!("{name:?} is no right{hint}. {HELP}"))
+            .ok_or(format!("{name:?} is no permission{hint}. {HELP}"))
     };
     let mut rights = parts.next().unwrap_or_default().split(',').map(right).collect::<Result<Vec<_>, _>>()?;
     rights.sort_unstable();

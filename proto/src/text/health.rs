@@ -119,7 +119,7 @@ pub fn summary(cluster: &GetClusterInfoResponse, problems: &[Problem]) -> String
     match problems.iter().map(|problem| problem.severity).min() {
         Some(Severity::Outage) => "no writes".to_owned(),
         Some(Severity::Problem) if DiskSpace::deciding(&disks, voters).is_some_and(DiskSpace::is_low) => {
-            "saves are refused until you free space or delete a boundary".to_owned()
+            "appends are refused until you free space or delete a boundary".to_owned()
         }
         Some(Severity::Problem) if responding.len() == voters / 2 + 1 + full && voters > 1 => {
             "writes go on, but no further node may fail".to_owned()
@@ -270,7 +270,9 @@ fn disk(member: &MemberInfo) -> Option<Problem> {
     Some(Problem::new(
         severity,
         format!("the disk of node {} is {state}: {free} are free", member.node_id),
-        format!("Enlarge the disk, or delete a boundary. Saves stop unless most voters have {needed} free."),
+        format!(
+            "Enlarge the disk, or delete a boundary. Appends stop unless most voters have {needed} free."
+        ),
     ))
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::{query_text::NOT, v1::Query};
 
 /// Stored conditions must keep their meaning, so the comparison itself cannot change.
-pub const HINT: &str = "times in data are compared as text, which is right only if all have the same zone and the same number of \
+pub const HINT: &str = "times in data are compared as strings, which is right only if all have the same zone and the same number of \
     decimals; `tidemark append --utc FIELD` stores them so";
 
 /// A duration such as `12h`: a whole number above 0 with ms, s, m, h or d.

@@ -95,7 +95,7 @@ impl Rows<'_> {
         for request in &batch.requests {
             if let Some((name, what)) = self.lacks(request, first_id)? {
                 return Err(self.damage(format!(
-                    "the boundary {name} lacks {what} that entry {index} of the log saved"
+                    "the boundary {name} lacks {what} that entry {index} of the log appended"
                 )));
             }
             first_id = first_id.saturating_add_unsigned(request.events.len() as u64);

@@ -140,7 +140,7 @@ impl<RT: AsyncRuntime> Round for RemoteReadIndex<RT> {
         let answer = peer.read_index(tidemark_proto::peer::ReadIndexRequest {}).await;
         let answer = answer.map_err(|error: PeerError| BarrierError::LeaderUnreachable(error.to_string()))?;
         let log_id = answer.log_id.as_ref().map(convert::log_id_from_record);
-        log_id.ok_or_else(|| BarrierError::LeaderUnreachable("an answer without a log id".to_owned()))
+        log_id.ok_or_else(|| BarrierError::LeaderUnreachable("a response without a log id".to_owned()))
     }
 }
 

@@ -221,7 +221,7 @@ impl<RT: AsyncRuntime> Connection<RT> {
                     )),
                     Ok(None) => return None,
                     Err(timeout) => Err(PeerError::TimedOut).inspect_err(|_| {
-                        tracing::warn!(target_node = target, ?timeout, "no answer to an append in time");
+                        tracing::warn!(target_node = target, ?timeout, "no response to an append in time");
                     }),
                 };
                 let result =
@@ -365,7 +365,7 @@ impl<RT: AsyncRuntime> NetSnapshot<Types<RT>> for Connection<RT> {
         self.shared.activity.sent_snapshot();
         let vote = answer.vote.as_ref().map(crate::convert::vote_from_record);
         vote.map(SnapshotResponse::new)
-            .ok_or_else(|| NetworkError::from_string("an answer without a vote").into())
+            .ok_or_else(|| NetworkError::from_string("a response without a vote").into())
     }
 }
 

@@ -155,7 +155,7 @@ fn from_status(status: Status) -> PeerError {
 fn to_status(error: PeerError) -> Status {
     match error {
         PeerError::Unreachable(why) => Status::unavailable(why),
-        PeerError::TimedOut => Status::deadline_exceeded("no answer in time"),
+        PeerError::TimedOut => Status::deadline_exceeded("no response in time"),
         PeerError::Refused(why) => Status::failed_precondition(why),
         PeerError::Unavailable(why) => Status::aborted(why),
         PeerError::Failed(why) => Status::internal(why),

@@ -127,12 +127,12 @@ pub(crate) fn append_result<RT: AsyncRuntime>(
     range: Option<Range>,
 ) -> Result<AppendResult<Types<RT>>, Malformed> {
     use peer::append_entries_response::Result as Answer;
-    let (_, last) = range.ok_or(Malformed::new("an answer without a request"))?;
-    match message.result.ok_or(Malformed::new("an empty answer to an append"))? {
+    let (_, last) = range.ok_or(Malformed::new("a response without a request"))?;
+    match message.result.ok_or(Malformed::new("an empty response to an append"))? {
         Answer::Flushed(flushed) => {
             let flushed = log_id(flushed.log_id);
             if flushed > last {
-                return Err(Malformed::new("an answer that confirms more than was sent"));
+                return Err(Malformed::new("a response that confirms more than was sent"));
             }
             Ok(Ok(flushed))
         }
@@ -228,7 +228,7 @@ pub(crate) fn transfer_result<RT: AsyncRuntime>(
     message: peer::TransferLeaderResponse,
 ) -> Result<TransferLeaderResponse<Types<RT>>, Malformed> {
     use peer::transfer_leader_response::Result as Answer;
-    Ok(match message.result.ok_or(Malformed::new("an empty answer to a transfer"))? {
+    Ok(match message.result.ok_or(Malformed::new("an empty response to a transfer"))? {
         Answer::Accepted(peer::Accepted {}) => Ok(()),
         Answer::VoteChanged(changed) => Err(TransferLeaderError::VoteChanged {
             expected: vote(changed.expected)?,

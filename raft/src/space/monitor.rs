@@ -100,7 +100,7 @@ impl Monitor {
             (false, true) => tracing::warn!(
                 free_bytes,
                 min_free_bytes,
-                "the disk is nearly full: saves need a majority of nodes with room; free space or delete a boundary"
+                "the disk is nearly full: appends need a majority of nodes with room; free space or delete a boundary"
             ),
             (true, false) => {
                 tracing::info!(free_bytes, "the disk has room again");

@@ -184,7 +184,7 @@ impl Issuer {
         while let Some(chunk) = answer.chunk().await.map_err(reqwest::Error::without_url)? {
             bytes.extend_from_slice(&chunk);
             if bytes.len() > KEY_SET_BYTES_MAX {
-                return Err("the answer has more than 1 MiB".into());
+                return Err("the response has more than 1 MiB".into());
             }
         }
         Ok(bytes)

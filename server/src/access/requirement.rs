@@ -144,7 +144,7 @@ impl<'r> Need<'r> {
         if !self.boundary.is_empty() {
             what += &format!(" in {:?}", self.short_boundary());
         }
-        what += &format!(" without the right {}", either(rights));
+        what += &format!(" without the permission {}", either(rights));
         if self.name.is_some()
             && rights.iter().any(|right| matches!(right, Right::Subscribe | Right::Consume))
         {

@@ -93,7 +93,7 @@ impl Api {
                 Err(ApiError::invalid(format!("rows[{row}]"), why))
             }
             WriteAnswer::Refused(error) => Err(error),
-            _ => Err(ApiError::Internal { what: "match an answer to an import".to_owned() }),
+            _ => Err(ApiError::Internal { what: "match a response to an import".to_owned() }),
         }
     }
 

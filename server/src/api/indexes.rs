@@ -56,7 +56,7 @@ impl Api {
                     index: Some(shown.unwrap_or_else(|| created_message(&created, unbuilt))),
                 })
             }
-            _ => Err(ApiError::Internal { what: "match an answer to the creation of an index".to_owned() }),
+            _ => Err(ApiError::Internal { what: "match a response to the creation of an index".to_owned() }),
         }
     }
 
@@ -81,7 +81,7 @@ impl Api {
         };
         match self.change_index(&request.boundary, &request.name, deadline, make).await? {
             WriteAnswer::DropIndex(DropIndexOutcome::Dropped) => Ok(v1::DropIndexResponse {}),
-            _ => Err(ApiError::Internal { what: "match an answer to the dropping of an index".to_owned() }),
+            _ => Err(ApiError::Internal { what: "match a response to the dropping of an index".to_owned() }),
         }
     }
 

@@ -158,7 +158,7 @@ impl Api {
                 match self.router.submit_traced(WriteRequest::Append(request), Some(trace), deadline).await? {
                     WriteAnswer::Append(outcome) => write_result(outcome, name, conditional),
                     WriteAnswer::Refused(error) => Err(error),
-                    _ => Err(ApiError::Internal { what: "match an answer to a save".to_owned() }),
+                    _ => Err(ApiError::Internal { what: "match a response to an append".to_owned() }),
                 }
             }
         };

@@ -161,9 +161,9 @@ impl Api {
                 )) => Err(ApiError::BoundaryNotInstalled { boundary: boundary.to_owned() }),
                 WriteAnswer::ChangeScheduled(outcome) => Ok(outcome),
                 WriteAnswer::Refused(error) => Err(error),
-                _ => {
-                    Err(ApiError::Internal { what: "match an answer to a change of the schedule".to_owned() })
-                }
+                _ => Err(ApiError::Internal {
+                    what: "match a response to a change of the schedule".to_owned(),
+                }),
             }
         };
         self.reads.with_boundary(boundary, deadline, submit).await
@@ -254,7 +254,7 @@ fn refusal(outcome: ChangeScheduledOutcome, event: ScheduledEvent) -> ApiError {
         | ChangeScheduledOutcome::Cancelled
         | ChangeScheduledOutcome::Moved(_)
         | ChangeScheduledOutcome::Postponed => {
-            ApiError::Internal { what: "match an answer to a change of the schedule".to_owned() }
+            ApiError::Internal { what: "match a response to a change of the schedule".to_owned() }
         }
     }
 }

@@ -55,7 +55,7 @@ pub(crate) async fn write(
             Err(errors::append_rejection(rejection, name))
         }
         WriteAnswer::Refused(error) => Err(errors::with_boundary(error, name)),
-        _ => Err(ApiError::Internal { what: "match an answer to a change of the catalog".to_owned() }),
+        _ => Err(ApiError::Internal { what: "match a response to a change of the catalog".to_owned() }),
     }
 }
 

@@ -220,5 +220,5 @@ fn unfit(boundary: &Boundary) -> Option<String> {
 }
 
 fn mismatch() -> ApiError {
-    ApiError::Internal { what: "match an answer to a change of the catalog".to_owned() }
+    ApiError::Internal { what: "match a response to a change of the catalog".to_owned() }
 }

@@ -218,13 +218,13 @@ settings! {
 
     /// The web console; `docs/operations/console.md` is the manual.
     console: ConsoleConfig {
-        /// Serves the console at `/console/` on `listen`, if `http.enabled` is on and the program was built with it.
+        /// Serves the console at `/console/` on `listen`, if `http.enabled` is on and the binary was built with it.
         enabled: bool as Flag = true;
     }
 
     /// The gRPC API of Orisun; `docs/guides/orisun.md` is the manual.
     orisun: OrisunConfig {
-        /// Serves `orisun.EventStore` and `orisun.Admin` on `listen`, if the program was built with them.
+        /// Serves `orisun.EventStore` and `orisun.Admin` on `listen`, if the binary was built with them.
         enabled: bool as Flag = true;
         /// The key that means the event's type in these services' queries and indexes, as it did before Orisun 0.12.
         /// Set it to `""` on all nodes if events have a field of their own with this name.
@@ -248,7 +248,7 @@ settings! {
         keys: Option<String> as Optional<Text> = None, shown "none";
         /// The certificates to trust for an `https` URL in `oidc.keys`.
         ca: Option<PathBuf> as Optional<Path> = None, shown "those of the system";
-        /// The claim that is compared with the `claims` of roles: a text or a list. Dots lead into objects. The claims
+        /// The claim that is compared with the `claims` of roles: a string or a list. Dots lead into objects. The claims
         /// `scope` and `scp` are split at spaces.
         roles_claim: String as Text = "roles".to_owned();
         /// The claim that has the audience, for example `client_id` or `azp` if access tokens have no `aud`.
@@ -295,19 +295,19 @@ settings! {
         scrub_after: Duration as Span = Duration::from_secs(24 * 3_600);
     }
 
-    /// Limits of requests, answers and queues. The node refuses a request above a limit, and the error names the key.
+    /// Limits of requests, responses and queues. The node refuses a request above a limit, and the error names the key.
     limits: LimitsConfig {
         /// Size of one event: data, metadata and attributes.
         max_event_bytes: u64 as Size = 1 << 20;
-        /// Size of one save.
+        /// Size of one append.
         max_save_bytes: u64 as Size = 8 << 20;
-        /// Events of one save.
+        /// Events of one append.
         max_events_per_save: usize as Count = 4_096;
         /// Size of one entry of the log.
         max_entry_bytes: u64 as Size = 16 << 20;
-        /// Saves waiting for the sequencer.
+        /// Appends waiting for the sequencer.
         queue_requests: usize as Count = 4_096;
-        /// Bytes of the saves waiting for the sequencer.
+        /// Bytes of the appends waiting for the sequencer.
         queue_bytes: u64 as Size = 64 << 20;
         /// Size of the entries in one message to another node. A message holds at least one entry.
         peer_append_bytes: u64 as Size = 2 << 20;
@@ -322,7 +322,7 @@ settings! {
         max_key_bytes: usize as Count = 128;
         /// Size of a tag's value.
         max_tag_value_bytes: u64 as Size = 64 << 10;
-        /// Observations of one save.
+        /// Conditions of one append.
         max_observations: usize as Count = 1_024;
         /// Criteria over all queries of one request.
         max_criteria: usize as Count = 4_096;
@@ -336,14 +336,14 @@ settings! {
         check_scan_keys: u64 as Count = 4_000_000;
         /// Time that a consistency check may take.
         check_scan_ms: u64 as Millis = 10_000;
-        /// Space that the disk of the data directory keeps free. Saves are refused unless a majority of the voters has it; reading,
+        /// Space that the disk of the data directory keeps free. Appends are refused unless a majority of the voters has it; reading,
         /// settling and deleting go on. A node keeps at least 1.25 times `raft.segment_bytes`, which its log needs.
         min_free_bytes: Option<u64> as Optional<Size> = None,
             shown "what the log needs, and 5 % of the disk up to 1 GiB";
         /// Client connections to this node. The limit of open files can lower this number.
         connections: Option<usize> as Optional<Count> = None,
             shown "what the limit of open files leaves: 704 of 1,024";
-        /// Calls that one client connection has open. Further ones wait in the client. The Rust client has one for all saves and one for small reads.
+        /// Calls that one client connection has open. Further ones wait in the client. The Rust client has one for all appends and one for small reads.
         connection_calls: Option<u32> as Optional<Count> = None, shown "any number";
         /// Time that a client has for the handshake of TLS and the preface of HTTP/2.
         handshake_ms: u64 as Millis = 5_000;
@@ -351,7 +351,7 @@ settings! {
         subscriptions: usize as Count = 10_000;
     }
 
-    /// Group commit: how saves become entries of the log.
+    /// Group commit: how appends become entries of the log.
     sequencer: SequencerConfig {
         /// Requests in one entry.
         entry_requests: usize as Count = 512;
@@ -359,16 +359,16 @@ settings! {
         entry_events: usize as Count = 1_024;
         /// Bytes of one entry, unless one request is larger.
         entry_bytes: u64 as Size = 4 << 20;
-        /// How long to wait for more saves before an entry is closed. 0: no wait; saves gather while the previous entry
+        /// How long to wait for more appends before an entry is closed. 0: no wait; appends gather while the previous entry
         /// is synced.
         batch_delay_ms: u64 as CountOrZero = 0;
         /// Entries proposed and not yet applied. Fewer entries mean larger batches and fewer syncs: in benchmarks four
         /// were as fast as eight, and varied less.
         entries_in_flight: usize as Count = 4;
-        /// Threads that check the contexts of saves against the history. Long checks get the same number again. 0: half
+        /// Threads that check the conditions of appends against the history. Long checks get the same number again. 0: half
         /// of the cores that this process may use.
         history_check_threads: usize as CountOrZero = 0, shown "0: half of the cores";
-        /// How long an entry may take before the outcome of its saves is reported as unknown.
+        /// How long an entry may take before the outcome of its appends is reported as unknown.
         flush_timeout_ms: u64 as Millis = 30_000;
     }
 
@@ -418,7 +418,7 @@ settings! {
     traces: TracesConfig {
         /// The collector, which takes OTLP over gRPC. It needs a build with the feature `traces`; packages have it.
         endpoint: Option<String> as Optional<Collector> = None, shown "none: no spans are exported";
-        /// The share of the saves without a `traceparent` that start a trace. For all others the caller decides.
+        /// The share of the appends without a `traceparent` that start a trace. For all others the caller decides.
         sample_ratio: f64 as Ratio = 0.01;
         /// The certificates to trust for an `https` endpoint.
         ca: Option<PathBuf> as Optional<Path> = None, shown "those of the system";
@@ -448,7 +448,7 @@ settings! {
         /// What is logged: a level, or a filter like `info,tidemark_raft=debug`. The library `openraft` logs every step
         /// of every election at `info`, which only its developers need.
         level: String as Text = "info,openraft=warn".to_owned();
-        /// A save or a read that takes this number of milliseconds is logged, with its longest stage. 0: none is.
+        /// An append or a read that takes this number of milliseconds is logged, with its longest stage. 0: none is.
         slow_request_ms: u64 as CountOrZero = 500;
     }
 }

@@ -10,7 +10,7 @@ use super::value::Codec;
 pub struct HostNames;
 
 impl Codec<Vec<String>> for HostNames {
-    const EXPECTED: &'static str = "host names without scheme, port or *: a list [\"db.example\", …] or a text \"db.example,db2.example\"";
+    const EXPECTED: &'static str = "host names without scheme, port or *: a list [\"db.example\", …] or a string \"db.example,db2.example\"";
 
     fn read(raw: &Value) -> Option<Vec<String>> {
         let host = |name: &str| Some(site(&format!("http://{name}"))?.host_str()?.to_owned());
@@ -26,7 +26,7 @@ impl Codec<Vec<String>> for HostNames {
 pub struct Origins;
 
 impl Codec<Vec<String>> for Origins {
-    const EXPECTED: &'static str = "origins without path or *: a list [\"https://shop.example\", …] or a text \"https://shop.example,http://localhost:3000\"";
+    const EXPECTED: &'static str = "origins without path or *: a list [\"https://shop.example\", …] or a string \"https://shop.example,http://localhost:3000\"";
 
     fn read(raw: &Value) -> Option<Vec<String>> {
         items(raw)?.into_iter().map(|origin| Some(site(origin)?.origin().ascii_serialization())).collect()

@@ -243,13 +243,13 @@ impl Config {
             "limits.max_save_bytes",
             limits.max_save_bytes,
             limits.max_event_bytes,
-            "a save holds at least one event of limits.max_event_bytes",
+            "an append holds at least one event of limits.max_event_bytes",
         )?;
         at_least(
             "limits.max_entry_bytes",
             limits.max_entry_bytes,
             limits.max_save_bytes + limits.max_save_bytes / 2,
-            "an entry holds at least one save of limits.max_save_bytes and what the store adds to it",
+            "an entry holds at least one append of limits.max_save_bytes and what the store adds to it",
         )?;
         at_least(
             "limits.max_entry_bytes",
@@ -261,7 +261,7 @@ impl Config {
             "limits.queue_bytes",
             limits.queue_bytes,
             limits.max_save_bytes,
-            "the queue holds at least one save of limits.max_save_bytes",
+            "the queue holds at least one append of limits.max_save_bytes",
         )
     }
 }

@@ -191,7 +191,7 @@ const UNITS: [(&str, u64); 4] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 <
 
 impl Codec<u64> for Size {
     const EXPECTED: &'static str =
-        "bytes, at least 1: an integer or a text like \"64 MiB\" (KiB, MiB, GiB, TiB)";
+        "bytes, at least 1: an integer or a string like \"64 MiB\" (KiB, MiB, GiB, TiB)";
 
     fn read(raw: &Value) -> Option<u64> {
         let bytes = match raw {
@@ -352,7 +352,7 @@ impl Codec<bool> for Flag {
 pub struct Text;
 
 impl Codec<String> for Text {
-    const EXPECTED: &'static str = "a text";
+    const EXPECTED: &'static str = "a string";
 
     fn read(raw: &Value) -> Option<String> {
         raw.as_str().map(str::to_owned)
@@ -472,7 +472,7 @@ impl Codec<MissingStream> for Name {
 pub struct Members;
 
 impl Codec<BTreeMap<u64, Address>> for Members {
-    const EXPECTED: &'static str = "node ids from 1 and peer addresses: a table { 1 = \"host:port\", … } or a text \"1=host:port,2=host:port\"";
+    const EXPECTED: &'static str = "node ids from 1 and peer addresses: a table { 1 = \"host:port\", … } or a string \"1=host:port,2=host:port\"";
 
     fn read(raw: &Value) -> Option<BTreeMap<u64, Address>> {
         let mut members = BTreeMap::new();

@@ -17,7 +17,7 @@ pub fn append_rejection(rejection: AppendRejection, boundary: &str) -> ApiError 
     match rejection {
         AppendRejection::NoEvents => ApiError::InvalidRequest {
             field: "events".to_owned(),
-            why: "a save holds at least one event".to_owned(),
+            why: "an append holds at least one event".to_owned(),
         },
         AppendRejection::BoundaryUnknown => ApiError::BoundaryUnknown { boundary },
         AppendRejection::BoundaryNotActive { state } => boundary_state(state, boundary),
@@ -34,7 +34,7 @@ pub fn append_rejection(rejection: AppendRejection, boundary: &str) -> ApiError 
             }
         }
         // The leader checks again instead of answering this.
-        AppendRejection::ContextOutdated => ApiError::Internal { what: "check a context again".to_owned() },
+        AppendRejection::ContextOutdated => ApiError::Internal { what: "check a condition again".to_owned() },
         AppendRejection::TrackingNotAdvanced { source, given, current } => {
             ApiError::TrackingNotAdvanced { tracked: source, given, current }
         }
@@ -91,7 +91,7 @@ pub(crate) fn position_rejection(rejection: PositionRejection, boundary: &str) -
             "position",
             format!("is after everything that has happened so far, up to {frontier}"),
         ),
-        PositionRejection::NotStored => ApiError::NotFound { what: "stored position".to_owned() },
+        PositionRejection::NotStored => ApiError::NotFound { what: "checkpoint".to_owned() },
         PositionRejection::Removed { removed_to } => gap(removed_to),
     }
 }

@@ -291,6 +291,6 @@ impl Inner {
 fn mismatch(answer: &WriteAnswer) -> ApiError {
     match answer {
         WriteAnswer::Refused(error) => error.clone(),
-        _ => ApiError::Internal { what: "match an answer to a command about leases".to_owned() },
+        _ => ApiError::Internal { what: "match a response to a command about leases".to_owned() },
     }
 }

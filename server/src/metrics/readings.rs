@@ -167,11 +167,11 @@ impl Readings {
 
     fn requests(&self, page: &mut Page<'_>) -> fmt::Result {
         let stats = self.sources.api.stats();
-        page.metric("tidemark_saves", "Saves that clients asked this node for, by result", &stats.saves)?;
-        page.metric("tidemark_saved_events", "Events of the saves that were written", &stats.events)?;
+        page.metric("tidemark_saves", "Appends that clients asked this node for, by result", &stats.saves)?;
+        page.metric("tidemark_saved_events", "Events of the appends that were written", &stats.events)?;
         page.metric(
             "tidemark_save_duration_seconds",
-            "From a save's arrival at this node to its answer, whatever it is",
+            "From an append's arrival at this node to its response, whatever it is",
             &stats.save_seconds,
         )?;
         page.metric(
@@ -185,7 +185,7 @@ impl Readings {
         let access = self.sources.api.access();
         page.metric(
             "tidemark_refusals",
-            "Calls without the credentials or rights that they need, by reason",
+            "Calls without the credentials or permissions that they need, by reason",
             &access.refusals_total,
         )?;
         page.metric("tidemark_logins", "Checks of passwords, by result", &access.logins_total)?;
@@ -218,7 +218,7 @@ impl Readings {
         let (requests, bytes) = write_path.queue();
         page.gauge(
             "tidemark_queued_requests",
-            "Saves and other writes that wait for an entry",
+            "Appends and other writes that wait for an entry",
             requests as u64,
         )?;
         page.gauge(
@@ -244,10 +244,10 @@ impl Readings {
             "Checks of conditions that were repeated because too many events came before their entry",
             stats.repeated_checks.load(Ordering::Relaxed),
         )?;
-        page.metric("tidemark_entry_saves", "Saves in one entry", &stats.entry_saves)?;
+        page.metric("tidemark_entry_saves", "Appends in one entry", &stats.entry_saves)?;
         page.metric(
             "tidemark_entry_queue_duration_seconds",
-            "Longest wait for an entry among its saves",
+            "Longest wait for an entry among its appends",
             &stats.queue_seconds,
         )?;
         page.metric(
@@ -261,7 +261,7 @@ impl Readings {
         let log = self.sources.raft.log().stats();
         page.log_syncs(
             "tidemark_log_sync_duration_seconds",
-            "How long syncs of the log took; no save is faster",
+            "How long syncs of the log took; no append is faster",
             &log,
         )?;
         page.counter("tidemark_log_written_bytes", "Bytes written to the log", log.written_bytes)?;
@@ -275,7 +275,7 @@ impl Readings {
         )?;
         page.optional(
             "tidemark_disk_min_free_bytes",
-            "Saves are refused unless a majority of the voters has this much free",
+            "Appends are refused unless a majority of the voters has this much free",
             disk.map(|disk| disk.min_free_bytes as f64),
         )?;
         page.gauge("tidemark_stored_events", "Events in the database", stored.counters.events)?;
@@ -292,7 +292,7 @@ impl Readings {
         let roles = ROLES.map(|role| (role.name(), u64::from(role == status.role)));
         page.gauge(
             "tidemark_in_quorum",
-            "1 if a leader with a quorum answered this node just now; 0: it can neither save nor read anything linearizable",
+            "1 if a leader with a quorum answered this node just now; 0: it can neither append nor read anything linearizable",
             u64::from(self.in_quorum.load(Ordering::Relaxed)),
         )?;
         page.gauges("tidemark_raft_role", "1 for the role that this node has", "role", roles)?;

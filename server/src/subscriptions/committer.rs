@@ -71,7 +71,7 @@ async fn run(router: Arc<Router>, mut inbox: mpsc::Receiver<Waiting>) {
         {
             Ok(WriteAnswer::CommitPositions(outcomes)) if outcomes.len() == commits.len() => Ok(outcomes),
             Ok(WriteAnswer::Refused(error)) | Err(error) => Err(error),
-            Ok(_) => Err(ApiError::Internal { what: "match an answer to positions".to_owned() }),
+            Ok(_) => Err(ApiError::Internal { what: "match a response to positions".to_owned() }),
         };
         let all = std::mem::take(&mut waiting);
         match answer {
@@ -117,7 +117,7 @@ fn reply(all: Vec<Waiting>, commits: &[PositionCommit], outcomes: &[PositionOutc
                 continue;
             }
             Some(PositionOutcome::Rejected(rejection)) => Ok(Err(*rejection)),
-            None => Err(ApiError::Internal { what: "match an answer to positions".to_owned() }),
+            None => Err(ApiError::Internal { what: "match a response to positions".to_owned() }),
         };
         let _ = waiting.reply.send(stored);
     }

@@ -98,10 +98,10 @@ pub enum SubmitError {
         actual: u64,
     },
     /// Too much has happened since the context was checked: check it again. Nothing was written.
-    #[error("the context has to be checked again")]
+    #[error("the condition has to be checked again")]
     TailTooLong,
     /// The check of a context would have to look at more than it may. Nothing was written.
-    #[error("the check of observation {index} exceeds {limit} ({maximum})")]
+    #[error("the check of condition {index} exceeds {limit} ({maximum})")]
     OverBudget {
         /// The limit's name.
         limit: &'static str,

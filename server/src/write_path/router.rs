@@ -130,7 +130,7 @@ pub(crate) fn api_error(error: SubmitError) -> ApiError {
             ApiError::LimitExceeded { limit: limit.to_owned(), maximum, actual, kind: LimitKind::Size }
         }
         // The write path handles this itself, by checking again.
-        SubmitError::TailTooLong => ApiError::Internal { what: "check a context again".to_owned() },
+        SubmitError::TailTooLong => ApiError::Internal { what: "check a condition again".to_owned() },
         SubmitError::OverBudget { limit, maximum, index, fields } => {
             ApiError::ScanBudgetExceeded { limit: limit.to_owned(), maximum, index, fields }
         }

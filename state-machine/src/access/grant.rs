@@ -68,7 +68,7 @@ pub(super) fn problem(grant: &Grant) -> Option<&'static str> {
     let of_boundary = rights.iter().filter(|right| BOUNDARY_RIGHTS.contains(right)).count();
     let beginning = |pattern: &'_ str| pattern.strip_suffix('*').unwrap_or(pattern).to_owned();
     if rights.is_empty() || rights.len() != grant.rights.len() || rights.len() > Right::Admin as usize {
-        Some("must have 1 to 9 rights, all of them known")
+        Some("must have 1 to 9 permissions, all of them known")
     } else if of_boundary < rights.len() && !matches!(&*grant.boundary, "" | "*") {
         Some(
             "has a boundary beside OBSERVE, OPERATE, BACKUP or ADMIN, which hold for the whole cluster: give them a grant of their own",

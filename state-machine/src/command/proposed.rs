@@ -50,7 +50,7 @@ impl ProposedBatch {
             let is_same = matches!(self.decode()?, Command::AppendBatch(logged)
                 if (logged.time_ms, logged.first_event_id) == (time_ms, first_event_id)
                     && logged.requests.iter().eq(self.requests.iter().map(Arc::as_ref)));
-            assert!(is_same, "the leader applies other saves than it logged");
+            assert!(is_same, "the leader applies other appends than it logged");
         }
         Ok(append::check_batch(time_ms, first_event_id, &self.requests)?)
     }

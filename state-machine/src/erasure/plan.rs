@@ -345,7 +345,7 @@ impl Search<'_> {
     fn context(&mut self, stored: &StoredContext) -> Result<(), Fault> {
         let (mut erased, id) = (Vec::new(), stored.save.parts().1);
         for (index, tag) in (0..).zip(tags_of(&stored.context)) {
-            self.guard(tag, false, "the condition of a save");
+            self.guard(tag, false, "the condition of an append");
             if tag.operator.predicate().comparison != Comparison::Exists && self.is_erased(tag) {
                 erased.push((index, tag));
             }

@@ -63,7 +63,7 @@ pub enum LineError {
     #[error("{0} is not a JSON object")]
     NotAnObject(&'static str),
     /// This attribute has another kind of value.
-    #[error("attributes.{0:.300}: an attribute is a text or an integer, or a list of those")]
+    #[error("attributes.{0:.300}: an attribute is a string or an integer, or a list of those")]
     Attribute(String),
     /// The bytes cannot be read.
     #[error("data_base64 is not base64 with padding: {0}")]

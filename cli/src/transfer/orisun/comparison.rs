@@ -56,7 +56,7 @@ pub(super) async fn compare(
     let advice = if is_open {
         ALREADY_OPEN
     } else {
-        "it stays closed. Stop the programs that save. On PostgreSQL, also end the open transactions of all databases \
+        "it stays closed. Stop the programs that append. On PostgreSQL, also end the open transactions of all databases \
          (see backend_xid in pg_stat_activity), which hide newer events. Then run this command again"
     };
     let why = format!(
@@ -83,7 +83,7 @@ async fn compare_rows(
                 ALREADY_OPEN.to_owned()
             } else {
                 format!(
-                    "it stays closed. If a program still saves, stop it and run this command again; otherwise start over \
+                    "it stays closed. If a program still appends, stop it and run this command again; otherwise start over \
                      after: tidemark boundary delete {boundary}"
                 )
             };

@@ -32,9 +32,10 @@ use crate::{
     signals,
 };
 
-/// Copies the boundaries of a running Orisun server, with their positions, dates and indexes
+/// Copies the boundaries of a running Orisun server
 ///
-/// Run it with --prepare while programs still save. Then stop them and run it without: it copies the rest, compares every event
+/// They keep their positions, dates and indexes.
+/// Run it with --prepare while programs still append. Then stop them and run it without: it copies the rest, compares every event
 /// with the source, and opens the boundary. If it is interrupted, run it again to continue. Orisun's data is not changed. Users
 /// and write contexts are not copied.
 #[derive(Args, Debug)]
@@ -114,11 +115,11 @@ impl Import<'_> {
         if only_prepares {
             let events = self.client.get_boundary(name.as_str()).await?.statistics.unwrap_or_default().events;
             let latest_ms = self.source.latest_date_ms(&self.boundary.name, now_ms()).await?;
-            let wait_ms = self.warn_of_future(latest_ms, "let the programs save until then");
+            let wait_ms = self.warn_of_future(latest_ms, "let the programs append until then");
             return output.result(
                 &json!({"boundary": name, "state": "importing", "events": events, "wait_ms": wait_ms}),
                 format!(
-                    "boundary {name} has {} so far; stop the programs that save, then run this command without --prepare",
+                    "boundary {name} has {} so far; stop the programs that append, then run this command without --prepare",
                     counted(events, "event")
                 ),
             );

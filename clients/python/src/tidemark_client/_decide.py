@@ -79,7 +79,7 @@ class Decider:
         self._cluster, self._boundary, self._tracking, self._key = cluster, boundary, tracking, key
         self._facts = list(facts) if isinstance(facts, Sequence) and not isinstance(facts, str) else [facts]
         if not self._facts:
-            raise ValueError("a decision needs facts: give at least one query, or use save()")
+            raise ValueError("a decision needs a condition: give at least one query, or use save()")
         if key == "":
             raise ValueError("the key is empty: give one that names the request, or None")
         if fingerprint is not None and not (key and fingerprint):

@@ -129,7 +129,7 @@ class ContendedError(TidemarkError):
         self.attempts, self.last = attempts, last
 
     def __str__(self) -> str:
-        return f"the facts changed during each of {self.attempts} attempts: {self.last}"
+        return f"a condition failed in each of {self.attempts} attempts: {self.last}"
 
 
 class TooManyEventsError(TidemarkError):

@@ -65,7 +65,7 @@ class Failure(Exception):
 
     @classmethod
     def no_answer(cls, outcome: Outcome) -> Self:
-        return cls(outcome, local_error(grpc.StatusCode.DEADLINE_EXCEEDED, "the node did not answer in time"))
+        return cls(outcome, local_error(grpc.StatusCode.DEADLINE_EXCEEDED, "the node did not respond in time"))
 
     @classmethod
     def broken(cls, why: str, outcome: Outcome = Outcome.LOST) -> Self:
@@ -76,7 +76,7 @@ class Failure(Exception):
         code, text = status.code(), status.details() or status.code().name
         # gRPC has no code of its own for this, and another attempt would get the same answer.
         if code is grpc.StatusCode.RESOURCE_EXHAUSTED and "message larger than max" in text:
-            advice = "; to receive larger answers, raise max_message_bytes in the options of the client"
+            advice = "; to receive larger responses, raise max_message_bytes in the options of the client"
             return cls(Outcome.REFUSED, local_error(grpc.StatusCode.OUT_OF_RANGE, text + advice))
         if code is grpc.StatusCode.RESOURCE_EXHAUSTED and any(known in text for known in _NO_ROOM_TEXTS):
             return cls(Outcome.NO_ROOM, local_error(code, "the connection has as many calls as the node allows"))

@@ -41,6 +41,6 @@ def stored_time(value: object, rounds_up: bool) -> str:
     except (ValueError, OverflowError):
         pass
     raise ValueError(
-        f"cannot compare @time with {value!r}: give a datetime with a zone, or a text like 2026-01-31 or "
+        f"cannot compare @time with {value!r}: give a datetime with a zone, or a string like 2026-01-31 or "
         "2026-01-31T10:15:00Z"
     )

@@ -42,5 +42,5 @@ def position_message(position: Position | None) -> v1.Position | None:
     if position is None:
         return None
     if not isinstance(position, Position):
-        raise TypeError(f"{position!r} is no Position: Position.parse() reads one from a text")
+        raise TypeError(f"{position!r} is no Position: Position.parse() reads one from a string")
     return v1.Position(commit_position=position.commit, prepare_position=position.prepare)

@@ -110,7 +110,7 @@ class Runner:
             try:
                 return await self._ask(asyncio.wait_for(work, timeout))
             except TimeoutError:
-                raise TimeoutError(f"no node has answered in time, so {self._name} could not be waited for") from None
+                raise TimeoutError(f"no node has responded in time, so {self._name} could not be waited for") from None
 
         target, log = await in_time(self._log.latest_match()), await in_time(self._log.describe())
         while True:

@@ -268,4 +268,4 @@ def text_of(value: object) -> str:
         # Not a duration, whose stored form does not sort.
         case Enum() | UUID() | date():
             return text_of(stored_scalar(value))
-    raise TypeError(f"cannot compare with {value!r}: give a text, a finite number or a boolean")
+    raise TypeError(f"cannot compare with {value!r}: give a string, a finite number or a boolean")

@@ -93,13 +93,13 @@ export class SaveStream {
       response = fromBinary(v1.SaveEventsStreamResponseSchema, encoded);
     } catch {
       // Thrown from a listener, it would end the process.
-      this.call.end(Failure.broken("the node has sent an answer that cannot be read"));
+      this.call.end(Failure.broken("the node has sent a response that cannot be read"));
       return;
     }
     const { requestId, result } = response;
     const end = this.waiting.get(Number(requestId));
     if (result.case === "written") end?.(result.value);
     else if (result.case === "error") end?.(Failure.ofError(apiError(result.value)));
-    else end?.(Failure.broken("the node has sent an answer without a result"));
+    else end?.(Failure.broken("the node has sent a response without a result"));
   }
 }

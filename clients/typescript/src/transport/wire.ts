@@ -108,7 +108,7 @@ export class Call {
     while (!this.isOver) {
       const length = rest.length < PREFIX_BYTES ? 0 : rest.readUInt32BE(1);
       this.bytesNeeded = PREFIX_BYTES + length;
-      if (rest[0]) this.end(Failure.broken("the answer is compressed, or is not gRPC"));
+      if (rest[0]) this.end(Failure.broken("the response is compressed, or is not gRPC"));
       else if (length > this.messageBytesMax) this.end(tooLarge(length, this.messageBytesMax));
       if (this.isOver || rest.length < this.bytesNeeded) break;
       // A copy: an event that the application keeps must not hold all that was read from the socket with it.
@@ -133,7 +133,7 @@ function broken(cause: Error | undefined): Failure {
 
 /** Another attempt would get the same answer. */
 function tooLarge(bytes: number, bytesMax: number): Failure {
-  const advice = "to receive larger answers, raise maxMessageBytes in the options of the client";
+  const advice = "to receive larger responses, raise maxMessageBytes in the options of the client";
   const message = `received a message larger than max (${bytes} vs ${bytesMax}); ${advice}`;
   return new Failure("refused", localError(status.OUT_OF_RANGE, message));
 }

@@ -227,7 +227,7 @@ impl Api {
         let work = WriteRequest::Single(UnstampedCommand::GiveNodeIds(GiveNodeIds { above, count }));
         match self.write_path().submit(work, deadline).await.map_err(write_path::api_error)? {
             WriteAnswer::GaveNodeIds { last_id } => Ok(last_id),
-            _ => Err(ApiError::Internal { what: "match an answer to node ids".to_owned() }),
+            _ => Err(ApiError::Internal { what: "match a response to node ids".to_owned() }),
         }
     }
 

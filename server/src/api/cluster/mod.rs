@@ -287,7 +287,7 @@ impl Api {
             WriteAnswer::Digest(log_id) => log_id.index,
             WriteAnswer::Refused(error) => return Err(error),
             _ => {
-                return Err(ApiError::Internal { what: "match an answer to a digest".to_owned() });
+                return Err(ApiError::Internal { what: "match a response to a digest".to_owned() });
             }
         };
         let members = self.raft.status().members;

@@ -96,7 +96,7 @@ impl<'a> Run<'a> {
                 Err(ApiError::BoundaryDeleted { boundary: self.boundary.definition.name.clone() })
             }
             WriteAnswer::Refused(error) => Err(error),
-            _ => Err(ApiError::Internal { what: "match an answer to a step of an erasure".to_owned() }),
+            _ => Err(ApiError::Internal { what: "match a response to a step of an erasure".to_owned() }),
         }
     }
 

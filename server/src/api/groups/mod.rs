@@ -295,5 +295,5 @@ fn unknown(name: &str) -> ApiError {
 }
 
 fn mismatch() -> ApiError {
-    ApiError::Internal { what: "match an answer to a change of consumer groups".to_owned() }
+    ApiError::Internal { what: "match a response to a change of consumer groups".to_owned() }
 }

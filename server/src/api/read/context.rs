@@ -64,7 +64,7 @@ impl Api {
             Ok(is_known.then_some(context))
         });
         let (context, state) = found.await?;
-        let missing = || ApiError::NotFound { what: format!("save {}", request.write_id) };
+        let missing = || ApiError::NotFound { what: format!("append {}", request.write_id) };
         Ok((context.ok_or_else(missing)?, state))
     }
 

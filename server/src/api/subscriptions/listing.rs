@@ -220,7 +220,7 @@ impl Api {
 
 fn decoded<M: Message + Default>(encoded: Vec<Bytes>) -> Result<Vec<M>, PeerError> {
     let decoded = encoded.into_iter().map(M::decode).collect::<Result<_, _>>();
-    decoded.map_err(|error| PeerError::Unavailable(format!("its answer cannot be read: {error}")))
+    decoded.map_err(|error| PeerError::Unavailable(format!("its response cannot be read: {error}")))
 }
 
 /// The relays of this node with the lag of each.

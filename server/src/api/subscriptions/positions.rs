@@ -168,7 +168,7 @@ impl Api {
                 PositionOutcome::Rejected(rejection) => Err(errors::position_rejection(rejection, boundary)),
             },
             WriteAnswer::Refused(error) => Err(error),
-            _ => Err(ApiError::Internal { what: "match an answer to a change of a position".to_owned() }),
+            _ => Err(ApiError::Internal { what: "match a response to a change of a position".to_owned() }),
         }
     }
 }

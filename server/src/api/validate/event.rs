@@ -56,7 +56,7 @@ pub(super) fn fire_if(
     let context = query::context(&field.to_string(), &event.fire_if, queries)?;
     // Merging them would shift the index that says why the event did not happen.
     if context.observations.len() < event.fire_if.len() {
-        return Err(field.invalid("holds equivalent observations: give each of them once"));
+        return Err(field.invalid("holds equivalent conditions: give each of them once"));
     }
     Ok(context.build().0.map(|context| context.encoded().clone()))
 }
@@ -127,7 +127,7 @@ fn check_attributes<'a>(
             }
             Some(v1::attribute::Value::Integer(_)) => {}
             None => {
-                return Err(Field::Attribute(index, nth, "value").invalid("must be a text or an integer"));
+                return Err(Field::Attribute(index, nth, "value").invalid("must be a string or an integer"));
             }
         }
     }

@@ -84,7 +84,7 @@ pub(crate) fn pending_context(
 
 fn to_handle(handle: u64) -> Result<EventId, ApiError> {
     let handle = EventId::new(handle).ok().filter(|handle| *handle > EventId::ZERO);
-    handle.ok_or_else(|| ApiError::invalid("handle", "was not returned by a save"))
+    handle.ok_or_else(|| ApiError::invalid("handle", "was not returned by an append"))
 }
 
 #[cfg(test)]

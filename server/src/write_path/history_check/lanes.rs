@@ -177,5 +177,5 @@ impl Drop for Thread<'_> {
 }
 
 fn logged<T>(found: Result<T, Fault>) -> Option<T> {
-    found.inspect_err(|fault| tracing::error!(%fault, "cannot check the context of a save")).ok()
+    found.inspect_err(|fault| tracing::error!(%fault, "cannot check the conditions of an append")).ok()
 }

@@ -7,7 +7,7 @@ public final class ContendedException extends TidemarkException {
   private final int attempts;
 
   ContendedException(int attempts, ConflictException last) {
-    super("the facts changed during each of " + attempts + " attempts: " + last.getMessage(), last);
+    super("a condition failed in each of " + attempts + " attempts: " + last.getMessage(), last);
     this.attempts = attempts;
   }
 

@@ -25,7 +25,7 @@ record Decider<X extends Exception>(
   Decider {
     if (facts.isEmpty()) {
       throw new IllegalArgumentException(
-          "a decision needs facts: give at least one query, or use save()");
+          "a decision needs a condition: give at least one query, or use save()");
     }
     if (options.save.request.getIdempotencyKey().isEmpty()
         && !options.save.request.getFingerprint().isEmpty()) {

@@ -51,7 +51,7 @@ record KeyedResult(
     if (!result.getFingerprintMatches() && hadOtherFacts(result.getWritten().getWriteId())) {
       LOG.log(
           Level.WARNING,
-          "the key \"{0}\" was first used in {1} for a decision on other facts, so this one writes"
+          "the key \"{0}\" was first used in {1} for other conditions, so this one writes"
               + " nothing: give each request its own key, and pass a fingerprint to have this"
               + " refused",
           key,
