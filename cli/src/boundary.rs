@@ -10,14 +10,16 @@ use tidemark_proto::{
     text::retention::{conditions, holder, kept, of},
     v1::{Boundary, BoundaryDefinition, BoundaryState, GetBoundaryResponse, Hold, Position},
 };
+use tidemark_server::config::most_similar;
 use tidemark_state_machine::boundary::NAME_BYTES_MAX;
 use tokio::time::{Instant, sleep};
 
 use crate::{
     access::quota,
     api::Api,
-    arguments::{position::shown, time::parse_duration},
+    arguments::{invocation::Invocation, position::shown, time::parse_duration},
     exit::CliError,
+    explain::HINT_TIMEOUT,
     output::{Form, Output, Table, counted, duration_ms, grouped, note, waiting},
     retention::{self, ChangeArgs, RetentionArgs},
 };
@@ -331,4 +333,24 @@ pub fn as_json(boundary: &Boundary) -> serde_json::Value {
         "failure": boundary.failure,
         "retention": retention::as_json(boundary),
     })
+}
+
+/// Names the boundary that an unknown one may be a misspelling of, among those that the caller may see.
+pub async fn with_nearest_name(error: CliError, invocation: &Invocation) -> CliError {
+    let Some(ApiError::BoundaryUnknown { boundary }) = error.of_api() else { return error };
+    let nearest = async {
+        let all = invocation.connection()?.client().await.ok()?.list_boundaries().await.ok()?;
+        let names: Vec<_> = all
+            .into_iter()
+            .filter_map(|known| Some(known.definition?.name))
+            .filter(|name| name != boundary)
+            .collect();
+        let in_other_case = names.iter().find(|name| name.eq_ignore_ascii_case(boundary)).cloned();
+        in_other_case.or_else(|| most_similar(boundary, names.into_iter()))
+    };
+    let Ok(Some(nearest)) = tokio::time::timeout(HINT_TIMEOUT, nearest).await else { return error };
+    CliError::Refused(format!(
+        "boundary {boundary:?} does not exist; did you mean {nearest}? Otherwise run: tidemark boundary create {}",
+        valid_name(boundary)
+    ))
 }

@@ -6,12 +6,7 @@ use tidemark_client::Client;
 use tidemark_proto::v1::CountEventsRequest;
 
 use crate::{
-    arguments::{
-        consistency::Consistency,
-        position::shown,
-        query::{self, QueryText},
-        time_span::TimeSpan,
-    },
+    arguments::{consistency::Consistency, position::shown, query::QueryArgs, time_span::TimeSpan},
     exit::CliError,
     explain::note_unseen,
     output::{Form, Output, waiting},
@@ -25,11 +20,8 @@ pub struct CountArgs {
     /// The boundary.
     #[arg(long, short)]
     boundary: String,
-    #[arg(value_name = "QUERY", help = query::HELP)]
-    query: Option<QueryText>,
-    /// The query, as the other commands take it.
-    #[arg(long = "query", short = 'q', value_name = "QUERY", conflicts_with = "query")]
-    flagged_query: Option<QueryText>,
+    #[command(flatten)]
+    query: QueryArgs,
     #[command(flatten)]
     times: TimeSpan,
     /// Read consistency: linearizable (includes every acknowledged append), local (the node's current state), or a
@@ -41,7 +33,7 @@ pub struct CountArgs {
 /// Runs the command.
 pub async fn run(client: &Client, mut args: CountArgs, output: Output) -> Result<(), CliError> {
     args.times.meet_cut(client, &args.boundary, args.consistency).await?;
-    let query = args.times.narrow(args.query.or(args.flagged_query))?;
+    let query = args.times.narrow(args.query.take())?;
     let request = CountEventsRequest {
         boundary: args.boundary.clone(),
         query: query.clone(),

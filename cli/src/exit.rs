@@ -219,13 +219,20 @@ impl CliError {
         Self::Advised { advice: advice.into(), source: Box::new(self) }
     }
 
+    /// The server's error, unless advice was added to it.
+    pub(crate) fn of_api(&self) -> Option<&ApiError> {
+        match self {
+            Self::Client(Error::Api(error)) | Self::EventRefused { source: Error::Api(error), .. } => {
+                Some(error)
+            }
+            _ => None,
+        }
+    }
+
     /// Adds the command that helps, where the server's message can only name the cause.
     #[must_use]
     pub fn with_command(self, boundary: Option<&str>) -> Self {
-        let (Self::Client(Error::Api(error)) | Self::EventRefused { source: Error::Api(error), .. }) = &self
-        else {
-            return self;
-        };
+        let Some(error) = self.of_api() else { return self };
         let advice = match (error, boundary) {
             (ApiError::BoundaryUnknown { boundary }, _) => {
                 format!("run: tidemark boundary create {}", valid_name(boundary))
@@ -242,7 +249,7 @@ impl CliError {
             }
             (ApiError::ContextConflict { .. }, Some(boundary)) => {
                 format!(
-                    "nothing was written: decide again after tidemark read {boundary} --query QUERY --context"
+                    "nothing was written: decide again after tidemark read {boundary} QUERY --context"
                 )
             }
             (ApiError::ScanBudgetExceeded { fields, .. }, Some(boundary)) if !fields.is_empty() => {

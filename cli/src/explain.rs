@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use crate::{
     arguments::{
         consistency::Consistency,
-        query::{self, QueryText, criterion_text, observed_text},
+        query::{QueryArgs, criterion_text, observed_text},
     },
     exit::CliError,
     index::create_command,
@@ -22,26 +22,26 @@ use crate::{
 };
 
 /// A hint delays a command by at most this time.
-const HINT_TIMEOUT: Duration = Duration::from_secs(2);
+pub const HINT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Shows which indexes a query uses, what it costs, and what to index
 ///
 /// Runs the search for the latest match on one node, as the check of a condition does.
 #[derive(Args, Debug)]
+#[command(mut_group("any_query", |group| group.required(true)))]
 pub struct ExplainArgs {
     /// The boundary.
     #[arg(long, short)]
     boundary: String,
-    #[arg(value_name = "QUERY", help = query::HELP)]
-    query: QueryText,
+    #[command(flatten)]
+    query: QueryArgs,
 }
 
 /// Runs the command.
-pub async fn run(client: &Client, args: ExplainArgs, output: Output) -> Result<(), CliError> {
-    let QueryText(query) = args.query;
+pub async fn run(client: &Client, mut args: ExplainArgs, output: Output) -> Result<(), CliError> {
     let request = ExplainQueryRequest {
         boundary: args.boundary.clone(),
-        query: Some(query),
+        query: args.query.take().map(|query| query.0),
         consistency: None,
         ..Default::default()
     };

@@ -51,11 +51,11 @@ pub use append::fuzzing;
 
 use std::{ffi::OsString, process::ExitCode};
 
-use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, FromParser, Subcommand};
 
 use self::{
     access::Connection,
-    arguments::command_line,
+    arguments::{command_line, invocation::Invocation, overview},
     exit::{CliError, EXIT_CODES},
     output::{Form, Output},
 };
@@ -249,27 +249,37 @@ enum Command {
 /// Parses the command line, runs the command, and gives the exit code.
 pub fn main() -> ExitCode {
     // Usage errors end here with exit code 2.
-    let (cli, boundary) = parse(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
+    let (cli, invocation) = parse(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
+    invocation.warnings().iter().for_each(output::warn);
     let output = Output::new(if cli.json { Form::Json } else { Form::Human });
-    match run(cli.command, output) {
+    match run(cli.command, &invocation, output) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => error.with_command(boundary.as_deref()).report(),
+        Err(error) => error.with_command(invocation.boundary()).report(),
     }
 }
 
-/// The command, and the boundary that its flag names.
-fn parse(words: Vec<OsString>) -> Result<(Cli, Option<String>), clap::Error> {
+fn root() -> clap::Command {
     let mut root = command_line::describe_boundaries(Cli::command());
     root.build();
+    overview::by_topic(root)
+}
+
+fn parse(words: Vec<OsString>) -> Result<(Cli, Invocation), clap::Error> {
+    let mut root = root();
     let words = command_line::with_declared_boundary(&root, words);
     let matches =
         root.try_get_matches_from_mut(&words).map_err(|error| command_line::suggest(&root, &words, error))?;
-    let levels = std::iter::successors(Some(&matches), |matches| Some(matches.subcommand()?.1));
-    let boundary = levels.last().and_then(|last: &ArgMatches| last.try_get_one("boundary").ok()?.cloned());
-    Ok((Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut root))?, boundary))
+    let mut cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut root))?;
+    let invocation = Invocation::new(&root, &matches);
+    if let Command::Bench { args, .. } = &mut cli.command
+        && invocation.benches_running_cluster()
+    {
+        args.nodes = 0;
+    }
+    Ok((cli, invocation))
 }
 
-fn run(command: Command, output: Output) -> Result<(), CliError> {
+fn run(command: Command, invocation: &Invocation, output: Output) -> Result<(), CliError> {
     match command {
         // The server sizes its own runtimes.
         Command::Server(args) => server::run(*args, output),
@@ -281,7 +291,9 @@ fn run(command: Command, output: Output) -> Result<(), CliError> {
         other => {
             let runtime = tokio::runtime::Runtime::new()
                 .map_err(|source| CliError::System { what: "start threads", source })?;
-            let result = runtime.block_on(ask(other, output));
+            let result = runtime
+                .block_on(ask(other, output))
+                .map_err(|error| runtime.block_on(boundary::with_nearest_name(error, invocation)));
             // A read of standard input cannot be interrupted and must not hold up the end.
             runtime.shutdown_background();
             result

@@ -18,7 +18,7 @@ use crate::{
     arguments::{
         consistency::Consistency,
         position::{PositionText, shown},
-        query::{self, QueryText, observed_text},
+        query::{QueryArgs, QueryText, observed_text},
         time_span::TimeSpan,
     },
     exit::CliError,
@@ -45,15 +45,18 @@ pub struct ReadArgs {
     /// The boundary.
     #[arg(long, short)]
     boundary: String,
-    #[arg(long, short, value_name = "QUERY", help = query::HELP)]
+    #[command(flatten)]
+    given: QueryArgs,
+    /// The given query, narrowed to `times`.
+    #[arg(skip)]
     query: Option<QueryText>,
     #[command(flatten)]
     times: TimeSpan,
     /// Only the latest match of each criterion of the query.
-    #[arg(long, requires = "query", conflicts_with_all = ["from", "limit", "descending"])]
+    #[arg(long, requires = "any_query", conflicts_with_all = ["from", "limit", "descending"])]
     latest: bool,
     /// Prints the position of the latest match instead of events, for use with append --expect.
-    #[arg(long, requires = "query", conflicts_with_all = ["from", "limit", "descending", "latest", "format", "since", "until"])]
+    #[arg(long, requires = "any_query", conflicts_with_all = ["from", "limit", "descending", "latest", "format", "since", "until"])]
     context: bool,
     /// The position to start at, inclusive [default: the oldest event; the newest with --descending].
     #[arg(long, value_name = "COMMIT/PREPARE")]
@@ -92,7 +95,7 @@ pub async fn run(client: &Client, mut args: ReadArgs, output: Output) -> Result<
     {
         args.times.meet_cut(client, &args.boundary, args.consistency).await?;
     }
-    args.query = args.times.narrow(args.query.take())?.map(QueryText);
+    args.query = args.times.narrow(args.given.take())?.map(QueryText);
     match &args.query {
         Some(query) if args.latest || args.context => {
             let latest = latest(client, &args, query.clone()).await?;

@@ -56,6 +56,8 @@ pub struct ServerArgs {
     keys: KeyFlags,
 }
 
+pub const KEYS_HEADING: &str = "Configuration";
+
 /// One flag per configuration key, made from the table of keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyFlags {
@@ -109,7 +111,7 @@ fn flag(key: &'static Key) -> Arg {
         .long(key.flag())
         .value_name("VALUE")
         .help(format!("{} [default: {default}]", key.description()))
-        .help_heading("Configuration")
+        .help_heading(KEYS_HEADING)
         // `-h` shows what a first cluster needs, `--help` everything.
         .hide_short_help(!matches!(key.section(), "" | "cluster"));
     if matches!((key.get)(&defaults), Some(toml::Value::Boolean(_))) {

@@ -8,12 +8,7 @@ use tidemark_proto::v1::{CatchUpSubscribeToEventsRequest, Direction, Position};
 use tokio::time::{Instant, sleep_until};
 
 use crate::{
-    arguments::{
-        consistency::Consistency,
-        position::PositionText,
-        query::{self, QueryText},
-        time_span::TimeSpan,
-    },
+    arguments::{consistency::Consistency, position::PositionText, query::QueryArgs, time_span::TimeSpan},
     exit::CliError,
     output::{Output, event_lines::ndjson, note},
     pages::Pages,
@@ -32,8 +27,8 @@ pub struct SubscribeArgs {
     /// The boundary.
     #[arg(long, short)]
     boundary: String,
-    #[arg(long, short, value_name = "QUERY", help = query::HELP)]
-    query: Option<QueryText>,
+    #[command(flatten)]
+    query: QueryArgs,
     #[command(flatten)]
     times: TimeSpan,
     /// Starts after this position.
@@ -84,7 +79,7 @@ pub async fn run(client: &Client, mut args: SubscribeArgs, output: Output) -> Re
     }
     let subscription = client.subscribe(CatchUpSubscribeToEventsRequest {
         boundary: args.boundary,
-        query: args.times.narrow(args.query)?,
+        query: args.times.narrow(args.query.take())?,
         after_position: start,
         subscriber_name: args.name.unwrap_or_default(),
         consistency: Some(args.consistency.into()),

@@ -55,6 +55,17 @@ pub enum LeaseKind {
     Subscriber = 3,
 }
 
+impl std::fmt::Display for LeaseName {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (boundary, name) = (self.boundary, self.name.escape_debug());
+        match self.kind {
+            LeaseKind::Duty => write!(f, "{name}"),
+            LeaseKind::Relay => write!(f, "relay/{boundary}"),
+            LeaseKind::Subscriber => write!(f, "subscriber/{boundary}/{name}"),
+        }
+    }
+}
+
 impl LeaseName {
     /// The lease of a duty of the cluster.
     pub fn duty(name: impl Into<String>) -> Self {

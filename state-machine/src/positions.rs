@@ -160,8 +160,8 @@ pub fn stored(
 
 /// Empties the messages of all failures in `boundary`: each may quote any event.
 pub(crate) fn erase_failures(overlay: &mut Overlay<'_>, boundary: BoundaryHash) -> Result<(), Fault> {
-    for (reader, _) in all_committed(overlay, boundary)? {
-        if let Some((committed, Some(mut failure))) = stored(overlay, boundary, &reader)? {
+    for (reader, committed, failure) in first_stored(overlay, boundary, usize::MAX)? {
+        if let Some(mut failure) = failure {
             failure.message.clear();
             overlay.put(reader.key(boundary), committed.encode(Some(&failure)));
         }
@@ -183,6 +183,16 @@ pub(crate) fn first_committed(
     boundary: BoundaryHash,
     count_max: usize,
 ) -> Result<Vec<(PositionReader, CommittedPosition)>, Fault> {
+    let stored = first_stored(source, boundary, count_max)?;
+    Ok(stored.into_iter().map(|(reader, committed, _)| (reader, committed)).collect())
+}
+
+/// The first `count_max` of [`all_committed`], each with its failure.
+pub fn first_stored(
+    source: &(impl Read + ?Sized),
+    boundary: BoundaryHash,
+    count_max: usize,
+) -> Result<Vec<(PositionReader, CommittedPosition, Option<SubscriberFailure>)>, Fault> {
     let (mut all, mut fault) = (Vec::new(), None);
     let range = tables::boundary_range(tables::POSITIONS, boundary);
     source.scan(&range, Direction::Ascending, &mut |physical, value| {
@@ -190,7 +200,8 @@ pub(crate) fn first_committed(
         let read = || {
             let (_, kind, name) = tables::parse_position_key(physical)?;
             let reader = PositionReader::new(kind.into(), name.to_owned()).map_err(|_| corrupt())?;
-            Ok((reader, CommittedPosition::decode(physical, value)?.0))
+            let (committed, failure) = CommittedPosition::decode(physical, value)?;
+            Ok((reader, committed, failure))
         };
         match read() {
             Ok(row) => {

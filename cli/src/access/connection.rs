@@ -8,7 +8,7 @@ use tidemark_client::{Client, ClientBuilder, ClusterIdentity, Credentials, Disco
 use super::profile::{Profile, Profiles};
 use crate::exit::CliError;
 
-const HEADING: &str = "Connection";
+pub const HEADING: &str = "Connection";
 
 /// The flags of every command that talks to a cluster.
 #[derive(Args, Debug, Clone)]

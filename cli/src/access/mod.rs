@@ -14,7 +14,7 @@ mod user;
 
 use clap::Subcommand;
 
-pub use self::connection::Connection;
+pub use self::connection::{Connection, HEADING as CONNECTION_HEADING};
 use crate::{exit::CliError, output::Output};
 
 /// The commands of `docs/operations/security.md`.

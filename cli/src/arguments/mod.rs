@@ -2,6 +2,8 @@
 
 pub mod command_line;
 pub mod consistency;
+pub mod invocation;
+pub mod overview;
 pub mod position;
 pub mod query;
 pub mod rewind;

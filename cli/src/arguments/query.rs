@@ -3,7 +3,7 @@
 use std::{ffi::OsStr, str::FromStr, sync::Once};
 
 use clap::{
-    Arg, Command,
+    Arg, Args, Command,
     builder::{TypedValueParser, ValueParserFactory},
     error::ErrorKind,
 };
@@ -26,6 +26,23 @@ pub const HELP: &str = "Only events that match, for example \"@type in (Placed, 
 pub const EXPECT_HELP: &str = "Appends only if the condition holds. 'none: QUERY': no event matches. '13/42: QUERY': the latest match is \
     at this position, which read --query QUERY --context prints. 'after 13/42: QUERY': nothing after this position matches. Repeat \
     the flag for several conditions; all must hold. docs/reference/queries.md has the grammar";
+
+/// A command's query, with or without its flag.
+#[derive(Args, Debug)]
+#[group(id = "any_query", multiple = false)]
+pub struct QueryArgs {
+    #[arg(value_name = "QUERY", help = HELP)]
+    query: Option<QueryText>,
+    /// The query, as a flag.
+    #[arg(long = "query", short = 'q', value_name = "QUERY")]
+    flagged_query: Option<QueryText>,
+}
+
+impl QueryArgs {
+    pub fn take(&mut self) -> Option<QueryText> {
+        self.query.take().or(self.flagged_query.take())
+    }
+}
 
 /// A query as people write it.
 #[derive(Clone, Debug, PartialEq)]

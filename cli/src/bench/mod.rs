@@ -38,7 +38,7 @@ const START_PATIENCE: Duration = Duration::from_secs(60);
 
 /// Measures appends or reads per second and their latency.
 ///
-/// Starts its own nodes on loopback and removes them at the end; with --nodes 0 it uses a running cluster. Prints
+/// Starts its own nodes on loopback and removes them at the end; with --url, --profile or --nodes 0 it writes to a running cluster instead. Prints
 /// events_per_second, p50_ms and p99_ms of acknowledged appends, errors, and fsync_p50_ms: the time of a 4 KiB append
 /// with fdatasync on the file system of the data directories, measured just before. An append cannot be faster than that.
 #[derive(Args, Debug)]
@@ -46,9 +46,9 @@ pub struct BenchArgs {
     /// Storage engine of the nodes that are started.
     #[arg(long, default_value_t, value_parser = parse_engine)]
     engine: Engine,
-    /// Number of nodes to start; 0 uses the cluster at --url.
+    /// Number of nodes to start. 0 uses a running cluster, and is the default with the flag --url or --profile.
     #[arg(long, default_value_t = 3)]
-    nodes: u64,
+    pub(crate) nodes: u64,
     /// The workload. save: plain appends. indexed: appends with an indexed field. conditional: indexed appends on the condition
     /// that no event has their value of that field. contended: the same, and every tenth is in conflict. update:
     /// indexed appends that are conditional on the latest of an account's ten old events. unindexed: conditional appends without the

@@ -186,7 +186,7 @@ where
             taken = self.consumer.next(), if self.intake != Intake::Over => match taken {
                 Ok(delivery) => self.take(delivery),
                 Err(Error::Unavailable { last }) if self.consumer.was_started() => {
-                    tracing::warn!(?last, "no node serves this worker; it goes on trying");
+                    tracing::warn!(last = last.as_ref().map(tracing::field::display), "no node serves this worker; it goes on trying");
                 }
                 Err(error) => {
                     self.intake = Intake::Over;

@@ -1,6 +1,7 @@
 //! The commands about queries, facts and indexes, as a shell runs them against real nodes.
 
 mod bench;
+mod first_steps;
 mod foreign_files;
 mod imports;
 

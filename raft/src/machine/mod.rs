@@ -438,7 +438,10 @@ impl<RT: AsyncRuntime> RaftStateMachine<Types<RT>> for Machine<RT> {
         assert_eq!(&received.meta, meta, "consensus installs the snapshot that was received");
         let replica = Arc::clone(&self.replica);
         self.replica.environment.blocking(move || replica.install(*received)).await?;
-        tracing::info!(last_log_id = ?meta.last_log_id, "installed a snapshot");
+        tracing::info!(
+            last_log_id = meta.last_log_id.as_ref().map(tracing::field::display),
+            "installed a snapshot"
+        );
         Ok(())
     }
 

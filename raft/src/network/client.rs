@@ -221,7 +221,11 @@ impl<RT: AsyncRuntime> Connection<RT> {
                     )),
                     Ok(None) => return None,
                     Err(timeout) => Err(PeerError::TimedOut).inspect_err(|_| {
-                        tracing::warn!(target_node = target, ?timeout, "no response to an append in time");
+                        tracing::warn!(
+                            target_node = target,
+                            timeout_ms = timeout.as_millis(),
+                            "no response to an append in time"
+                        );
                     }),
                 };
                 let result =

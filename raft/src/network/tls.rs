@@ -340,7 +340,7 @@ impl Refusals {
         let mut reported = self.reported.lock();
         if reported.is_none_or(|at| at.elapsed() >= REPORT_EVERY) {
             *reported = Some(Instant::now());
-            tracing::warn!(?caller, "refused a connection {to}: {why}");
+            tracing::warn!(caller = caller.map(tracing::field::display), "refused a connection {to}: {why}");
         }
     }
 }

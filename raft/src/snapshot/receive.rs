@@ -116,7 +116,10 @@ impl Receiver {
             return Ok(Reception::AlreadyApplied { vote });
         }
         let (_busy, is_overtaken) = self.take_turn(vote.leader_id().term).await?;
-        tracing::info!(last_log_id = ?meta.last_log_id, "receiving a snapshot");
+        tracing::info!(
+            last_log_id = meta.last_log_id.as_ref().map(tracing::field::display),
+            "receiving a snapshot"
+        );
         let database = self.create_database(environment).await?;
         let mut loading = Loading::begin(environment, &database).await?;
         loop {

@@ -21,7 +21,10 @@ use tokio::{
 };
 
 use super::{AccessControl, Need, Pass, caller::Caller};
-use crate::write_path::{WriteAnswer, WriteRequest};
+use crate::{
+    convert::write_result,
+    write_path::{WriteAnswer, WriteRequest},
+};
 
 const WAITING_MAX: usize = 10_000;
 const RECORDS_PER_SAVE: usize = 500;
@@ -179,7 +182,12 @@ impl AccessControl {
             Ok(WriteAnswer::Append(AppendOutcome::Written(_) | AppendOutcome::AlreadyApplied(_))) => true,
             Ok(WriteAnswer::Refused(error)) | Err(error) if error.retryable() != Retry::Never => false,
             answer => {
-                tracing::warn!(?answer, "records of the audit are lost");
+                let error = match answer {
+                    Ok(WriteAnswer::Append(outcome)) => write_result(outcome, AUDIT_BOUNDARY, &[]).err(),
+                    Ok(WriteAnswer::Refused(error)) | Err(error) => Some(error),
+                    Ok(_) => None,
+                };
+                tracing::warn!(error = error.map(tracing::field::display), "records of the audit are lost");
                 true
             }
         }

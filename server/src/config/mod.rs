@@ -217,7 +217,9 @@ fn suggest(path: &str) -> Option<String> {
         .or_else(|| most_similar(path, SECTIONS.iter().map(|section| section.name.to_owned())))
 }
 
-pub(crate) fn most_similar(written: &str, known: impl Iterator<Item = String>) -> Option<String> {
+/// The name that `written` may be a misspelling of.
+#[doc(hidden)]
+pub fn most_similar(written: &str, known: impl Iterator<Item = String>) -> Option<String> {
     // Below this similarity a suggestion confuses more than it helps.
     const SIMILAR: f64 = 0.8;
     known

@@ -46,19 +46,23 @@ impl LeaseHolder {
             match self.acquire(name.clone()).await {
                 Ok(held) => {
                     pause = PAUSE_MIN;
-                    tracing::info!(lease = ?name, epoch = %held.epoch(), "taking over a duty");
+                    tracing::info!(lease = %name, epoch = %held.epoch(), "taking over a duty");
                     tokio::select! {
                         () = duty(held.clone()) => {}
-                        () = held.lost() => tracing::warn!(lease = ?name, "a duty ends: its lease is over"),
+                        () = held.lost() => {
+                            if !self.is_stopping() {
+                                tracing::warn!(lease = %name, "a duty ends: its lease is over");
+                            }
+                        }
                         () = self.leaving() => {
-                            tracing::info!(lease = ?name, "a duty ends: this node drains, or has no vote any more");
+                            tracing::info!(lease = %name, "a duty ends: this node drains, or has no vote any more");
                         }
                     }
                     self.release(&held).await;
                 }
                 Err(AcquireError::Held { remaining_ms, .. }) => pause = Duration::from_millis(remaining_ms),
                 Err(error) => {
-                    tracing::debug!(lease = ?name, %error, "could not acquire a lease");
+                    tracing::debug!(lease = %name, %error, "could not acquire a lease");
                     pause *= 2;
                 }
             }

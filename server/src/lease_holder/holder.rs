@@ -132,7 +132,7 @@ impl LeaseHolder {
     /// [`AcquireError`].
     pub async fn acquire(&self, name: LeaseName) -> Result<HeldLease, AcquireError> {
         let inner = &self.inner;
-        if inner.stopping.load(Ordering::Relaxed) {
+        if self.is_stopping() {
             return Err(ApiError::Stopping.into());
         }
         let request = WriteRequest::Single(UnstampedCommand::AcquireLease(AcquireLease {
@@ -213,6 +213,10 @@ impl LeaseHolder {
         futures::future::join_all(all.iter().map(|held| self.release(held))).await;
     }
 
+    pub(super) fn is_stopping(&self) -> bool {
+        self.inner.stopping.load(Ordering::Relaxed)
+    }
+
     async fn renew_regularly(self) {
         let options = &self.inner.options;
         loop {
@@ -264,7 +268,9 @@ impl LeaseHolder {
             if renewed {
                 lease.renewed(until);
             } else {
-                tracing::warn!(lease = ?lease.name(), epoch = %lease.epoch(), "a lease was lost");
+                if !self.is_stopping() {
+                    tracing::warn!(lease = %lease.name(), epoch = %lease.epoch(), "a lease was lost");
+                }
                 if lease.is_valid() {
                     inner.losses.fetch_add(1, Ordering::Relaxed);
                 }

@@ -311,8 +311,8 @@ impl EventRelay {
             match api.subscriptions().commit(commit, api.deadline(None)).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(PositionRejection::LeaseLost | PositionRejection::BoundaryGone)) => return,
-                Ok(Err(rejection)) => {
-                    tracing::error!(?position, ?rejection, "a relay has published what has not happened");
+                Ok(Err(_)) => {
+                    tracing::error!(%position, "a relay has published what has not happened");
                 }
                 Err(error) => {
                     tracing::debug!(boundary = self.name(), %error, "a checkpoint was not stored");

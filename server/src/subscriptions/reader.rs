@@ -411,7 +411,7 @@ impl Cursor {
                 continue;
             }
             if position <= last {
-                tracing::error!(?position, ?last, "a batch of a subscription is out of order");
+                tracing::error!(%position, %last, "a batch of a subscription is out of order");
                 return Err(ApiError::Internal { what: "read events in their order".to_owned() });
             }
             last = position;

@@ -273,7 +273,7 @@ impl<RT: AsyncRuntime> Members<RT> {
 
     /// Takes one step if the membership is still the one of `at`. `Ok` means to look again, not that it was taken.
     async fn take(&self, step: Step, at: Option<LogId>) -> Result<(), ChangeError> {
-        tracing::info!(%step, "changing the members");
+        tracing::info!("changing the members: {}", plan::in_words(&step));
         let unchanged = [Precondition::LastMembershipLogId { last_membership_log_id: at }];
         // A voter that goes stays as a learner, so that it hears of it.
         let error = match self.raft.change_membership_if(step, true, unchanged).await {

@@ -31,6 +31,21 @@ pub(super) const UNAPPLIED_ENTRIES: u64 = 1_024;
 /// One change that consensus makes, by itself or through a joint membership.
 pub(super) type Step = ChangeMembers<NodeId, Member>;
 
+/// For the log. openraft's own text has the debug output of each member.
+pub(super) fn in_words(step: &Step) -> String {
+    let (action, ids): (_, Vec<_>) = match step {
+        Step::Batch(steps) => return steps.iter().map(in_words).collect::<Vec<_>>().join("; "),
+        Step::AddVoterIds(ids) if ids.is_empty() => return "finish the previous change".to_owned(),
+        Step::AddVoterIds(ids) => ("give a vote to", ids.iter().collect()),
+        Step::RemoveVoters(ids) => ("take the vote of", ids.iter().collect()),
+        Step::RemoveNodes(ids) => ("remove", ids.iter().collect()),
+        Step::AddNodes(nodes) => ("add", nodes.keys().collect()),
+        Step::SetNodes(nodes) => ("record the address and the store of", nodes.keys().collect()),
+        unused => return unused.to_string(),
+    };
+    format!("{action} {}", ids.iter().map(|id| format!("node {id}")).collect::<Vec<_>>().join(", "))
+}
+
 /// What a leader knows when it plans.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Situation {

@@ -300,9 +300,7 @@ fn stored(lags: &Lags, only: &str) -> Result<Vec<Stored>, Fault> {
         if boundary.state != BoundaryState::Active {
             return Ok(());
         }
-        for (reader, committed) in positions::all_committed(snapshot, boundary.hash())? {
-            let failure =
-                positions::stored(snapshot, boundary.hash(), &reader)?.and_then(|(_, failure)| failure);
+        for (reader, committed, failure) in positions::first_stored(snapshot, boundary.hash(), usize::MAX)? {
             let failure = failure.map(|failure| v1::SubscriberFailure {
                 message: failure.message,
                 position: failure.position.map(position_to_message),
