@@ -22,8 +22,8 @@ RUN scripts/system-packages.sh rocksdb && scripts/setup/rocksdb-lib.sh
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
-    scripts/with-rocksdb.sh cargo build --locked --release -p tidemark-node --features full \
-    && mkdir /out && objcopy --strip-debug target/release/tidemark /out/tidemark
+    scripts/with-rocksdb.sh cargo build --locked --profile dist -p tidemark-node --features full \
+    && mkdir /out && objcopy --strip-debug target/dist/tidemark /out/tidemark
 
 FROM ${RUNTIME}
 # For https:// URLs without a ca of their own.

@@ -2,7 +2,7 @@
 
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: $(shell grep -oE '^[a-z-]+:' $(MAKEFILE_LIST) | tr -d :)
+.PHONY: $(shell grep -ohE '^[a-z-]+:' Makefile chaos-tests/Makefile | tr -d :)
 
 # Debian installs iptables outside the PATH of users.
 export PATH := $(PATH):/usr/sbin
@@ -24,7 +24,10 @@ demo test verify: export CARGO_PROFILE_DEV_CODEGEN_UNITS ?= $(shell echo $$((2 *
 ##@ Start
 
 help: ## Shows this list
-	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+help-faults: ## Lists the long fault tests: the simulator, nemeses, power cuts and fuzzing
+help help-faults:
+	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' \
+	  $(if $(filter help,$@),Makefile,chaos-tests/Makefile)
 
 demo: engine = $(or $(ENGINE),sqlite)
 demo: ## Imports real flights into three nodes, kills the leader, checks the data (ENGINE=sqlite or rocksdb)
@@ -37,6 +40,9 @@ docs: ## Writes the API references of the clients into target/doc
 	scripts/clients.sh build
 	scripts/clients.sh docs $(target_dir)/doc
 	@ls $(target_dir)/doc/*/index.html
+
+site: ## Builds the manual as a web site in target/site
+	tools=$$(scripts/setup/python-tools.sh) && $$tools/mkdocs build --strict --site-dir $(abspath $(target_dir))/site
 
 rocksdb-lib: ## Compiles RocksDB once for this machine (about 10 CPU-minutes)
 	@scripts/setup/rocksdb-lib.sh
@@ -72,105 +78,21 @@ fix: ## Formats the code and writes the generated files
 	WRITE_ATTEMPTS=1 cargo test --locked -p tidemark-client --lib the_table_for_the_other_clients
 	scripts/clients.sh fix
 
-##@ Fault tests (ENGINE=rocksdb or sqlite)
-
-chaos: SEEDS ?= 0..10000
-chaos: NODES ?= 3
-chaos: ## Simulates a cluster, once per seed; takes 20 to 60 minutes on two cores (SEEDS=0..10000 NODES=3)
-	@scripts/system-packages.sh base
-	cargo run --locked --release -p tidemark-chaos-tests --bin chaos -- sim --seeds $(SEEDS) --nodes $(NODES)
-
-leases: N ?= 100
-leases: ## Cuts off and pauses lease holders and skews clocks, in simulated time (N=100)
-	$(call build,debug,sqlite)
-	for trouble in cut-off clock leader-clock pause; do $(target_dir)/debug/chaos leases --rounds $(N) --trouble $$trouble || exit 1; done
-
-nemeses: TIME ?= 30
-nemeses: NEMESES ?= none kill kill-all pause storm halves one-way bridge flapping leader-alone clock membership disk-full all-disks-full disk-stall disk-slow all-disks-slow power kill,pause,halves,clock,membership
-nemeses: REPORTS ?= target/nemeses
-nemeses: ## Runs all workloads against one kind of fault at a time; needs root (TIME=30 ARGS=--secure)
-worst-nemeses: TIME ?= 180
-worst-nemeses: NEMESES ?= kill,clock kill,pause kill,halves kill,membership pause,clock pause,one-way storm,clock halves,membership flapping,clock leader-alone,pause disk-full,kill power,clock
-worst-nemeses: REPORTS ?= target/worst-nemeses
-worst-nemeses: ## Runs them against the twelve worst pairs of faults; takes 45 minutes (TIME=180)
-nemeses worst-nemeses:
-	@scripts/system-packages.sh network
-	$(call build,release,$(engine))
-	for nemesis in $(NEMESES); do \
-	  report=$(REPORTS)/$(engine)/$$nemesis; \
-	  $(target_dir)/release/chaos run --nemesis $$nemesis --time $(TIME) --engine $(engine) $(ARGS) --report $$report || exit 1; \
-	  if command -v go >/dev/null; then scripts/check/porcupine.sh $$report || exit 1; else echo "SKIPPED Porcupine: it needs Go"; fi; done
-	scripts/check/nemeses-summary.py $(REPORTS) > $(REPORTS)/summary.md
-
-kill-loop: N ?= 50
-kill-loop: ## Kills servers under load and checks their data (N=50)
-	$(call build,debug,$(engine))
-	$(target_dir)/debug/chaos kill-loop --rounds $(N) --engine $(engine)
-
-chaos-power: N ?= 100
-chaos-power: ## Cuts the power of all servers at once, many times: unsynced writes are lost (N=100)
-	@scripts/system-packages.sh disks
-	$(call build,debug,$(engine))
-	$(target_dir)/debug/chaos power --rounds $(N) --engine $(engine)
-
-chaos-syscalls: ENGINES ?= $(or $(ENGINE),sqlite rocksdb)
-chaos-syscalls: ## Makes each system call on a server's files fail once, then cuts the power (ENGINES="sqlite rocksdb", ARGS="--only Sync")
-	@scripts/system-packages.sh disks
-	$(call build,debug,rocksdb)
-	for engine in $(ENGINES); do $(target_dir)/debug/chaos syscalls --engine $$engine $(ARGS) || exit 1; done
-
-racers: N ?= 200
-racers: ## Checks that exactly one of several conflicting saves commits (N=200)
-	$(call build,debug,$(engine))
-	$(target_dir)/debug/chaos racers --rounds $(N) --kills $(N) --engine $(engine)
-
-catalog: N ?= 100
-catalog: ## Kills and pauses the node that provisions and removes boundaries (N=100)
-	$(call build,debug,$(engine))
-	$(target_dir)/debug/chaos catalog --rounds $(N) --interrupt kill --engine $(engine)
-	$(target_dir)/debug/chaos catalog --rounds $(N) --interrupt pause --engine $(engine)
-
-subscriptions: ## Measures subscriptions and kills the nodes that serve them
-	$(call build,release,$(engine))
-	$(target_dir)/release/chaos subscriptions --engine $(engine)
-
-relay: N ?= 20
-relay: ## Interrupts relays and NATS, with two releases of NATS (N=20)
-	$(call build,release,$(engine))
-	servers=$$(scripts/setup/nats-servers.sh) && for nats in $${servers//:/ }; do $(target_dir)/release/chaos relay --rounds $(N) --engine $(engine) --nats $$nats || exit 1; done
-
-schedules: ## Measures events that happen later or expire (ARGS="--part flood …")
-	$(call build,release,$(engine))
-	$(target_dir)/release/chaos schedules --engine $(engine) $(ARGS)
-
-groups: ## Measures consumer groups and checks them under faults (ARGS="--part settle …")
-	$(call build,release,$(engine))
-	$(target_dir)/release/chaos groups --engine $(engine) $(ARGS)
-
-recovery: ## Adds and replaces nodes, fills their disks, restores backups; needs root (ARGS="--part snapshot …")
-	$(call build,release,$(engine))
-	$(target_dir)/release/chaos recovery --engine $(engine) $(ARGS)
-
-lost-volumes: ## Takes the volume of one node five times under load, without an operator
-	$(MAKE) recovery ARGS="--part volumes $(ARGS)"
-
-fuzz: SECONDS_EACH ?= 600
-fuzz: TARGETS ?= $(notdir $(wildcard chaos-tests/fuzz/seeds/*))
-fuzz: ## Feeds random input to the parsers, all targets at once (SECONDS_EACH=600 TARGETS="csv query")
-	@scripts/check/fuzz.sh $(SECONDS_EACH) $(TARGETS)
+include chaos-tests/Makefile
 
 ##@ Benchmarks (ENGINE=rocksdb or sqlite)
 
-bench: release ## Measures saves per second and their latency on this machine (ARGS="--nodes 1 …")
+bench: release ## Measures appends per second and their latency on this machine (ARGS="--nodes 1 …")
 	$(target_dir)/release/tidemark bench --engine $(engine) $(ARGS)
 
-bench-peers: release ## Compares Tidemark with those of Tephra, UmaDB, etcd and NATS that are installed; takes 20 minutes (PEERS=install installs them)
-	benchmarks/bench-peers.sh $(ARGS) peers --engine $(engine)
+bench-peers: release ## Compares Tidemark with those of Tephra, UmaDB, etcd and NATS that are installed (PEERS=install installs them)
+	benchmarks/measure.py peers --engine $(engine) $(ARGS)
 
-measure: release ## Measures a table of docs/benchmarks.md (TABLE=builds, conditions, counts, growth, operations, console, traces or soak)
-	$(if $(TABLE),,$(error name a table: make measure TABLE=builds, conditions, counts, growth, operations, console, traces or soak))
-	$(if $(filter counts,$(TABLE)),@scripts/system-packages.sh perf)
-	benchmarks/measure.py --tidemark $(target_dir)/release/tidemark $(TABLE) --engine $(engine) $(ARGS)
+measure: release ## Measures and writes the tables of docs/benchmarks.md in about 20 minutes, or prints one (TABLE=growth ARGS=--write)
+	$(if $(filter counts profile,$(TABLE)),@scripts/system-packages.sh perf)
+	$(if $(filter clients rush projections,$(TABLE)),scripts/clients.sh build)
+	$(if $(filter rush projections,$(TABLE)),cargo build --locked --release --workspace --example driver --example projector)
+	RUST_DRIVER=$(abspath $(target_dir))/release/examples/driver benchmarks/measure.py $(or $(TABLE),all) --engine $(engine) $(ARGS)
 
 boundaries: N ?= 10000
 boundaries: ## Measures what thousands of boundaries cost (N=10000)
@@ -182,10 +104,11 @@ security: ## Measures revocations, the time of refusals, and saves beside slow c
 
 ##@ Release
 
-release: ## Builds the optimised binary with all features: target/release/tidemark
-	scripts/with-rocksdb.sh cargo build --locked --release -p tidemark-node --features full
+release: ## Builds the binary with all features and link-time optimisation: target/release/tidemark
+	scripts/with-rocksdb.sh cargo build --locked --profile dist -p tidemark-node --features full
+	install -D -t $(target_dir)/release $(target_dir)/dist/tidemark
 
-packages: program = $(target_dir)/release/tidemark$(if $(filter no,$(PGO)),,-pgo)
+packages: program = $(target_dir)/dist/tidemark$(if $(filter no,$(PGO)),,-pgo)
 packages: ## Writes the archive, .deb, image, wheels, npm packages and crates into target/packages (PGO=no is quicker)
 	$(if $(filter no,$(PGO)),$(MAKE) release,scripts/with-rocksdb.sh scripts/release/build-pgo.py $(program))
 	scripts/release/packages.sh $(program) $(target_dir)/packages

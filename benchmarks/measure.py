@@ -1,56 +1,96 @@
 #!/usr/bin/env python3
-"""Measures the tables of docs/benchmarks.md, and prints them as Markdown. Progress goes to standard error.
+"""Measures a table and prints it as Markdown. `all` measures those of docs/benchmarks.md, and writes them there.
 
-    benchmarks/measure.py [--runs 5] [--seconds 3] TABLE [--help]
-
-All servers listen on loopback and keep their data in a temporary directory, which is removed at the end.
+All servers listen on loopback and keep their data in a temporary directory. Progress goes to standard error.
 """
 
 import argparse
+import importlib
+import io
 import signal
 import sys
 import tempfile
+import time
+from contextlib import redirect_stdout
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "scripts/lib"))
 
-from tables import (
-    builds,
-    conditions,
-    console,
-    counts,
-    growth,
-    operations,
-    peers,
-    retention,
-    soak,
-    traces,
-)
-from tables.figures import Settings
+import pages
+from client_folders import TARGET
+from tables.figures import Settings, progress
+
+ALL = ["peers", "failover", "conditions", "growth", "delivery", "operations", "traces"]
+OTHERS = ["builds", "counts", "profile", "console", "clients", "rush", "projections", "retention", "soak"]
+RELEASE = TARGET / "dist/tidemark"
+SECONDS_MIN = 3
+
+
+def parse(words: list[str]) -> list[argparse.Namespace]:
+    """The options of each table to measure. Common flags may stand before or after its name."""
+    common = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+    common.add_argument("--tidemark", type=Path, default=RELEASE, help="the binary [default: that of make release]")
+    common.add_argument("--engine", choices=["rocksdb", "sqlite"], default="rocksdb")
+    common.add_argument("--runs", type=int, default=3, help="of each figure, in turns with the others")
+    common.add_argument("--seconds", type=int, default=SECONDS_MIN, help="of each run, after one second of warm-up")
+    common.add_argument("--directory", type=Path, help="on the disk to measure [default: the temporary directory]")
+    common.add_argument("--write", action="store_true", help="replaces the table in the pages that show it")
+    common.add_argument("--build", help="how the binary was built, and from which commit, for the line below a table")
+    parser = argparse.ArgumentParser(description=__doc__, parents=[common], allow_abbrev=False)
+    tables = parser.add_subparsers(required=True, dest="table", metavar="TABLE")
+    tables.add_parser("all", help=f"{', '.join(ALL)}; implies --write")
+    for name in ALL + OTHERS:
+        module = importlib.import_module(f"tables.{name}")
+        own = tables.add_parser(name, help=module.__doc__, description=module.__doc__)
+        module.add_arguments(own)
+        own.set_defaults(measure=module.measure)
+    given, rest = common.parse_known_args(words)
+    options = parser.parse_args(rest, given)
+    if options.table == "all":
+        return [parser.parse_args(["--write", name], argparse.Namespace(**vars(given))) for name in ALL]
+    options.arguments = rest[1:]
+    return [options]
+
+
+def refusal(options: argparse.Namespace) -> str | None:
+    if not options.tidemark.is_file():
+        return f"there is no {options.tidemark}: run make release, or name a binary with --tidemark"
+    if min(options.runs, options.seconds) < 1:
+        return "--runs and --seconds must be at least 1"
+    if not options.write:
+        return None
+    if options.seconds < SECONDS_MIN:
+        return f"the pages take only runs of at least {SECONDS_MIN} s: raise --seconds"
+    if options.tidemark.resolve() != RELEASE and not options.build:
+        return f"say with --build how {options.tidemark} was built, and from which commit"
+    return None if pages.showing(options.table) else f"no page shows {options.table}: leave out --write"
+
+
+def measure(options: argparse.Namespace) -> None:
+    binary, printed, began = options.tidemark.resolve(), io.StringIO(), time.monotonic()
+    build = options.build or (pages.release_build() if binary == RELEASE else binary.name)
+    try:
+        with (
+            tempfile.TemporaryDirectory(prefix="tidemark-measure-", dir=options.directory) as directory,
+            redirect_stdout(printed),
+        ):
+            settings = Settings(binary, options.engine, Path(directory).resolve(), options.runs, options.seconds)
+            options.measure(settings, options)
+            print(pages.date_line(build, options.engine, [options.table, *getattr(options, "arguments", [])]))
+    finally:
+        print(printed.getvalue(), flush=True)
+    if options.write:
+        pages.write(options.table, printed.getvalue())
+    progress(f"{options.table} took {time.monotonic() - began:.0f} s")
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--tidemark", type=Path, default="target/release/tidemark", help="the build to measure")
-    parser.add_argument("--runs", type=int, default=5, help="runs of each figure, in turns with the others")
-    parser.add_argument("--seconds", type=int, default=3, help="of each run, after one second of warm-up")
-    parser.add_argument("--directory", type=Path, help="on the disk to measure [default: the temporary directory]")
-    tables = parser.add_subparsers(required=True)
-    for table in (peers, builds, conditions, counts, growth, operations, retention, console, traces, soak):
-        own = tables.add_parser(table.__name__.split(".")[-1], help=table.__doc__, description=table.__doc__)
-        own.add_argument("--engine", choices=["rocksdb", "sqlite"], default="rocksdb")
-        table.add_arguments(own)
-        own.set_defaults(measure=table.measure)
-    options = parser.parse_args()
-    if not options.tidemark.is_file():
-        sys.exit(f"there is no {options.tidemark}: run make release, or name a build with --tidemark")
     # The servers are stopped on the way out.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
-    with tempfile.TemporaryDirectory(prefix="tidemark-measure-", dir=options.directory) as directory:
-        place = Path(directory).resolve()
-        options.measure(
-            Settings(options.tidemark.resolve(), options.engine, place, options.runs, options.seconds), options
-        )
+    for options in parse(sys.argv[1:]):
+        if why := refusal(options):
+            sys.exit(why)
+        measure(options)
 
 
 if __name__ == "__main__":

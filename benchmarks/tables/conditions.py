@@ -1,47 +1,44 @@
-"""Three mixes of conditions beside the plain save, on a filled cluster, without and with access control."""
+"""What an index, three kinds of conditions and access control add to a plain append."""
 
 import argparse
+from contextlib import ExitStack
+from functools import partial
 
 from .cluster import Cluster
 from .figures import Runs, Settings, event_count, print_table
 
-CLIENTS = (64, 256)
 WORKS = {
     "indexed": "with an index",
-    "conditional": "empty context",
-    "update": "ten old events",
-    "contended": "10 % conflicts",
+    "conditional": "and a condition that matches nothing",
+    "update": "and a condition on ten old events",
+    "contended": "and a condition that fails in one of ten",
 }
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--events", type=event_count, default=10**7, help="in the boundary before the first run")
-    parser.add_argument("--nodes", type=int, nargs="+", default=[1, 3], help="sizes of the clusters")
-
-
-def turns(cluster: Cluster, events: int, setup: str, runs: Runs) -> list[list[str]]:
-    settings = cluster.settings
-    for _ in range(settings.runs):
-        for clients in CLIENTS:
-            runs.add((setup, clients, "save"), cluster.run(*settings.load("save", clients), "--boundary=plain"))
-            for work in WORKS:
-                runs.add((setup, clients, work), cluster.run(*settings.load(work, clients), f"--fill={events}"))
-    lines = []
-    for clients in CLIENTS:
-        plain, cells = (setup, clients, "save"), [(setup, clients, work) for work in WORKS]
-        shown = (f"{runs.shown(cell)} **{runs.ratio(cell, plain)}**" for cell in cells)
-        lines.append([setup, str(clients), runs.shown(plain), *shown])
-    return lines
+    parser.add_argument("--events", type=event_count, default=10**5, help="in the boundary before the first run")
+    parser.add_argument("--nodes", type=int, nargs="+", default=[3], help="sizes of the clusters")
+    parser.add_argument("--clients", type=int, default=64)
 
 
 def measure(settings: Settings, options: argparse.Namespace) -> None:
     runs, lines = Runs(), []
     for size in options.nodes:
-        with Cluster(settings, size) as cluster:
-            cluster.start()
-            cluster.fill(options.events)
-            lines += turns(cluster, options.events, str(size), runs)
-            cluster.secure()
-            lines += turns(cluster, options.events, f"{size}, secured", runs)
-    print_table(["nodes", "clients", "plain", *WORKS.values()], lines)
+        with ExitStack() as running:
+            cluster, secured = (running.enter_context(Cluster(settings, size)) for _ in range(2))
+            for one in cluster, secured:
+                one.start()
+                one.fill(options.events)
+            secured.secure()
+            plain, fill = [*settings.load("save", options.clients), "--boundary=plain"], f"--fill={options.events}"
+            cells = {("plain", size): partial(cluster.run, *plain)}
+            cells["with TLS and a token", size] = partial(secured.run, *plain)
+            for work, name in WORKS.items():
+                cells[name, size] = partial(cluster.run, *settings.load(work, options.clients), fill)
+            runs.take_turns(settings.runs, cells)
+        for cell in cells:
+            ratios = (runs.ratio(cell, ("plain", size), figure) for figure in ("requests_per_second", "server_cpu_us"))
+            latencies = (f"{runs.median(cell, figure):.1f}" for figure in ("p50_ms", "p99_ms"))
+            lines.append([*map(str, cell), *ratios, *latencies])
+    print_table(["append", "nodes", "rate", "CPU time of the servers", "p50, ms", "p99, ms"], lines)
     print(runs.fsync())

@@ -64,14 +64,18 @@ def count(cluster: Cluster, events: Mapping[str, str], load: list[str]) -> list[
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    works = ["read", "save", "indexed", "conditional", "update"]
+    works = ["read", "save", "conditional", "update"]
     parser.add_argument("--work", nargs="+", default=works, help="workloads of tidemark bench")
     parser.add_argument("--clients", nargs="+", type=int, default=[1, 64])
 
 
-def measure(settings: Settings, options: argparse.Namespace) -> None:
+def require_perf() -> None:
     if os.geteuid() != 0 or not shutil.which("perf"):
-        sys.exit("counts need root and perf: run scripts/system-packages.sh perf, and this command, as root")
+        sys.exit("this table needs root and perf: run scripts/system-packages.sh perf, and this command, as root")
+
+
+def measure(settings: Settings, options: argparse.Namespace) -> None:
+    require_perf()
     # With debug information, perf would also probe each inlined copy of a function.
     program = settings.directory / "tidemark"
     subprocess.run(["strip", "--strip-debug", "-o", program, settings.tidemark], check=True)

@@ -6,11 +6,12 @@ import sys
 import time
 from bisect import bisect
 from collections import defaultdict
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from statistics import median
+from statistics import mean, median
+from typing import Any, Self
 
 from .usage import cpu_seconds
 
@@ -74,32 +75,59 @@ def observe(generator: subprocess.Popen[bytes], servers: Sequence[int]) -> Run:
 
 
 class Runs:
-    """All runs of a table, by cell."""
+    """All runs of a table, by cell. A run is any object whose attributes are figures."""
 
     def __init__(self) -> None:
-        self.cells: dict[Hashable, list[Run]] = defaultdict(list)
+        self.cells: dict[Hashable, list[object]] = defaultdict(list)
 
-    def add(self, cell: Hashable, run: Run) -> None:
+    def take_turns(self, turns: int, cells: Mapping[Any, Callable[[], object]]) -> Self:
+        """Each turn runs every cell once, so that a busy host slows all of them alike."""
+        for _ in range(turns):
+            for cell, run in cells.items():
+                self.add(cell, run())
+        return self
+
+    def add(self, cell: Hashable, run: object) -> None:
         self.cells[cell].append(run)
-        progress(f"{cell}: {run.per_second:,.0f}/s, {run.cpu_us:.0f} µs, p50 {run.p50_ms:.2f} ms")
+        figures = (f"{name} {value:,.2f}" for name, value in vars(run).items() if value is not None)
+        progress(f"{cell}: {', '.join(figures)}")
+
+    def figures(self, cell: Hashable, figure: str) -> list[float]:
+        return [getattr(run, figure) for run in self.cells[cell]]
 
     def median(self, cell: Hashable, figure: str = "per_second") -> float:
-        return float(median(getattr(run, figure) for run in self.cells[cell]))
+        return median(self.figures(cell, figure))
 
     def shown(self, cell: Hashable) -> str:
-        """The rate, and the processor time of a request."""
-        return f"{self.median(cell):,.0f} ({self.median(cell, 'cpu_us'):,.0f} µs)" if cell in self.cells else "–"
+        return f"{self.median(cell):,.0f}" if cell in self.cells else "–"
+
+    def ratios(self, cell: Hashable, other: Hashable, figure: str) -> list[float]:
+        return [one / two for one, two in zip(self.figures(cell, figure), self.figures(other, figure), strict=True)]
 
     def ratio(self, cell: Hashable, other: Hashable, figure: str = "requests_per_second") -> str:
         """The median of the turns."""
-        if cell not in self.cells or other not in self.cells:
-            return "–"
-        pairs = zip(self.cells[cell], self.cells[other], strict=True)
-        return f"{median(getattr(one, figure) / getattr(two, figure) for one, two in pairs):.2f}"
+        return f"{median(self.ratios(cell, other, figure)):.2f}" if cell in self.cells and other in self.cells else "–"
+
+    def spread(self, cell: Hashable, other: Hashable, figure: str) -> str:
+        ratios = self.ratios(cell, other, figure)
+        return f"{median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
 
     def fsync(self) -> str:
-        probes = [run.fsync_ms for runs in self.cells.values() for run in runs if run.fsync_ms is not None]
-        return f"fsync p50: {median(probes):.2f} ms, from {min(probes):.2f} to {max(probes):.2f}"
+        probes = [probe for runs in self.cells.values() for run in runs if (probe := getattr(run, "fsync_ms", None))]
+        return f"An fsync took {median(probes):.2f} ms ({min(probes):.2f} to {max(probes):.2f})."
+
+
+@dataclass(frozen=True)
+class Timed:
+    seconds: float
+
+
+def repeated(settings: Settings, seconds_of_one: Callable[[], float]) -> Timed:
+    """The mean time of work that is too short for a run, which it repeats until the run is over."""
+    end, times = time.monotonic() + settings.seconds, [seconds_of_one()]
+    while time.monotonic() < end:
+        times.append(seconds_of_one())
+    return Timed(mean(times))
 
 
 def progress(text: str) -> None:

@@ -11,7 +11,7 @@ from .usage import disk_bytes, memory_mib
 
 CLIENTS = 64
 # Reads come first, while the node has only the events of its fill.
-WORKS = {"read": "reads/s", "indexed": "saves/s", "conditional": "empty context", "update": "ten old events"}
+WORKS = {"read": "reads", "conditional": "conditional appends", "update": "appends on ten old events"}
 
 RENEWED_UP_TO = 10**6
 """A turn would multiply the events of a smaller node, so each turn gets a new one."""
@@ -56,7 +56,7 @@ class Node:
         rates = []
         for work in WORKS:
             cell, base = (self.events, self.boundaries, work), (first.events, first.boundaries, work)
-            rates.append(runs.shown(cell) + ("" if self is first else f" **{runs.ratio(cell, base)}**"))
+            rates.append(runs.ratio(cell, base))
         used = [f"{max(self.memory_mib):,.0f}", f"{self.bytes_per_event:,.0f}", f"{median(self.start_seconds):.1f}"]
         return [f"{self.events:,}", f"{self.boundaries:,}", *rates, *used]
 
@@ -67,7 +67,7 @@ def size(text: str) -> tuple[int, int]:
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    sizes = [size(text) for text in ("1e5", "1e6", "1e7", "1e7/10", "1e7/1000")]
+    sizes = [size(text) for text in ("1e5", "1e7")]
     text = "EVENTS or EVENTS/BOUNDARIES; the others are compared with the first. 1e8 needs 40 GB"
     parser.add_argument("sizes", type=size, nargs="*", default=sizes, help=text)
 

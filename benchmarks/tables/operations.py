@@ -5,16 +5,14 @@ import json
 import os
 import subprocess
 import time
-from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
-from statistics import median
 
 from local_nodes import free_addresses
 
 from .cluster import Cluster
-from .figures import Settings, event_count, print_table, progress
+from .figures import Runs, Settings, event_count, print_table, progress
 from .usage import wait_until_quiet
 
 BACKUP = "all.backup"
@@ -38,14 +36,14 @@ class Meanwhile:
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--events", type=event_count, default=2 * 10**6, help="in the cluster before each turn")
+    parser.add_argument("--events", type=event_count, default=3 * 10**5, help="in the cluster before each turn")
     parser.add_argument("--rate", type=int, default=2000, help="conditional saves per second")
-    parser.add_argument("--only", nargs="+", choices=OPERATIONS, default=[*OPERATIONS], help="these operations")
+    parser.add_argument("--only", nargs="+", choices=OPERATIONS, default=["backup", "verify", "join"], help="these operations")
     parser.add_argument("--against", type=Path, help="another build, which takes turns with this one")
 
 
 def idle(cluster: Cluster) -> None:
-    time.sleep(2 * cluster.settings.seconds)
+    time.sleep(cluster.settings.seconds)
 
 
 def back_up(cluster: Cluster) -> None:
@@ -100,6 +98,7 @@ def under_load(cluster: Cluster, operation: Callable[[Cluster], None], rate: int
         began = time.monotonic()
         operation(cluster)
         seconds = time.monotonic() - began
+        time.sleep(max(0, cluster.settings.seconds - seconds))
         report = json.loads(load.communicate()[0])
     names = ("events_per_second", "p99_ms", "max_ms", "fsync_p50_ms", "errors")
     return Meanwhile(seconds, *(report[name] for name in names))
@@ -120,32 +119,24 @@ def turn(settings: Settings, options: argparse.Namespace) -> dict[str, Meanwhile
         runs = {name: under_load(cluster, operation, options.rate) for name, operation in chosen.items()}
         if "join" in runs:
             by_snapshot = "received a snapshot" in (cluster.directory / JOIN_LOG).read_text()
-            runs["join" + (" by snapshot" if by_snapshot else " from the log")] = runs.pop("join")
+            progress("joined by snapshot" if by_snapshot else "joined from the log")
         return runs
 
 
+def print_meanwhile(runs: Runs) -> None:
+    def line(cell: object) -> list[str]:
+        seconds, rate, p99 = (runs.median(cell, figure) for figure in ("seconds", "saves_per_second", "p99_ms"))
+        slowest, errors = max(runs.figures(cell, "max_ms")), sum(runs.figures(cell, "errors"))
+        return [str(cell), f"{seconds:.1f}", f"{rate:,.0f}", f"{p99:.1f}", f"{slowest:,.0f}", str(errors)]
+
+    print_table(["meanwhile", "seconds", "appends/s", "p99, ms", "slowest of all, ms", "errors"], map(line, runs.cells))
+    print(runs.fsync())
+
+
 def measure(settings: Settings, options: argparse.Namespace) -> None:
-    builds = [options.against.resolve(), settings.tidemark] if options.against else [settings.tidemark]
-    runs: dict[tuple[str, Path], list[Meanwhile]] = defaultdict(list)
-    ratios: dict[tuple[str, Path], list[float]] = defaultdict(list)
+    builds, runs = {"": settings.tidemark} | ({", other build": options.against} if options.against else {}), Runs()
     for _ in range(settings.runs):
-        for build in builds:
-            measured = turn(replace(settings, tidemark=build), options)
-            for name, run in measured.items():
-                ratios[name, build].append(run.p99_ms / measured[IDLE].p99_ms)
-                runs[name, build].append(run)
-                progress(f"{name}, {build.name}: {run}")
-
-    def line(name: str, build: Path) -> list[str]:
-        own = runs[name, build]
-
-        def typical(figure: str) -> float:
-            return float(median(getattr(run, figure) for run in own))
-
-        ratio = median(ratios[name, build])
-        latencies = [f"{typical('p99_ms'):.1f} **{ratio:.1f}**", f"{max(run.max_ms for run in own):,.0f}"]
-        rest = [str(sum(run.errors for run in own)), f"{typical('fsync_ms'):.2f}"]
-        return [name, build.name, f"{typical('seconds'):.1f}", f"{typical('saves_per_second'):,.0f}", *latencies, *rest]
-
-    head = ["meanwhile", "build", "seconds", "saves/s", "p99, ms", "slowest, ms", "errors", "fsync, ms"]
-    print_table(head, (line(*cell) for cell in runs))
+        for label, build in builds.items():
+            for name, run in turn(replace(settings, tidemark=build), options).items():
+                runs.add(name + label, run)
+    print_meanwhile(runs)

@@ -1,104 +1,89 @@
-"""Tidemark beside other stores; those whose servers are not on the PATH are left out."""
+"""Tidemark beside those other stores that are installed. PEERS=install installs them, in about ten minutes."""
 
 import argparse
+import os
 import subprocess
-from dataclasses import dataclass
+import sys
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
+from . import other_stores
 from .cluster import Cluster
-from .figures import Runs, Settings, observe, print_table
+from .figures import Run, Runs, Settings, observe, print_table
 from .other_stores import ETCD, NATS, TEPHRA, UMADB, Store
 
-Column = tuple[int, int]
-"""Clients, and events in a save."""
-
-SAVES: list[Column] = [(1, 1), (64, 1), (256, 1), (1024, 1), (64, 64)]
-READS: list[Column] = [(16, 1), (64, 1)]
+WORKS = {"conditional": "conditional appends", "decide": "decisions", "read": "reads", "save": "plain appends"}
+PARTS = {"saves": ["conditional", "save"], "reads": ["read"], "decisions": ["decide"]}
 
 
-@dataclass(frozen=True)
-class Row:
-    label: str
-    system: Store | int
-    """A number stands for Tidemark with as many nodes."""
-    work: str
-    columns: list[Column]
+class Row(NamedTuple):
+    nodes: int
+    works: list[str]
+    store: Store | None = None
+    engine: str | None = None
+
+    def name(self) -> str:
+        return self.store.name if self.store else "Tidemark on SQLite" if self.engine else "**Tidemark**"
 
 
-PLAIN_1 = Row("one node, without a condition", 1, "save", SAVES)
-CONDITIONAL_1 = Row("one node, with one", 1, "conditional", SAVES[:4])
-OF_TEPHRA = Row("Tephra, one node, with one", TEPHRA, "conditional", SAVES)
-OF_UMADB = Row("UmaDB, one node, with one", UMADB, "conditional", SAVES)
-PLAIN_3 = Row("three nodes, without", 3, "save", SAVES)
-CONDITIONAL_3 = Row("three nodes, with one", 3, "conditional", SAVES[:4])
-OF_ETCD = Row("etcd, three nodes, with one", ETCD, "conditional", SAVES[:3])
-OF_NATS = Row("NATS, three replicas, without", NATS, "save", SAVES[:3])
-SAVE_ROWS = [PLAIN_1, CONDITIONAL_1, OF_TEPHRA, OF_UMADB, PLAIN_3, CONDITIONAL_3, OF_ETCD, OF_NATS]
-READ_ROWS = [
-    Row("one node", 1, "read", READS),
-    Row("Tephra", TEPHRA, "read", READS),
-    Row("UmaDB", UMADB, "read", READS),
+ROWS = [
+    Row(1, [*WORKS]),
+    Row(1, ["conditional", "decide", "read"], TEPHRA),
+    Row(1, ["conditional", "decide", "read"], UMADB),
+    Row(1, ["conditional", "decide"], engine="sqlite"),
+    Row(3, ["conditional", "decide", "save"]),
+    Row(3, ["conditional", "decide"], ETCD),
+    Row(3, ["decide", "save"], NATS),
 ]
-DECIDE_ROWS = [
-    Row("one node, deciding", 1, "decide", SAVES[:3]),
-    Row("Tephra, deciding", TEPHRA, "decide", SAVES[:3]),
-    Row("UmaDB, deciding", UMADB, "decide", SAVES[:3]),
-    Row("three nodes, deciding", 3, "decide", SAVES[:3]),
-    Row("etcd, deciding", ETCD, "decide", SAVES[:3]),
-    Row("NATS, deciding", NATS, "decide", SAVES[:3]),
-]
-TABLES = {
-    "saves": ("events/s", SAVES, SAVE_ROWS),
-    "reads": ("reads/s of ten events", READS, READ_ROWS),
-    "decisions": ("decisions/s", SAVES[:3], DECIDE_ROWS),
-}
-COMPARED = [(CONDITIONAL_1, OF_TEPHRA), (CONDITIONAL_3, OF_ETCD), (PLAIN_3, OF_NATS), (READ_ROWS[0], READ_ROWS[1])]
-COMPARED += [(DECIDE_ROWS[0], DECIDE_ROWS[1]), (DECIDE_ROWS[3], DECIDE_ROWS[4]), (DECIDE_ROWS[3], DECIDE_ROWS[5])]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    generator = Path("benchmarks/competitors/target/release/tidemark-peers")
-    parser.add_argument("--generator", type=Path, default=generator, help="loads the other stores")
-    parser.add_argument("--only", choices=TABLES, help="one of the tables")
+    parser.add_argument("--generator", type=Path, help="loads the other stores [default: builds competitors/]")
+    parser.add_argument("--only", choices=PARTS, help="some of the columns")
+    parser.add_argument("--clients", type=int, nargs="+", default=[64])
+    parser.add_argument("--batch", type=int, default=1, help="events in an append")
 
 
-def run_row(settings: Settings, row: Row, generator: Path, runs: Runs) -> None:
-    """On new servers."""
-    loads = {(row.label, column): settings.load(row.work, *column) for column in row.columns}
-    if isinstance(row.system, int):
-        with Cluster(settings, row.system) as cluster:
-            cluster.start()
-            for cell, load in loads.items():
-                runs.add(cell, cluster.run(*load))
-        return
-    with row.system.running(settings.directory) as (address, pids):
-        for cell, load in loads.items():
-            command = [str(generator), row.system.name.lower(), address, *load]
-            runs.add(cell, observe(subprocess.Popen(command, stdout=subprocess.PIPE), pids))
+def run(settings: Settings, row: Row, generator: Path, load: list[str]) -> Run:
+    """On new servers, so that a faster store does not meet the next run with more events."""
+    if row.store:
+        with row.store.running(settings.directory) as (address, pids):
+            command = [str(generator), row.store.name.lower(), address, *load]
+            return observe(subprocess.Popen(command, stdout=subprocess.PIPE), pids)
+    with Cluster(replace(settings, engine=row.engine or settings.engine), row.nodes) as cluster:
+        cluster.start()
+        return observe(cluster.start_load(*load), cluster.pids())
 
 
 def measure(settings: Settings, options: argparse.Namespace) -> None:
-    stores = []
-    for store in (TEPHRA, UMADB, ETCD, NATS):
-        lacking = store.program if not store.path() else None if options.generator.is_file() else options.generator
-        print(f"* {store.name} is left out: there is no {lacking}" if lacking else f"* {store.name}: {store.version()}")
-        stores += [] if lacking else [store]
-    print()
-    tables = [TABLES[options.only]] if options.only else list(TABLES.values())
-    rows = [row for _, _, group in tables for row in group if isinstance(row.system, int) or row.system in stores]
-    runs = Runs()
-    for _ in range(settings.runs):
-        for row in rows:
-            run_row(settings, row, options.generator, runs)
-    for title, columns, group in tables:
-        head = [f"{clients:,}" + (f" × {batch} events" if batch > 1 else "") for clients, batch in columns]
-        lines = [[row.label, *(runs.shown((row.label, column)) for column in columns)] for row in group if row in rows]
-        for own, other in COMPARED:
-            if other in group and other in rows and isinstance(other.system, Store):
-                ratios = (runs.ratio((own.label, column), (other.label, column)) for column in columns)
-                lines.append([f"{own.label} ÷ {other.system.name}", *ratios])
-        print_table([f"{title}; clients:", *head], lines)
-    for row in (row for row in (PLAIN_1, CONDITIONAL_1) if row in rows):
-        p50, fsync = (runs.median((row.label, SAVES[0]), figure) for figure in ("p50_ms", "fsync_ms"))
-        print(f"* One client, {row.label}: p50 {p50:.2f} ms, {p50 / fsync:.1f} times the fsync of {fsync:.2f} ms")
-    print(f"* {runs.fsync()}")
+    if os.environ.get("PEERS") == "install":
+        other_stores.install()
+    generator = options.generator or other_stores.build_generator()
+    missing = [row for row in ROWS if row.store and not (row.store.path() and generator.is_file())]
+    if missing:
+        note = f"Left out: {', '.join(row.name() for row in missing)}. PEERS=install installs them and their load generator."
+        if options.write:
+            sys.exit(note)
+        print(note + "\n")
+    rows = [row for row in ROWS if row not in missing and row.engine != settings.engine]
+    loads = dict.fromkeys([("conditional", 1), *((work, clients) for work in WORKS for clients in options.clients)])
+    columns = [column for column in loads if column[0] in PARTS.get(options.only, [*WORKS])]
+    cells = {
+        (row.name(), row.nodes, column): partial(run, settings, row, generator, settings.load(*column, options.batch))
+        for column in columns
+        for row in rows
+        if column[0] in row.works
+    }
+    runs = Runs().take_turns(settings.runs, cells)
+
+    def shown(row: Row, column: tuple[str, int]) -> str:
+        cell, own = (row.name(), row.nodes, column), (ROWS[0].name(), row.nodes, column)
+        return runs.shown(cell) + (f" ({runs.ratio(cell, own)})" if cell in cells and cell != own else "")
+
+    head = [f"{WORKS[work]}, {clients:,} client{'s' * (clients > 1)}" for work, clients in columns]
+    lines = ([row.name(), str(row.nodes), *(shown(row, column) for column in columns)] for row in rows)
+    print_table(["per second (ratio to Tidemark)", "nodes", *head], lines)
+    versions = ", ".join(f"{row.name()} {row.store.version()}" for row in rows if row.store)
+    print(f"{versions}. {runs.fsync()}" if versions else runs.fsync())

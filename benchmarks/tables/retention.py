@@ -4,11 +4,11 @@ import argparse
 import json
 import subprocess
 import time
-from statistics import median
+from functools import partial
 
 from .cluster import Cluster
-from .figures import Settings, event_count, print_table, progress
-from .operations import SETTLE_SECONDS, Meanwhile, scrub, under_load
+from .figures import Runs, Settings, event_count, print_table, progress
+from .operations import SETTLE_SECONDS, print_meanwhile, scrub, under_load
 from .soak import sample
 
 PARTS = 5
@@ -58,21 +58,15 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
         save_until(unlimited, options.keep)
         lines = [save_until(limited, options.saves * part // PARTS) for part in range(1, PARTS + 1)]
         sizes = ["rows", "events", "memory, MiB", "descriptors", "database, MiB", "log, MiB"]
-        print_table(["saves", "per second", "errors", *sizes], lines)
+        print_table(["appends", "per second", "errors", *sizes], lines)
 
         # Otherwise one node would remove its keys during the turn of the other.
         for cluster in unlimited, limited:
             cluster.program.output("boundary", "change", "bench", "--idempotency-retention=1d")
         time.sleep(SETTLE_SECONDS)
         rate = round(limited.run("--work=conditional", "--seconds=10").per_second / 2)
-        turns = [[under_load(node, two_flushes, rate) for node in (unlimited, limited)] for _ in range(settings.runs)]
-        runs = {"no limit": [turn[0] for turn in turns], "limit": [turn[1] for turn in turns]}
-        runs["limit and scrub"] = [under_load(limited, scrub, rate)]
-
-    def typical(own: list[Meanwhile]) -> list[str]:
-        names = ("seconds", "saves_per_second", "p99_ms", "max_ms", "fsync_ms")
-        figures = (f"{median(getattr(run, name) for run in own):,.2f}" for name in names)
-        return [*figures, str(sum(run.errors for run in own))]
-
-    head = ["at half the peak rate", "seconds", "saves/s", "p99, ms", "slowest, ms", "fsync, ms", "errors"]
-    print_table(head, ([name, *typical(own)] for name, own in runs.items()))
+        nodes = {"no limit": unlimited, "limit": limited}
+        cells = {name: partial(under_load, node, two_flushes, rate) for name, node in nodes.items()}
+        runs = Runs().take_turns(settings.runs, cells)
+        runs.add("limit and scrub", under_load(limited, scrub, rate))
+    print_meanwhile(runs)

@@ -17,8 +17,8 @@ PARTS = 8
 SAMPLE_SECONDS = 10
 LIFETIME = "2m"
 LOADS = {
-    "saves of 64 events": ["--work=indexed", "--batch=64"],
-    "conditional saves": ["--work=contended"],
+    "appends of 64 events": ["--work=indexed", "--batch=64"],
+    "conditional appends": ["--work=contended"],
     "reads": ["--work=read"],
 }
 
@@ -72,4 +72,4 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
             report = json.loads(load.communicate()[0])
             latencies = f"p50 {report['p50_ms']:.1f} ms, p99 {report['p99_ms']:.1f} ms"
             print(f"* {report['operations']:,} {name}, {report['errors']} errors, {latencies}")
-        print(f"* {cluster.program.output('cluster', 'verify').splitlines()[-1]}")
+        print(f"* {cluster.program.output('cluster', 'verify').splitlines()[-1]}\n")

@@ -3,6 +3,7 @@
 import argparse
 import subprocess
 from contextlib import ExitStack
+from functools import partial
 
 from local_nodes import free_addresses
 
@@ -31,16 +32,14 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
     runs, endpoint = Runs(), f"http://{free_addresses(1)[0]}"
     with ExitStack() as running:
         running.callback(running.enter_context(subprocess.Popen(["node", "-e", COLLECTOR, endpoint])).kill)
-        # The second one shows how much equal nodes differ.
-        clusters = {name: running.enter_context(Cluster(settings, options.nodes)) for name in ["off", "off, again", *RATIOS]}
+        clusters = {name: running.enter_context(Cluster(settings, options.nodes)) for name in ["off", *RATIOS]}
         for name, cluster in clusters.items():
             if name in RATIOS:
                 cluster.program.variables.update({"TIDEMARK_TRACES_ENDPOINT": endpoint, "TIDEMARK_TRACES_SAMPLE_RATIO": name})
             cluster.start()
-        for _ in range(settings.runs):
-            for name, cluster in clusters.items():
-                runs.add(name, cluster.run(*settings.load("conditional", 64, 1)))
+        load = settings.load("conditional", 64)
+        runs.take_turns(settings.runs, {name: partial(cluster.run, *load) for name, cluster in clusters.items()})
     figures = ("per_second", "server_cpu_us")
-    rows = [[name, f"{runs.median(name):,.0f}", *(runs.ratio(name, "off", one) for one in figures)] for name in clusters]
-    print_table(["sample ratio", "per second", "rate ratio", "CPU ratio"], rows)
+    rows = [[name, *(runs.spread(name, "off", one) for one in figures)] for name in clusters if name != "off"]
+    print_table(["`traces.sample_ratio`", "rate", "CPU time of the server"], rows)
     print(runs.fsync())

@@ -17,7 +17,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 
-from client_folders import FOLDERS, ROOT, parser_of_languages
+from client_folders import FOLDERS, TARGET, parser_of_languages
 from local_nodes import PATIENCE_SECONDS, Nodes, user_environment, wait_until
 
 SEATS = list(range(1, 31))
@@ -100,7 +100,7 @@ def main() -> None:
     if options.packages:
         install = ["package", str(options.packages.resolve())]
     # The tasks run in other directories.
-    os.environ["CARGO_TARGET_DIR"] = str(Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve())
+    os.environ["CARGO_TARGET_DIR"] = str(TARGET)
     # A job in the background of a shell ignores SIGINT, and its programs would inherit that.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     for language in options.languages:

@@ -1,9 +1,11 @@
-"""Where the clients are, for the scripts beside this file."""
+"""Where the clients and the builds are."""
 
 import argparse
+import os
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 FOLDERS = {"rust": ROOT / "client"} | {tasks.parent.name: tasks.parent for tasks in ROOT.glob("clients/*/tasks")}
 
 

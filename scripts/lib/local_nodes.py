@@ -1,4 +1,4 @@
-"""Runs `tidemark` in a directory of its own, for the scripts beside this file."""
+"""Runs `tidemark` in a directory of its own."""
 
 import json
 import os
@@ -122,11 +122,11 @@ class Nodes:
         listen = [f"--listen={self.address_of(number)}", f"--peer-listen={self.peer_addresses[number - 1]}"]
         self.nodes[number] = (build or self.program).start("server", *data, *listen, *flags)
 
-    def start_missing(self) -> None:
+    def start_missing(self, *flags: str) -> None:
         """Waits until each node serves."""
         for number in range(1, len(self.addresses) + 1):
             if number not in self.nodes:
-                self.start_node(number)
+                self.start_node(number, *flags)
         for address in self.addresses:
             wait_until(f"{address} serves", partial(self._serves, address))
 

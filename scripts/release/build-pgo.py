@@ -44,11 +44,11 @@ def llvm_profdata() -> Path:
 def build(flag: str) -> Path:
     # With --target the flag spares build scripts. With --config it adds to the flags of .cargo/config.toml.
     host = rustc("host-tuple")
-    command = ["cargo", "build", "--locked", "--release", "-p", "tidemark-node", "--features", "full"]
+    command = ["cargo", "build", "--locked", "--profile=dist", "-p", "tidemark-node", "--features", "full"]
     flags = [f"--target={host}", f"--config=build.rustflags=[{json.dumps(flag)}]"]
     environment = {name: value for name, value in os.environ.items() if name != "RUSTFLAGS"}
     subprocess.run(command + flags, cwd=ROOT, env=environment, check=True)
-    return TARGET / host / "release/tidemark"
+    return TARGET / host / "dist/tidemark"
 
 
 def train(program: Path, directory: Path) -> None:
@@ -70,6 +70,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="tidemark-pgo-") as name:
         train(build("-Cprofile-generate"), Path(name))
         subprocess.run([merger, "merge", "-o", profile, *Path(name).glob("*.profraw")], check=True)
+    output.parent.mkdir(parents=True, exist_ok=True)
     shutil.copy(build(f"-Cprofile-use={profile}"), output)
 
 

@@ -36,6 +36,7 @@ if [ ! -x "$program" ]; then
     library=$("$here/scripts/setup/rocksdb-lib.sh")
     features=rocksdb
     ! grep -q '^full = ' "$source/node/Cargo.toml" || features=full
+    if [ $profile = release ] && grep -qF '[profile.dist]' "$source/Cargo.toml"; then profile=dist flags=(--profile dist); fi
     (cd "$source" && ROCKSDB_LIB_DIR="$library" ROCKSDB_STATIC=1 CARGO_TARGET_DIR="$programs/build" cargo build --locked \
         "${flags[@]}" -p tidemark-node --bin tidemark --features "$features") >&2
     cp "$programs/build/$profile/tidemark" "$program.partial"
