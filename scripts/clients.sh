@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Does one thing for each client in another language: `clients.sh build | check PROGRAM | package DIRECTORY | docs DIRECTORY | fix`.
-# A language is a folder of `clients` with a file `tasks`; clients/README.md has its rules.
+# A language is a folder of `clients` with a file `tasks`; docs/internals/client-folders.md has its rules.
 #
 #   build     installs the tools and builds the drivers
 #   check     compares the generated code, and runs linters, type checkers and tests against nodes of PROGRAM

@@ -1,4 +1,4 @@
-//! The program that `scripts/check/check-projections.py` kills and measures: `projector MODE FILE`. That script lists the modes.
+//! The program that `scripts/lib/projectors.py` runs: `projector MODE FILE`. That script lists the modes.
 
 #![allow(clippy::print_stdout, reason = "it is a program")]
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the code blocks of the README and the guides against real nodes, and checks the links of all Markdown files.
+"""Runs the code blocks of the README and the guides against real nodes, and checks the links to pages in all files.
 
 Each page gets its own directory, shell and ports, and a node unless it starts its own. By language, a block is:
 
@@ -21,6 +21,7 @@ import os
 import re
 import select
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
@@ -36,15 +37,15 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 
-from client_folders import FOLDERS, ROOT
+from client_folders import FOLDERS, ROOT, TARGET
 from local_nodes import PATIENCE_SECONDS, free_addresses
 from markdown_pages import Block, blocks_of, broken_links
 
 TUTORIALS = sorted(ROOT.glob("docs/guides/tutorial*.md"))
-TESTED_ELSEWHERE = {ROOT / f"docs/guides/{name}.md" for name in ["embedding", "event-sourcing", "importing", "orisun"]}
-GUIDES = sorted(set(ROOT.glob("docs/guides/*.md")) - TESTED_ELSEWHERE - set(TUTORIALS))
-PAGES = [ROOT / "docs/getting-started.md", ROOT / "README.md", *GUIDES]
-TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
+# The program of the first is a crate in examples/. The others show only the forms of commands.
+NOT_RUN = {ROOT / f"docs/guides/{name}.md" for name in ["embedding", "importing", "orisun"]}
+GUIDES = sorted(set(ROOT.glob("docs/guides/*.md")) - NOT_RUN - set(TUTORIALS))
+PAGES = [ROOT / "docs/getting-started.md", ROOT / "README.md", *ROOT.glob("docs/concepts/*.md"), *GUIDES]
 RUST_PROGRAM = Path(os.environ.get("RUST_EXAMPLES", TARGET / "debug/examples")).resolve() / "guides"
 CLIENTS = {"python": "python", "ts": "typescript"}
 DEFAULT_ADDRESS = "127.0.0.1:7400"
@@ -52,8 +53,8 @@ DEFAULT_ADDRESS = "127.0.0.1:7400"
 # CI runs the first two, and `make release-check` the third.
 RUN_ELSEWHERE = {"make demo", "make test", "cargo install --locked --path node"}
 # A reader starts these in terminals of their own.
-NODES = ("tidemark server", "npx tidemark-server server")
-SERVERS = (*NODES, "nats-server")
+NODE = "tidemark server"
+SERVERS = (NODE, "nats-server")
 # These only read a state that takes a moment to settle, so they are repeated until their output matches.
 POLLED = re.compile(r"tidemark (cluster status|(boundary|lease|subscription) list|schedule outcome)|curl .*/jsz")
 
@@ -70,8 +71,8 @@ def matches(shown: str, printed: str) -> bool:
     return not shown or bool(re.fullmatch("".join(patterns), "".join(line + "\n" for line in lines(printed))))
 
 
-def for_installing(packages: Path, home: Path) -> dict[str, str]:
-    """The variables of a reader who installs packages. pip and npm keep the user's settings and caches."""
+def for_installing(home: Path) -> dict[str, str]:
+    """The variables of a reader who installs a client from a clone. pip and npm keep the user's settings and caches."""
     for name in [".npmrc", ".npm", ".pip", ".config/pip", ".cache/pip"]:
         if (Path.home() / name).exists():
             (home / name).parent.mkdir(exist_ok=True)
@@ -79,24 +80,26 @@ def for_installing(packages: Path, home: Path) -> dict[str, str]:
     inherited = {
         name: value for name, value in os.environ.items() if not name.startswith(("TIDEMARK_", "XDG_", "PYTHON"))
     }
-    return inherited | {"PACKAGES": str(packages.resolve())}
+    for client in CLIENTS.values():
+        built = shutil.ignore_patterns("node_modules", "dist", "*.tgz")
+        shutil.copytree(FOLDERS[client], home / "clone/clients" / client, ignore=built)
+    return inherited | {"CLONE": str(home / "clone")}
 
 
 class Shell:
     """A reader's terminal. It uses none of the user's profiles or nodes. Closing it kills all that it has started."""
 
-    def __init__(self, tidemark: Path, directory: Path) -> None:
+    def __init__(self, tidemark: Path, directory: Path, installs: bool) -> None:
         self.directory = directory
         self.ports: dict[str, str] = defaultdict(lambda: free_addresses(1)[0].partition(":")[2])
         self.starting: list[str] = []
         (directory / "examples").symlink_to(ROOT / "examples")
         (programs := directory / "bin").mkdir()
-        if tidemark.is_file():
-            (programs / "tidemark").symlink_to(tidemark.resolve())
+        (programs / "tidemark").symlink_to(tidemark.resolve())
         if nats := os.environ.get("NATS_SERVERS"):
             (programs / "nats-server").symlink_to(Path(nats.split(":")[-1]).resolve())
         variables = {
-            **(for_installing(tidemark, directory) if tidemark.is_dir() else {}),
+            **(for_installing(directory) if installs else {}),
             "PATH": f"{programs}:{os.environ['PATH']}",
             "HOME": str(directory),
             "CARGO_TARGET_DIR": str(TARGET),
@@ -206,10 +209,10 @@ def check_page(tidemark: Path, page: Path) -> str | None:
     blocks = blocks_of(page)
     with (
         tempfile.TemporaryDirectory(prefix="tidemark-docs-", ignore_cleanup_errors=True) as scratch,
-        closing(Shell(tidemark, Path(scratch))) as shell,
+        closing(Shell(tidemark, Path(scratch), installs=page.resolve() in TUTORIALS)) as shell,
     ):
-        if not any(f"$ {node}" in block.text for block in blocks for node in NODES):
-            shell.start_server("tidemark server")
+        if blocks and not any(f"$ {NODE}" in block.text for block in blocks):
+            shell.start_server(NODE)
         while blocks:
             block = blocks.pop(0)
             has_output = block.language not in ("console", "bash") and blocks and blocks[0].language == "text"
@@ -222,11 +225,12 @@ def check_page(tidemark: Path, page: Path) -> str | None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("tidemark", type=Path, help="the program; for the tutorials, a directory with all packages")
+    parser.add_argument("tidemark", type=Path, help="the binary")
     parser.add_argument("pages", type=Path, nargs="*", help="run only these")
     options = parser.parse_args()
-    options.pages = options.pages or (TUTORIALS if options.tidemark.is_dir() else PAGES)
-    if not options.tidemark.exists():
+    # The tutorials ask the registries each time.
+    options.pages = options.pages or (TUTORIALS + PAGES if os.environ.get("CI") == "true" else PAGES)
+    if not options.tidemark.is_file():
         parser.error(f"{options.tidemark} does not exist")
     if not os.environ.get("NATS_SERVERS") and any("$ nats-server" in page.read_text() for page in options.pages):
         parser.error("set NATS_SERVERS=$(scripts/setup/nats-servers.sh)")

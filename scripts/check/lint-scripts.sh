@@ -1,26 +1,17 @@
 #!/usr/bin/env bash
 # Runs ruff, `mypy --strict` and shellcheck on every script, which it finds by its extension or its first line.
-# `system-packages.sh lint` installs shellcheck and Python's venv; ruff and mypy are those that the Python client pins.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 # Older than this check. Do not add to the list.
 exempt=(
-    benchmarks/compare-bench.py
     scripts/check/{fresh-machine.sh,nemeses-summary.py}
     scripts/{setup/nats-servers,setup/rocksdb-lib,with-rocksdb}.sh
 )
 
 command -v shellcheck >/dev/null || { echo "shellcheck is missing: run scripts/system-packages.sh lint" >&2; exit 1; }
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-work=$target/lint-scripts
-# Not the client's own environment, which its tests may be installing at the same time.
-pins=clients/python/requirements-dev.txt
-if ! { cmp -s "$pins" "$work/installed" && "$work/bin/python" -c ''; }; then
-    python3 -m venv --clear "$work"
-    "$work/bin/pip" install --quiet --disable-pip-version-check --constraint "$pins" ruff mypy
-    cp "$pins" "$work/installed"
-fi
+tools=$(scripts/setup/python-tools.sh)
 
 python=() shell=()
 while IFS= read -r file; do
@@ -37,8 +28,8 @@ done < <(
 )
 
 status=0
-"$work/bin/ruff" check --isolated --no-cache --target-version py311 --quiet "${python[@]}" || status=1
-"$work/bin/mypy" --strict --scripts-are-modules --no-error-summary --cache-dir "$work/cache" "${python[@]}" || status=1
+"$tools/ruff" check --isolated --no-cache --target-version py311 --quiet "${python[@]}" || status=1
+"$tools/mypy" --strict --scripts-are-modules --no-error-summary --cache-dir "$tools/../cache" "${python[@]}" || status=1
 shellcheck -S warning "${shell[@]}" || status=1
 echo "checked ${#python[@]} Python scripts and ${#shell[@]} shell scripts"
 exit $status

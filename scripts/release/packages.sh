@@ -32,8 +32,8 @@ gather() {
     for shell in bash fish zsh; do "$program" completions $shell >"$files/completions/tidemark.$shell"; done
     for unit in tidemark{,-backup}.service; do cat deploy/systemd/{"$unit",sandbox.conf} >"$files/systemd/$unit"; done
     cp deploy/systemd/*.timer "$files/systemd"
-    cp -r deploy/{tidemark.toml,backup.env,kubernetes} LICENSE* README.md CHANGELOG.md docs "$files"
-    cp -r deploy/grafana "$files/docs"
+    scripts/release/copy-manual.py "$work/manual"
+    cp -r deploy/{tidemark.toml,backup.env,kubernetes} LICENSE* "$work"/manual/* "$files"
     scripts/release/third-party-licences.py >"$files/LICENSE-THIRD-PARTY"
     chmod -R u=rwX,go=rX "$files"
 }
@@ -49,7 +49,7 @@ debian() {
     install -Dm 644 "$files/completions/tidemark.zsh" "$share/zsh/vendor-completions/_tidemark"
     install -Dm 644 deploy/debian/lintian-overrides "$share/lintian/overrides/tidemark"
     install -Dm 644 -t "$share/doc/tidemark" deploy/debian/copyright "$files"/LICENSE-{MIT,THIRD-PARTY}
-    cp -r "$files/docs" "$share/doc/tidemark"
+    cp -r "$work"/manual/* "$share/doc/tidemark"
     gzip -9n <CHANGELOG.md >"$share/doc/tidemark/changelog.gz"
     printf 'tidemark (%s-1) unstable; urgency=medium\n\n  * See changelog.gz.\n\n -- %s  %s\n' \
         "$version" "$maintainer" "$(date -uRd "@$SOURCE_DATE_EPOCH")" | gzip -9n >"$share/doc/tidemark/changelog.Debian.gz"

@@ -1,4 +1,4 @@
-"""The program that `scripts/check/check-projections.py` kills and measures: `projector.py MODE TARGET`.
+"""The program that `scripts/lib/projectors.py` runs: `projector.py MODE TARGET`.
 
 The target is a file of SQLite, or a `postgresql://` URL.
 """

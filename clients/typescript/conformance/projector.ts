@@ -1,4 +1,4 @@
-// The program that `scripts/check/check-projections.py` kills and measures: `projector.js MODE FILE`.
+// The program that `scripts/lib/projectors.py` runs: `projector.js MODE FILE`.
 
 import { DatabaseSync } from "@photostructure/sqlite";
 import { Client, defineEvents, fromEnvironment, Projection, sqliteStore } from "tidemark-client";

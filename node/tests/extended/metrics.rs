@@ -211,10 +211,10 @@ async fn the_documentation_lists_what_is_served() {
         }
     }
     assert!(served.len() > 40, "the page is complete");
-    let text = document("docs/operations/operations.md");
+    let text = document("docs/reference/metrics.md");
     let is_row = |line: &&str| line.starts_with("| `tidemark_") || line.starts_with("| `process_");
     let documented: Vec<_> = text.lines().filter(is_row).collect();
-    assert!(documented == served, "docs/operations/operations.md should list:\n{}", served.join("\n"));
+    assert!(documented == served, "docs/reference/metrics.md should list:\n{}", served.join("\n"));
 }
 
 fn document(name: &str) -> String {

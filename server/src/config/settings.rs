@@ -407,7 +407,7 @@ settings! {
         missing_stream: MissingStream as Name = MissingStream::Stop;
     }
 
-    /// Figures for Prometheus; `docs/operations/operations.md` lists them.
+    /// Figures for Prometheus; `docs/reference/metrics.md` lists them.
     metrics: MetricsConfig {
         /// The address that serves `/metrics`, `/livez` and `/readyz`. Port 0 takes any free one. Beyond loopback and without
         /// `insecure` it takes HTTPS only, and `/metrics` needs a token with the permission `OBSERVE`.

@@ -1,4 +1,4 @@
-//! Every metric with its name and its meaning, by subject. `docs/operations/operations.md` has the same table.
+//! Every metric with its name and its meaning, by subject. `docs/reference/metrics.md` has the same table.
 
 use std::{
     fmt,

@@ -1,4 +1,4 @@
-// Projector is the program that scripts/check/check-projections.py kills and measures: projector MODE TARGET.
+// Projector is the program that scripts/lib/projectors.py runs: projector MODE TARGET.
 // The target is a file of SQLite, or a postgresql:// URL.
 package main
 

@@ -20,7 +20,7 @@ import tidemark.client.Projection;
 import tidemark.client.Selection;
 import tidemark.client.testing.Fixture;
 
-/** The program that {@code scripts/check/check-projections.py} kills and measures. */
+/** The program that {@code scripts/lib/projectors.py} runs. */
 public final class Projector {
   private static final String ADD =
       """

@@ -1,0 +1,90 @@
+# `make site` builds the manual with this. The site loads nothing from other hosts.
+site_name: Tidemark
+site_dir: target/site
+use_directory_urls: false
+hooks: [scripts/release/site_hooks.py]
+
+theme:
+  name: mkdocs
+  # It would come from another host.
+  highlightjs: false
+
+markdown_extensions:
+  - pymdownx.highlight: { noclasses: true }
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+      # The anchors of GitHub.
+      slugify: !!python/object/apply:pymdownx.slugs.slugify { kwds: { case: lower } }
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+not_in_nav: |
+  /adr/0*
+  /repository/
+
+nav:
+  - Manual: README.md
+  - Start:
+      - getting-started.md
+      - guides/tutorial.md
+      - guides/tutorial-typescript.md
+      - glossary.md
+  - Concepts:
+      - concepts/why-tidemark.md
+      - concepts/modelling.md
+      - concepts/guarantees.md
+  - Guides:
+      - guides/conditional-appends.md
+      - guides/event-sourcing.md
+      - guides/subscriptions.md
+      - guides/consumer-groups.md
+      - guides/scheduled-events.md
+      - guides/nats.md
+      - guides/importing.md
+      - guides/orisun.md
+      - guides/embedding.md
+  - Operations:
+      - operations/deployment.md
+      - operations/kubernetes.md
+      - operations/operations.md
+      - operations/tracing.md
+      - operations/security.md
+      - operations/certificates.md
+      - operations/reverse-proxy.md
+      - operations/console.md
+      - operations/members.md
+      - operations/upgrades.md
+      - operations/upgrading-development-builds.md
+      - operations/backups.md
+      - operations/retention.md
+      - operations/erasure.md
+      - operations/data-directory.md
+      - operations/troubleshooting.md
+  - Reference:
+      - reference/queries.md
+      - reference/clients.md
+      - reference/http.md
+      - reference/wire-protocol.md
+      - reference/command-line.md
+      - reference/configuration.md
+      - reference/metrics.md
+      - benchmarks.md
+  - Internals:
+      - architecture.md
+      - internals/write-path.md
+      - internals/reads.md
+      - internals/time.md
+      - internals/leases.md
+      - internals/consumer-groups.md
+      - internals/replication.md
+      - internals/cpu-profile.md
+      - internals/on-disk-format.md
+      - internals/testing.md
+      - internals/nemeses.md
+      - internals/client-folders.md
+      - adr/README.md
