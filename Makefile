@@ -50,14 +50,14 @@ rocksdb-lib: ## Compiles RocksDB once for this machine (about 10 CPU-minutes)
 ##@ Test
 
 test: ## Runs the integration tests on SQLite, with three-node clusters; needs only Rust and a C compiler
-lint: ## Checks formatting, lints, documentation, single-engine builds and dependencies
+lint: ## Checks formatting, lints, documentation, generated code and dependencies
 test-rust: ## Runs all Rust tests on both engines
 test-faults: ## Runs short fault tests on real processes, and the demos; partitions need root
 test-clients: ## Tests the clients, their packages and the examples of the manual
 test lint test-rust test-faults test-clients:
 	@scripts/test.sh $@
 
-verify: test ## Runs all five tiers, as CI does
+verify: test demo ## Runs the demo and all five tiers, as CI does
 	@AFTER_TEST=yes scripts/test.sh test-rust lint test-faults test-clients
 
 clients: engine = $(or $(ENGINE),sqlite)

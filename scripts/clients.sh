@@ -14,6 +14,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+work=$(realpath -m "${CARGO_TARGET_DIR:-target}/clients")
 usable=() skipped=()
 for tasks in clients/*/tasks; do
     language=$(basename "$(dirname "$tasks")")
@@ -35,8 +36,7 @@ generate() { # language directory
 }
 
 check() { # language program
-    local fresh
-    fresh=$(realpath -m "${CARGO_TARGET_DIR:-target}/clients/generated")
+    local fresh=$work/generated/$1
     echo "--- $1"
     generate "$1" "$fresh"
     diff -ru -x __pycache__ "$("clients/$1/tasks" generated)" "$fresh" ||
@@ -52,9 +52,19 @@ skipped) lines "${skipped[@]}" ;;
 build)
     lines "${skipped[@]}" >&2
     if [ ${#skipped[@]} != 0 ] && [ "${CI:-}" = true ]; then exit 1; fi
-    for language in "${usable[@]}"; do "clients/$language/tasks" build; done
+    mkdir -p "$work"
+    exec 9>"$work/lock"
+    flock 9
+    for language in "${usable[@]}"; do "clients/$language/tasks" build 9>&-; done
     ;;
-check) for language in "${usable[@]}"; do check "$language" "$2"; done ;;
+check)
+    # Their tests wait half of the time, so each half of the languages gets a process.
+    half=$((${#usable[@]} / 2)) status=0
+    for language in "${usable[@]::half}"; do check "$language" "$2"; done >"$work/check.log" 2>&1 &
+    other=$!
+    trap 'wait "$other" || status=1; cat "$work/check.log"; [ $status = 0 ] || exit 1' EXIT
+    for language in "${usable[@]:half}"; do check "$language" "$2"; done
+    ;;
 package)
     mkdir -p "$2"
     for language in "${usable[@]}"; do "clients/$language/tasks" package "$(realpath "$2")"; done

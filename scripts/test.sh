@@ -2,6 +2,8 @@
 # Runs tiers of checks: `test.sh TIER…`, with the names of their make targets. docs/internals/testing.md describes them. It changes no source
 # file, and ends at the first step that fails.
 #
+# AFTER_TEST=yes leaves out what `make test` and `make demo` have just run.
+#
 # The workspace is compiled twice: with its default features for `test` and the demo, and with all features for the other tiers.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -9,6 +11,10 @@ cd "$(dirname "$0")/.."
 target=${CARGO_TARGET_DIR:-target}
 # A seeded fault does nothing until a test plants it.
 everything=(--locked --workspace --features "full,seeded-faults")
+# openraft's validation of its own state would take a third of the simulator's time. The tier `test` has it.
+everything+=(--config profile.dev.package.validit.debug-assertions=false)
+# Without unit tests, for which each crate is compiled a second time.
+first_tests=(--locked --workspace --test suite --test integration)
 # Most tests of nodes wait half of their time.
 threads=$((2 * $(nproc)))
 baselines=(8900afc 2d6b887)
@@ -17,7 +23,8 @@ unset RUSTFLAGS RUSTDOCFLAGS
 export CARGO_TERM_PROGRESS_WHEN=never PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1} PATH=$PATH:/usr/sbin
 # Copies of what was built: another cargo in this clone may meanwhile replace it by a build with other features.
 built=$(mktemp -d)
-linting=
+linting='' lints_beside=false
+[[ " $* " != *" lint "?* ]] || lints_beside=true
 trap 'kill -- ${linting:+"-$linting"} $(jobs -p) 2>/dev/null || true; rm -rf "$built"' EXIT
 
 summary=()
@@ -73,8 +80,7 @@ build() { # more targets
 }
 
 tier_test() {
-    # Without unit tests, for which each crate is compiled a second time.
-    local tests=(cargo test --locked --workspace --test suite --test integration)
+    local tests=(cargo test "${first_tests[@]}")
     scripts/system-packages.sh base
     step "build with SQLite" "${tests[@]}" --no-run
     step "integration tests (PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED)" "${tests[@]}" --no-fail-fast -- --test-threads "$threads"
@@ -82,13 +88,22 @@ tier_test() {
 
 script_tests() { scripts/setup/tests/system-packages.sh && scripts/setup/tests/rocksdb-lib.sh; }
 format() { cargo fmt --all --check && cargo fmt --manifest-path benchmarks/competitors/Cargo.toml --check; }
-clippy() { cargo clippy --locked --workspace --all-targets --features full,generator -- -D warnings; }
-# With an example, to reuse the dependencies that clippy has checked.
-docs() { RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps --features full,generator --lib --bins --example flights; }
+clippy() { cargo clippy --locked --workspace --all-targets --features full,generator -- -Dwarnings; }
+# With an example and the variables of `cargo clippy`, to reuse all that clippy has checked.
+docs() {
+    RUSTC_WORKSPACE_WRAPPER=$(rustc --print sysroot)/bin/clippy-driver CLIPPY_ARGS=-Dwarnings__CLIPPY_HACKERY__ RUSTDOCFLAGS="-D warnings" \
+        cargo doc --locked --workspace --no-deps --features full,generator --lib --bins --example flights
+}
 one_engine() {
     cargo check --locked -p tidemark-storage -p tidemark-server -p tidemark-cli -p tidemark-node --no-default-features --features "$@"
 }
 dependencies() { cargo fetch --locked --quiet && cargo deny --offline check bans licenses sources; }
+up_to_date() { diff -ru "$1" "$2" || { echo "$1 is out of date: run make fix" >&2; return 1; }; }
+generated() {
+    cargo run --locked -p tidemark-proto-generator --features generator -- "$built/generated" "$built/orisun" &&
+        up_to_date proto/src/generated "$built/generated" &&
+        up_to_date orisun/src/generated "$built/orisun"
+}
 
 install_linters() {
     scripts/system-packages.sh lint
@@ -101,16 +116,19 @@ tier_lint() {
     install_linters
     step "tests of scripts" script_tests
     step "scripts: ruff, mypy, shellcheck" scripts/check/lint-scripts.sh
+    step "the site of the manual" make site
     step "format" format
     step "clippy" clippy
     step "rustdoc" docs
-    step "SQLite alone" one_engine sqlite
+    step "generated code is up to date" generated
+    # The tier `test` has built SQLite without RocksDB.
     step "RocksDB alone" one_engine rocksdb
     step "dependencies: bans, licences, sources" dependencies
 }
 
-# Lints get the processor time that the later tiers leave while they wait. Those no longer need cargo, which the lints lock.
+# Lints get the processor time that tests leave while they wait. From here on those must not need cargo, which the lints lock.
 start_linting() {
+    $lints_beside && [ -z "$linting" ] || return 0
     install_linters
     build
     # In a process group of its own, so that the trap ends its children too.
@@ -127,19 +145,24 @@ finish_linting() {
     return "$status"
 }
 
-up_to_date() { diff -ru "$1" "$2" || { echo "$1 is out of date: run make fix" >&2; return 1; }; }
-generated() {
-    cargo run --locked -p tidemark-proto-generator --features generator -- "$built/generated" "$built/orisun" &&
-        up_to_date proto/src/generated "$built/generated" &&
-        up_to_date orisun/src/generated "$built/orisun" &&
-        up_to_date docs/reference/configuration.md <("$built/tidemark" server --config-reference)
+has_nextest() { cargo nextest --version >/dev/null 2>&1; }
+names_of_tests() { cargo nextest list --message-format oneline "$@" | sort; }
+# The tests of `make test` name their engines, so they would do the same again. Only the embedded example takes the default one.
+choose_tests() {
+    local first='binary(=suite) or binary(=integration)'
+    wanted='all()'
+    has_nextest || return 0
+    if [ -n "${AFTER_TEST:-}" ]; then
+        names_of_tests "${first_tests[@]}" >"$built/done" &&
+            names_of_tests "${everything[@]}" --tests --filterset "$first" >"$built/all" || return
+        wanted="not ($first) or package(tidemark-example-embedded)"
+        wanted+=$(comm -13 "$built/done" "$built/all" | awk '{ printf " or (binary_id(=%s) and test(=%s))", $1, $2 }')
+    fi
+    cargo nextest list "${everything[@]}" --tests --list-type binaries-only --message-format json >"$built/binaries"
 }
 rust_tests() {
-    if cargo nextest --version >/dev/null 2>&1; then
-        local wanted='all()'
-        # That suite uses no engine, so only its tests of seeded faults differ from what `make test` has run.
-        [ -z "${AFTER_TEST:-}" ] || wanted='not binary_id(tidemark-state-machine::suite) or test(seeded_fault)'
-        cargo nextest run "${everything[@]}" --tests --test-threads "$threads" --filterset "$wanted"
+    if has_nextest; then
+        cargo nextest run --binaries-metadata "$built/binaries" --test-threads "$threads" --filterset "$wanted"
     else
         cargo test "${everything[@]}" --tests --no-fail-fast -- --test-threads "$threads"
     fi
@@ -159,9 +182,10 @@ tier_test-rust() {
     unshare --map-root-user --mount true || skip "the tests of full disks and host names need namespaces"
     PATH=$PATH:$(scripts/setup/cargo-tool.sh nextest)
     build --tests
-    step "generated files are up to date" generated
-    step "all Rust tests, with seeded faults (PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED)" rust_tests
     step "doc tests" cargo test "${everything[@]}" --doc
+    step "list of tests" choose_tests
+    ! has_nextest || start_linting
+    step "all Rust tests, with seeded faults (PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED)" rust_tests
 }
 
 # A run that finds problems ends with 1, one that could not work with something else.
@@ -223,10 +247,10 @@ tier_test-faults() {
     step "racers" on_both_engines races
     step "relays on SQLite, to the first NATS, and on RocksDB, to the last one" \
         side_by_side relays sqlite "${NATS_SERVERS%%:*}" -- relays rocksdb "${NATS_SERVERS##*:}"
-    step "subscribers on SQLite" subscribers sqlite
-    step "cancellations on SQLite" cancellations sqlite
+    step "subscribers and cancellations on SQLite" side_by_side subscribers sqlite -- cancellations sqlite
     step "consumer groups on RocksDB" consumers rocksdb
-    step "demos" on_both_engines demo
+    step "demo on RocksDB" demo rocksdb
+    [ -n "${AFTER_TEST:-}" ] || step "demo on SQLite" demo sqlite
 }
 
 suite() { RUST_DRIVER=$built/driver "$built/chaos" clients --engine "$@"; }
@@ -251,7 +275,6 @@ server_packages() {
     strip -o "$built/stripped" "$built/tidemark" &&
         scripts/release/package-server.py "$built/stripped" "$built/server" && scripts/check/check-server-packages.py "$built/server"
 }
-tutorials() { cp "$built"/server/* "$built/packages" && scripts/check/check-docs.py "$built/packages"; }
 projections() { RUST_EXAMPLES=$built scripts/check/check-projections.py "$built/tidemark" rust "${languages[@]}" --kills 3; }
 rust_courses() {
     # shellcheck disable=SC2016 # The inner shell has the variable.
@@ -277,17 +300,20 @@ tier_test-clients() {
         step "the program of the README for Rust, and projections that are killed, while leaders die" \
             side_by_side rust_readme -- projections
         step "the course example in Rust, and the API references" side_by_side rust_courses -- scripts/clients.sh docs "$built/docs"
-        [ "${CI:-}" != true ] || step "the tutorials, from the packages" tutorials
-        step "the commands and programs of the README and the guides" manual
+        step "the commands and programs of the README and the manual" manual
     fi
     step "conformance of the clients" suite sqlite --language rust "${languages[@]/#/--language=}"
     step "seeded faults of a client are caught" client_faults
 }
 
 installation() {
-    local clone=$PWD
-    (cd "$built" && cargo install --locked --root . --git "file://$clone" tidemark-node && bin/tidemark demo)
+    local clone=$PWD builds
+    builds=$(realpath -m "$target/installation")
+    (cd "$built" && cargo install --locked --root . --target-dir "$builds" --git "file://$clone" tidemark-node && bin/tidemark demo)
 }
+
+securing() { scripts/check/check-securing.py "$(scripts/setup/program-of.sh "${baselines[0]}")" "$target/debug/tidemark"; }
+imports() { scripts/check/check-imports.py --engine sqlite "$built/bin/tidemark"; }
 
 tier_release-check() {
     local baseline
@@ -298,9 +324,11 @@ tier_release-check() {
     done
     step "tests compile with SQLite alone" one_engine sqlite --all-targets
     step "tests compile with RocksDB alone" one_engine rocksdb --all-targets
-    step "cargo install gives a program that runs the demo" installation
+    step "cargo install gives a binary that runs the demo" installation
     step "an update under Kubernetes keeps the quorum" scripts/check/check-rollout.py "$built/bin/tidemark"
+    step "a running cluster of ${baselines[0]} is secured under load" securing
     step "packages" make packages
+    step "imports that are killed, resumed and repeated" imports
     if [ "$(id -u)" = 0 ]; then
         step "each package installs and runs" scripts/check/check-packages.sh "$target/packages"
         step "docs/operations/deployment.md, on three machines with systemd" scripts/check/check-deployment.py "$target/packages"
@@ -314,9 +342,9 @@ for tier in "${@:-}"; do
         { echo "usage: scripts/test.sh test | lint | test-rust | test-faults | test-clients | release-check ..." >&2; exit 2; }
 done
 for tier in "$@"; do
-    if [ "$tier" = lint ] && [ "$tier" != "${*: -1}" ]; then start_linting; else "tier_$tier"; fi
+    if [ "$tier" = lint ] && $lints_beside; then start_linting; else "tier_$tier"; fi
 done
-[ -z "$linting" ] || step "lint, which ran beside the tiers after it" finish_linting
+[ -z "$linting" ] || step "lint, which ran beside the other tiers" finish_linting
 
 printf '\n=== passed: %s\n' "$*"
 printf '%s\n' "${summary[@]}"

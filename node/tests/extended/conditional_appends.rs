@@ -1,5 +1,6 @@
 //! Conditional saves and queries over gRPC, against scenarios with the right outcome of every step.
 
+use futures::{StreamExt, stream};
 use serde::Deserialize;
 use tidemark_client::Client;
 use tidemark_node::config::Engine;
@@ -12,6 +13,8 @@ use tonic::transport::Channel;
 use crate::support::{self, Cluster, boundary};
 
 const SCENARIOS: &str = include_str!("../../../state-machine/tests/vectors/consistency-scenarios.json");
+/// They share entries and read barriers, as the requests of real clients do.
+const AT_ONCE: usize = 10;
 const NOTHING: v1::Position = v1::Position { commit_position: -1, prepare_position: -1 };
 
 #[derive(Clone, Deserialize)]
@@ -271,7 +274,7 @@ async fn run_all(nodes: u64, engine: Engine, indexes: Indexes) {
     let admin: Client = cluster.client(0).await;
     let scenarios: Vec<Vec<Step>> = serde_json::from_str(SCENARIOS).expect("well formed");
     assert_eq!(scenarios.len(), 80);
-    for (number, steps) in scenarios.into_iter().enumerate() {
+    let play = async |(number, steps): (usize, Vec<Step>)| {
         let name = format!("scenario_{number}");
         support::create(&admin, boundary(&name)).await;
         if indexes == Indexes::OnEveryKey {
@@ -290,7 +293,8 @@ async fn run_all(nodes: u64, engine: Engine, indexes: Indexes) {
             run.step(step).await;
         }
         run.audit().await;
-    }
+    };
+    stream::iter(scenarios).enumerate().for_each_concurrent(AT_ONCE, &play).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
