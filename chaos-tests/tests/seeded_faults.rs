@@ -98,7 +98,7 @@ fn a_window_without_its_newest_event_misses_what_changed_last() {
 fn a_leader_that_applies_other_saves_than_it_logged_is_found() {
     let _planted = SeededFault::ProposalDiffers.plant();
     let failure = simulation::run(0).map(drop).expect_err("the forms of a batch are compared");
-    assert!(failure.to_string().contains("other saves than it logged"), "{failure}");
+    assert!(failure.to_string().contains("other appends than it logged"), "{failure}");
 }
 
 #[test]

@@ -51,7 +51,7 @@ pub use append::fuzzing;
 
 use std::{ffi::OsString, process::ExitCode};
 
-use clap::{CommandFactory, FromParser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use self::{
     access::Connection,

@@ -35,6 +35,7 @@ mod tests {
         let last = v1::Position { commit_position: 7, prepare_position: 9 };
         let back = ApiError::from(tonic::Status::from(ApiError::history_lost(last)));
         assert_eq!((back.reason(), back.retryable()), (v1::Reason::HistoryLost, Retry::Never));
+        assert!(!back.to_string().contains(&format!("({:?})", back.code())), "{back}");
         let detail = v1::error::Detail::HistoryLost(v1::HistoryLost { last_position: Some(last) });
         assert_eq!(v1::Error::from(back).detail, Some(detail));
     }

@@ -46,16 +46,16 @@ async fn a_visitor_logs_in_has_only_her_rights_and_ends_her_session() {
     anna.post("/console/login", &login("//other.example/")).await.says(200, "Overview");
     assert_eq!(anna.post("/console/login", &login(&next)).await.value("q"), "a=1");
 
-    assert_eq!(anna.get("/console/").await.says(200, "needs the right OBSERVE").rows(), ["shop"]);
+    assert_eq!(anna.get("/console/").await.says(200, "needs the permission OBSERVE").rows(), ["shop"]);
     anna.get("/console/b/tidemark_admin").await.says(200, "without the permission READ");
     anna.post("/console/b/shop/write", &[("type", "T")]).await.says(403, "without the permission APPEND");
-    anna.get("/console/access").await.says(200, "READ,MANAGE:shop").says(200, "need the right ADMIN");
+    anna.get("/console/access").await.says(200, "READ,MANAGE:shop").says(200, "need the permission ADMIN");
     anna.post("/console/access/users", &[("name", "eve"), ("roles", "admin")]).await.says(403, "ADMIN");
 
     let index = [("name", "by_order"), ("fields", "order")];
     anna.post("/console/b/shop/settings/create-index", &index)
         .await
-        .says(200, "you need the right READ for tidemark_admin");
+        .says(200, "you need the permission READ for tidemark_admin");
     let history = async || {
         admin.get("/console/b/shop/settings").await.between("Who changed this boundary", "Delete").to_owned()
     };

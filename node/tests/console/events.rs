@@ -113,7 +113,7 @@ async fn an_event_shows_what_led_to_it_and_what_it_led_to() {
     let siblings = page.between("Written with", "The same");
     assert!(siblings.starts_with("Paid") && !siblings.contains("Unrelated"), "{siblings}");
     assert_eq!(
-        shop.visitor.get(page.link("All events of this save").unwrap()).await.rows(),
+        shop.visitor.get(page.link("All events of this append").unwrap()).await.rows(),
         ["Invoiced", "Paid"]
     );
     assert_eq!(

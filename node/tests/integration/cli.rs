@@ -185,7 +185,7 @@ async fn a_conditional_append_is_one_save_or_nothing() {
     let large = format!(r#"{{"event_type":"Sold","data":{{"text":"{}"}}}}"#, "x".repeat(700_000));
     let (code, message) = shell.fails(&conditional, &format!("{large}\n").repeat(9)).await;
     assert_eq!(code, Some(2), "{message}");
-    assert!(message.contains("one save"), "{message}");
+    assert!(message.contains("one append"), "{message}");
     assert_eq!(shell.ok(&["read", "--boundary", "shop"], "").await, "", "nothing was sent");
     shell.ok(&conditional, STOCK).await;
     let printed = shell.ok(&["read", "--boundary", "shop"], "").await;

@@ -432,7 +432,7 @@ mod tests {
             (br#"{"event_type":"T","metdata":{}}"#, "unknown field `metdata`"),
             (br#"{"event_type":"T","data":[1]}"#, "data is not a JSON object"),
             (br#"{"event_type":"T","metadata":"x"}"#, "metadata is not a JSON object"),
-            (br#"{"event_type":"T","attributes":{"a":1.5}}"#, "an attribute is a text or an integer"),
+            (br#"{"event_type":"T","attributes":{"a":1.5}}"#, "an attribute is a string or an integer"),
             (br#"{"event_type":"T","data_base64":"?"}"#, "not base64"),
             (br#"{"event_type":"T","data":"ho","data_base64":"aGk="}"#, "differ"),
             (br#"{"event_type":"T","data":{"a":1e999},"data_base64":"aGk="}"#, "differ"),

@@ -26,7 +26,7 @@ async fn a_table_of_another_store_is_searchable_by_its_times() {
     let read = shell.run(&["read", "shop", "--query", "at>=2026-03-01T10:00"], "").await;
     let event: Value = serde_json::from_slice(&read.stdout).unwrap();
     assert_eq!((&event["event_id"], &event["metadata"]), (&json!("b"), &json!({"seq": 2, "by": "x"})));
-    assert!(text(&read.stderr).contains("compared as text"));
+    assert!(text(&read.stderr).contains("compared as strings"));
     let missing = shell.fails(&["append", "shop", "--csv", "--type-column=kind"], table).await.1;
     assert!(missing.contains("--type-column names \"kind\""), "{missing}");
 }

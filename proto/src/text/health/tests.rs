@@ -139,7 +139,9 @@ fn the_summary_says_what_follows_for_writes() {
     assert_eq!(last(1, |node| node.reachable = false), "writes go on, but no further node may fail");
     assert_eq!(last(2, |node| node.reachable = false), "no writes");
     assert_eq!(last(1, |node| node.free_bytes = Some(10)), "writes go on, but no further node may fail");
-    assert!(last(2, |node| node.free_bytes = Some(10)).starts_with("saves are refused until you free space"));
+    assert!(
+        last(2, |node| node.free_bytes = Some(10)).starts_with("appends are refused until you free space")
+    );
     let election = said(|cluster| cluster.leader_id = 0);
     assert_eq!(election, ["Outage: no leader: an election is under way in term 7", "no writes"]);
 }

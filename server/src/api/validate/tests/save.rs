@@ -261,7 +261,11 @@ fn many_attributes_and_many_root_keys_are_checked_in_linear_time() {
 #[test]
 fn attributes_have_values() {
     let none = v1::Attribute { key: "row".to_owned(), value: None };
-    assert_invalid(third(with_attributes(vec![none])), "events[2].attributes[0].value", "text or an integer");
+    assert_invalid(
+        third(with_attributes(vec![none])),
+        "events[2].attributes[0].value",
+        "string or an integer",
+    );
     let attempt = |value: &str| third(with_attributes(vec![integer("n", i64::MIN), text("row", value)]));
     let field = "events[2].attributes[1].text";
     assert_eq!(attempt(""), Ok(()));
@@ -428,7 +432,7 @@ fn an_event_may_depend_on_facts_of_later_and_not_of_now() {
     assert_invalid(
         third(conditional(vec![nothing("a"), nothing("a")])),
         "events[2].fire_if",
-        "holds equivalent observations",
+        "holds equivalent conditions",
     );
     let no_position = v1::Observation { position: None, ..nothing("b") };
     assert_invalid(
