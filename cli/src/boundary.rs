@@ -22,6 +22,7 @@ use crate::{
     explain::HINT_TIMEOUT,
     output::{Form, Output, Table, counted, duration_ms, grouped, note, waiting},
     retention::{self, ChangeArgs, RetentionArgs},
+    transfer::PartsError,
 };
 
 const POLL: Duration = Duration::from_millis(50);
@@ -337,16 +338,21 @@ pub fn as_json(boundary: &Boundary) -> serde_json::Value {
 
 /// Names the boundary that an unknown one may be a misspelling of, among those that the caller may see.
 pub async fn with_nearest_name(error: CliError, invocation: &Invocation) -> CliError {
-    let Some(ApiError::BoundaryUnknown { boundary }) = error.of_api() else { return error };
+    let boundary = match (&error, error.of_api()) {
+        (_, Some(ApiError::BoundaryUnknown { boundary })) => boundary,
+        // `restore` has the same error about its file.
+        (CliError::Export { boundary, source: PartsError::NoBoundary(_) }, _)
+            if invocation.path == "export" =>
+        {
+            boundary
+        }
+        _ => return error,
+    };
     let nearest = async {
         let all = invocation.connection()?.client().await.ok()?.list_boundaries().await.ok()?;
-        let names: Vec<_> = all
-            .into_iter()
-            .filter_map(|known| Some(known.definition?.name))
-            .filter(|name| name != boundary)
-            .collect();
+        let names: Vec<_> = all.into_iter().filter_map(|known| Some(known.definition?.name)).collect();
         let in_other_case = names.iter().find(|name| name.eq_ignore_ascii_case(boundary)).cloned();
-        in_other_case.or_else(|| most_similar(boundary, names.into_iter()))
+        in_other_case.or_else(|| most_similar(boundary, names.into_iter())).filter(|name| name != boundary)
     };
     let Ok(Some(nearest)) = tokio::time::timeout(HINT_TIMEOUT, nearest).await else { return error };
     CliError::Refused(format!(

@@ -10,7 +10,7 @@ use crate::{
 /// The innermost subcommand of a command line.
 pub struct Invocation {
     /// Such as `cluster force-new`.
-    path: String,
+    pub path: String,
     /// The flags on the command line, also those of outer commands. Variables and defaults do not count.
     typed: Vec<Flag>,
     matches: ArgMatches,

@@ -125,7 +125,7 @@ async fn an_event_shows_what_led_to_it_and_what_it_led_to() {
         .get(&event(&shipped))
         .await
         .says(200, "order=1 → Invoiced")
-        .says(200, "No save had this event");
+        .says(200, "No append had this event");
     shop.visitor.get(&event("1/1")).await.says(404, "There is no event at 1/1");
     shop.visitor.get("/console/b/gone").await.says(404, "list of boundaries");
 }

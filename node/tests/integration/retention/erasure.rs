@@ -76,7 +76,7 @@ async fn names_in_use_are_guarded_and_the_report_says_what_stays() {
     operator.ok("group create orders mailer --query 'note exists' --all").await;
     for (arguments, why) in [
         ("orders customer=c-7 --fields home", "--release home.town"),
-        ("orders customer=c-7 --fields tag", "the condition of a save uses tag"),
+        ("orders customer=c-7 --fields tag", "the condition of an append uses tag"),
         ("orders customer=c-7 --all-except customer,home,tag", "the group mailer uses note"),
         ("orders customer=c-7 --fields @data --release home,tag", "--release note"),
         ("orders customer=c-7 --fields @type", "always stay"),
