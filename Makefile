@@ -109,8 +109,8 @@ release: ## Builds the binary with all features and link-time optimisation: targ
 	install -D -t $(target_dir)/release $(target_dir)/dist/tidemark
 
 packages: program = $(target_dir)/dist/tidemark$(if $(filter no,$(PGO)),,-pgo)
-packages: ## Writes the archive, .deb, image, wheels, npm packages and crates into target/packages (PGO=no is quicker)
-	$(if $(filter no,$(PGO)),$(MAKE) release,scripts/with-rocksdb.sh scripts/release/build-pgo.py $(program))
+packages: $(if $(filter no,$(PGO)),release) ## Writes the archive, .deb, image, wheels, npm packages and crates into target/packages (PGO=no is quicker)
+	$(if $(filter no,$(PGO)),,scripts/with-rocksdb.sh scripts/release/build-pgo.py $(program))
 	scripts/release/packages.sh $(program) $(target_dir)/packages
 
 release-check: ## Checks source compatibility, a rolling upgrade and all packages; needs root (PGO=no is quicker)
