@@ -108,7 +108,7 @@ release: ## Builds the binary with all features and link-time optimisation: targ
 	scripts/with-rocksdb.sh cargo build --locked --profile dist -p tidemark-node --features full
 	install -D -t $(target_dir)/release $(target_dir)/dist/tidemark
 
-packages: program = $(target_dir)/dist/tidemark$(if $(filter no,$(PGO)),,-pgo)
+packages: program = $(target_dir)/release/tidemark$(if $(filter no,$(PGO)),,-pgo)
 packages: $(if $(filter no,$(PGO)),release) ## Writes the archive, .deb, image, wheels, npm packages and crates into target/packages (PGO=no is quicker)
 	$(if $(filter no,$(PGO)),,scripts/with-rocksdb.sh scripts/release/build-pgo.py $(program))
 	scripts/release/packages.sh $(program) $(target_dir)/packages

@@ -52,6 +52,8 @@ def main() -> None:
             [archive] = packages.glob("tidemark-server-*.tgz")
             npm = ["npm", "install", "--silent", "--offline", f"--prefix={scratch}", f"--cache={scratch}/cache"]
             first_event(archive, Path(scratch), npm, "node_modules/.bin/tidemark-server", options.demo)
+            # As the client's test fixture finds it.
+            subprocess.run(["node", "-e", "require.resolve('tidemark-server/bin/tidemark')"], cwd=scratch, check=True)
 
 
 if __name__ == "__main__":

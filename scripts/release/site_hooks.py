@@ -49,4 +49,6 @@ def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
         path = os.path.relpath(place_of(target_of(source, found[1])), Path(place).parent)
         return found[0].removesuffix(found[1]) + path + "".join(found[1].partition("#")[1:])
 
+    # In a table, GitHub needs a backslash before a bar in code, and Python-Markdown would show it.
+    markdown = re.sub(r"^\|.*", lambda row: row[0].replace("\\|", "|"), markdown, flags=re.MULTILINE)
     return LINK.sub(moved, markdown)
