@@ -198,7 +198,7 @@ fn a_subscription_whose_lease_is_over_is_served_beside_the_next_one() {
 
 #[test]
 fn an_event_that_is_shown_before_its_time_is_found() {
-    caught(0, &["shows-ahead"], &["scheduled_happen_once"]);
+    caught(1, &["shows-ahead"], &["scheduled_happen_once"]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Pauses, resumes and measures a running server through signals and `/proc`.
 
-use std::{fs, io, path::PathBuf, time::Duration};
+use std::{fs, io, path::PathBuf, process::ExitStatus, time::Duration};
 
 use rustix::{io::Errno, process};
 
@@ -27,6 +27,10 @@ pub enum LookError {
         #[source]
         source: io::Error,
     },
+    /// Never returned; it stays for programs that name it.
+    #[doc(hidden)]
+    #[error("send SIG{signal} to process {pid}: kill ended with {status}")]
+    NotSent { signal: &'static str, pid: u32, status: ExitStatus },
     /// A file of `/proc` could not be read.
     #[error("read {}: {source}", path.display())]
     Read {
