@@ -18,7 +18,7 @@ def repository():
 @pytest.fixture(scope="session")
 def address():
     if "TEST_ADDRESS" not in os.environ:
-        pytest.fail("this test needs nodes: run it by scripts/check/with-test-nodes.py PROGRAM clients/python/tasks check")
+        pytest.fail("this needs nodes: run scripts/check/with-test-nodes.py PROGRAM clients/python/tasks check")
     return os.environ["TEST_ADDRESS"]
 
 

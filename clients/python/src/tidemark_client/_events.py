@@ -218,7 +218,9 @@ def _payload(payload: Payload | Record) -> bytes:
         return _payload(dict(payload))
     if is_record(type(payload)):
         return to_json(payload)
-    raise TypeError(f"data and metadata must be a mapping, a dataclass, a string or bytes, not {type(payload).__name__}")
+    raise TypeError(
+        f"data and metadata must be a mapping, a dataclass, a string or bytes, not {type(payload).__name__}"
+    )
 
 
 def _listed(values: object) -> Iterable[object]:
