@@ -209,7 +209,7 @@ def test_several_clients_work_at_once_and_a_program_ends_without_closing_them(ad
 
 
 FORKING = """if True:
-    import asyncio, os, signal, sys, threading
+    import asyncio, gc, os, signal, sys, threading
     from tidemark_client import *
     options, boundary, paid = Options.from_environment(), sys.argv[1], NewEvent("Paid", {})
 
@@ -248,6 +248,8 @@ def test_a_child_can_connect_after_close_whatever_is_still_referenced(address, b
                 except (ApiError, TimeoutError) as error:
                     kept.append(error)
         kept.extend([client, board])
+        # As the client does before a fork: a call that `close` happens to cancel refers to itself.
+        gc.collect()
         print(len(threading.enumerate()))
 
     asyncio.run(main())
