@@ -36,7 +36,7 @@ generate() { # language directory
 }
 
 check() { # language program
-    local fresh=$work/generated/$1
+    local fresh=$work/generated
     echo "--- $1"
     generate "$1" "$fresh"
     diff -ru -x __pycache__ "$("clients/$1/tasks" generated)" "$fresh" ||
@@ -57,14 +57,7 @@ build)
     flock 9
     for language in "${usable[@]}"; do "clients/$language/tasks" build 9>&-; done
     ;;
-check)
-    # Their tests wait half of the time, so each half of the languages gets a process.
-    half=$((${#usable[@]} / 2)) status=0
-    for language in "${usable[@]::half}"; do check "$language" "$2"; done >"$work/check.log" 2>&1 &
-    other=$!
-    trap 'wait "$other" || status=1; cat "$work/check.log"; [ $status = 0 ] || exit 1' EXIT
-    for language in "${usable[@]:half}"; do check "$language" "$2"; done
-    ;;
+check) for language in "${usable[@]}"; do check "$language" "$2"; done ;;
 package)
     mkdir -p "$2"
     for language in "${usable[@]}"; do "clients/$language/tasks" package "$(realpath "$2")"; done
