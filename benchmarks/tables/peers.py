@@ -67,9 +67,10 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
         if options.write:
             sys.exit(note)
         print(note + "\n")
-    rows = [row for row in ROWS if row not in missing and row.engine != settings.engine]
+    works = set(PARTS.get(options.only, [*WORKS]))
+    rows = [row for row in ROWS if row not in missing and row.engine != settings.engine and works & set(row.works)]
     loads = dict.fromkeys([("conditional", 1), *((work, clients) for work in WORKS for clients in options.clients)])
-    columns = [column for column in loads if column[0] in PARTS.get(options.only, [*WORKS])]
+    columns = [column for column in loads if column[0] in works]
     cells = {
         (row.name(), row.nodes, column): partial(run, settings, row, generator, settings.load(*column, options.batch))
         for column in columns
