@@ -31,7 +31,7 @@ class Settings:
         return [
             f"--work={work}",
             f"--clients={clients}",
-            f"--batch={batch}",
+            *([f"--batch={batch}"] if batch > 1 else []),
             f"--seconds={self.seconds}",
             "--warm-up=1",
         ]
