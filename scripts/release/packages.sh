@@ -33,7 +33,7 @@ gather() {
     for unit in tidemark{,-backup}.service; do cat deploy/systemd/{"$unit",sandbox.conf} >"$files/systemd/$unit"; done
     cp deploy/systemd/*.timer "$files/systemd"
     scripts/release/copy-manual.py "$work/manual"
-    cp -r deploy/{tidemark.toml,backup.env,kubernetes} LICENSE* "$work"/manual/* "$files"
+    cp -r deploy/{tidemark.toml,backup.env,kubernetes} LICENSE-* "$work"/manual/* "$files"
     scripts/release/third-party-licences.py >"$files/LICENSE-THIRD-PARTY"
     chmod -R u=rwX,go=rX "$files"
 }
