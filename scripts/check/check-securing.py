@@ -113,7 +113,7 @@ class Securing(Nodes):
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("old", type=Path, help="an older build that has `tidemark put`")
+    parser.add_argument("old", type=Path, help="an older build with the same default engine")
     parser.add_argument("new", type=Path)
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:
