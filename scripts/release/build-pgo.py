@@ -17,11 +17,11 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 sys.path.append(str(Path(__file__).resolve().parents[2] / "benchmarks"))
 
+from client_folders import ROOT
 from local_nodes import stop
 from tables.cluster import Cluster
 from tables.figures import Settings
 
-ROOT = Path(__file__).resolve().parents[2]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 CLUSTERS = [("rocksdb", 1), ("rocksdb", 3), ("sqlite", 1)]
 LOADS = [("conditional", 1, 1), ("save", 16, 64), *((work, 64, 1) for work in ("contended", "decide", "read"))]

@@ -15,11 +15,11 @@ from urllib.parse import urlencode
 sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 sys.path.append(str(Path(__file__).resolve().parents[2] / "benchmarks"))
 
+from client_folders import ROOT
 from local_nodes import Program
 from tables.cluster import Cluster
 from tables.figures import Settings
 
-ROOT = Path(__file__).resolve().parents[2]
 AIRCRAFT = "tailnum=N14228"
 
 # As Blink numbers them.
