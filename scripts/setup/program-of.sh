@@ -32,7 +32,8 @@ if [ ! -x "$program" ]; then
     source="$programs/$commit/source"
     rm -rf "$source"
     mkdir -p "$source"
-    git -C "$here" archive "$commit" | tar -x -C "$source"
+    # With the times of the commit, cargo would take the crates of the commit that was built before.
+    git -C "$here" archive "$commit" | tar -x --touch -C "$source"
     library=$("$here/scripts/setup/rocksdb-lib.sh")
     features=rocksdb
     ! grep -q '^full = ' "$source/node/Cargo.toml" || features=full
