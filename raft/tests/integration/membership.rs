@@ -174,6 +174,19 @@ impl Group {
         until("a leader", || self.leader()).await
     }
 
+    /// The leader, once all members have heard it and have applied the entries of the start.
+    async fn until_settled(&self) -> u64 {
+        until("members that have applied the whole log", || {
+            let leader = self.leader()?;
+            let status = self.raft(leader).status();
+            let has_applied =
+                |running: &Running| running.raft.progress().borrow().index() == status.last_log_index;
+            let knows_stores = status.members.iter().all(|member| member.store_id.is_some());
+            (knows_stores && self.running.values().all(has_applied)).then_some(leader)
+        })
+        .await
+    }
+
     fn voters(&self, node_id: u64) -> Vec<u64> {
         let members = self.raft(node_id).status().members;
         members.iter().filter(|member| member.voter).map(|member| member.node_id).collect()
@@ -325,7 +338,7 @@ async fn leadership_does_not_go_to_a_member_that_has_much_to_apply() {
 /// Stalls `count` databases, the leader's first, while they apply an entry. Tells whether the remaining member stops hearing
 /// this leader within `time`.
 async fn stall_loses_leader(group: &Group, count: usize, time: Duration) -> bool {
-    let leader = group.until_leader().await;
+    let leader = group.until_settled().await;
     let term = group.raft(leader).status().term;
     let (stalled, healthy) = (&[leader, leader % 3 + 1][..count], group.raft((leader + 1) % 3 + 1));
     stalled.iter().for_each(|id| group.engines[id].has(Trouble::Hangs));
