@@ -42,7 +42,7 @@ write_programs() {
 package = { name = "public-paths", edition.workspace = true }
 features = { default = ["sqlite"], sqlite = ["tidemark-node/sqlite", "tidemark-node/console"], rocksdb = [] }
 [dependencies]
-$(printf 'tidemark-%s.workspace = true\n' "${crates[@]}" raft state-machine storage)
+$(for crate in "${crates[@]}" raft state-machine storage; do echo "tidemark-$crate = { path = \"$1/$crate\", default-features = false }"; done)
 TOML
     # As plain dependencies they give `cargo doc` and `cargo check` the same features, so nothing is compiled twice.
     sed -i "s/^\[dev-dependencies\]/[target.'cfg(all())'.dependencies]/" "$programs"/*/Cargo.toml
