@@ -3,6 +3,7 @@
 //! Its own WAL is always off, because the Raft log is the WAL. So what survives a crash is what was flushed into SST files:
 //! a prefix of the commits, each batch whole or not at all. For that, both column families are flushed as one.
 
+mod caches;
 mod database;
 mod families;
 mod levels;
@@ -39,7 +40,7 @@ pub const NAME: &str = "rocksdb";
 /// RocksDB writes this file last when it creates a database.
 const MARKER: &str = "CURRENT";
 
-/// Opens RocksDB databases, which share one block cache.
+/// Opens RocksDB databases, which share their caches.
 pub struct RocksDbEngine {
     tuning: Tuning,
     memory: Option<Memory>,

@@ -284,8 +284,8 @@ settings! {
 
     /// The database that holds the applied state.
     storage: StorageConfig {
-        /// Memory for blocks read from the database. 0: with RocksDB an eighth of the memory that this process may use,
-        /// otherwise 16 MiB.
+        /// Memory for what is read from the database. RocksDB uses half for events, and half for blocks, which include the
+        /// indexes and filters of its files. 0: with RocksDB an eighth of the memory that this process may use, otherwise 16 MiB.
         block_cache_bytes: u64 as SizeOrZero = 0, shown "0: by engine and memory";
         /// Memory for events not yet written to the database's files, and as much for other rows; bounds what is replayed after a crash.
         memtable_bytes: u64 as Size = 64 << 20;

@@ -66,6 +66,7 @@ struct Stored {
     backlogs: Backlogs,
     deliveries: Deliveries,
     bytes: u64,
+    statistics: Vec<(String, u64)>,
     /// Since when an event waits for its decision.
     undecided_since_ms: Option<u64>,
 }
@@ -97,6 +98,7 @@ impl Collector for Readings {
         self.access(&mut page)?;
         self.entries(&mut page)?;
         self.disk(&mut page, &stored)?;
+        memory(&mut page, &stored.statistics)?;
         self.consensus(&mut page)?;
         self.clocks(&mut page)?;
         self.leases(&mut page, &stored)?;
@@ -125,6 +127,7 @@ impl Readings {
             backlogs: Backlogs::read(&self.sources, &*snapshot, &deliveries, &self.clock)?,
             deliveries,
             bytes: db.disk_bytes()?,
+            statistics: db.statistics(),
             undecided_since_ms: due::longest_due_ms(&*snapshot)?,
         })
     }
@@ -418,6 +421,15 @@ impl Readings {
             &self.sources.api.write_path().sequencer_stats().tick_lateness_seconds,
         )
     }
+}
+
+fn memory(page: &mut Page<'_>, statistics: &[(String, u64)]) -> fmt::Result {
+    let parts = ["memtable", "row_cache", "block_cache", "index_and_filter", "pinned_block"].map(|part| {
+        let found = statistics.iter().find(|(name, _)| name.strip_suffix("_bytes") == Some(part));
+        (part, found.map_or(0, |(_, bytes)| *bytes))
+    });
+    let help = "Memory of RocksDB; index_and_filter and pinned_block are parts of block_cache";
+    page.gauges("tidemark_database_memory_bytes", help, "part", parts)
 }
 
 fn subscriptions(page: &mut Page<'_>, deliveries: &Deliveries) -> fmt::Result {

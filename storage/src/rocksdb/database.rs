@@ -30,7 +30,7 @@ use super::{
     maintenance,
     manifest::TornManifest,
     migration,
-    pace::{AMPLE_BYTES, Pace},
+    pace::{AMPLE_BYTES, Pace, background_jobs, room_of_each},
     reclaim::Removals,
     snapshot::RocksDbSnapshot,
 };
@@ -207,7 +207,8 @@ impl RocksDb {
             return Ok(Self { worker: None, shared: Arc::new(shared) });
         }
         // Compactions begin while RocksDB opens, before the worker has seen whether they fit. Moving events needs them.
-        let is_scarce = space::free_bytes(dir).is_ok_and(|free| free < AMPLE_BYTES)
+        let is_scarce = space::free_bytes(dir)
+            .is_ok_and(|free| room_of_each(free, background_jobs()) < AMPLE_BYTES)
             && !migration::has_begun(dir)
             && !families::are_missing(dir);
         let (pace, opening) =
@@ -390,7 +391,6 @@ impl Db for RocksDb {
             ("compaction_pending_bytes", "rocksdb.estimate-pending-compaction-bytes"),
         ];
         let of_database = [
-            ("block_cache_bytes", "rocksdb.block-cache-usage"),
             ("compactions_running", "rocksdb.num-running-compactions"),
             ("flushes_running", "rocksdb.num-running-flushes"),
             ("snapshots", "rocksdb.num-snapshots"),
@@ -400,6 +400,12 @@ impl Db for RocksDb {
         let values = of_database.into_iter();
         let values =
             values.filter_map(|(name, property)| Some((name.to_owned(), self.shared.property(property)?)));
-        sums.into_iter().chain(values).collect()
+        let caches = self
+            .shared
+            .tuning
+            .caches
+            .statistics(&self.shared.db)
+            .map(|(name, bytes)| (name.to_owned(), bytes));
+        sums.into_iter().chain(values).chain(caches).collect()
     }
 }

@@ -9,10 +9,11 @@ use std::path::Path;
 
 use bytes::Bytes;
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType, Error, Options,
+    BlockBasedOptions, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType, Error, Options,
     SliceTransform,
 };
 
+use super::{caches::Caches, pace};
 use crate::{
     contract::{Direction, KeyRange},
     engines::EngineOptions,
@@ -126,7 +127,7 @@ const MEMTABLE_FILTER_RATIO: f64 = 0.01;
 /// The price is that reads search more files.
 pub(super) const FLUSHED_FILES: i32 = 8;
 
-/// Numbers of flushed files of events at which writes slow down, and stop. These files wait for the only compaction
+/// Numbers of flushed files of events at which writes slow down, and stop. On a small machine these files wait for the only compaction
 /// thread while it merges the other family, and are then moved without being read. RocksDB's 20 and 36 are meant for
 /// files that overlap.
 const WAITING_EVENT_FILES_SLOW: i32 = 64;
@@ -154,15 +155,17 @@ pub(super) struct Tuning {
     database: Options,
     events: Options,
     others: Options,
+    pub(super) caches: Caches,
 }
 
 impl Tuning {
     pub(super) fn new(chosen: &EngineOptions) -> Self {
-        let cache = Cache::new_lru_cache(chosen.block_cache_bytes);
+        let caches = Caches::new(chosen.block_cache_bytes);
         Self {
-            database: database_options(),
-            events: events_options(chosen, &cache),
-            others: others_options(chosen, &cache),
+            database: database_options(&caches),
+            events: events_options(chosen, &caches),
+            others: others_options(chosen, &caches),
+            caches,
         }
     }
 
@@ -172,7 +175,12 @@ impl Tuning {
         table.disable_cache();
         let mut options = Options::default();
         options.set_block_based_table_factory(&table);
-        Self { database: Options::default(), events: options.clone(), others: options }
+        Self {
+            database: Options::default(),
+            events: options.clone(),
+            others: options,
+            caches: Caches::new(0),
+        }
     }
 
     /// For a database that does not exist yet.
@@ -238,12 +246,12 @@ impl Tuning {
     }
 }
 
-fn database_options() -> Options {
+fn database_options(caches: &Caches) -> Options {
     let mut options = Options::default();
     // There is no write-ahead log, so families that are flushed one by one would be of different times after a crash.
     options.set_atomic_flush(true);
-    // Writers are throttled by flushes and compactions on two threads; more would starve a small machine.
-    options.set_max_background_jobs(2);
+    options.set_max_background_jobs(pace::background_jobs().into());
+    options.set_row_cache(&caches.rows);
     // Files go through the page cache: direct writes cost 7 to 10 % of the saves per second.
     options.set_bytes_per_sync(BYTES_PER_SYNC);
     options.set_max_log_file_size(TEXT_LOG_BYTES_MAX);
@@ -262,11 +270,10 @@ fn tune_family(options: &mut Options, chosen: &EngineOptions, table: &BlockBased
 }
 
 /// Reads ask only for events that exist, so events need no Bloom filters.
-fn events_options(chosen: &EngineOptions, cache: &Cache) -> Options {
+fn events_options(chosen: &EngineOptions, caches: &Caches) -> Options {
     // Blocks keep the default of 4 KiB, because a read of one event decompresses its whole block. Blocks of
     // 16 KiB, or a faster and weaker compression, save only 2 % of the processor time of a save of 64 events.
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
+    let table = caches.table_options(Family::Events);
     let options = Options::default().get_options_from_string(format!("{PARTITIONS};{NEVER_WRITTEN_AGAIN}"));
     let mut options = options.expect("this release of RocksDB can do that");
     tune_family(&mut options, chosen, &table);
@@ -276,9 +283,8 @@ fn events_options(chosen: &EngineOptions, cache: &Cache) -> Options {
     options
 }
 
-fn others_options(chosen: &EngineOptions, cache: &Cache) -> Options {
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
+fn others_options(chosen: &EngineOptions, caches: &Caches) -> Options {
+    let mut table = caches.table_options(Family::Others);
     // Many saves look for an idempotency key, which is hardly ever there: filters answer without a search, in the files and in
     // the memtable.
     table.set_bloom_filter(FILTER_BITS_PER_KEY, false);

@@ -8,7 +8,7 @@ use std::{
 use super::{
     database::{MEMTABLE_BYTES, Shared},
     families::Family,
-    pace::{Pace, RESERVE_BYTES},
+    pace::{Pace, RESERVE_BYTES, background_jobs, room_of_each},
     reclaim,
 };
 use crate::{error::Result, space, worker::Worker};
@@ -26,7 +26,7 @@ pub(super) fn start(shared: &Arc<Shared>, pace: Pace) -> Result<Worker> {
     let step = move || {
         own.check_background()?;
         for (family, pace) in Family::ALL.into_iter().zip(&mut paces) {
-            *pace = pace.adjust(&own, family, room(&own))?;
+            *pace = pace.adjust(&own, family, room_of_each(room(&own), background_jobs()))?;
         }
         let began = Instant::now();
         if began >= rests_until {

@@ -3,7 +3,7 @@
 //! RocksDB looks at free space only after it has run out. So compactions are made small while space gets scarce, and pause
 //! while the next one might not fit. A pause slows reads down, and holds up no write.
 
-use std::sync::atomic::Ordering;
+use std::sync::{LazyLock, atomic::Ordering};
 
 use super::{
     database::Shared,
@@ -20,6 +20,23 @@ const SCARCE_BYTES: u64 = 1 << 30;
 
 /// Room for any compaction: RocksDB aims at 1.6 GiB at most.
 pub(super) const AMPLE_BYTES: u64 = 8 << 30;
+
+/// Threads for flushes and compactions.
+pub(super) fn background_jobs() -> u8 {
+    static JOBS: LazyLock<u8> =
+        LazyLock::new(|| jobs_for(std::thread::available_parallelism().map_or(1, usize::from)));
+    *JOBS
+}
+
+/// Half of the cores, and one of each kind at least.
+fn jobs_for(cores: usize) -> u8 {
+    (cores / 2).clamp(2, 8) as u8
+}
+
+/// The part of `room` that each compaction can count on. RocksDB gives a quarter of the jobs, and at least one, to flushes.
+pub(super) fn room_of_each(room: u64, jobs: u8) -> u64 {
+    room / u64::from(jobs - (jobs / 4).max(1))
+}
 
 /// How a family is compacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,5 +86,16 @@ impl Pace {
             Err(Error::NoSpace { .. }) => Ok(()),
             set => set,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn jobs_grow_with_the_cores_and_share_the_room() {
+        let jobs = [1, 4, 8, 64].map(jobs_for);
+        assert_eq!((jobs, jobs.map(|jobs| room_of_each(60, jobs))), ([2, 2, 4, 8], [60, 60, 20, 10]));
     }
 }

@@ -1,6 +1,6 @@
 //! Snapshots that keep their database open, and scans over them.
 
-use std::{ops::ControlFlow, sync::Arc};
+use std::{cell::Cell, ops::ControlFlow, sync::Arc};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -19,11 +19,29 @@ use super::{
     fault,
 };
 
+/// One in so many lookups of events fills the block cache. The others leave it alone, because the row cache keeps the event. But
+/// RocksDB would then never keep the partitions of a file's index either.
+const FILLING_LOOKUP: u32 = 7;
+
+/// An ascending scan of more events is a replay, whose blocks would displace those that are read again.
+const REPLAY_ROWS: usize = 64;
+
+thread_local! {
+    static EVENT_LOOKUPS: Cell<u32> = const { Cell::new(0) };
+}
+
+fn without_filling() -> ReadOptions {
+    let mut options = ReadOptions::default();
+    options.fill_cache(false);
+    options
+}
+
 struct View<'a> {
     /// The cursor of the last scan of a list, for the next one: making it costs more than a search. It ends before the snapshot.
     of_lists: Mutex<Option<DBRawIteratorWithThreadMode<'a, DB>>>,
     /// Made once for all reads of single rows.
     of_rows: ReadOptions,
+    of_events: ReadOptions,
     snapshot: SnapshotWithThreadMode<'a, DB>,
 }
 
@@ -53,9 +71,11 @@ pub(super) struct RocksDbSnapshot(Pinned);
 impl RocksDbSnapshot {
     pub(super) fn new(shared: Arc<Shared>) -> Self {
         Self(Pinned::new(shared, |shared| {
-            let (snapshot, mut of_rows) = (shared.db().snapshot(), ReadOptions::default());
+            let (snapshot, mut of_rows, mut of_events) =
+                (shared.db().snapshot(), ReadOptions::default(), without_filling());
             of_rows.set_snapshot(&snapshot);
-            View { of_lists: Mutex::default(), of_rows, snapshot }
+            of_events.set_snapshot(&snapshot);
+            View { of_lists: Mutex::default(), of_rows, of_events, snapshot }
         }))
     }
 
@@ -96,12 +116,18 @@ impl RocksDbSnapshot {
         visit: Visit<'_>,
     ) -> Result<()> {
         for (family, part) in families::parts(range, direction) {
-            let mut cursor = self.cursor(family, &part, direction, options());
+            let (mut cursor, mut rows) = (self.cursor(family, &part, direction, options()), 0);
             while let Some((key, value)) = cursor.row() {
                 if let ControlFlow::Break(()) = visit(key, value) {
                     return Ok(());
                 }
-                cursor.advance();
+                rows += 1;
+                if (rows, family, direction) == (REPLAY_ROWS, Family::Events, Direction::Ascending) {
+                    let rest = KeyRange { lower: Some(tables::just_after(key)), upper: part.upper.clone() };
+                    cursor = self.cursor(family, &rest, direction, without_filling());
+                } else {
+                    cursor.advance();
+                }
             }
             cursor.check()?;
         }
@@ -136,7 +162,11 @@ impl Cursor<'_> {
 
 impl Snapshot for RocksDbSnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        self.0.with_dependent(|shared, view| shared.get(key, &view.of_rows))
+        let fills = Family::of(key) == Family::Others
+            || EVENT_LOOKUPS.replace((EVENT_LOOKUPS.get() + 1) % FILLING_LOOKUP) == 0;
+        self.0.with_dependent(|shared, view| {
+            shared.get(key, if fills { &view.of_rows } else { &view.of_events })
+        })
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
@@ -166,12 +196,7 @@ impl Snapshot for RocksDbSnapshot {
     }
 
     fn copy(&self, range: &KeyRange, visit: Visit<'_>) -> Result<()> {
-        let options = || {
-            let mut options = ReadOptions::default();
-            options.fill_cache(false);
-            options
-        };
-        self.visit(range, Direction::Ascending, options, visit)
+        self.visit(range, Direction::Ascending, without_filling, visit)
     }
 
     fn rows<'a>(&'a self, range: &KeyRange, direction: Direction) -> Result<Rows<'a>> {

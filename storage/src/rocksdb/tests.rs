@@ -434,3 +434,59 @@ fn compactions_move_events_and_do_not_write_them_again() {
     let moved = flushed.keys().filter(|name| left.get(*name).is_some_and(|level| *level > 0)).count();
     assert!(moved > 20, "{moved} of {}: {left:?}", flushed.len());
 }
+
+fn numbered_event(number: u64) -> bytes::Bytes {
+    let position = crate::Position { commit_position: 1, prepare_position: number.cast_signed() };
+    tables::event_key(&EventKey::at(BoundaryHash(1), position))
+}
+
+fn statistic(db: &dyn Db, name: &str) -> u64 {
+    db.statistics().into_iter().find(|(known, _)| known == name).expect(name).1
+}
+
+#[test]
+fn cached_rows_show_each_view_its_own_state() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (db, key) = (engine(Mode::Disk).create(dir.path()).expect("created"), numbered_event(1));
+    let mut views = Vec::new();
+    // Also two versions in one file.
+    for (step, value) in [Some("secret"), Some("erased"), None, Some("again"), None].into_iter().enumerate() {
+        let mut batch = Batch::new();
+        match value {
+            Some(value) => batch.put(key.clone(), value),
+            None => batch.delete(key.clone()),
+        }
+        db.commit(batch, if step == 1 { Durability::Buffered } else { Durability::Flushed })
+            .expect("committed");
+        views.push((db.snapshot().expect("a snapshot"), value));
+        for (view, value) in views.iter().chain(views.iter().rev()) {
+            assert_eq!(view.get(&key).expect("readable").as_deref(), value.map(str::as_bytes));
+        }
+    }
+    assert!(statistic(&*db, "row_cache_bytes") > 0);
+}
+
+#[test]
+fn lookups_and_replays_keep_few_blocks_and_file_indexes_are_not_pinned() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let db = engine(Mode::Disk).create(dir.path()).expect("created");
+    let mut batch = Batch::new();
+    (0..20_000).for_each(|number| batch.put(numbered_event(number), vec![7; 1_000]));
+    db.commit(batch, Durability::Flushed).expect("committed");
+    let (view, mut replayed) = (db.snapshot().expect("a snapshot"), 0);
+    assert!((0..1_000).all(|number| view.get(&numbered_event(20 * number)).expect("readable").is_some()));
+    let replay = view.scan(&tables::table_range(tables::EVENTS), Direction::Ascending, &mut |key, _| {
+        assert_eq!(key, numbered_event(replayed));
+        replayed += 1;
+        ControlFlow::Continue(())
+    });
+    replay.expect("readable");
+    assert_eq!(replayed, 20_000);
+    let [rows, blocks, pinned] =
+        ["row_cache_bytes", "block_cache_bytes", "pinned_block_bytes"].map(|name| statistic(&*db, name));
+    assert!(rows > 1_000_000 && blocks < 1_000_000 && pinned < 20_000, "{rows}, {blocks}, {pinned}");
+    // RocksDB counts them at most every ten seconds.
+    crate::removal::wait_until("the indexes are counted", || {
+        (100_000..blocks).contains(&statistic(&*db, "index_and_filter_bytes"))
+    });
+}
