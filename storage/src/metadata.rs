@@ -12,6 +12,9 @@ use crate::{
     tables,
 };
 
+/// The feature level from which SQLite keeps large values where older releases do not find them.
+pub const FEATURE_LEVEL_LARGE_VALUES: u32 = 21;
+
 /// The value of a big-endian `u64` row.
 pub fn encode_u64(value: u64) -> Bytes {
     Bytes::copy_from_slice(&value.to_be_bytes())

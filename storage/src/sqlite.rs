@@ -13,6 +13,7 @@ mod database;
 mod errors;
 mod free_pages;
 mod inspection;
+mod large_values;
 mod row;
 mod snapshot;
 mod wal;

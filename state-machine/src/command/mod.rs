@@ -109,7 +109,7 @@ pub const FEATURE_LEVEL_PREVIEWS: u32 = 19;
 pub const FEATURE_LEVEL_APPLICATIONS: u32 = 20;
 
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_APPLICATIONS;
+pub const FEATURE_LEVEL: u32 = tidemark_storage::metadata::FEATURE_LEVEL_LARGE_VALUES;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.

@@ -20,7 +20,7 @@ use crate::{
 
 use super::{
     errors::{damage, is_interrupted, uninterrupted},
-    fault, row,
+    fault, large_values, row,
 };
 
 /// A restarted WAL keeps this many bytes of its file: overwriting a file is cheaper than extending it.
@@ -36,14 +36,11 @@ const SCHEMA: &str = "
 ";
 
 const GET: &str = "SELECT v FROM kv WHERE k = ?1";
-pub(super) const PUT: &str =
-    "INSERT INTO kv(k, v) VALUES (?1, ?2) ON CONFLICT(k) DO UPDATE SET v = excluded.v";
-pub(super) const DELETE: &str = "DELETE FROM kv WHERE k = ?1";
 pub(super) const COUNT_FLUSH: &str = "UPDATE flush SET count = count + 1";
 /// Touches the file, which is what pins a read transaction's view.
 const PIN: &str = "SELECT count FROM flush";
 
-/// Statements that each connection keeps compiled: all of the above and the eight scans.
+/// Statements that each connection keeps compiled: all of the above, those of `large_values` and the eight scans.
 const STATEMENTS_CACHED: usize = 24;
 
 /// Opens the writer; with `create` in `flags` also a new, empty file. Each commit stores the size of the WAL in `wal_bytes`.
@@ -173,8 +170,9 @@ pub(super) fn unpin(connection: &Connection) -> rusqlite::Result<()> {
 pub(super) fn get(connection: &Connection, file: &Path, key: &[u8]) -> Result<Option<Bytes>> {
     let stored = connection.prepare_cached(GET).and_then(|mut get| {
         get.query_row([key], |row| {
-            let stored = row.get_ref(0)?.as_blob()?;
-            Ok(row::decode(file, key, stored).map(Bytes::copy_from_slice))
+            large_values::resolve(connection, row, 0, |stored| {
+                row::decode(file, key, stored).map(Bytes::copy_from_slice)
+            })
         })
         .optional()
     });
@@ -194,8 +192,8 @@ pub(super) fn scan(
     let mut rows = statement.query(params_from_iter(bounds)).map_err(failed)?;
     while let Some(row) = rows.next().map_err(failed)? {
         let key = row.get_ref(0).map_err(failed)?.as_blob().map_err(|_| wrong_type(file))?;
-        let stored = row.get_ref(1).map_err(failed)?.as_blob().map_err(|_| wrong_type(file))?;
-        if let ControlFlow::Break(()) = visit(key, row::decode(file, key, stored)?) {
+        let visit = |stored: &[u8]| row::decode(file, key, stored).map(|value| visit(key, value));
+        if let ControlFlow::Break(()) = large_values::resolve(connection, row, 1, visit).map_err(failed)?? {
             break;
         }
     }

@@ -22,7 +22,7 @@ use crate::{
     directory::{self, DirectoryLock, PrivateDirectory},
     error::Result,
     failure::Failure,
-    space, tables,
+    metadata, space, tables,
     worker::Worker,
 };
 
@@ -33,6 +33,7 @@ use super::{
     errors::uninterrupted,
     fault,
     free_pages::FreePages,
+    large_values::{self, Layout, RowWriter},
     row,
     snapshot::{Readers, SqliteSnapshot},
     wal,
@@ -52,6 +53,10 @@ const REST_FACTOR: u32 = 10;
 
 /// On a disk with less free space, free pages are worth a long wait for readers.
 const SCARCE_BYTES: u64 = 8 << 30;
+
+/// Large values move for this long at a time, and only while the disk has this much free space.
+const MOVING_TIME: Duration = Duration::from_millis(200);
+const MOVING_FREE_BYTES: u64 = 256 << 20;
 
 /// An open database; snapshots keep it open too.
 pub(super) struct SqliteDb {
@@ -83,6 +88,7 @@ struct Writer {
     connection: Connection,
     /// Reused for each stored value.
     stored: Vec<u8>,
+    layout: Layout,
 }
 
 impl Shared {
@@ -155,9 +161,43 @@ impl Shared {
         Ok(waited)
     }
 
+    /// Keeps large values apart from now on, if the committed feature level allows it.
+    fn follow_feature_level(&self) -> Result<()> {
+        let mut writer = self.writer.lock();
+        let level = connection::get(&writer.connection, &self.file, &tables::feature_level_key())?;
+        let level = level.and_then(|row| metadata::decode_u64("metadata", &row).ok());
+        if writer.layout == Layout::Inline && level >= Some(metadata::FEATURE_LEVEL_LARGE_VALUES.into()) {
+            self.migrate(&mut writer)?;
+        }
+        Ok(())
+    }
+
+    fn migrate(&self, writer: &mut Writer) -> Result<()> {
+        writer.layout = self.failure.guard(|| {
+            uninterrupted(|| writer.atomically(|writer| large_values::migrate(&writer.connection)))
+                .map_err(|error| fault("move the large values of", &self.file, error))
+        })?;
+        Ok(())
+    }
+
+    fn move_large_values(&self) -> Result<()> {
+        let began = Instant::now();
+        while self.writer.lock().layout == Layout::Moving
+            && began.elapsed() < MOVING_TIME
+            && self.wal_bytes.load(Relaxed) <= WAL_BYTES_WANTED
+            && !space::free_bytes(&self.dir).is_ok_and(|free| free < MOVING_FREE_BYTES)
+        {
+            let step = Instant::now();
+            self.migrate(&mut self.writer.lock())?;
+            std::thread::sleep(step.elapsed().min(MOVING_TIME));
+        }
+        Ok(())
+    }
+
     fn start_worker(self: &Arc<Self>) -> Result<Worker> {
         let (shared, mut rests_until) = (Arc::clone(self), Instant::now());
         Worker::start("tidemark-sqlite", &self.dir, INTERVAL, Arc::clone(&self.failure), move || {
+            shared.move_large_values()?;
             shared.in_turn(|checkpointer| {
                 if shared.wal_bytes.load(Relaxed) > WAL_BYTES_WANTED {
                     shared.checkpoint(checkpointer)?;
@@ -224,6 +264,7 @@ impl SqliteDb {
         // The WAL may be new, and SQLite does not report whether its own sync of the directory fails.
         directory::sync(dir)?;
         let db = Self::new(dir, writer, wal_bytes, budget, lock, private)?;
+        db.shared.follow_feature_level()?;
         db.flush()?;
         Ok(db)
     }
@@ -244,7 +285,7 @@ impl SqliteDb {
                 &file,
                 connection::number(&connection, &file, "page_size")?,
             )?),
-            writer: Mutex::new(Writer { connection, stored: Vec::new() }),
+            writer: Mutex::new(Writer { connection, stored: Vec::new(), layout: Layout::Inline }),
             failure: Arc::new(Failure::new(dir)),
             wal_bytes,
             drain_at_bytes: AtomicU64::new(WAL_BYTES_MAX),
@@ -298,10 +339,14 @@ impl Writer {
 
     /// Applies `batch` and `statements` in one transaction, or nothing.
     fn transaction(&mut self, batch: &Batch, statements: &[&str]) -> rusqlite::Result<()> {
+        self.atomically(|writer| writer.write(batch, statements))
+    }
+
+    fn atomically<T>(&mut self, work: impl FnOnce(&mut Self) -> rusqlite::Result<T>) -> rusqlite::Result<T> {
         self.connection.prepare_cached("BEGIN IMMEDIATE")?.execute([])?;
-        let done = self.write(batch, statements).and_then(|()| {
+        let done = work(self).and_then(|result| {
             self.connection.prepare_cached("COMMIT")?.execute([])?;
-            Ok(())
+            Ok(result)
         });
         if done.is_err() && !self.connection.is_autocommit() {
             // The first error is the one to report; SQLite rolls back at the latest when the file is opened.
@@ -311,17 +356,14 @@ impl Writer {
     }
 
     fn write(&mut self, batch: &Batch, statements: &[&str]) -> rusqlite::Result<()> {
-        let mut put = self.connection.prepare_cached(connection::PUT)?;
-        let mut delete = self.connection.prepare_cached(connection::DELETE)?;
+        let mut rows = RowWriter::new(&self.connection, self.layout)?;
         for write in batch.writes() {
             match write {
                 Write::Put { key, value } => {
                     row::encode(key, value, &mut self.stored);
-                    put.execute((key.as_ref(), self.stored.as_slice()))?;
+                    rows.put(key, &self.stored)?;
                 }
-                Write::Delete { key } => {
-                    delete.execute([key.as_ref()])?;
-                }
+                Write::Delete { key } => rows.delete(key)?,
             }
         }
         for statement in statements {
@@ -377,6 +419,10 @@ impl Db for SqliteDb {
         match durability {
             Durability::Flushed => self.commit_flushed(&batch)?,
             Durability::Buffered => self.commit_buffered(&batch)?,
+        }
+        let level_key = tables::feature_level_key();
+        if batch.writes().iter().any(|write| *write.key() == level_key) {
+            shared.follow_feature_level()?;
         }
         if shared.wal_bytes.load(Relaxed) > WAL_BYTES_WANTED {
             self.worker.wake();

@@ -268,3 +268,80 @@ fn looking_at_what_a_crash_left_finds_the_newest_commits_and_changes_no_data() {
     drop(engine.inspect(&running).expect("readable"));
     assert_eq!(fs::read_dir(&running).expect("readable").count(), closed, "no file was made beside it");
 }
+
+fn raise_level(db: &dyn Db, level: u32) {
+    let mut batch = Batch::new();
+    batch.put(crate::tables::feature_level_key(), crate::metadata::encode_u64(level.into()));
+    db.commit(batch, Durability::Buffered).expect("committed");
+}
+
+fn count_of(dir: &Path, rows: &str) -> usize {
+    let other = connection::reader(&dir.join(FILE), 0).expect("opened");
+    other
+        .query_row(&format!("SELECT count(*) FROM {rows}"), [], |row| row.get::<_, u32>(0))
+        .expect("a number") as usize
+}
+
+#[test]
+fn large_values_move_at_their_feature_level_while_rows_change_and_the_database_reopens() {
+    let (dir, engine) = (tempfile::tempdir().expect("a directory"), engine(Mode::Disk));
+    let (mut db, mut model) = (engine.create(dir.path()).expect("created"), BTreeMap::new());
+    let mut change = |db: &dyn Db, step: usize| {
+        let mut batch = Batch::new();
+        for row in (0..3_000_usize).step_by(step) {
+            let key = Bytes::from(format!("e{row:04}"));
+            if let Some(size) = [0, 981, 982, 3_000, 20_000].get((row / step + step) % 6) {
+                let value = Bytes::from(vec![(row + step) as u8; *size]);
+                batch.put(key.clone(), value.clone());
+                model.insert(key, value);
+            } else {
+                model.remove(&key);
+                batch.delete(key);
+            }
+        }
+        db.commit(batch, Durability::Buffered).expect("committed");
+        model.clone()
+    };
+    let compare = |view: &dyn Snapshot, model: &BTreeMap<Bytes, Bytes>| {
+        let rows = view.rows(&KeyRange::new("e", "f"), Direction::Descending).expect("readable");
+        assert!(rows.map(|row| row.expect("readable")).eq(model.clone().into_iter().rev()));
+        assert!(model.iter().all(|(key, value)| view.get(key).expect("readable").as_ref() == Some(value)));
+    };
+    raise_level(&*db, 20);
+    let (mut rows, old_view) = (change(&*db, 1), db.snapshot().expect("a snapshot"));
+    assert_eq!(count_of(dir.path(), "kv WHERE typeof(v) != 'blob'"), 0, "an older release can still read it");
+    raise_level(&*db, 21);
+    compare(&*old_view, &rows);
+    drop(old_view);
+    for step in [7, 5, 4] {
+        rows = change(&*db, step);
+        compare(&*db.snapshot().expect("a snapshot"), &rows);
+        drop(db);
+        compare(&*engine.inspect(dir.path()).expect("opened"), &rows);
+        db = engine.open(dir.path()).expect("opened");
+    }
+    wait_until("all have moved", || count_of(dir.path(), "moving") == 0);
+    assert_eq!(count_of(dir.path(), "kv WHERE length(k) + length(v) > 990"), 0);
+    assert_eq!(count_of(dir.path(), "large"), rows.values().filter(|value| value.len() > 981).count());
+    compare(&*db.snapshot().expect("a snapshot"), &rows);
+    db.verify().expect("intact");
+}
+
+#[test]
+fn a_large_value_that_is_missing_or_belongs_to_another_key_is_damage() {
+    for damage in
+        ["DELETE FROM large", "DROP TABLE large", "UPDATE kv SET v = 3 - v WHERE typeof(v) = 'integer'"]
+    {
+        let (dir, engine) = (tempfile::tempdir().expect("a directory"), engine(Mode::Disk));
+        let (db, mut batch) = (engine.create(dir.path()).expect("created"), Batch::new());
+        raise_level(&*db, 21);
+        ["a", "b"].into_iter().for_each(|key| batch.put(key, vec![0; 5_000]));
+        db.commit(batch, Durability::Flushed).expect("committed");
+        drop(db);
+        rusqlite::Connection::open(dir.path().join(FILE))
+            .and_then(|file| file.execute_batch(damage))
+            .expect("damaged");
+        let read = engine.inspect(dir.path()).expect("opened").get(b"a");
+        assert_eq!(read.expect_err(damage).kind(), ErrorKind::Corruption);
+    }
+}
