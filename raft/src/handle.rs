@@ -34,7 +34,7 @@ use crate::{
     space::Space,
     stores::{StoreId, Stores},
     types::{LogId, NodeId},
-    wake_ups::Listener,
+    wake_ups::{ChangedBoundaries, Listener},
 };
 
 /// Who leads, as this member sees it.
@@ -251,6 +251,11 @@ impl Handle {
     /// Announces changes of the catalog. Read the details from the database.
     pub fn catalog_changes(&self) -> watch::Receiver<u64> {
         self.inner.replica.catalog_changes.subscribe()
+    }
+
+    /// Collects the boundaries that change from now on, for a background job.
+    pub fn changed_boundaries(&self) -> ChangedBoundaries {
+        self.inner.replica.wake_ups.changed_boundaries()
     }
 
     /// Announces that events came due or expired, which leaves rows to be removed.

@@ -177,7 +177,7 @@ impl Boundary {
     }
 
     /// Whether events have lost fields since a check at `frontier`.
-    pub(crate) fn was_erased_after(&self, frontier: Position) -> bool {
+    pub fn was_erased_after(&self, frontier: Position) -> bool {
         frontier.prepare_position < self.erased_id.position_part()
     }
 

@@ -98,7 +98,7 @@ impl ChunkBuilder<'_> {
         state.store_counters();
         state.overlay.put(tables::raft_applied_key(), applied.clone());
         state.cache.applied = Some(applied);
-        let State { overlay, mut cache, touched, all_touched, .. } = state;
+        let State { overlay, mut cache, appended, touched, all_touched, .. } = state;
         let indexes_changed = std::mem::take(&mut cache.indexes_changed);
         if indexes_changed {
             cache.recent_values.note_new_fields(cache.last_id);
@@ -106,6 +106,7 @@ impl ChunkBuilder<'_> {
         let leases_changed = std::mem::take(&mut cache.leases_changed);
         let catalog_changed = std::mem::take(&mut cache.catalog_changed);
         let (clock_ms, last_event_id, feature_level) = (cache.clock.0, cache.last_id, cache.feature_level);
+        let values = cache.recent_values.take_added();
         *remembered = Some(cache);
         Ok(Chunk {
             batch: overlay.into_batch(),
@@ -115,7 +116,9 @@ impl ChunkBuilder<'_> {
             indexes_changed,
             leases_changed,
             catalog_changed,
-            touched: touched.into_iter().collect(),
+            touched: touched.union(&appended).copied().collect(),
+            changed: touched.into_iter().collect(),
+            values,
             all_touched,
             passed,
             next,
@@ -142,6 +145,10 @@ pub struct Chunk {
     pub catalog_changed: bool,
     /// Boundaries that events were written to, or that changed themselves: their readers must be woken.
     pub touched: Vec<BoundaryHash>,
+    /// Those of them that have more than new events: their row, their indexes or their groups changed, or events came due. Sorted.
+    pub changed: Vec<BoundaryHash>,
+    /// The hashes of the new events' types and of their values in indexed fields; nothing if they are too many.
+    pub values: Option<Vec<u64>>,
     /// Whether the readers of all boundaries must be woken.
     pub all_touched: bool,
     /// What time alone did since the chunk began.

@@ -21,6 +21,9 @@ use crate::{
 /// A tail with 256 different values leaves one check in 80,000 to the window, and one with 4,096 values one in 30.
 const SLOT_BITS: u32 = 15;
 
+/// A chunk with more values wakes all readers of its boundaries.
+const CHUNK_VALUES_MAX: usize = 16_384;
+
 /// The newest event ids by the hashes of values, for all boundaries.
 #[derive(Debug)]
 pub(crate) struct RecentValues {
@@ -29,24 +32,35 @@ pub(crate) struct RecentValues {
     complete_after: EventId,
     /// No scheduled event has come due after this time, up to the start of the chunk. Such events enter a tail with old ids.
     came_due_ms: u64,
+    /// The hashes that the current chunk has added.
+    of_chunk: Vec<u64>,
 }
 
 impl RecentValues {
     /// An empty table for the state with this last event id and clock.
     pub(crate) fn new(last_id: EventId, clock_ms: u64) -> Self {
         let complete_after = if seeded!(RecentValuesIgnoreStart) { EventId::ZERO } else { last_id };
-        Self { slots: vec![0; 1 << SLOT_BITS], complete_after, came_due_ms: clock_ms }
+        Self { slots: vec![0; 1 << SLOT_BITS], complete_after, came_due_ms: clock_ms, of_chunk: Vec::new() }
     }
 
     /// Records a value of an event that is being written.
     pub(crate) fn add(&mut self, event: EventKey, name: &str, value: &Value<'_>) {
-        for slot in slots(event.boundary, name, value) {
+        let hash = hash_of(event.boundary, name, value);
+        if self.of_chunk.len() <= CHUNK_VALUES_MAX {
+            self.of_chunk.push(hash);
+        }
+        for slot in slots(hash) {
             self.slots[slot] = self.slots[slot].max(event.event_id.get());
         }
     }
 
     pub(crate) fn add_type(&mut self, event: EventKey, event_type: &str) {
         self.add(event, StoreField::EventType.key(), &Value::Text(event_type.into()));
+    }
+
+    /// The hashes that were added since the last call, unless they are too many.
+    pub(crate) fn take_added(&mut self) -> Option<Vec<u64>> {
+        Some(std::mem::take(&mut self.of_chunk)).filter(|added| added.len() <= CHUNK_VALUES_MAX)
     }
 
     /// The indexed fields changed in the chunk that ends with `last_id`.
@@ -63,7 +77,8 @@ impl RecentValues {
 
     fn is_absent_after(&self, id: EventId, boundary: BoundaryHash, tag: &Tag) -> bool {
         let is_old = |slot: usize| self.slots[slot] <= id.get();
-        Value::equal_to(&tag.value).all(|value| slots(boundary, &tag.key, &value).into_iter().any(is_old))
+        Value::equal_to(&tag.value)
+            .all(|value| slots(hash_of(boundary, &tag.key, &value)).into_iter().any(is_old))
     }
 }
 
@@ -97,15 +112,18 @@ impl State<'_> {
     }
 }
 
-fn slots(boundary: BoundaryHash, name: &str, value: &Value<'_>) -> [usize; 3] {
+pub(crate) fn hash_of(boundary: BoundaryHash, name: &str, value: &Value<'_>) -> u64 {
     let seed = xxh64(name.as_bytes(), boundary.0);
-    let hash = if let Value::Text(text) = value {
+    if let Value::Text(text) = value {
         xxh64(text.as_bytes(), seed)
     } else {
         // Equal numbers have one encoding, however they are written.
         let mut encoded = Vec::new();
         encoding::encode(value, &mut encoded);
         xxh64(&encoded, seed)
-    };
+    }
+}
+
+fn slots(hash: u64) -> [usize; 3] {
     [0, 1, 2].map(|part| (hash >> (part * SLOT_BITS)) as usize % (1 << SLOT_BITS))
 }

@@ -200,11 +200,19 @@ mod planted {
         AnySlowDiskHandsOver,
         /// A linearizable read shows whatever its node has.
         StaleRead,
+        /// A read that must be as fresh as an earlier one compares only the event ids.
+        FreshByIdAlone,
+        /// The cursor over neighbouring events takes the next row for the proposed one.
+        CursorTakesAnyRow,
+        /// A subscription waits for a value of a field that apply does not report.
+        AwaitsUnindexedValue,
+        /// Decoded boundaries and planners stay in memory after their rows have changed.
+        StalePlanners,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 82] = [
+        pub const ALL: [(&'static str, Self); 86] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -287,6 +295,10 @@ mod planted {
             ("rejoins-any-cluster", Self::RejoinsAnyCluster),
             ("any-slow-disk-hands-over", Self::AnySlowDiskHandsOver),
             ("stale-read", Self::StaleRead),
+            ("fresh-by-id-alone", Self::FreshByIdAlone),
+            ("cursor-takes-any-row", Self::CursorTakesAnyRow),
+            ("awaits-unindexed-value", Self::AwaitsUnindexedValue),
+            ("stale-planners", Self::StalePlanners),
         ];
 
         /// The fault of this name.

@@ -121,7 +121,9 @@ pub(crate) struct State<'a> {
     stored: (ClockMs, EventId),
     /// Boundaries whose counters are not written yet.
     counted: BTreeSet<BoundaryHash>,
-    /// Boundaries whose readers may see something new.
+    /// Boundaries that events were written to.
+    pub(crate) appended: BTreeSet<BoundaryHash>,
+    /// Boundaries that have changed in another way.
     pub(crate) touched: BTreeSet<BoundaryHash>,
     /// Whether the readers of all boundaries may see something new.
     pub(crate) all_touched: bool,
@@ -147,6 +149,7 @@ impl<'a> State<'a> {
             term: 0,
             stored,
             counted: BTreeSet::new(),
+            appended: BTreeSet::new(),
             touched: BTreeSet::new(),
             all_touched: false,
             spare_event: Default::default(),
@@ -302,6 +305,7 @@ impl<'a> State<'a> {
         self.overlay.put(tables::indexes_key(boundary), indexes.encode());
         self.overlay.put(tables::local_indexes_key(boundary), progress.encode());
         self.cache.indexes.insert((boundary, indexes.incarnation()), Arc::new(indexes));
+        self.touched.insert(boundary);
         self.cache.indexes_changed = true;
     }
 
@@ -321,7 +325,7 @@ impl<'a> State<'a> {
         counters.events += 1;
         counters.bytes += value_bytes as u64;
         counters.scheduled += u64::from(is_scheduled);
-        self.touched.insert(boundary);
+        self.appended.insert(boundary);
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use std::{fmt, ops::ControlFlow, path::Path, sync::Arc};
 
 use bytes::Bytes;
 
-use crate::{error::Error, tables};
+use crate::{Decoded, error::Error, tables};
 
 /// What a commit promises when it returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -186,6 +186,11 @@ pub trait Snapshot: Send + Sync {
 
     /// Iterates over the rows of `range` in `direction`; several iterators may be advanced in turn.
     fn rows<'a>(&'a self, range: &KeyRange, direction: Direction) -> Result<Rows<'a>, Error>;
+
+    /// What readers have decoded from the definitions in this view, if that is kept.
+    fn decoded(&self) -> Option<&Decoded> {
+        None
+    }
 
     /// Checks those structures of the engine that reading every row does not check. It may read the whole database.
     fn check_structure(&self) -> Result<(), Error> {

@@ -9,6 +9,7 @@
 //! switch on; what a commit without a flush loses in a crash, the Raft log replays.
 
 pub mod contract;
+mod decoded;
 pub mod engines;
 pub mod error;
 pub mod key;
@@ -42,6 +43,7 @@ mod worker;
 pub use contract::{
     Batch, Db, Direction, Durability, Engine, KeyRange, ListRange, Rows, Snapshot, Visit, Write,
 };
+pub use decoded::Decoded;
 pub use engines::{EngineOptions, Mode, available, by_name, default_engine};
 pub use error::{Error, ErrorKind, Result};
 pub use key::{BoundaryHash, Bucket, EventId, EventKey, Position};

@@ -30,6 +30,11 @@ pub trait Read: Send + Sync {
     fn scan_list(&self, list: &ListRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
         self.scan(&list.into(), direction, visit)
     }
+
+    /// As [`Snapshot::decoded`].
+    fn decoded(&self) -> Option<&crate::Decoded> {
+        None
+    }
 }
 
 /// Reads the newest committed state; each scan opens one snapshot for itself.
@@ -55,6 +60,10 @@ impl Read for dyn Snapshot + '_ {
     fn scan_list(&self, list: &ListRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
         Snapshot::scan_list(self, list, direction, visit)
     }
+
+    fn decoded(&self) -> Option<&crate::Decoded> {
+        Snapshot::decoded(self)
+    }
 }
 
 impl<R: Read + ?Sized> Read for Arc<R> {
@@ -69,6 +78,10 @@ impl<R: Read + ?Sized> Read for Arc<R> {
     fn scan_list(&self, list: &ListRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
         R::scan_list(self, list, direction, visit)
     }
+
+    fn decoded(&self) -> Option<&crate::Decoded> {
+        R::decoded(self)
+    }
 }
 
 impl<R: Read + ?Sized> Read for &R {
@@ -82,6 +95,10 @@ impl<R: Read + ?Sized> Read for &R {
 
     fn scan_list(&self, list: &ListRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
         R::scan_list(self, list, direction, visit)
+    }
+
+    fn decoded(&self) -> Option<&crate::Decoded> {
+        R::decoded(self)
     }
 }
 

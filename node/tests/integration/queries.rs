@@ -2,6 +2,7 @@
 
 mod conditions;
 mod read_stream;
+mod sleeping;
 #[path = "../../../proto/tests/vectors/query_texts.rs"]
 mod vectors;
 

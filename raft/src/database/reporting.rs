@@ -170,6 +170,10 @@ impl Snapshot for View {
         self.reporter.seen(self.view.scan_list(list, direction, visit))
     }
 
+    fn decoded(&self) -> Option<&tidemark_storage::Decoded> {
+        Some(self.rows.decoded())
+    }
+
     fn check_structure(&self) -> Result<()> {
         self.reporter.seen(self.view.check_structure())
     }

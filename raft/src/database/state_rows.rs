@@ -12,6 +12,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tidemark_state_machine::{cross_check, seeded};
 use tidemark_storage::{
+    Decoded,
     contract::{Batch, Write},
     error::Result,
     tables,
@@ -49,17 +50,27 @@ fn kind_of(key: &[u8]) -> Option<Kind> {
 #[derive(Clone, Default)]
 pub(super) struct StateRows {
     progress: [OnceLock<Row>; 3],
-    /// Shared by all states between two changes of any definition.
-    definitions: Arc<Mutex<BTreeMap<Box<[u8]>, Row>>>,
+    definitions: Arc<Definitions>,
+}
+
+/// Shared by all states between two changes of any definition.
+#[derive(Default)]
+struct Definitions {
+    rows: Mutex<BTreeMap<Box<[u8]>, Row>>,
+    decoded: Arc<Decoded>,
 }
 
 impl StateRows {
+    pub(super) fn decoded(&self) -> &Decoded {
+        &self.definitions.decoded
+    }
+
     /// The row `key`, which `read` gets from a view of this state.
     pub(super) fn get(&self, key: &[u8], read: impl FnOnce() -> Result<Row>) -> Result<Row> {
         let Some(kind) = kind_of(key) else { return read() };
         let known = match kind {
             Kind::Progress(at) => self.progress[at].get().cloned(),
-            Kind::Definition => self.definitions.lock().get(key).cloned(),
+            Kind::Definition => self.definitions.rows.lock().get(key).cloned(),
         };
         if let Some(row) = known {
             assert!(
@@ -73,7 +84,7 @@ impl StateRows {
             Kind::Progress(at) => drop(self.progress[at].set(row.clone())),
             Kind::Definition if row.as_ref().is_some_and(|row| row.len() > DEFINITION_BYTES_MAX) => {}
             Kind::Definition => {
-                let mut definitions = self.definitions.lock();
+                let mut definitions = self.definitions.rows.lock();
                 if definitions.len() >= DEFINITIONS_MAX {
                     definitions.clear();
                 }
@@ -89,7 +100,14 @@ impl StateRows {
                 self.progress[at] = Some(value.clone()).into()
             }
             (Some(Kind::Progress(at)), Write::Delete { .. }) => self.progress[at] = None.into(),
-            (Some(Kind::Definition), _) if !seeded!(StaleDefinitions) => self.definitions = Arc::default(),
+            (Some(Kind::Definition), _) if !seeded!(StaleDefinitions) => {
+                let decoded = if seeded!(StalePlanners) {
+                    Arc::clone(&self.definitions.decoded)
+                } else {
+                    Arc::default()
+                };
+                self.definitions = Arc::new(Definitions { decoded, ..Definitions::default() });
+            }
             (Some(Kind::Definition) | None, _) => {}
         }
     }
@@ -98,31 +116,47 @@ impl StateRows {
 /// The rows of the newest state of one database.
 #[derive(Default)]
 pub(super) struct Published {
-    /// Absent before the first commit, during each one, and after one that failed. A bulk load precedes all commits.
-    newest: Mutex<Option<Arc<StateRows>>>,
+    newest: Mutex<Newest>,
     writer: Mutex<()>,
+}
+
+/// Both are absent before the first commit. A bulk load precedes all commits.
+#[derive(Clone, Default)]
+struct Newest {
+    /// Absent during each commit, and after one that failed.
+    rows: Option<Arc<StateRows>>,
+    /// Absent only if that commit changes a definition.
+    definitions: Option<Arc<Definitions>>,
 }
 
 impl Published {
     pub(super) fn commit(&self, batch: Batch, commit: impl FnOnce(Batch) -> Result<()>) -> Result<()> {
         let _writer = self.writer.lock();
-        let mut rows = self.newest.lock().take().unwrap_or_default();
+        let mut rows = self.newest.lock().rows.take().unwrap_or_default();
         // This copies the rows if a view has them, or is being opened.
         let next = Arc::make_mut(&mut rows);
         batch.writes().iter().for_each(|write| next.apply(write));
+        self.newest.lock().definitions.take_if(|before| !Arc::ptr_eq(before, &rows.definitions));
         commit(batch)?;
-        *self.newest.lock() = Some(rows);
+        *self.newest.lock() = Newest { definitions: Some(Arc::clone(&rows.definitions)), rows: Some(rows) };
         Ok(())
     }
 
-    /// A view and its rows. If a commit overlaps with `open`, the view may show either state, and shares nothing.
+    /// A view and its rows. If a commit overlaps with `open`, the view may show either state, and shares only what both have.
     pub(super) fn view<V>(&self, open: impl FnOnce() -> Result<V>) -> Result<(V, Arc<StateRows>)> {
         let before = self.newest.lock().clone();
         let view = open()?;
-        let is_newest =
-            |rows: &_| self.newest.lock().as_ref().is_some_and(|newest| Arc::ptr_eq(rows, newest));
-        Ok((view, before.filter(is_newest).unwrap_or_default()))
+        let after = self.newest.lock();
+        let rows = unchanged(before.rows, after.rows.as_ref()).unwrap_or_else(|| {
+            let definitions = unchanged(before.definitions, after.definitions.as_ref()).unwrap_or_default();
+            Arc::new(StateRows { progress: Default::default(), definitions })
+        });
+        Ok((view, rows))
     }
+}
+
+fn unchanged<T>(before: Option<Arc<T>>, after: Option<&Arc<T>>) -> Option<Arc<T>> {
+    before.filter(|before| after.is_some_and(|after| Arc::ptr_eq(before, after)))
 }
 
 #[cfg(test)]
@@ -184,11 +218,27 @@ mod tests {
     }
 
     #[test]
+    fn a_view_beside_a_commit_shares_the_definitions_unless_the_commit_changes_one() {
+        let (published, clock, key) =
+            (Published::default(), tables::clock_key(), tables::boundary_key(BoundaryHash(1)));
+        commit(&published, &clock, "1");
+        get(&view(&published), &key, "kept");
+        for (written, expected) in [(&clock, "kept"), (&key, "read")] {
+            let during = |_| {
+                assert_eq!(get(&view(&published), &key, "read"), row(expected));
+                Ok(())
+            };
+            let ((), around) = published.view(|| published.commit(batch(written, "2"), during)).unwrap();
+            assert_eq!(get(&around, &key, "read"), row(expected));
+        }
+    }
+
+    #[test]
     fn unknown_boundaries_do_not_fill_the_memory() {
         let rows = StateRows::default();
         for hash in 0..10_000 {
             rows.get(&tables::boundary_key(BoundaryHash(hash)), || Ok(None)).unwrap();
         }
-        assert!(rows.definitions.lock().len() <= DEFINITIONS_MAX);
+        assert!(rows.definitions.rows.lock().len() <= DEFINITIONS_MAX);
     }
 }

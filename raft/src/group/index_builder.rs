@@ -1,6 +1,6 @@
 //! Builds indexes over the history and removes the entries of dropped ones, at a pace that leaves room for saves.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use tidemark_state_machine::index::backfill::IndexBackfill;
 use tokio::time::{Instant, sleep};
@@ -45,15 +45,19 @@ impl Pacer {
 /// On a disk that is nearly full it only removes.
 pub(super) async fn build_indexes(replica: Arc<Replica>, space: Arc<Space>) {
     let last_event_id = || replica.progress.borrow().last_event_id;
+    let (changed, mut backfill) = (replica.wake_ups.changed_boundaries(), IndexBackfill::default());
     loop {
-        let mut backfill = IndexBackfill::default();
+        backfill.limit_to(changed.take_with(Some(BTreeSet::new())));
         let mut pacer = Pacer { last_event_id: last_event_id(), busy_until: Instant::now() };
         loop {
             backfill.set_removes_only(space.is_low());
             let (building, pace) = (Arc::clone(&replica), pacer.pace(last_event_id(), Instant::now()));
             let step = move || building.fill_indexes(&mut backfill, pace.rows).map(|took| (backfill, took));
             match replica.environment.blocking(step).await {
-                Ok((_, None)) => break,
+                Ok((next, None)) => {
+                    backfill = next;
+                    break;
+                }
                 Ok((next, Some(took))) => {
                     backfill = next;
                     sleep(REST_MIN.max(took * pace.rest)).await;

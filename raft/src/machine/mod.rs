@@ -210,13 +210,10 @@ impl Replica {
                 }
             }
             let last = last.expect("the loop runs only while there are entries");
-            let chunk = chunk.finish(encode_log_id(&last))?;
+            let mut chunk = chunk.finish(encode_log_id(&last))?;
             // Readers page by positions and wait for applied indexes: both may only grow.
             assert!(Some(last) > self.progress.borrow().log_id, "entries are applied once and in order");
-            self.commit(&*db, chunk.batch)?;
-            if chunk.indexes_changed {
-                self.index_work.notify_one();
-            }
+            self.commit(&*db, std::mem::take(&mut chunk.batch))?;
             if chunk.leases_changed {
                 self.lease_changes.send_modify(|count| *count += 1);
             }
@@ -243,10 +240,9 @@ impl Replica {
                     },
                 };
             });
-            if chunk.all_touched {
-                self.wake_ups.wake_all();
-            } else {
-                self.wake_ups.wake(&chunk.touched);
+            self.wake_ups.announce(&mut chunk);
+            if chunk.indexes_changed {
+                self.index_work.notify_one();
             }
             if let Some(digest_id) = digest {
                 self.digests.compute(&self.environment, digest_id, last, db.snapshot()?);
@@ -289,13 +285,13 @@ impl Replica {
         let progress = progress.map_err(io::Error::other)?;
         self.switch(received.database, progress.index()).map_err(io::Error::other)?;
         *machine = StateMachine::new();
-        // The received state has no index entries.
-        self.index_work.notify_one();
         self.lease_changes.send_modify(|count| *count += 1);
         self.catalog_changes.send_modify(|count| *count += 1);
         self.digests.skip(progress.index());
         self.progress.send_replace(progress);
         self.wake_ups.wake_all();
+        // The received state has no index entries.
+        self.index_work.notify_one();
         Ok(())
     }
 }

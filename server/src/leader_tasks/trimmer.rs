@@ -1,10 +1,15 @@
 //! Proposes the trims of all boundaries with retention, while this node leads.
 
-use std::{collections::VecDeque, ops::ControlFlow, time::Duration};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    ops::ControlFlow,
+    time::Duration,
+};
 
 use tidemark_raft::{
     Handle,
     environment::{Environment, Executor},
+    wake_ups::ChangedBoundaries,
 };
 use tidemark_state_machine::{
     BoundaryState, Fault, RemoveSettledOutcome,
@@ -12,7 +17,7 @@ use tidemark_state_machine::{
     read, retention,
 };
 use tidemark_storage::BoundaryHash;
-use tokio::{sync::watch, time::Instant};
+use tokio::time::Instant;
 
 use super::{LeaderTask, Term, while_leading};
 use crate::write_path::{GroupAnswer, GroupRequest, UnstampedCommand, WriteAnswer, WritePath, WriteRequest};
@@ -35,9 +40,8 @@ pub(crate) fn start(
     write_path: WritePath,
     has_relay: bool,
 ) {
-    let (leadership, catalog_changes) = (raft.leadership(), raft.catalog_changes());
-    let trimmer =
-        Trimmer { raft, environment, write_path, has_relay, catalog_changes, boundaries: None, saved: 0 };
+    let (leadership, changed) = (raft.leadership(), raft.changed_boundaries());
+    let trimmer = Trimmer { raft, environment, write_path, has_relay, changed, boundaries: None, saved: 0 };
     executor.spawn(Box::pin(while_leading(leadership, trimmer)));
 }
 
@@ -46,9 +50,9 @@ struct Trimmer {
     environment: Environment,
     write_path: WritePath,
     has_relay: bool,
-    catalog_changes: watch::Receiver<u64>,
-    /// Those that remove events, unless the catalog has changed since.
-    boundaries: Option<Vec<BoundaryHash>>,
+    changed: ChangedBoundaries,
+    /// Those that remove events; nothing: unknown.
+    boundaries: Option<BTreeSet<BoundaryHash>>,
     /// The last event id when the previous round began.
     saved: u64,
 }
@@ -68,9 +72,7 @@ impl LeaderTask for Trimmer {
 
 impl Trimmer {
     async fn plan(&mut self) -> Result<Vec<Trim>, Fault> {
-        if self.catalog_changes.borrow_and_update().has_changed() {
-            self.boundaries = None;
-        }
+        self.boundaries = self.changed.take_with(self.boundaries.take());
         let leading = self.write_path.leading().borrow().clone();
         let has_work = self.boundaries.as_ref().is_none_or(|known| !known.is_empty());
         let Some(leading) = leading.filter(|_| has_work) else { return Ok(Vec::new()) };
@@ -78,13 +80,8 @@ impl Trimmer {
         let (now_ms, is_alone) = (leading.clock.now_ms(), self.raft.clocks().is_alone());
         let search = move || {
             let snapshot = db.snapshot()?;
-            let mut boundaries = match known {
-                Some(known) => known
-                    .into_iter()
-                    .filter_map(|hash| read::boundary(&*snapshot, hash).transpose())
-                    .collect::<Result<_, _>>()?,
-                None => read::boundaries(&*snapshot, None, usize::MAX)?.boundaries,
-            };
+            let mut boundaries =
+                read::boundaries_among(&*snapshot, known.as_ref(), None, usize::MAX)?.boundaries;
             boundaries
                 .retain(|known| known.state == BoundaryState::Active && known.definition.removes_events());
             let has_steps = read::feature_level(&*snapshot)? >= FEATURE_LEVEL_RETENTION;

@@ -14,10 +14,10 @@ use futures::{
     stream::BoxStream,
 };
 use tidemark_proto::{ApiError, v1};
-use tidemark_raft::wake_ups::Listener;
+use tidemark_raft::wake_ups::{Frontier, Listener};
 use tidemark_state_machine::{
-    Boundary,
-    read::{self, Page, PageRequest, PreparedQuery},
+    Boundary, cross_check,
+    read::{self, AwaitedValues, Page, PageRequest, PreparedQuery},
     seeded,
 };
 use tidemark_storage::{Direction, EventKey, Position, Snapshot};
@@ -148,6 +148,8 @@ struct Batch {
     is_all: bool,
     /// Of that view.
     clock_ms: u64,
+    /// What to wait for now, if not for every event.
+    awaited: Option<AwaitedValues>,
 }
 
 type PendingBatch = BoxFuture<'static, Result<Batch, ApiError>>;
@@ -160,7 +162,7 @@ impl Batch {
         let events = rows.len();
         let batch = (events > 0).then(|| event_batch::batch(rows)).transpose();
         let batch = batch.map_err(|fault| errors::fault(&fault))?.map(|batch| batch.with_more(!is_all));
-        Ok(Self { cursor, reached, events, batch, is_all, clock_ms })
+        Ok(Self { cursor, reached, events, batch, is_all, clock_ms, awaited: None })
     }
 }
 
@@ -172,6 +174,15 @@ impl Running {
             if let Some(item) = self.due.take() {
                 self.sent();
                 return Ok(item);
+            }
+            // The position of a heartbeat also passes the events that woke nobody.
+            if !self.must_read
+                && Instant::now() >= self.heartbeat_at
+                && self.reader.listener.has_new_events()
+                && let Some(batch) = self.read().await?
+            {
+                self.sent();
+                return Ok(Item::Events(batch));
             }
             if let Some(item) = self.heartbeat() {
                 return Ok(item);
@@ -209,7 +220,7 @@ impl Running {
     /// Waits until there may be something to read or to send.
     async fn wait(&mut self) -> Result<(), ApiError> {
         tokio::select! {
-            () = self.reader.listener.woken() => self.must_read = true,
+            () = self.reader.listener.pending() => self.must_read = true,
             () = tokio::time::sleep_until(self.watchdog_at.min(self.heartbeat_at)) => {
                 self.must_read = Instant::now() >= self.watchdog_at;
             }
@@ -226,8 +237,8 @@ impl Running {
                 ahead.as_mut().take_output().expect("it was just waited for")?
             }
             None => {
-                self.begins_to_read();
-                self.reader.look().await?
+                let quiet = self.begins_to_read().filter(|_| !self.is_catching_up);
+                self.reader.look(quiet).await?
             }
         };
         // The boundary or the lease may have gone while the batch was read.
@@ -239,13 +250,16 @@ impl Running {
         self.must_read = !look.is_all;
         self.is_catching_up |= !look.is_all;
         if look.is_all {
+            if let Some(awaited) = look.awaited {
+                self.reader.listener.narrow(awaited);
+            }
             if std::mem::take(&mut self.is_catching_up) {
                 let position = Some(position_to_message(look.reached));
                 self.due = Some(Item::CaughtUp(v1::CaughtUp { position, clock_ms: look.clock_ms }));
             }
         } else if let Cursor::After { from, .. } = look.cursor {
             self.begins_to_read();
-            let mut ahead = Box::pin(maybe_done(self.reader.read_from(from)));
+            let mut ahead = Box::pin(maybe_done(self.reader.read_from(from, None)));
             // It begins when it is first asked for.
             let _ = futures::poll!(ahead.as_mut());
             self.ahead = Some(ahead);
@@ -253,9 +267,9 @@ impl Running {
         Ok(look.batch)
     }
 
-    fn begins_to_read(&mut self) {
-        self.reader.listener.take();
+    fn begins_to_read(&mut self) -> Option<Frontier> {
         self.watchdog_at = self.together(WATCHDOG);
+        self.reader.listener.take_quiet()
     }
 }
 
@@ -300,16 +314,16 @@ impl Reader {
         if lives { Ok(()) } else { Err(self.subject.deleted()) }
     }
 
-    /// What comes next from where the cursor is.
-    async fn look(&self) -> Result<Batch, ApiError> {
+    /// What comes next from where the cursor is. No match lies between the cursor and `quiet`.
+    async fn look(&self, quiet: Option<Frontier>) -> Result<Batch, ApiError> {
         match self.cursor {
             Cursor::Latest => self.latest().await,
-            Cursor::After { from, .. } => self.read_from(from).await,
+            Cursor::After { from, .. } => self.read_from(from, quiet).await,
         }
     }
 
     /// What comes next from `from` on. The batch is made where it is read, so that sending the one before is not held up.
-    fn read_from(&self, from: Position) -> PendingBatch {
+    fn read_from(&self, from: Position, quiet: Option<Frontier>) -> PendingBatch {
         let cursor = self.cursor;
         let request = PageRequest {
             from: Some(from),
@@ -318,7 +332,9 @@ impl Reader {
             count_max: BATCH_EVENTS,
             bytes_max: BATCH_BYTES,
         };
-        let look = self.view(request, move |page, clock_ms| Batch::new(cursor, page, clock_ms));
+        let look = self.view(request, quiet, move |page, clock_ms, awaited| {
+            Batch::new(cursor, page, clock_ms).map(|batch| Batch { awaited, ..batch })
+        });
         async { look.await? }.boxed()
     }
 
@@ -331,23 +347,24 @@ impl Reader {
             count_max: 1,
             bytes_max: BATCH_BYTES,
         };
-        let (mut page, clock_ms) = self.view(request, |page, clock_ms| (page, clock_ms)).await?;
+        let (mut page, clock_ms) = self.view(request, None, |page, clock_ms, _| (page, clock_ms)).await?;
         let frontier = page.frontier;
         while page.events.is_empty()
             && let Some(next) = page.next
         {
             request.from = Some(next);
             self.check()?;
-            page = self.view(request, |page, _| page).await?;
+            page = self.view(request, None, |page, _, _| page).await?;
         }
         Batch::new(Cursor::Latest, Page { next: None, frontier, ..page }, clock_ms)
     }
 
-    /// Reads a page and gives what `make` makes of it and of the clock of its view.
+    /// Reads a page and gives what `make` makes of it, of the clock of its view, and of what to wait for after it.
     fn view<T: Send + 'static>(
         &self,
         request: PageRequest,
-        make: impl Fn(Page, u64) -> T + Send + Sync + 'static,
+        quiet: Option<Frontier>,
+        make: impl Fn(Page, u64, Option<AwaitedValues>) -> T + Send + Sync + 'static,
     ) -> BoxFuture<'static, Result<T, ApiError>> {
         let (reads, subject, asked) = (Arc::clone(&self.reads), self.subject.clone(), self.asked.clone());
         let (budget, beginnings) = (reads.read_budgets(), reads.first_visible());
@@ -356,13 +373,26 @@ impl Reader {
             if boundary.incarnation != incarnation {
                 return Ok(None);
             }
-            if matches!(cursor, Cursor::After { seen, .. } if boundary.has_gap_after(seen)) {
+            let seen = if let Cursor::After { seen, .. } = cursor { seen } else { Position::START };
+            let quiet =
+                quiet.map_or(seen, |(clock_ms, id)| Position::new(boundary.clock_bucket(clock_ms), id));
+            // Retention may have removed what the reader slept through.
+            if boundary.has_gap_after(seen) && quiet < boundary.removed_to {
                 return Ok(Some(Err(errors::gap(boundary.removed_to))));
             }
             let clock_ms = read::clock_ms(snapshot)?;
             let page =
                 beginnings.read_events(snapshot, boundary, &request, asked.as_deref(), &mut budget())?;
-            Ok(Some(Ok(make(page, clock_ms))))
+            // An erasure can make an event match.
+            if cross_check::is_enabled() && !boundary.was_erased_after(seen) {
+                let is_missed = |(key, _): &(EventKey, _)| seen < key.position() && key.position() <= quiet;
+                assert!(!page.events.iter().any(is_missed), "a subscription slept through a match");
+            }
+            let awaited = match asked.as_ref().filter(|_| page.next.is_none()) {
+                Some(asked) => AwaitedValues::of(snapshot, boundary, asked.query())?,
+                None => None,
+            };
+            Ok(Some(Ok(make(page, clock_ms, awaited))))
         };
         let reading = async move {
             let deadline = Instant::now() + VIEW_TIMEOUT;

@@ -10,6 +10,7 @@ pub(super) fn apply(state: &mut State<'_>, raise: &RaiseFeatureLevel) -> Outcome
         state.cache.feature_level = raise.level;
         // From level 11 on, indexes are gone through for names.
         state.cache.indexes_changed = true;
+        state.all_touched = true;
         state.overlay.put(tables::feature_level_key(), encode_u64(raise.level.into()));
     }
     Outcome::RaisedFeatureLevel { level: state.cache.feature_level }

@@ -4,7 +4,7 @@
 //! A pass skips the events that were saved after its first step, because apply has indexed them. Otherwise it would not
 //! end while saves are faster than it.
 
-use std::{num::NonZeroU64, ops::ControlFlow};
+use std::{collections::BTreeSet, num::NonZeroU64, ops::ControlFlow};
 
 use bytes::Bytes;
 use tidemark_storage::{
@@ -45,6 +45,8 @@ const PAGE_BOUNDARIES: usize = 64;
 /// Goes through the boundaries, step by step.
 #[derive(Clone, Debug, Default)]
 pub struct IndexBackfill {
+    /// The boundaries of this round; nothing: all.
+    among: Option<BTreeSet<BoundaryHash>>,
     from: Option<BoundaryHash>,
     /// The last removed entry. Its index has nothing left before it, so the next step starts here. Skipping the
     /// deletion markers again would make each step slower than the last.
@@ -53,6 +55,11 @@ pub struct IndexBackfill {
 }
 
 impl IndexBackfill {
+    /// Limits the next round to these boundaries, because the others have not changed since the last one.
+    pub fn limit_to(&mut self, boundaries: Option<BTreeSet<BoundaryHash>>) {
+        self.among = boundaries;
+    }
+
     /// While this is set, steps remove the entries of dropped indexes and deleted boundaries, and build nothing.
     pub fn set_removes_only(&mut self, removes_only: bool) {
         if self.removes_only != removes_only {
@@ -71,7 +78,7 @@ impl IndexBackfill {
             return Ok(None);
         }
         for _ in 0..STEP_BOUNDARIES_MAX / PAGE_BOUNDARIES {
-            let page = read::boundaries(&source, self.from, PAGE_BOUNDARIES)?;
+            let page = read::boundaries_among(&source, self.among.as_ref(), self.from, PAGE_BOUNDARIES)?;
             for boundary in &page.boundaries {
                 if let Some(batch) = step_of(&source, boundary, self, rows_max)? {
                     self.from = Some(boundary.hash());

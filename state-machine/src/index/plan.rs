@@ -4,7 +4,9 @@
 //! tags bound its first field that is not compared so. A text that reads like a number is equal to a text and to a
 //! number, so one tag may lead to several places.
 
-use tidemark_storage::{KeyRange, Read, tables};
+use std::sync::Arc;
+
+use tidemark_storage::{EventId, KeyRange, Read, tables};
 
 use super::{
     BoundaryIndexes, IndexField, ValueType,
@@ -17,6 +19,7 @@ use crate::{
     boundary::Boundary,
     fault::Fault,
     query::{Comparison, Criterion, Query, Tag, Value, fields::StoreField},
+    read::decoded_once,
     seeded,
 };
 
@@ -91,18 +94,29 @@ pub(crate) struct Ranges {
 }
 
 /// Plans queries of one boundary in one view of the state.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) struct Planner {
+    incarnation: EventId,
     usable: Vec<Usable>,
 }
 
 impl Planner {
     /// Reads which indexes there are, and which of them cover the history.
-    pub(crate) fn load(source: &(impl Read + ?Sized), boundary: &Boundary) -> Result<Self, Fault> {
-        let hash = boundary.hash();
-        let indexes = BoundaryIndexes::load(source, hash, boundary.incarnation)?;
-        let progress = Progress::load(source, hash)?;
-        Ok(Self { usable: usable(&indexes, &progress) })
+    pub(crate) fn load(source: &(impl Read + ?Sized), boundary: &Boundary) -> Result<Arc<Self>, Fault> {
+        let (hash, incarnation) = (boundary.hash(), boundary.incarnation);
+        let decode = || {
+            let indexes = BoundaryIndexes::load(source, hash, incarnation)?;
+            Ok(Self { incarnation, usable: usable(&indexes, &Progress::load(source, hash)?) })
+        };
+        // A caller may have its boundary from another view.
+        let kept =
+            decoded_once(source, hash, || decode().map(Some))?.filter(|kept| kept.incarnation == incarnation);
+        kept.map_or_else(|| decode().map(Arc::new), Ok)
+    }
+
+    /// Whether `key` is a field of an index that covers the history.
+    pub(crate) fn has_field(&self, key: &str) -> bool {
+        self.usable.iter().flat_map(|index| &index.fields).any(|field| field.key == key)
     }
 
     /// The plan of each criterion of `query`; nothing for one that needs a scan.
@@ -139,7 +153,7 @@ impl Planner {
 }
 
 /// An index whose entries cover the history, at least for keys.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 struct Usable {
     name: String,
     prefix: Vec<u8>,

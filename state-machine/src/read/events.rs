@@ -9,11 +9,7 @@ use crate::{
     boundary::Boundary,
     fault::Fault,
     index::{plan::Planner, search::LAST},
-    read::{
-        Budget, PreparedQuery, clock_ms,
-        indexed::{Found, IndexedSearch},
-        last_event_id, latest,
-    },
+    read::{Budget, PreparedQuery, clock_ms, indexed::IndexedSearch, last_event_id, latest},
     seeded,
     stored_event::Event,
 };
@@ -86,19 +82,19 @@ fn search(
     let clock_ms = clock_ms(source)?;
     let clock_bucket = boundary.clock_bucket(clock_ms);
     let frontier = Position::new(clock_bucket, last_event_id(source)?);
-    let mut page = PageBuilder { counter, ..PageBuilder::new(request, asked, budget, (clock_ms, frontier)) };
+    let mut page = PageBuilder { counter, ..PageBuilder::new(request, asked, (clock_ms, frontier)) };
     if let Some(asked) = asked
-        && let Some(search) = IndexedSearch::open(
+        && let Some(mut search) = IndexedSearch::open(
             source,
-            &Planner::load(source, boundary)?,
+            &*Planner::load(source, boundary)?,
             boundary,
             asked,
             clock_ms,
             (request.positions(), request.direction),
-            page.budget,
+            budget,
         )?
     {
-        page.fill(search)?;
+        page.page.next = search.run(budget, &mut |key, value| page.take(key, value))?;
         return Ok(page.page);
     }
     let shown = if seeded!(ShowsAhead) { boundary.clock_bucket(clock_ms + 1_000) } else { clock_bucket };
@@ -109,7 +105,7 @@ fn search(
         key::position_lower(hash, first.max(*wanted.start())),
         key::position_upper(hash, last.min(*wanted.end())).min(key::due_upper(hash, shown)),
     );
-    page.scan(source, &range)
+    page.scan(source, &range, budget)
 }
 
 /// Reads a page of the events of `boundary` that have not happened yet, the next one first. `from` is where it begins,
@@ -129,7 +125,7 @@ pub fn read_scheduled(
     let range = KeyRange::new(lower, key::boundary_upper(hash));
     let request = PageRequest { from, until: None, direction: Direction::Ascending, count_max, bytes_max };
     let frontier = Position::new(clock_bucket, last_event_id(source)?);
-    PageBuilder::new(&request, None, budget, (clock_ms, frontier)).scan(source, &range)
+    PageBuilder::new(&request, None, (clock_ms, frontier)).scan(source, &range, budget)
 }
 
 impl PageRequest {
@@ -146,7 +142,6 @@ struct PageBuilder<'a> {
     page: Page,
     request: &'a PageRequest,
     asked: Option<&'a PreparedQuery>,
-    budget: &'a mut dyn Budget,
     clock_ms: u64,
     bytes: usize,
     is_first_row: bool,
@@ -157,19 +152,23 @@ impl<'a> PageBuilder<'a> {
     fn new(
         request: &'a PageRequest,
         asked: Option<&'a PreparedQuery>,
-        budget: &'a mut dyn Budget,
         (clock_ms, frontier): (u64, Position),
     ) -> Self {
         let page = Page { events: Vec::new(), next: None, frontier };
-        Self { page, request, asked, budget, clock_ms, bytes: 0, is_first_row: true, counter: None }
+        Self { page, request, asked, clock_ms, bytes: 0, is_first_row: true, counter: None }
     }
 
     /// Takes what the rows of `range` hold, one after another.
-    fn scan(mut self, source: &(impl Read + ?Sized), range: &KeyRange) -> Result<Page, Fault> {
+    fn scan(
+        mut self,
+        source: &(impl Read + ?Sized),
+        range: &KeyRange,
+        budget: &mut dyn Budget,
+    ) -> Result<Page, Fault> {
         let mut fault = None;
         if !range.is_empty() {
             source.scan(range, self.request.direction, &mut |key, value| {
-                self.visit(key, value).unwrap_or_else(|error| {
+                self.visit(key, value, budget).unwrap_or_else(|error| {
                     fault = Some(error);
                     ControlFlow::Break(())
                 })
@@ -178,9 +177,14 @@ impl<'a> PageBuilder<'a> {
         fault.map_or(Ok(self.page), Err)
     }
 
-    fn visit(&mut self, physical_key: &[u8], value: &[u8]) -> Result<ControlFlow<()>, Fault> {
+    fn visit(
+        &mut self,
+        physical_key: &[u8],
+        value: &[u8],
+        budget: &mut dyn Budget,
+    ) -> Result<ControlFlow<()>, Fault> {
         let key = tables::parse_event_key(physical_key)?;
-        if !self.budget.spend() && !self.is_first_row {
+        if !budget.spend() && !self.is_first_row {
             return Ok(self.end_before(key));
         }
         self.is_first_row = false;
@@ -206,24 +210,6 @@ impl<'a> PageBuilder<'a> {
             return self.end_before(key);
         }
         ControlFlow::Continue(())
-    }
-
-    /// Takes what a search through indexes finds.
-    fn fill<R: Read + ?Sized>(&mut self, mut search: IndexedSearch<'_, R>) -> Result<(), Fault> {
-        loop {
-            match search.next(self.budget)? {
-                Found::End => return Ok(()),
-                Found::OverBudget(at) => {
-                    self.page.next = Some(at);
-                    return Ok(());
-                }
-                Found::Event(key, value) => {
-                    if self.take(key, value).is_break() {
-                        return Ok(());
-                    }
-                }
-            }
-        }
     }
 
     fn has_room_for(&self, value: &[u8]) -> bool {

@@ -3,7 +3,10 @@
 //! The leader asks it on a snapshot, outside of apply, because a query may be unindexed and its history long. What
 //! it finds goes into the log with the save; apply checks what came after it (`apply::tail_check`).
 
-use std::collections::{BTreeMap, btree_map::Entry};
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    sync::Arc,
+};
 
 use tidemark_storage::{BoundaryHash, EventId, Position, Read, tables::IdempotencyKey};
 
@@ -64,8 +67,8 @@ pub struct HistoryView<'s, R: Read + ?Sized> {
 
 /// A boundary and how its queries are planned.
 struct Known {
-    boundary: Boundary,
-    planner: Planner,
+    boundary: Arc<Boundary>,
+    planner: Arc<Planner>,
 }
 
 impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
@@ -79,7 +82,7 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
         match self.boundaries.entry(hash) {
             Entry::Occupied(known) => Ok(known.into_mut().as_ref()),
             Entry::Vacant(unknown) => {
-                let known = match read::boundary(self.source, hash)? {
+                let known = match read::shared_boundary(self.source, hash)? {
                     Some(boundary) => {
                         let planner = Planner::load(self.source, &boundary)?;
                         Some(Known { boundary, planner })

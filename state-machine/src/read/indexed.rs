@@ -1,9 +1,12 @@
 //! Events found through indexes: an entry proposes, and the evaluator decides unless the list is exact.
 
-use std::ops::RangeInclusive;
+use std::ops::{
+    ControlFlow::{self, Break, Continue},
+    RangeInclusive,
+};
 
 use bytes::Bytes;
-use tidemark_storage::{Direction, EventId, EventKey, Position, Read, tables};
+use tidemark_storage::{BoundaryHash, Direction, EventId, EventKey, KeyRange, Position, Read, key, tables};
 
 use super::{Budget, Latest, PreparedQuery, latest};
 use crate::{
@@ -14,13 +17,28 @@ use crate::{
         plan::{CriterionPlan, Planner},
         search::{LAST, Proposed, Search, step},
     },
+    seeded,
     stored_event::Event,
 };
+
+/// A cursor is quicker than lookups for events whose ids are at most this far apart.
+const NEIGHBOUR_IDS_MAX: u64 = 3;
+
+/// Opening a cursor costs about as much as this many lookups.
+const CURSOR_COST: usize = 4;
+
+/// A cursor ends at a larger row that it does not need.
+const SKIPPED_BYTES_MAX: usize = 4 << 10;
+
+type Take<'t> = &'t mut dyn FnMut(EventKey, Bytes) -> ControlFlow<()>;
+
+/// The next proposal, or the end of the search with the position at which it can go on.
+type Next = ControlFlow<Option<Position>, Position>;
 
 /// A search for the events of a boundary that match a query.
 pub(super) struct IndexedSearch<'s, R: Read + ?Sized> {
     source: &'s R,
-    boundary: &'s Boundary,
+    hash: BoundaryHash,
     asked: &'s PreparedQuery,
     clock_ms: u64,
     direction: Direction,
@@ -34,14 +52,8 @@ pub(super) struct IndexedSearch<'s, R: Read + ?Sized> {
     is_by_all_tags: bool,
     /// Every event that is proposed matches.
     is_exact: bool,
-}
-
-/// What is found next.
-pub(super) enum Found {
-    Event(EventKey, Bytes),
-    End,
-    /// The budget ended the search; it goes on at this position.
-    OverBudget(Position),
+    /// So many neighbours in a row open a cursor. More after each cursor that did not pay.
+    neighbours_min: usize,
 }
 
 impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
@@ -71,7 +83,7 @@ impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
         });
         Ok(Some(Self {
             source,
-            boundary,
+            hash: boundary.hash(),
             asked,
             clock_ms,
             direction,
@@ -81,32 +93,106 @@ impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
             is_first: true,
             is_by_all_tags,
             is_exact,
+            neighbours_min: 2,
         }))
     }
 
-    /// The next visible match, in the direction of the search.
-    pub(super) fn next(&mut self, budget: &mut dyn Budget) -> Result<Found, Fault> {
+    /// Gives `take` the visible matches in the direction of the search. Returns the position of the match at which `take` broke, or
+    /// at which the budget ended.
+    pub(super) fn run(&mut self, budget: &mut dyn Budget, take: Take<'_>) -> Result<Option<Position>, Fault> {
+        let (mut next, mut neighbours) = (self.propose(budget)?, 0);
         loop {
-            let Some(from) = self.next.filter(|from| self.positions.contains(from)) else {
-                return Ok(Found::End);
+            let position = match next {
+                Continue(position) => position,
+                Break(end) => return Ok(end),
             };
-            let position = match self.search.seek(from, &self.positions, budget)? {
-                Proposed::At(position) => position,
-                Proposed::End => return Ok(Found::End),
-                Proposed::OverBudget(at) => return Ok(Found::OverBudget(at)),
-            };
-            if !budget.spend() && !self.is_first {
-                return Ok(Found::OverBudget(position));
-            }
-            self.is_first = false;
-            self.next = step(position, self.direction);
-            let key = EventKey::at(self.boundary.hash(), position);
-            let physical_key = tables::event_key(&key);
-            let Some(value) = self.source.get(&physical_key)? else { continue };
-            if !latest::is_expired(&physical_key, &value, self.clock_ms)? && self.matches(key, &value)? {
-                return Ok(Found::Event(key, value));
+            if neighbours >= self.neighbours_min {
+                (next, neighbours) = (self.follow_neighbours(position, budget, take)?, 0);
+            } else {
+                next = self.offer(position, self.get(position)?, budget, take)?;
+                neighbours = if is_neighbour(position, next) { neighbours + 1 } else { 0 };
             }
         }
+    }
+
+    /// Reads the events from `first` on with one cursor, while the proposals lie close together. The few rows between them spend no
+    /// budget, so pages end where they would with lookups.
+    fn follow_neighbours(
+        &mut self,
+        first: Position,
+        budget: &mut dyn Budget,
+        take: Take<'_>,
+    ) -> Result<Next, Fault> {
+        let (source, hash) = (self.source, self.hash);
+        let (lowest, highest) = match self.direction {
+            Direction::Ascending => (first, *self.positions.end()),
+            Direction::Descending => (*self.positions.start(), first),
+        };
+        let range = KeyRange::new(key::position_lower(hash, lowest), key::position_upper(hash, highest));
+        let (mut next, mut skipped, mut taken, direction) = (Continue(first), 0, 0, self.direction);
+        let mut goes_on = |physical_key: &[u8], value: &[u8]| {
+            let (Continue(wanted), row) = (next, tables::parse_event_key(physical_key)?) else {
+                return Ok(false);
+            };
+            if row.position() != wanted && !seeded!(CursorTakesAnyRow) {
+                // The wanted event may be gone, or scheduled ones may lie before it.
+                skipped += 1;
+                return Ok(skipped < NEIGHBOUR_IDS_MAX && value.len() <= SKIPPED_BYTES_MAX);
+            }
+            let value = Some(Bytes::copy_from_slice(value));
+            assert!(
+                !cross_check::is_enabled() || value == self.get(wanted)?,
+                "the cursor differs from a lookup"
+            );
+            (next, skipped, taken) = (self.offer(wanted, value, budget, take)?, 0, taken + 1);
+            Ok::<_, Fault>(is_neighbour(wanted, next))
+        };
+        let mut last = Ok(true);
+        source.scan(&range, direction, &mut |physical_key, value| {
+            last = goes_on(physical_key, value);
+            if matches!(last, Ok(true)) { Continue(()) } else { Break(()) }
+        })?;
+        if taken < CURSOR_COST {
+            self.neighbours_min *= 2;
+        }
+        last.map(|_| next)
+    }
+
+    fn get(&self, position: Position) -> Result<Option<Bytes>, Fault> {
+        Ok(self.source.get(&tables::event_key(&EventKey::at(self.hash, position)))?)
+    }
+
+    /// Gives `take` the proposed event if it is a visible match, and proposes the next one.
+    fn offer(
+        &mut self,
+        position: Position,
+        row: Option<Bytes>,
+        budget: &mut dyn Budget,
+        take: Take<'_>,
+    ) -> Result<Next, Fault> {
+        let key = EventKey::at(self.hash, position);
+        if let Some(value) = row
+            && !latest::is_expired(&tables::event_key(&key), &value, self.clock_ms)?
+            && self.matches(key, &value)?
+            && take(key, value).is_break()
+        {
+            return Ok(Break(Some(position)));
+        }
+        self.propose(budget)
+    }
+
+    fn propose(&mut self, budget: &mut dyn Budget) -> Result<Next, Fault> {
+        let Some(from) = self.next.filter(|from| self.positions.contains(from)) else {
+            return Ok(Break(None));
+        };
+        Ok(match self.search.seek(from, &self.positions, budget)? {
+            Proposed::At(position) if budget.spend() || self.is_first => {
+                (self.is_first, self.next) = (false, step(position, self.direction));
+                Continue(position)
+            }
+            Proposed::At(position) | Proposed::OverBudget(position) => Break(Some(position)),
+            Proposed::End => Break(None),
+        })
     }
 
     fn matches(&self, key: EventKey, value: &Bytes) -> Result<bool, Fault> {
@@ -139,9 +225,18 @@ pub(super) fn latest_match(
     else {
         return Ok(None);
     };
-    Ok(Some(match search.next(budget)? {
-        Found::Event(key, value) => Latest::Found(Box::new(Event::decode(key, value)?)),
-        Found::End => Latest::Nothing,
-        Found::OverBudget(_) => Latest::OverBudget,
+    let mut found = None;
+    let end = search.run(budget, &mut |key, value| {
+        found = Some((key, value));
+        Break(())
+    })?;
+    Ok(Some(match (found, end) {
+        (Some((key, value)), _) => Latest::Found(Box::new(Event::decode(key, value)?)),
+        (None, None) => Latest::Nothing,
+        (None, Some(_)) => Latest::OverBudget,
     }))
+}
+
+fn is_neighbour(position: Position, next: Next) -> bool {
+    matches!(next, Continue(next) if next.prepare_position.abs_diff(position.prepare_position) <= NEIGHBOUR_IDS_MAX)
 }

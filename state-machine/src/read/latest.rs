@@ -171,7 +171,7 @@ pub fn latest_match(
     clock_ms: u64,
     budget: &mut dyn Budget,
 ) -> Result<Latest, Fault> {
-    latest_planned(source, &Planner::load(source, boundary)?, boundary, asked, after, clock_ms, budget)
+    latest_planned(source, &*Planner::load(source, boundary)?, boundary, asked, after, clock_ms, budget)
 }
 
 /// As [`latest_match`], with a planner that was loaded from the same view.

@@ -3,6 +3,7 @@
 //! All times are the replicated clock of that same view, so the answers of one view fit together and do not
 //! change while it lives. An event is visible when its bucket is not above the clock's and it has not expired.
 
+mod awaited;
 mod budget;
 mod dependents;
 mod events;
@@ -15,7 +16,7 @@ mod times;
 mod unchanged;
 mod unseen;
 
-use std::ops::ControlFlow;
+use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc};
 
 use bytes::Bytes;
 use tidemark_storage::{
@@ -28,12 +29,14 @@ use crate::{
     boundary::Boundary,
     command::FEATURE_LEVEL_COMMON,
     context::WriteContext,
+    cross_check,
     fault::Fault,
     idempotency::{self, RecordedSave},
     tracking, write_contexts,
     write_id::WriteId,
 };
 
+pub use awaited::AwaitedValues;
 pub use budget::{Budget, RowBudget, Unlimited};
 pub use dependents::{Dependent, dependents};
 pub use events::{Page, PageRequest, count_events, read_events, read_scheduled};
@@ -99,6 +102,31 @@ pub fn boundary(source: &(impl Read + ?Sized), hash: BoundaryHash) -> Result<Opt
     source.get(&physical)?.map(|value| Boundary::decode(&physical, &value)).transpose()
 }
 
+/// As [`boundary`], decoded once for all views that have the same definitions.
+pub fn shared_boundary(
+    source: &(impl Read + ?Sized),
+    hash: BoundaryHash,
+) -> Result<Option<Arc<Boundary>>, Fault> {
+    decoded_once(source, hash, || boundary(source, hash))
+}
+
+/// What `decode` makes of the definitions of a boundary.
+pub(crate) fn decoded_once<T: PartialEq + Send + Sync + 'static>(
+    source: &(impl Read + ?Sized),
+    boundary: BoundaryHash,
+    decode: impl FnOnce() -> Result<Option<T>, Fault>,
+) -> Result<Option<Arc<T>>, Fault> {
+    let Some(decoded) = source.decoded() else { return Ok(decode()?.map(Arc::new)) };
+    let Some(kept) = decoded.get::<T>(boundary) else {
+        return Ok(decode()?.map(Arc::new).inspect(|value| decoded.keep(boundary, Arc::clone(value))));
+    };
+    assert!(
+        !cross_check::is_enabled() || decode()?.as_ref() == Some(&*kept),
+        "a decoded definition differs from its rows"
+    );
+    Ok(Some(kept))
+}
+
 /// The boundary of this name.
 pub fn boundary_by_name(source: &(impl Read + ?Sized), name: &str) -> Result<Option<Boundary>, Fault> {
     let found = boundary(source, BoundaryHash::of(name))?;
@@ -138,6 +166,19 @@ pub fn boundaries(
         ControlFlow::Break(())
     })?;
     fault.map_or(Ok(page), Err)
+}
+
+/// As [`boundaries`], but only those among `hashes`, if there is such a set.
+pub fn boundaries_among(
+    source: &(impl Read + ?Sized),
+    hashes: Option<&BTreeSet<BoundaryHash>>,
+    from: Option<BoundaryHash>,
+    count_max: usize,
+) -> Result<BoundaryPage, Fault> {
+    let Some(hashes) = hashes else { return boundaries(source, from, count_max) };
+    let mut hashes = hashes.range(from.unwrap_or(BoundaryHash(0))..).copied();
+    let found = hashes.by_ref().take(count_max).filter_map(|hash| boundary(source, hash).transpose());
+    Ok(BoundaryPage { boundaries: found.collect::<Result<_, _>>()?, next: hashes.next() })
 }
 
 /// The position of the last event of `boundary` that has happened, whether or not it has expired; nothing if there is none.
