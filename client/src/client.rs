@@ -16,6 +16,7 @@ use crate::builder::ClientBuilder;
 use crate::channel::Channel;
 use crate::credentials::Credentials;
 use crate::error::Error;
+use crate::facts::states::States;
 use crate::index_advice::Explained;
 use crate::node::{Node, attempt, within};
 use crate::options::{Discovery, Options};
@@ -40,6 +41,7 @@ struct Inner {
     topology: Arc<Topology>,
     in_flight: Semaphore,
     turns: Turns,
+    states: States,
     explained: Explained,
     trace_context: Option<ContextSource>,
     _refresher: AbortOnDropHandle<()>,
@@ -86,6 +88,7 @@ impl Client {
                 topology,
                 in_flight,
                 turns: Turns::default(),
+                states: States::default(),
                 explained: Explained::default(),
                 trace_context,
                 _refresher,
@@ -234,6 +237,12 @@ impl Client {
 
     pub(crate) fn trace_context(&self) -> Option<TraceContext> {
         self.inner.trace_context.as_ref().and_then(|current| current.0())
+    }
+
+    /// For `tidemark-eventsourcing`.
+    #[doc(hidden)]
+    pub fn states(&self) -> &States {
+        &self.inner.states
     }
 
     pub(crate) fn turns(&self) -> &Turns {

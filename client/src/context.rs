@@ -38,6 +38,10 @@ impl Context {
         self.found.iter().map(|found| found.position)
     }
 
+    pub(crate) fn into_events(self) -> impl Iterator<Item = Vec<v1::Event>> {
+        self.found.into_iter().map(|found| found.events)
+    }
+
     /// 1 for the first attempt, and one more after each conflict.
     pub fn attempt(&self) -> u32 {
         self.attempt
@@ -92,6 +96,12 @@ impl Found {
     pub fn position(&self) -> v1::Position {
         self.position
     }
+}
+
+/// The `from_position` of a read that continues after `position`.
+pub(crate) fn following(position: v1::Position) -> Option<v1::Position> {
+    let prepare_position = position.prepare_position.saturating_add(1);
+    (order(&position) > (0, 0)).then_some(v1::Position { prepare_position, ..position })
 }
 
 /// Positions compare pairwise.

@@ -9,7 +9,9 @@ use tonic::Code;
 use crate::client::Client;
 use crate::context::Context;
 use crate::error::Error;
-use crate::facts::{FactReader, Facts};
+use crate::facts::Facts;
+use crate::facts::history::History;
+use crate::facts::reading::{FactReader, as_fresh_as, put_back};
 use crate::save::SaveError;
 use crate::turns::Turn;
 use crate::types::{EventToSave, SaveRequest};
@@ -75,7 +77,7 @@ pub enum DecideError<E> {
     },
     /// More events match than [`Decide::events_max`] allows; nothing was written.
     #[error(
-        "more than {events_max} events match: narrow the query, read only the latest matches, or raise `events_max`"
+        "more than {events_max} events match: narrow the query, read only the latest matches, cache the model, or raise `events_max`"
     )]
     TooManyEvents {
         /// The limit.
@@ -187,8 +189,8 @@ impl Decide {
         self
     }
 
-    /// Reads the facts as of one position, calls `decide`, and saves its events if the facts still hold. After a conflict it starts
-    /// again, so `decide` must have no side effects. Decisions of one client that conflict take turns.
+    /// Reads the facts as of one position, calls `decide`, and saves its events if the facts still hold. After a conflict it reads what
+    /// is new and calls `decide` again, which must have no side effects. Decisions of one client that conflict take turns.
     ///
     /// If the answer to a save is lost, the client retries that save and does not decide again. Each read and each save has the
     /// client's full request timeout.
@@ -213,10 +215,21 @@ impl Decide {
         self,
         mut decide: impl FnMut(&Context) -> Result<Decision, E>,
     ) -> Result<Decided, SaveError<DecideError<E>>> {
+        self.run_on(&mut Vec::new(), |context, _| decide(context)).await
+    }
+
+    /// As [`try_run`](Self::try_run), continuing the histories of the first facts. It is public for `tidemark-eventsourcing`.
+    #[doc(hidden)]
+    pub async fn run_on<E>(
+        self,
+        histories: &mut Vec<History<'_>>,
+        mut decide: impl FnMut(&Context, &mut [History<'_>]) -> Result<Decision, E>,
+    ) -> Result<Decided, SaveError<DecideError<E>>> {
+        histories.resize_with(self.facts.len(), History::default);
         self.check_key().map_err(|error| DecideError::Client(error.into()))?;
         let (client, boundary, patience) =
             (&self.client, &*self.boundary, self.client.options().request_timeout);
-        let reader = FactReader { client, boundary, events_max: self.events_max };
+        let reader = FactReader::new(client, boundary, self.events_max);
         let mut turn = match client.turns().queue_of(boundary, self.facts.iter().map(|facts| &facts.query)) {
             Some(queue) => queue.turn(Instant::now() + patience).await,
             None => None,
@@ -225,23 +238,25 @@ impl Decide {
         loop {
             attempts += 1;
             let began = Instant::now();
-            let context = reader.read(&self.facts, attempts).await?;
+            let (context, view) = reader.read(&self.facts, histories, attempts).await?;
             // After the facts, so that `decide` never sees the events of this very request.
-            if let written @ Some(_) = self.earlier_result().await.map_err(DecideError::Client)? {
+            if let written @ Some(_) = self.earlier_result(Some(&view)).await.map_err(DecideError::Client)? {
                 return Ok(Decided { written, attempts });
             }
-            let decision = decide(&context).map_err(DecideError::Refused)?;
+            let decision = decide(&context, histories).map_err(DecideError::Refused)?;
             if decision.events.is_empty() {
                 return Ok(Decided { written: None, attempts });
             }
-            let last = match client.try_save(self.save_of(decision, context)).await {
+            let save = self.save_of(decision, &context);
+            put_back(context, histories);
+            let last = match client.try_save(save).await {
                 Ok(written) => return Ok(Decided { written: Some(written), attempts }),
                 Err(SaveError::Unknown(unknown)) => return Err(SaveError::Unknown(unknown)),
                 Err(SaveError::Failed(Error::Api(error))) => error,
                 Err(SaveError::Failed(error)) => return Err(DecideError::Client(error).into()),
             };
             if last == ApiError::IdempotencyKeyReused
-                && let written @ Some(_) = self.earlier_result().await.map_err(DecideError::Client)?
+                && let written @ Some(_) = self.earlier_result(None).await.map_err(DecideError::Client)?
             {
                 return Ok(Decided { written, attempts });
             }
@@ -274,13 +289,15 @@ impl Decide {
         }
     }
 
-    async fn earlier_result(&self) -> Result<Option<v1::WriteResult>, Error> {
+    async fn earlier_result(&self, view: Option<&v1::ReadState>) -> Result<Option<v1::WriteResult>, Error> {
         let (Some(key), boundary) = (&self.key, &self.boundary) else { return Ok(None) };
-        let found = match self
-            .client
-            .look_up(boundary.clone(), key.clone(), self.fingerprint.clone().unwrap_or_default())
-            .await
-        {
+        let request = v1::GetWriteResultRequest {
+            boundary: boundary.clone(),
+            idempotency_key: key.clone(),
+            consistency: as_fresh_as(view),
+            fingerprint: self.fingerprint.clone().unwrap_or_default(),
+        };
+        let found = match self.client.small_read(request).await {
             // A node of an earlier release. It still refuses a second save with the key.
             Err(Error::Api(error)) if error.code() == Code::Unimplemented => return Ok(None),
             found => found?,
@@ -297,7 +314,7 @@ impl Decide {
     }
 
     /// Observes exactly what was read. Without the caller's key, each save gets a new one.
-    fn save_of(&self, decision: Decision, context: Context) -> SaveRequest {
+    fn save_of(&self, decision: Decision, context: &Context) -> SaveRequest {
         let mut save = SaveRequest::new(&self.boundary)
             .events(decision.events)
             .idempotency_key(self.key.clone().unwrap_or_default());

@@ -132,6 +132,11 @@ pub use decide::{Decide, DecideError, Decided, Decision};
 pub use delivery::{Delivery, SettleError, Settled};
 pub use error::Error;
 pub use facts::Facts;
+#[doc(hidden)]
+pub use facts::{
+    history::{Fold, History, Mark},
+    states::States,
+};
 pub use options::{Discovery, Options, Tls};
 pub use query::{
     Criterion, Key, Ordered, Query, Value, any_of, criterion, event_type, every_event, field, tag, write_id,

@@ -43,13 +43,24 @@ pub(crate) trait Response: prost::Message + Default + 'static {
     fn into_parts(self) -> (u64, Option<Result<Self::Output, ApiError>>);
 }
 
-/// The request message of each such RPC, with a request in it that is encoded already: once for all of its attempts.
+/// A request that is encoded already, once for all of its attempts, by its field in the message of the stream.
+#[derive(Clone, PartialEq, prost::Oneof)]
+pub(crate) enum Encoded {
+    #[prost(bytes = "bytes", tag = "2")]
+    SaveOrPage(Bytes),
+    #[prost(bytes = "bytes", tag = "4")]
+    Latest(Bytes),
+    #[prost(bytes = "bytes", tag = "5")]
+    WriteResult(Bytes),
+}
+
+/// The request message of each such RPC.
 #[derive(Clone, PartialEq, prost::Message)]
 struct EncodedRequest {
     #[prost(uint64, tag = "1")]
     request_id: u64,
-    #[prost(bytes = "bytes", tag = "2")]
-    request: Bytes,
+    #[prost(oneof = "Encoded", tags = "2, 4, 5")]
+    request: Option<Encoded>,
     #[prost(uint32, tag = "3")]
     timeout_ms: u32,
 }
@@ -99,11 +110,11 @@ impl<R: Response> Multiplexed<R> {
 
     /// Sends one request and waits for its answer, the end of the stream or the deadline. Dropping the future takes the
     /// request back if it is still queued.
-    async fn call(&self, request: Bytes, deadline: Instant) -> Answer<R> {
+    async fn call(&self, request: Encoded, deadline: Instant) -> Answer<R> {
         let request_id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let timeout = deadline.saturating_duration_since(Instant::now());
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1);
-        let message = EncodedRequest { request_id, request, timeout_ms };
+        let message = EncodedRequest { request_id, request: Some(request), timeout_ms };
         let (sender, receiver) = oneshot::channel();
         let mut pending = Pending { request_id, receiver, shared: &self.shared };
         // When the queue is closed, the sender comes back in the error and is dropped: the receiver sees it.
@@ -149,11 +160,11 @@ impl<R: Response> Reopening<R> {
     }
 
     /// As [`Multiplexed::call`]. Nothing: the node does not offer the stream.
-    pub(crate) async fn call(&self, request: Bytes, deadline: Instant) -> Option<Answer<R>> {
+    pub(crate) async fn call(&self, request: Encoded, deadline: Instant) -> Option<Answer<R>> {
         if self.is_unsupported.load(Ordering::Relaxed) {
             return None;
         }
-        let stream = self.stream(request.len() + ENVELOPE_BYTES);
+        let stream = self.stream(request.encoded_len() + ENVELOPE_BYTES);
         let answer = stream.call(request, deadline).await;
         if answer.is_ok() || !stream.is_unsupported() {
             return Some(answer);
@@ -375,8 +386,12 @@ mod tests {
     #[test]
     fn an_encoded_save_reads_as_the_public_message() {
         let save = SaveEventsRequest { boundary: "b".to_owned(), ..Default::default() };
-        let encoded = EncodedRequest { request_id: 7, request: save.encode_to_vec().into(), timeout_ms: 9 }
-            .encode_to_vec();
+        let encoded = EncodedRequest {
+            request_id: 7,
+            request: Some(Encoded::SaveOrPage(save.encode_to_vec().into())),
+            timeout_ms: 9,
+        }
+        .encode_to_vec();
         let decoded = SaveEventsStreamRequest::decode(encoded.as_slice()).expect("it was just encoded");
         assert_eq!(decoded, SaveEventsStreamRequest { request_id: 7, save: Some(save), timeout_ms: 9 });
     }

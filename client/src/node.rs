@@ -10,8 +10,7 @@ use tidemark_proto::ApiError;
 use tidemark_proto::v1::event_store_client::EventStoreClient;
 use tidemark_proto::v1::save_events_stream_response::Result as Outcome;
 use tidemark_proto::v1::{
-    GetEventsRequest, GetEventsResponse, GetServerInfoRequest, Limits, SaveEventsRequest,
-    SaveEventsStreamResponse, WriteResult,
+    GetServerInfoRequest, Limits, SaveEventsRequest, SaveEventsStreamResponse, WriteResult,
 };
 use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Request, Response, Status};
@@ -19,9 +18,9 @@ use tonic::{Code, Request, Response, Status};
 use crate::channel::{Channel, Connector, bare};
 use crate::error::Error;
 use crate::limits;
-use crate::multiplexed::{self, Reopening, no_answer};
+use crate::multiplexed::{self, Encoded, Reopening, no_answer};
 use crate::pin::Pin;
-use crate::read_stream::ReadStream;
+use crate::read_stream::{ReadStream, SmallRead};
 use crate::retry::Failure;
 
 /// After a failure a node is left alone for this long, twice as long after each further one.
@@ -33,7 +32,7 @@ pub(crate) struct Node {
     channel: Channel,
     max_message_bytes: usize,
     saves: Reopening<SaveEventsStreamResponse>,
-    reads: ReadStream,
+    pub(crate) reads: ReadStream,
     /// The limits that the node last reported.
     limits: Mutex<Option<Limits>>,
     /// Failures since the last success; read on every success, hence outside the lock.
@@ -99,24 +98,23 @@ impl Node {
         if encoded.len() > limits::UNCHECKED_BYTES_MAX {
             Box::pin(self.check_limits(save, deadline)).await?;
         }
-        match self.saves.call(encoded.clone(), deadline).await {
+        match self.saves.call(Encoded::SaveOrPage(encoded.clone()), deadline).await {
             Some(answer) => answer,
             None => Box::pin(self.save_alone(save, deadline)).await,
         }
     }
 
     /// One attempt to read a page, until the deadline of the attempt.
-    pub(crate) async fn get_events(
+    pub(crate) async fn read<R: SmallRead>(
         &self,
-        read: &GetEventsRequest,
+        read: &R,
         deadline: Instant,
-    ) -> Result<GetEventsResponse, Failure> {
+    ) -> Result<R::Response, Failure> {
         if let Some(answer) = self.reads.read(read, deadline).await {
             return answer;
         }
-        let mut client =
-            EventStoreClient::new(self.channel()).max_decoding_message_size(self.max_message_bytes);
-        Box::pin(attempt(deadline, |timeout| client.get_events(within(timeout, read.clone())))).await
+        let client = EventStoreClient::new(self.channel()).max_decoding_message_size(self.max_message_bytes);
+        Box::pin(attempt(deadline, |timeout| R::call(client, within(timeout, read.clone())))).await
     }
 
     /// Asks again before it refuses: the node may have been started with other limits.

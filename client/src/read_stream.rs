@@ -2,36 +2,101 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use prost::Message;
+use tidemark_proto::v1::event_store_client::EventStoreClient;
 use tidemark_proto::v1::get_events_stream_response::Result as Outcome;
-use tidemark_proto::v1::{EventPage, GetEventsRequest, GetEventsResponse, GetEventsStreamResponse};
+use tidemark_proto::v1::{self, EventPage, GetEventsRequest, GetEventsResponse, GetEventsStreamResponse};
 use tidemark_proto::{ApiError, READ_STREAM_IN_FLIGHT, READ_STREAM_REQUEST_BYTES_MAX};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
+use tonic::{Request, Status};
 
 use crate::channel::Channel;
-use crate::multiplexed::{Reopening, Response};
+use crate::multiplexed::{Encoded, Reopening, Response};
 use crate::retry::Failure;
 
 /// An open stream is one of the calls that a node allows for a connection.
 const IDLE_MAX: Duration = Duration::from_secs(1);
 
 /// A page with more events is likely to be too large, except in the first read of a query: most contexts are short.
-const FEW_EVENTS: u32 = 128;
+pub(crate) const FEW_EVENTS: u32 = 128;
 
 impl Response for GetEventsStreamResponse {
     const PATH: &str = "/tidemark.v1.Reads/GetEventsStream";
 
-    /// Nothing: the page is too large.
-    type Output = Option<EventPage>;
+    type Output = Outcome;
 
     fn into_parts(self) -> (u64, Option<Result<Self::Output, ApiError>>) {
         let outcome = self.result.map(|outcome| match outcome {
-            Outcome::Page(page) => Ok(Some(page)),
-            Outcome::TooLarge(_) => Ok(None),
             Outcome::Error(error) => Err(error.into()),
+            outcome => Ok(outcome),
         });
         (self.request_id, outcome)
+    }
+}
+
+type Service = EventStoreClient<Channel>;
+type Called<T> = Result<tonic::Response<T>, Status>;
+
+/// A request that goes on the stream, or else as a call.
+pub(crate) trait SmallRead: Message + Clone {
+    type Response;
+
+    const FIELD: fn(Bytes) -> Encoded;
+
+    fn is_likely_small(&self) -> bool {
+        true
+    }
+
+    fn response_in(outcome: Outcome) -> Option<Result<Self::Response, ApiError>>;
+
+    fn call(service: Service, request: Request<Self>) -> impl Future<Output = Called<Self::Response>> + Send;
+}
+
+impl SmallRead for GetEventsRequest {
+    type Response = GetEventsResponse;
+
+    const FIELD: fn(Bytes) -> Encoded = Encoded::SaveOrPage;
+
+    fn is_likely_small(&self) -> bool {
+        self.count <= FEW_EVENTS || self.query.is_some() && self.from_position.is_none()
+    }
+
+    fn response_in(outcome: Outcome) -> Option<Result<Self::Response, ApiError>> {
+        if let Outcome::Page(page) = outcome { Some(response(page)) } else { None }
+    }
+
+    async fn call(mut service: Service, request: Request<Self>) -> Called<Self::Response> {
+        service.get_events(request).await
+    }
+}
+
+impl SmallRead for v1::GetLatestByCriteriaRequest {
+    type Response = v1::GetLatestByCriteriaResponse;
+
+    const FIELD: fn(Bytes) -> Encoded = Encoded::Latest;
+
+    fn response_in(outcome: Outcome) -> Option<Result<Self::Response, ApiError>> {
+        if let Outcome::Latest(response) = outcome { Some(Ok(response)) } else { None }
+    }
+
+    async fn call(mut service: Service, request: Request<Self>) -> Called<Self::Response> {
+        service.get_latest_by_criteria(request).await
+    }
+}
+
+impl SmallRead for v1::GetWriteResultRequest {
+    type Response = v1::GetWriteResultResponse;
+
+    const FIELD: fn(Bytes) -> Encoded = Encoded::WriteResult;
+
+    fn response_in(outcome: Outcome) -> Option<Result<Self::Response, ApiError>> {
+        if let Outcome::WriteResult(response) = outcome { Some(Ok(response)) } else { None }
+    }
+
+    async fn call(mut service: Service, request: Request<Self>) -> Called<Self::Response> {
+        service.get_write_result(request).await
     }
 }
 
@@ -49,19 +114,19 @@ impl ReadStream {
     }
 
     /// One attempt to read. Nothing: the read needs a call of its own.
-    pub(crate) async fn read(
+    pub(crate) async fn read<R: SmallRead>(
         &self,
-        request: &GetEventsRequest,
+        request: &R,
         deadline: Instant,
-    ) -> Option<Result<GetEventsResponse, Failure>> {
-        let is_small =
-            request.count <= FEW_EVENTS || request.query.is_some() && request.from_position.is_none();
-        if !is_small || request.encoded_len() > READ_STREAM_REQUEST_BYTES_MAX {
+    ) -> Option<Result<R::Response, Failure>> {
+        if !request.is_likely_small() || request.encoded_len() > READ_STREAM_REQUEST_BYTES_MAX {
             return None;
         }
         let _place = self.places.try_acquire().ok()?;
-        match self.stream.call(request.encode_to_vec().into(), deadline).await? {
-            Ok(page) => Some(response(page?).map_err(Failure::Refused)),
+        match self.stream.call(R::FIELD(request.encode_to_vec().into()), deadline).await? {
+            Ok(outcome) => Some(R::response_in(outcome)?.map_err(Failure::Refused)),
+            // An older node takes only pages.
+            Err(Failure::Refused(ApiError::InvalidRequest { field, .. })) if field == "read" => None,
             // The stream has the credentials of the moment at which it was opened.
             Err(Failure::Refused(ApiError::Unauthenticated { .. })) => None,
             // A proxy may refuse a path that it does not know.

@@ -9,6 +9,7 @@
 //! # fn main() {}
 //! ```
 
+mod cached;
 mod checkpoint;
 mod event;
 mod json;
@@ -24,6 +25,7 @@ pub mod testing;
 mod values;
 mod variants;
 
+pub use cached::Cached;
 pub use event::{DecodeError, DomainEvent};
 pub use model::{Command, CommandError, Model, Models};
 pub use projection::{Batch, Projection, ProjectionError, ReadModel};

@@ -1,18 +1,29 @@
 //! Decision models and commands. Each model is one of the facts of [`Client::decide`], so only nodes match events.
 
-use std::{convert::Infallible, slice::Iter};
+use std::{
+    convert::Infallible,
+    iter::Zip,
+    slice::{Iter, IterMut},
+};
 
-use tidemark_client::{Client, Decide, DecideError, Decided, Decision, EventToSave, Facts, Found, v1};
+use tidemark_client::{
+    Client, Decide, DecideError, Decided, Decision, EventToSave, Facts, Found, History, SaveError, v1,
+};
 
-use crate::DecodeError;
+use crate::{
+    DecodeError,
+    cached::{self, AnyDefinition, Definition},
+};
+
+type Read<'r, 'f> = Zip<Iter<'r, Found>, IterMut<'r, History<'f>>>;
 
 /// Takes what was found for its own facts from the iterator.
-type Fold<'a, S> = Box<dyn Fn(&mut Iter<'_, Found>) -> Result<S, DecodeError> + Send + Sync + 'a>;
+type Fold<'a, S> = Box<dyn Fn(&mut Read<'_, '_>) -> Result<S, DecodeError> + Send + Sync + 'a>;
 
 /// A state that is folded from the events of a query. A [`Selection`](crate::Selection) makes one, and [`Models`] combines several.
 #[must_use]
 pub struct Model<'a, S> {
-    facts: Vec<Facts>,
+    facts: Vec<(Facts, Option<Box<dyn AnyDefinition + 'a>>)>,
     criteria: Vec<v1::Criterion>,
     fold: Fold<'a, S>,
 }
@@ -25,8 +36,19 @@ impl<'a, S: 'a> Model<'a, S> {
     ) -> Self {
         Self {
             criteria: query.criteria.clone(),
-            facts: vec![facts(query)],
-            fold: Box::new(move |found| fold(found.next().expect("each of the facts was read").events())),
+            facts: vec![(facts(query), None)],
+            fold: Box::new(move |found| fold(found.next().expect("each of the facts was read").0.events())),
+        }
+    }
+
+    pub(crate) fn cached<E: 'a>(model: Definition<'a, S, E>) -> Self
+    where
+        S: cached::State,
+    {
+        Self {
+            criteria: model.query.criteria.clone(),
+            facts: vec![(Facts::all(model.query.clone()), Some(Box::new(model)))],
+            fold: Box::new(|found| cached::state_of(found.next().expect("each of the facts was read").1)),
         }
     }
 
@@ -57,11 +79,30 @@ impl<'a, S: 'a> Model<'a, S> {
         mut decide: impl FnMut(S) -> Result<Decision, R>,
     ) -> Result<Decided, CommandError<R>> {
         client.warn_of_scans(boundary, &self.criteria).await.map_err(DecideError::Client)?;
-        let first = client.decide(boundary, self.facts[0].clone());
-        let decision = options(self.facts[1..].iter().cloned().fold(first, Decide::and));
-        let decided = decision
-            .run(|context| decide((self.fold)(&mut context.found().iter())?).map_err(CommandError::Refused));
-        decided.await.map_err(|error| match error {
+        let first = client.decide(boundary, self.facts[0].0.clone());
+        let decision =
+            options(self.facts[1..].iter().map(|(facts, _)| facts.clone()).fold(first, Decide::and));
+        let mut runs = Vec::new();
+        for (_, cached) in &self.facts {
+            runs.push(match cached {
+                Some(cached) => Some(cached.resume(client, boundary).await),
+                None => None,
+            });
+        }
+        let mut histories = Vec::from_iter(
+            runs.iter_mut().map(|run| run.as_mut().map(|run| run.history()).unwrap_or_default()),
+        );
+        let decided = decision.run_on(&mut histories, |context, histories| {
+            decide((self.fold)(&mut context.found().iter().zip(histories))?).map_err(CommandError::Refused)
+        });
+        let decided = decided.await;
+        let marks = Vec::from_iter(histories.into_iter().map(|history| history.mark));
+        for (run, mark) in runs.iter_mut().zip(marks) {
+            if let Some(run) = run {
+                run.keep(client, mark).await;
+            }
+        }
+        decided.map_err(|error| match SaveError::into_error(error) {
             DecideError::Refused(error) => error,
             DecideError::Contended { attempts, last } => DecideError::Contended { attempts, last }.into(),
             DecideError::TooManyEvents { events_max } => DecideError::TooManyEvents { events_max }.into(),

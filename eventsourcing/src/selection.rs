@@ -7,7 +7,7 @@ mod translation;
 
 use std::{collections::BTreeMap, marker::PhantomData, sync::Arc};
 
-use serde::Serialize;
+use serde::{Serialize, de::DeserializeOwned};
 use tidemark_client::{Criterion, Facts, Key, Query, Value, field, json, tag, v1};
 
 use self::{
@@ -15,7 +15,8 @@ use self::{
     translation::{all_of, any_of},
 };
 use crate::{
-    DecodeError, DomainEvent, Model,
+    Cached, DecodeError, DomainEvent, Model,
+    cached::Definition,
     event::variant_of,
     json::Json,
     names::{Expected, expected},
@@ -131,6 +132,28 @@ impl<E: DomainEvent> Selection<E> {
             events
                 .iter()
                 .try_fold(initial.clone(), |state, event| Ok(evolve(state, self.decoder.decode(event)?)))
+        })
+    }
+
+    /// As [`fold`](Self::fold), but the client keeps the state as JSON, and a command reads only the events that are new.
+    ///
+    /// A state belongs to the name, the version, the boundary, this selection and `initial`, so `evolve` must depend on nothing else.
+    pub fn fold_cached<'a, S>(
+        self,
+        cached: Cached<'a>,
+        initial: S,
+        evolve: impl Fn(S, E) -> S + Send + Sync + 'a,
+    ) -> Model<'a, S>
+    where
+        S: Serialize + DeserializeOwned + PartialEq + Clone + Send + Sync + 'static,
+    {
+        let decode = Box::new(move |event: &v1::Event| self.decoder.decode(event));
+        Model::cached(Definition {
+            cached,
+            query: self.query.into(),
+            initial,
+            decode,
+            evolve: Box::new(evolve),
         })
     }
 

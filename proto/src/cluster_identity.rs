@@ -34,6 +34,11 @@ impl ClusterIdentity {
         self.nonce.is_some()
     }
 
+    /// The `cluster_digest` of reads. Without the nonce there is none, because a restored cluster may have the same id.
+    pub fn digest(self) -> Option<u64> {
+        self.nonce.map(|nonce| nonce ^ self.cluster_id as u64 ^ (self.cluster_id >> 64) as u64)
+    }
+
     /// Whether a node that reports `reported` belongs to this cluster.
     pub fn matches(self, reported: Self) -> bool {
         self.cluster_id == reported.cluster_id && self.nonce.is_none_or(|own| reported.nonce == Some(own))

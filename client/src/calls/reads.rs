@@ -7,10 +7,11 @@ use futures::stream::try_unfold;
 use tidemark_proto::v1::{self, read_consistency::Level};
 
 use crate::client::Client;
-use crate::context::order;
+use crate::context::{following, order};
 use crate::error::Error;
 use crate::node::Node;
 use crate::pages::{FULL_PAGE, Paged, all_pages};
+use crate::read_stream::SmallRead;
 use crate::reader::Reader;
 
 /// The default page size of [`Client::read_all`].
@@ -23,8 +24,23 @@ impl Client {
     /// [`Error::Api`] if a node refused the request permanently; [`Error::Unavailable`] if no node served it before the
     /// timeout.
     pub async fn get_events(&self, request: v1::GetEventsRequest) -> Result<v1::GetEventsResponse, Error> {
+        self.small_read(request).await
+    }
+
+    pub(crate) async fn small_read<R: SmallRead>(&self, request: R) -> Result<R::Response, Error> {
         let (timeouts, request) = (self.timeouts(), &request);
-        let attempt = |node: Arc<Node>, until| async move { node.get_events(request, until).await };
+        let attempt = |node: Arc<Node>, until| async move { node.read(request, until).await };
+        self.repeat_on_nodes(&mut self.attempts(timeouts.call), timeouts.attempt, attempt).await
+    }
+
+    /// Nothing if the page needs a call of its own.
+    pub(crate) async fn page_on_stream(
+        &self,
+        request: &v1::GetEventsRequest,
+    ) -> Result<Option<v1::GetEventsResponse>, Error> {
+        let timeouts = self.timeouts();
+        let attempt =
+            |node: Arc<Node>, until| async move { node.reads.read(request, until).await.transpose() };
         self.repeat_on_nodes(&mut self.attempts(timeouts.call), timeouts.attempt, attempt).await
     }
 
@@ -69,11 +85,10 @@ impl Client {
         query: impl Into<v1::Query>,
         after: v1::Position,
     ) -> Reader {
-        let next = v1::Position { prepare_position: after.prepare_position.saturating_add(1), ..after };
         self.read_events(v1::ReadEventsRequest {
             boundary: boundary.into(),
             query: Some(query.into()),
-            from_position: (order(&after) > (0, 0)).then_some(next),
+            from_position: following(after),
             ..Default::default()
         })
     }
@@ -130,11 +145,7 @@ impl Client {
         &self,
         request: v1::GetLatestByCriteriaRequest,
     ) -> Result<v1::GetLatestByCriteriaResponse, Error> {
-        let ask = |request| {
-            self.event_store(request, |mut client, request| async move {
-                client.get_latest_by_criteria(request).await
-            })
-        };
+        let ask = |request: v1::GetLatestByCriteriaRequest| self.small_read(request);
         if request.count > 0 {
             return ask(request).await;
         }
@@ -183,18 +194,11 @@ impl Client {
         boundary: impl Into<String>,
         idempotency_key: impl Into<String>,
     ) -> Result<Option<v1::WriteResult>, Error> {
-        Ok(self.look_up(boundary.into(), idempotency_key.into(), String::new()).await?.written)
-    }
-
-    pub(crate) async fn look_up(
-        &self,
-        boundary: String,
-        idempotency_key: String,
-        fingerprint: String,
-    ) -> Result<v1::GetWriteResultResponse, Error> {
-        let request = v1::GetWriteResultRequest { boundary, idempotency_key, fingerprint, consistency: None };
-        self.event_store(request, |mut client, request| async move { client.get_write_result(request).await })
-            .await
+        let (boundary, idempotency_key) = (boundary.into(), idempotency_key.into());
+        Ok(self
+            .small_read(v1::GetWriteResultRequest { boundary, idempotency_key, ..Default::default() })
+            .await?
+            .written)
     }
 
     /// Returns one page of the saves that depended on an event.

@@ -239,10 +239,9 @@ async fn nothing_to_do_saves_nothing() {
 async fn several_facts_are_each_observed_where_they_were_read() {
     let flight = event_type("FlightOpened").and(tag("flight").eq("TM1"));
     let node = node();
-    node.on_read_events(|read, _| match read {
-        0 => history([2, 9]),
-        _ => history([4]),
-    });
+    node.on_read_events(
+        |_, read| if read.query == Some(seat().into()) { history([2, 9]) } else { history([4]) },
+    );
     node.state.latest.on(|_, _| {
         let results = [None, Some(event(40)), Some(event(30))].map(|event| LatestEvent { event }).into();
         Ok(GetLatestByCriteriaResponse {

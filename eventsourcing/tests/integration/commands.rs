@@ -4,7 +4,7 @@ use futures::future::join_all;
 use tidemark_client::{
     ApiError, DecideError, Decision, EventToSave, NotDone, Query, SaveRequest, Work, event_type, tag, v1,
 };
-use tidemark_eventsourcing::{CommandError, DomainEvent, Exact, testing::Fixture};
+use tidemark_eventsourcing::{Cached, CommandError, DomainEvent, Exact, Models, testing::Fixture};
 use tidemark_proto::query_text::query_text;
 
 use crate::domain::{Course, Event, courses_of, define, free_seats, subscribe};
@@ -119,4 +119,26 @@ async fn a_worker_warns_of_another_query_or_changes_it() {
     test.client.save(SaveRequest::new(test.boundary).event(EventToSave::new("New", "{}"))).await.unwrap();
     assert_eq!(worker(both()).change_query().run(expect("New")).await.unwrap().acked, 1);
     assert!(test.client.worker(test.boundary, "renaming").change_query().run(expect("New")).await.is_err());
+}
+
+#[tokio::test]
+async fn a_state_is_cached_for_its_initial_value_and_only_if_json_keeps_it() {
+    #[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
+    struct Lossy {
+        #[serde(skip)]
+        count: u32,
+    }
+    let test = Fixture::start().await;
+    test.given([subscribed("c1", "s1"), subscribed("c1", "s2")]).await;
+    let (events, cached) = (|| Event::select(["StudentSubscribed"]), || Cached::new("count", 1));
+    for initial in [0, 0, 10] {
+        let lossy =
+            events().fold_cached(cached(), Lossy { count: 0 }, |state, _| Lossy { count: state.count + 1 });
+        let command = (lossy, events().fold_cached(cached(), initial, |count, _| count + 1)).decide(Err);
+        let refused =
+            command.execute_with(&test.client, test.boundary, |options| options.events_max(1)).await;
+        assert!(
+            matches!(refused, Err(CommandError::Refused((Lossy { count: 2 }, count))) if count == initial + 2)
+        );
+    }
 }

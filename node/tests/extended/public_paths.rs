@@ -321,3 +321,9 @@ mod storage {
         Write as _, available as _, by_name as _, default_engine as _,
     };
 }
+
+#[test]
+fn a_response_that_gained_a_list_can_still_be_a_key() {
+    let response = tidemark_proto::v1::GetServerInfoResponse::default;
+    assert_eq!(std::collections::HashSet::from([response(), response()]).len(), 1);
+}

@@ -169,6 +169,8 @@ fn services(out: &Path, files: &FileDescriptorSet) -> Result<(), Box<dyn Error>>
     tonic_prost_build::configure()
         .bytes(".")
         .skip_debug(SECRETS)
+        // prost omits them beside a list of messages, which this one got after it was published (ADR 027).
+        .message_attribute(".tidemark.v1.GetServerInfoResponse", "#[derive(Eq, Hash)]")
         .extern_path(".tidemark.v1.EventBatch", "crate::v1::EventBatch")
         .out_dir(directory(out, "api")?)
         .compile_fds(select(files, &api))?;

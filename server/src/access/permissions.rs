@@ -24,6 +24,18 @@ macro_rules! needs {
     )+};
 }
 
+/// The same read may come as a call, so refusals and the audit name it alike.
+impl Guarded for v1::GetEventsStreamRequest {
+    fn need(&self) -> Need<'_> {
+        match (&self.read, &self.latest, &self.write_result) {
+            (Some(read), ..) => read.need(),
+            (_, Some(read), _) => read.need(),
+            (.., Some(read)) => read.need(),
+            _ => Need { rpc: "EventStore.GetEvents", ..any() },
+        }
+    }
+}
+
 #[rustfmt::skip]
 needs! {
     "EventStore.SaveEvents", v1::SaveEventsRequest, |r| save(r);
@@ -31,8 +43,6 @@ needs! {
     "EventStore.SaveEventsStream", v1::SaveEventsStreamRequest, |r| r.save.as_ref().map_or_else(any, save);
     "EventStore.GetEvents", v1::GetEventsRequest, |r| all(&[Read], &r.boundary);
     "Reads.GetEventsStream", Streaming<v1::GetEventsStreamRequest>, |_| Need::new(Rule::Opening, "");
-    // The same read may come either way, so refusals and the audit name it alike.
-    "EventStore.GetEvents", v1::GetEventsStreamRequest, |r| r.read.as_ref().map_or_else(any, Guarded::need);
     "EventStore.ReadEvents", v1::ReadEventsRequest, |r| all(&[Read], &r.boundary);
     "EventStore.CountEvents", v1::CountEventsRequest, |r| all(&[Read], &r.boundary);
     "EventStore.GetLatestByCriteria", v1::GetLatestByCriteriaRequest, |r| all(&[Read], &r.boundary);

@@ -26,7 +26,7 @@ use tidemark_state_machine::{
     Boundary, BoundaryState, Fault,
     read::{self, FirstVisiblePositions},
 };
-use tidemark_storage::{Position, Snapshot};
+use tidemark_storage::{BoundaryHash, Position, Snapshot};
 use tokio::{sync::watch, time::Instant};
 
 use self::{
@@ -53,12 +53,8 @@ enum Lane {
 struct View<T> {
     /// An error: the boundary is unknown in this view, or takes no requests.
     found: Result<T, ApiError>,
-    applied_index: u64,
-    clock_ms: u64,
-    last_event_id: u64,
-    /// That of the boundary, if it is known.
-    head: Option<Position>,
-    cut: Option<Position>,
+    /// Without what describes the node.
+    state: v1::ReadState,
 }
 
 /// Reads the state of this replica for requests, subscriptions and relays.
@@ -204,16 +200,13 @@ impl StateReader {
         let contact = self.raft.contacts().since_leader_contact();
         v1::ReadState {
             node_id: self.raft.identity().node_id,
-            applied_index: view.applied_index,
-            applied_event_id: view.last_event_id,
-            clock_ms: view.clock_ms,
-            head_position: view.head.map(position_to_message),
-            removed_to: view.cut.map(position_to_message),
+            cluster_digest: self.cluster_identity().digest(),
             leader_contact_ms: if leads {
                 Some(0)
             } else {
                 contact.map(|contact| u64::try_from(contact.as_millis()).unwrap_or(u64::MAX))
             },
+            ..view.state
         }
     }
 
@@ -235,22 +228,24 @@ fn read_view<T>(
     applied_index: u64,
 ) -> Result<View<T>, Fault> {
     let (clock_ms, last_event_id) = (read::clock_ms(snapshot)?, read::last_event_id(snapshot)?);
-    let boundary = read::boundary_by_name(snapshot, name)?;
-    let head =
-        boundary.as_ref().map(|boundary| Position::new(boundary.clock_bucket(clock_ms), last_event_id));
-    let cut = boundary.as_ref().and_then(Boundary::cut);
+    let boundary = read::shared_boundary(snapshot, BoundaryHash::of(name))?;
+    let boundary = boundary.as_deref().filter(|boundary| boundary.definition.name == name);
+    let head = boundary.map(|boundary| Position::new(boundary.clock_bucket(clock_ms), last_event_id));
     let found = match boundary {
-        Some(boundary) if boundary.state == BoundaryState::Active => Ok(job(snapshot, &boundary)?),
-        Some(boundary) => Err(errors::unavailable(&boundary)),
+        Some(boundary) if boundary.state == BoundaryState::Active => Ok(job(snapshot, boundary)?),
+        Some(boundary) => Err(errors::unavailable(boundary)),
         None => Err(ApiError::BoundaryUnknown { boundary: name.to_owned() }),
     };
-    Ok(View {
-        found,
+    let state = v1::ReadState {
         // Taken before the snapshot, so the snapshot has at least this.
         applied_index,
+        applied_event_id: last_event_id.get(),
         clock_ms,
-        last_event_id: last_event_id.get(),
-        head,
-        cut,
-    })
+        head_position: head.map(position_to_message),
+        removed_to: boundary.and_then(Boundary::cut).map(position_to_message),
+        incarnation: boundary.map(|boundary| boundary.incarnation.get()),
+        erased_id: boundary.map(|boundary| boundary.erased_id.get()),
+        ..Default::default()
+    };
+    Ok(View { found, state })
 }

@@ -23,6 +23,7 @@ async fn on_one_stream(
         request_id,
         read,
         timeout_ms,
+        ..Default::default()
     });
     let answers =
         client.get_events_stream(tokio_stream::iter(requests)).await.expect("it opens").into_inner();
@@ -90,7 +91,7 @@ async fn a_page_is_the_same_on_the_stream_or_it_is_too_large_for_it() {
                     assert!(page.read_state.unwrap().head_position.is_some());
                 }
                 Answer::TooLarge(_) => too_large += 1,
-                Answer::Error(error) => panic!("{read:?}: {error:?}"),
+                other => panic!("{read:?}: {other:?}"),
             }
         }
         assert!((8..=24).contains(&too_large), "{too_large} of {}", reads.len());
@@ -192,4 +193,88 @@ async fn an_idle_stream_gives_its_place_to_other_calls() {
         client.get_events(v1::GetEventsRequest { count: 1, ..everything("shop") }).await.unwrap();
         client.ping("").await.unwrap();
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn latest_matches_and_write_results_are_the_same_on_the_stream() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let (client, url) = (cluster.client(0).await, format!("http://{}", cluster.address(0)));
+    fill(&client).await;
+    let large = EventToSave::new("Scanned", format!(r#"{{"text":"{}"}}"#, "x".repeat(70_000)));
+    client.save(SaveRequest::new("shop").event(large).idempotency_key("k")).await.unwrap();
+    let (mut calls, mut cases) = (EventStoreClient::connect(url.clone()).await.unwrap(), Vec::new());
+    let long_search = "number=0 or number=1 or number=2 or number=3";
+    for (text, matches, fits) in
+        [("account=1 or account=7", 1, true), ("@type=Scanned", 1, false), (long_search, 4, false)]
+    {
+        let latest = v1::GetLatestByCriteriaRequest {
+            boundary: "shop".into(),
+            text: text.into(),
+            ..Default::default()
+        };
+        let found = calls.get_latest_by_criteria(latest.clone()).await.unwrap().into_inner();
+        assert_eq!(found.results.iter().filter(|result| result.event.is_some()).count(), matches);
+        let expected = if fits { Answer::Latest(found) } else { Answer::TooLarge(v1::TooLargeForStream {}) };
+        cases.push((v1::GetEventsStreamRequest { latest: Some(latest), ..Default::default() }, expected));
+    }
+    for key in ["k", "unknown"] {
+        let asked = v1::GetWriteResultRequest {
+            boundary: "shop".into(),
+            idempotency_key: key.into(),
+            ..Default::default()
+        };
+        let expected = Answer::WriteResult(calls.get_write_result(asked.clone()).await.unwrap().into_inner());
+        cases
+            .push((v1::GetEventsStreamRequest { write_result: Some(asked), ..Default::default() }, expected));
+    }
+    // Only one of them would be checked for its permission.
+    let both = v1::GetEventsStreamRequest { read: Some(everything("shop")), ..cases[0].0.clone() };
+    cases.push((
+        both,
+        Answer::Error(ApiError::invalid("read", "set only one of read, latest and write_result").into()),
+    ));
+    let without_state = |answer| match answer {
+        Answer::Latest(found) => {
+            Answer::Latest(v1::GetLatestByCriteriaResponse { read_state: None, ..found })
+        }
+        Answer::WriteResult(found) => {
+            Answer::WriteResult(v1::GetWriteResultResponse { read_state: None, ..found })
+        }
+        other => other,
+    };
+    // Enough for the node to spread them over its threads.
+    let requests = (0..150).zip(cases.clone().into_iter().cycle());
+    let requests =
+        requests.map(|(request_id, (request, _))| v1::GetEventsStreamRequest { request_id, ..request });
+    let answers =
+        ReadsClient::connect(url).await.unwrap().get_events_stream(tokio_stream::iter(requests)).await;
+    let answers: Vec<_> = answers.unwrap().into_inner().try_collect().await.unwrap();
+    assert_eq!(answers.len(), 150);
+    for answer in answers {
+        let (_, expected) = cases[answer.request_id as usize % cases.len()].clone();
+        assert_eq!(without_state(answer.result.unwrap()), without_state(expected));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_as_fresh_as_an_earlier_one_needs_a_quorum_only_if_the_node_lags() {
+    let mut cluster = Cluster::start(2, |_| {}).await;
+    let client = cluster.client(0).await;
+    create(&client, boundary("shop")).await;
+    let view = async || client.get_events(everything("shop")).await.unwrap().read_state.unwrap();
+    crate::support::wait_until("the nonce", async || view().await.cluster_digest.is_some()).await;
+    let v1::ReadState { applied_index, applied_event_id, clock_ms, cluster_digest, .. } = view().await;
+    let seen = v1::EarlierRead {
+        applied_index,
+        applied_event_id,
+        clock_ms,
+        cluster_digest: cluster_digest.unwrap(),
+    };
+    cluster.stop_node(1).await;
+    let reads = [seen, v1::EarlierRead { applied_index: u64::MAX, ..seen }].map(|earlier| {
+        let consistency = Some(v1::ReadConsistency { level: Some(Level::AsFreshAs(earlier)) });
+        Some(v1::GetEventsRequest { consistency, ..everything("shop") })
+    });
+    let (answers, _) = on_one_stream(&cluster, reads.into(), 500).await;
+    assert!(matches!(answers[..], [Answer::Page(_), Answer::Error(_)]), "{answers:?}");
 }

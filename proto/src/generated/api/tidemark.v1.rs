@@ -28,7 +28,7 @@ pub mod attribute {
 /// How fresh a read must be. Nothing set means linearizable.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadConsistency {
-    #[prost(oneof = "read_consistency::Level", tags = "1, 2, 3")]
+    #[prost(oneof = "read_consistency::Level", tags = "1, 2, 3, 4")]
     pub level: ::core::option::Option<read_consistency::Level>,
 }
 /// Nested message and enum types in `ReadConsistency`.
@@ -44,12 +44,28 @@ pub mod read_consistency {
         /// Sees this node's state, which may be stale.
         #[prost(message, tag = "3")]
         Local(super::Local),
+        /// Sees at least what an earlier read saw. A node that has applied as much responds without asking a quorum; any other
+        /// node reads linearizably.
+        #[prost(message, tag = "4")]
+        AsFreshAs(super::EarlierRead),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Linearizable {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Local {}
+/// These fields of the `ReadState` of an earlier read.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EarlierRead {
+    #[prost(uint64, tag = "1")]
+    pub applied_index: u64,
+    #[prost(uint64, tag = "2")]
+    pub applied_event_id: u64,
+    #[prost(uint64, tag = "3")]
+    pub clock_ms: u64,
+    #[prost(uint64, tag = "4")]
+    pub cluster_digest: u64,
+}
 /// A condition of a save. Set `position` or `after`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Observation {
@@ -1052,6 +1068,17 @@ pub struct ReadState {
     /// The cut: retention has removed all events up to here. Absent: none.
     #[prost(message, optional, tag = "7")]
     pub removed_to: ::core::option::Option<Position>,
+    /// A state that was folded from earlier reads is stale once one of these three has changed. Keep no such state from a node
+    /// that omits them.
+    /// Changes when the boundary is created again.
+    #[prost(uint64, optional, tag = "8")]
+    pub incarnation: ::core::option::Option<u64>,
+    /// Changes when an erasure changes events of the boundary.
+    #[prost(uint64, optional, tag = "9")]
+    pub erased_id: ::core::option::Option<u64>,
+    /// Changes with the cluster's identity, as after a restore.
+    #[prost(uint64, optional, tag = "10")]
+    pub cluster_digest: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PingRequest {
@@ -1065,6 +1092,7 @@ pub struct PingResponse {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetServerInfoRequest {}
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetServerInfoResponse {
     #[prost(string, tag = "1")]
@@ -11853,17 +11881,22 @@ pub struct GetEventsStreamRequest {
     /// Chosen by the caller, returned with the answer; unique among its unanswered requests.
     #[prost(uint64, tag = "1")]
     pub request_id: u64,
+    /// Set one of `read`, `latest` and `write_result`. Older nodes refuse the last two as invalid.
     #[prost(message, optional, tag = "2")]
     pub read: ::core::option::Option<GetEventsRequest>,
     /// The timeout of this read. 0: the server's default.
     #[prost(uint32, tag = "3")]
     pub timeout_ms: u32,
+    #[prost(message, optional, tag = "4")]
+    pub latest: ::core::option::Option<GetLatestByCriteriaRequest>,
+    #[prost(message, optional, tag = "5")]
+    pub write_result: ::core::option::Option<GetWriteResultRequest>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetEventsStreamResponse {
     #[prost(uint64, tag = "1")]
     pub request_id: u64,
-    #[prost(oneof = "get_events_stream_response::Result", tags = "2, 3, 4")]
+    #[prost(oneof = "get_events_stream_response::Result", tags = "2, 3, 4, 5, 6")]
     pub result: ::core::option::Option<get_events_stream_response::Result>,
 }
 /// Nested message and enum types in `GetEventsStreamResponse`.
@@ -11875,9 +11908,13 @@ pub mod get_events_stream_response {
         #[prost(message, tag = "3")]
         Error(super::Error),
         /// The request has more than 4 KiB, its page more than 64 KiB, or its search more than 1,000 keys: send it as
-        /// `EventStore.GetEvents`.
+        /// a call of `EventStore`.
         #[prost(message, tag = "4")]
         TooLarge(super::TooLargeForStream),
+        #[prost(message, tag = "5")]
+        Latest(super::GetLatestByCriteriaResponse),
+        #[prost(message, tag = "6")]
+        WriteResult(super::GetWriteResultResponse),
     }
 }
 /// What `GetEventsResponse` has. There are more events if `next_position` is set.

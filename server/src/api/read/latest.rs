@@ -3,35 +3,33 @@
 use std::sync::Arc;
 
 use prost::Message;
-use tidemark_proto::{ApiError, v1};
+use tidemark_proto::{ApiError, READ_STREAM_REQUEST_BYTES_MAX, v1};
 use tidemark_state_machine::{
-    query::Query,
-    read::{self, Latest, PreparedQuery, latest_matches},
+    Boundary, Fault,
+    read::{self, Latest, PreparedQuery},
 };
-use tidemark_storage::Position;
+use tidemark_storage::{Position, Snapshot};
 use tokio::time::Instant;
 
+use super::small_page::PAGE_BYTES_MAX;
 use crate::{
-    api::{Api, validate},
+    api::{Api, page::PageSize, validate},
     convert::{event, position_to_message},
-    scan_budget::Bound,
+    reads::ReadLevel,
+    scan_budget::ScanBudget,
 };
 
-/// Criteria that are searched together. Their matches are in memory at once, also those of other pages.
-const CRITERIA_AT_ONCE: usize = 32;
-
-/// The result of the search for all criteria.
-enum Found {
-    /// The results from the first one that was asked for until a page is full, and the latest match of all criteria.
-    All {
-        results: Vec<v1::LatestEvent>,
-        context: Position,
-    },
-    OverBudget {
-        index: usize,
-        bound: Bound,
-    },
+/// A request after its checks.
+struct Search {
+    boundary: String,
+    level: ReadLevel,
+    asked: Vec<PreparedQuery>,
+    from_index: usize,
+    size: PageSize,
 }
+
+/// The response without its read state, or the index of the criterion at which the search had to end.
+type Found = Result<v1::GetLatestByCriteriaResponse, usize>;
 
 impl Api {
     /// The latest match of each criterion.
@@ -44,67 +42,114 @@ impl Api {
         request: v1::GetLatestByCriteriaRequest,
         deadline: Instant,
     ) -> Result<v1::GetLatestByCriteriaResponse, ApiError> {
-        let valid = validate::get_latest(&request, &self.limits)?;
-        let queries = Arc::new(valid.queries);
-        let until = validate::until_position(request.until_position.as_ref())?;
-        let asked =
-            Vec::from_iter(queries.iter().map(|query| PreparedQuery::new(query.clone()).until(until)));
-        let (size, from_index) = (self.page_size(request.count), request.from_index as usize);
-        let budgets = self.reads.read_budgets();
-        let found = self.reads.read(&valid.boundary, valid.level, deadline, move |snapshot, boundary| {
-            let clock_ms = read::clock_ms(snapshot)?;
-            let mut budget = budgets();
-            let (mut results, mut bytes, mut context) = (Vec::new(), 0, Position::NONE);
-            for (nth, asked) in asked.chunks(CRITERIA_AT_ONCE).enumerate() {
-                let found = latest_matches(snapshot, boundary, asked, clock_ms, &mut budget)?;
-                for (index, latest) in (nth * CRITERIA_AT_ONCE..).zip(found) {
-                    context = context.max(latest.position().unwrap_or(Position::NONE));
-                    let event = match latest {
-                        Latest::Found(event) => Some(*event),
-                        Latest::Nothing => None,
-                        Latest::OverBudget => {
-                            let bound = budget.ended_by().unwrap_or(Bound::Keys);
-                            return Ok(Found::OverBudget { index, bound });
-                        }
-                    };
-                    if index >= from_index && bytes <= size.bytes {
-                        let result = v1::LatestEvent { event: event.map(event::to_message).transpose()? };
-                        bytes += result.encoded_len();
-                        results.push(result);
-                    }
-                }
+        let search = self.check_latest(&request)?;
+        let mut level = search.level;
+        if request.encoded_len() <= READ_STREAM_REQUEST_BYTES_MAX {
+            if let Some(response) = self.search_briefly(&search, deadline).await? {
+                return Ok(response);
             }
-            Ok(Found::All { results, context })
-        });
-        let (found, state) = found.await?;
-        match found {
-            Found::All { results, context } => {
-                let (results, _) = size.take(results);
-                let next = from_index + results.len();
-                Ok(v1::GetLatestByCriteriaResponse {
-                    results,
-                    next_index: u32::try_from(next).ok().filter(|_| next < queries.len()).unwrap_or(0),
-                    context_position: Some(position_to_message(context)),
-                    read_state: Some(state),
-                })
-            }
-            Found::OverBudget { index, bound } => {
-                let (limit, maximum) = match bound {
-                    Bound::Keys => ("read_scan_keys", self.limits.read_scan_keys),
-                    Bound::Time => ("read_scan_ms", self.limits.read_scan_ms),
-                };
-                Err(over_budget(limit, maximum, index, &queries[index]))
-            }
+            level = level.reached();
         }
+        let (own, budgets) = (Arc::clone(&search), self.reads.read_budgets());
+        let found = self.reads.read(&search.boundary, level, deadline, move |snapshot, boundary| {
+            let mut budget = budgets();
+            Ok((own.run(snapshot, boundary, &mut budget, usize::MAX)?, budget.is_out_of_time()))
+        });
+        let ((found, is_out_of_time), state) = found.await?;
+        found.map(|found| v1::GetLatestByCriteriaResponse { read_state: Some(state), ..found }).map_err(
+            |index| {
+                let (limit, maximum) = if is_out_of_time {
+                    ("read_scan_ms", self.limits.read_scan_ms)
+                } else {
+                    ("read_scan_keys", self.limits.read_scan_keys)
+                };
+                ApiError::ScanBudgetExceeded {
+                    limit: limit.to_owned(),
+                    maximum,
+                    index: u32::try_from(index).unwrap_or(u32::MAX),
+                    fields: read::fields_to_index(search.asked[index].query()),
+                }
+            },
+        )
+    }
+
+    /// The same for a stream that many reads share. Nothing: the matches are too large, or their search too long.
+    pub(in crate::api) async fn small_latest(
+        &self,
+        request: v1::GetLatestByCriteriaRequest,
+        deadline: Instant,
+    ) -> Result<Option<v1::GetLatestByCriteriaResponse>, ApiError> {
+        self.search_briefly(&self.check_latest(&request)?, deadline).await
+    }
+
+    fn check_latest(&self, request: &v1::GetLatestByCriteriaRequest) -> Result<Arc<Search>, ApiError> {
+        let valid = validate::get_latest(request, &self.limits)?;
+        let until = validate::until_position(request.until_position.as_ref())?;
+        Ok(Arc::new(Search {
+            boundary: valid.boundary,
+            level: self.reads.relaxed(valid.level, request.consistency),
+            asked: valid.queries.into_iter().map(|query| PreparedQuery::new(query).until(until)).collect(),
+            from_index: request.from_index as usize,
+            size: self.page_size(request.count),
+        }))
+    }
+
+    async fn search_briefly(
+        &self,
+        search: &Arc<Search>,
+        deadline: Instant,
+    ) -> Result<Option<v1::GetLatestByCriteriaResponse>, ApiError> {
+        let own = Arc::clone(search);
+        let found = self.reads.read_short(
+            &search.boundary,
+            search.level,
+            deadline,
+            move |snapshot, boundary, budget| own.run(snapshot, boundary, budget, PAGE_BYTES_MAX),
+        );
+        let (found, state) = found.await?;
+        Ok(found.ok().map(|found| v1::GetLatestByCriteriaResponse { read_state: Some(state), ..found }))
     }
 }
 
-/// The error of a search that had to end: it names the fields of which an index would help.
-fn over_budget(limit: &str, maximum: u64, index: usize, query: &Query) -> ApiError {
-    ApiError::ScanBudgetExceeded {
-        limit: limit.to_owned(),
-        maximum,
-        index: u32::try_from(index).unwrap_or(u32::MAX),
-        fields: read::fields_to_index(query),
+impl Search {
+    /// Also searches the criteria of other pages, for the context. All matches together may have `room` bytes.
+    fn run(
+        &self,
+        snapshot: &dyn Snapshot,
+        boundary: &Boundary,
+        budget: &mut ScanBudget,
+        mut room: usize,
+    ) -> Result<Found, Fault> {
+        let clock_ms = read::clock_ms(snapshot)?;
+        let (mut results, mut page_bytes, mut context) = (Vec::new(), 0, Position::NONE);
+        for (index, asked) in self.asked.iter().enumerate() {
+            let event = match read::latest_match(snapshot, boundary, asked, Position::NONE, clock_ms, budget)?
+            {
+                Latest::Found(event) => {
+                    context = context.max(event.position());
+                    Some(event::to_message(*event)?)
+                }
+                Latest::Nothing => None,
+                Latest::OverBudget => return Ok(Err(index)),
+            };
+            let result = v1::LatestEvent { event };
+            let bytes = result.encoded_len();
+            if bytes > room {
+                return Ok(Err(index));
+            }
+            room -= bytes;
+            if index >= self.from_index && page_bytes <= self.size.bytes {
+                page_bytes += bytes;
+                results.push(result);
+            }
+        }
+        let (results, _) = self.size.take(results);
+        let next = self.from_index + results.len();
+        Ok(Ok(v1::GetLatestByCriteriaResponse {
+            results,
+            next_index: u32::try_from(next).ok().filter(|_| next < self.asked.len()).unwrap_or(0),
+            context_position: Some(position_to_message(context)),
+            read_state: None,
+        }))
     }
 }

@@ -26,11 +26,11 @@ impl Api {
         deadline: Instant,
     ) -> Result<v1::GetEventsResponse, ApiError> {
         let read = validate::get_events(&request, &self.limits)?;
-        let size = self.page_size(read.count);
+        let (size, level) = (self.page_size(read.count), self.reads.relaxed(read.level, request.consistency));
         let request = read.page_request(size.bytes);
         let asked = read.query.map(PreparedQuery::new);
         let (beginnings, budget) = (self.reads.first_visible(), self.reads.read_budgets());
-        let page = self.reads.read(&read.boundary, read.level, deadline, move |snapshot, boundary| {
+        let page = self.reads.read(&read.boundary, level, deadline, move |snapshot, boundary| {
             gap::guard(snapshot, boundary, (request.from, request.direction), asked.as_ref(), || {
                 beginnings.read_events(snapshot, boundary, &request, asked.as_ref(), &mut budget())
             })

@@ -1,7 +1,7 @@
 //! Reads a page for a stream that many reads share. The page is encoded from the stored bytes.
 
 use prost::Message;
-use tidemark_proto::{ApiError, READ_STREAM_REQUEST_BYTES_MAX, v1};
+use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::read::PreparedQuery;
 use tokio::time::Instant;
 
@@ -12,34 +12,24 @@ use crate::{
 };
 
 /// With this bound, a stream that is not read holds little memory, and no answer delays the others for long.
-const PAGE_BYTES_MAX: usize = 64 << 10;
-
-/// A read after the checks that need no state.
-pub(in crate::api) struct SmallRead(validate::ValidRead);
+pub(super) const PAGE_BYTES_MAX: usize = 64 << 10;
 
 impl Api {
-    /// Nothing: the request is too large.
-    pub(in crate::api) fn check_small_read(
-        &self,
-        request: &v1::GetEventsRequest,
-    ) -> Result<Option<SmallRead>, ApiError> {
-        let is_small = request.encoded_len() <= READ_STREAM_REQUEST_BYTES_MAX;
-        is_small.then(|| validate::get_events(request, &self.limits).map(SmallRead)).transpose()
-    }
-
     /// The page of [`get_events`](Self::get_events). Nothing: it is too large, or its search too long.
     pub(in crate::api) async fn small_page(
         &self,
-        SmallRead(read): SmallRead,
+        request: v1::GetEventsRequest,
         deadline: Instant,
     ) -> Result<Option<v1::EventPage>, ApiError> {
+        let read = validate::get_events(&request, &self.limits)?;
+        let level = self.reads.relaxed(read.level, request.consistency);
         // Half of the limit, so that `get_events` would not have cut the page either.
         let bytes_max = PAGE_BYTES_MAX.min(self.page_size(read.count).bytes / 2);
         let request = read.page_request(bytes_max);
         let asked = read.query.map(PreparedQuery::new);
         let beginnings = self.reads.first_visible();
         let page =
-            self.reads.read_short(&read.boundary, read.level, deadline, move |snapshot, boundary, budget| {
+            self.reads.read_short(&read.boundary, level, deadline, move |snapshot, boundary, budget| {
                 gap::guard(snapshot, boundary, (request.from, request.direction), asked.as_ref(), || {
                     let page =
                         beginnings.read_events(snapshot, boundary, &request, asked.as_ref(), budget)?;

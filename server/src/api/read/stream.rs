@@ -62,7 +62,8 @@ impl Api {
         request: &v1::ReadEventsRequest,
         deadline: Instant,
     ) -> Result<EventStream, ApiError> {
-        let request = validate::read_events(request, &self.limits)?;
+        let valid = validate::read_events(request, &self.limits)?;
+        let request = ValidStream { level: self.reads.relaxed(valid.level, request.consistency), ..valid };
         let reading = Reading {
             api: Arc::clone(self),
             asked: request.query.clone().map(|query| Arc::new(PreparedQuery::new(query))),

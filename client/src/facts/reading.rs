@@ -1,0 +1,255 @@
+//! Reads the facts of a decision as of one position (ADR 030), with one barrier, and only what is new (ADR 048).
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use futures::future::try_join_all;
+use tidemark_proto::{ApiError, query_text::parse_query, v1, v1::read_consistency::Level};
+use tokio::time::Instant;
+
+use super::{Depth, Facts, history::History};
+use crate::{
+    client::Client,
+    context::{Context, Found, order},
+    decide::DecideError,
+    error::Error,
+    read_stream::FEW_EVENTS,
+    types::NOTHING,
+};
+
+pub(crate) struct FactReader<'d> {
+    client: &'d Client,
+    boundary: &'d str,
+    events_max: usize,
+    /// The events in all histories.
+    held: AtomicUsize,
+}
+
+/// Why the facts were not read.
+enum Failed {
+    TooManyEvents,
+    Client(Error),
+}
+
+impl From<Error> for Failed {
+    fn from(error: Error) -> Self {
+        Self::Client(error)
+    }
+}
+
+/// The view of the first read, for all others.
+type First<'v> = Option<&'v v1::ReadState>;
+
+impl<'d> FactReader<'d> {
+    pub(crate) fn new(client: &'d Client, boundary: &'d str, events_max: usize) -> Self {
+        Self { client, boundary, events_max, held: AtomicUsize::new(0) }
+    }
+
+    /// Also gives the view that fixed the position. The context has the events of `histories` until [`put_back`].
+    pub(crate) async fn read<E>(
+        &self,
+        facts: &[Facts],
+        histories: &mut [History<'_>],
+        attempt: u32,
+    ) -> Result<(Context, v1::ReadState), DecideError<E>> {
+        let deadline = Instant::now() + self.client.options().request_timeout;
+        loop {
+            match self.read_once(facts, histories).await {
+                Ok(Some((found, view))) => return Ok((Context::new(attempt, found), view)),
+                Ok(None) if Instant::now() < deadline => {}
+                Ok(None) => {
+                    let what =
+                        "reading several queries as of one position while they keep changing".to_owned();
+                    return Err(Error::Unavailable { last: Some(ApiError::NotSupported { what }) }.into());
+                }
+                Err(Failed::TooManyEvents) => {
+                    return Err(DecideError::TooManyEvents { events_max: self.events_max });
+                }
+                Err(Failed::Client(error)) => return Err(error.into()),
+            }
+        }
+    }
+
+    /// Nothing if the reads do not show one state.
+    async fn read_once(
+        &self,
+        facts: &[Facts],
+        histories: &mut [History<'_>],
+    ) -> Result<Option<(Vec<Found>, v1::ReadState)>, Failed> {
+        self.held.store(histories.iter().map(|history| history.events.len()).sum(), Ordering::Relaxed);
+        // A node of an earlier release can give the latest matches only as of now.
+        let leading = facts.iter().position(|facts| facts.depth == Depth::Latest).unwrap_or(0);
+        let (latest, first) = self.read_one(&facts[leading], &mut histories[leading], None).await?;
+        let mut others = Vec::new();
+        for (index, history) in histories.iter_mut().enumerate() {
+            if index != leading {
+                others.push(self.read_one(&facts[index], history, Some(&first)));
+            }
+        }
+        let mut reads = try_join_all(others).await?;
+        reads.insert(leading, (latest, first));
+        // A read lacks what had expired or was removed by then, perhaps a part of the same save.
+        let fits = |view: &v1::ReadState| {
+            let life = |view: &v1::ReadState| view.cluster_digest.zip(view.incarnation);
+            life(view).zip(life(&first)).is_none_or(|(own, first)| own == first)
+                && histories.iter().all(|History { mark, .. }| {
+                    !mark.has_lost_events(view) && !is_beyond(Some(mark.latest()), first.head_position)
+                })
+        };
+        if reads.len() > 1 && !reads.iter().all(|(_, view)| fits(view)) {
+            return Ok(None);
+        }
+        let found = reads.into_iter().zip(histories).map(|((latest, _), history)| {
+            latest.unwrap_or_else(|| Found::all(std::mem::take(&mut history.events), history.mark.latest()))
+        });
+        Ok(Some((found.collect(), first)))
+    }
+
+    /// Gives the latest matches, or adds all new ones to `history`.
+    async fn read_one(
+        &self,
+        Facts { query, depth }: &Facts,
+        history: &mut History<'_>,
+        first: First<'_>,
+    ) -> Result<(Option<Found>, v1::ReadState), Failed> {
+        if !history.mark.can_continue() {
+            self.clear(history);
+        }
+        if *depth == Depth::All {
+            return Ok((None, Box::pin(self.read_all(query, history, first)).await?));
+        }
+        let criteria = match query.text.as_str() {
+            "" => query.criteria.clone(),
+            text => parse_query(text).map_err(|error| Error::Api(error.refusal("query.text")))?.criteria,
+        };
+        let request = v1::GetLatestByCriteriaRequest {
+            boundary: self.boundary.to_owned(),
+            criteria,
+            consistency: as_fresh_as(first),
+            until_position: first.and_then(|first| first.head_position),
+            ..Default::default()
+        };
+        let answer = self.client.get_latest_by_criteria(request).await?;
+        let latest = answer.results.into_iter().map(|result| result.event).collect();
+        let found = Found::latest_of_each(latest, answer.context_position.unwrap_or(NOTHING));
+        found.events().iter().for_each(|event| history.mark.add(event));
+        self.held.fetch_add(found.events().len(), Ordering::Relaxed);
+        Ok((Some(found), answer.read_state.unwrap_or_default()))
+    }
+
+    async fn read_all(
+        &self,
+        query: &v1::Query,
+        history: &mut History<'_>,
+        first: First<'_>,
+    ) -> Result<v1::ReadState, Failed> {
+        let mut request = v1::GetEventsRequest {
+            boundary: self.boundary.to_owned(),
+            query: Some(query.clone()),
+            from_position: history.mark.next(),
+            count: FEW_EVENTS,
+            direction: v1::Direction::Ascending.into(),
+            consistency: as_fresh_as(first),
+        };
+        match self.client.page_on_stream(&request).await {
+            Ok(Some(v1::GetEventsResponse { events, has_more, read_state: Some(view), .. })) => {
+                let (continues, head) =
+                    (history.mark.continues_in(&view), first.unwrap_or(&view).head_position);
+                for event in
+                    events.into_iter().take_while(|event| continues && !is_beyond(event.position, head))
+                {
+                    self.add(history, event)?;
+                }
+                if continues && !has_more {
+                    history.mark.pass(head);
+                    return Ok(view);
+                } else if !continues || !history.mark.can_continue() {
+                    self.clear(history);
+                }
+                request.consistency = as_fresh_as(Some(&view));
+            }
+            Err(Error::Api(error)) if error.is_about_caller() => return Err(Error::Api(error).into()),
+            // The call gets the same refusal, unless only a page has that limit.
+            Ok(_) | Err(Error::Api(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+        loop {
+            let continues = history.mark.can_continue();
+            match Box::pin(self.read_rest(request.clone(), history, first)).await {
+                Err(Failed::Client(Error::Api(error)))
+                    if continues
+                        && (error.as_history_removed().is_some() || error.as_history_lost().is_some()) => {}
+                Ok(None) => {}
+                Ok(Some(view)) => return Ok(view),
+                Err(failed) => return Err(failed),
+            }
+            self.clear(history);
+        }
+    }
+
+    /// Nothing if `history` is stale.
+    async fn read_rest(
+        &self,
+        v1::GetEventsRequest { boundary, query, direction, consistency, .. }: v1::GetEventsRequest,
+        history: &mut History<'_>,
+        first: First<'_>,
+    ) -> Result<Option<v1::ReadState>, Failed> {
+        let from_position = history.mark.next();
+        let mut reader = self.client.read_events(v1::ReadEventsRequest {
+            boundary,
+            query,
+            from_position,
+            count: 0,
+            direction,
+            consistency,
+        });
+        let mut next = reader.next().await?;
+        let view = reader.read_state().copied().unwrap_or_default();
+        if !history.mark.continues_in(&view) {
+            return Ok(None);
+        }
+        let head = first.unwrap_or(&view).head_position;
+        while let Some(event) = next.filter(|event| !is_beyond(event.position, head)) {
+            self.add(history, event)?;
+            next = reader.next().await?;
+        }
+        history.mark.pass(head);
+        Ok(Some(view))
+    }
+
+    fn add(&self, history: &mut History<'_>, event: v1::Event) -> Result<(), Failed> {
+        if history.fold.is_none() && self.held.fetch_add(1, Ordering::Relaxed) >= self.events_max {
+            return Err(Failed::TooManyEvents);
+        }
+        history.add(event);
+        Ok(())
+    }
+
+    fn clear(&self, history: &mut History<'_>) {
+        self.held.fetch_sub(history.events.len(), Ordering::Relaxed);
+        history.clear();
+    }
+}
+
+/// Keeps the events of an attempt for the next one.
+pub(crate) fn put_back(context: Context, histories: &mut [History<'_>]) {
+    histories.iter_mut().zip(context.into_events()).for_each(|(history, events)| history.events = events);
+}
+
+/// Linearizable without an earlier view.
+pub(crate) fn as_fresh_as(view: Option<&v1::ReadState>) -> Option<v1::ReadConsistency> {
+    let level = match view {
+        Some(&v1::ReadState {
+            applied_index,
+            applied_event_id,
+            clock_ms,
+            cluster_digest: Some(cluster_digest),
+            ..
+        }) => Level::AsFreshAs(v1::EarlierRead { applied_index, applied_event_id, clock_ms, cluster_digest }),
+        _ => Level::Linearizable(v1::Linearizable {}),
+    };
+    Some(v1::ReadConsistency { level: Some(level) })
+}
+
+fn is_beyond(position: Option<v1::Position>, head: Option<v1::Position>) -> bool {
+    position.zip(head).is_some_and(|(position, head)| order(&position) > order(&head))
+}
