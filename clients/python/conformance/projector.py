@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from time import perf_counter
 from typing import Any
 
-from tidemark_client import Batch, Client, Options, Projection, Store, select
+from tidemark_client import Batch, Cached, Client, Options, Projection, Store, select
 from tidemark_client.sqlite import SqliteStore
 from tidemark_client.testing import Server
 
@@ -39,13 +39,37 @@ def store_at(target: str, opened: ExitStack) -> Store[Any]:
     return opened.enter_context(closing(PostgresStore(lambda: psycopg.connect(target))))
 
 
+def command(client: Client, store: Store[Any], account: str, version: str, key: str) -> None:
+    folded = 0
+
+    def evolve(state: list[int], paid: Paid) -> list[int]:
+        nonlocal folded
+        folded += 1
+        state[:] = state[0] + 1, (state[1] * 31 + paid.amount) % 1_000_000_007
+        return state
+
+    def rules(state: list[int], *_: object) -> Paid:
+        print(*state, folded, flush=True)
+        state[0] = -1
+        return Paid(account, int(input()))
+
+    own, other = select(Paid).where(lambda e: e.account == account), select(Paid).where(lambda e: e.account == "other")
+    digest = own.fold([0, 0], evolve, Cached("digest", int(version), store=store) if version != "0" else None)
+    client.execute("payments", (digest + other.latest() + other.fold(0, lambda n, _: n + 1)).decide(rules), key=key)
+    print("done", flush=True)
+
+
 def main(mode: str, target: str) -> None:
     with Client(Options.from_environment()) as client, ExitStack() as opened:
-        projection = Projection(client, "payments", "python", select(Paid), store_at(target, opened), apply)
+        store = store_at(target, opened)
+        projection = Projection(client, "payments", "python", select(Paid), store, apply)
         began = perf_counter()
         match mode:
             case "run":
                 projection.run()
+            case "commands":
+                for line in sys.stdin:
+                    command(client, store, *line.split())
             case "read":
                 for _ in client.read("payments"):
                     pass

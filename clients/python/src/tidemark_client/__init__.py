@@ -9,6 +9,7 @@ the others and the leader, and retries whenever that is safe.
 
 from tidemark_client import v1
 from tidemark_client._async_client import AsyncClient
+from tidemark_client._cached import Cached
 from tidemark_client._client import Client, Reader, Subscription, Worker
 from tidemark_client._credentials import Credentials
 from tidemark_client._decide import Decided, DecisionContext
@@ -31,12 +32,13 @@ from tidemark_client._model import Command, Model
 from tidemark_client._options import Options, Tls
 from tidemark_client._pending import Parked, Replayed, Scheduled, ScheduledOutcome
 from tidemark_client._position import NOTHING, START, Position
-from tidemark_client._projection import AsyncProjection, AsyncStore, Projection, Store
+from tidemark_client._projection import AsyncProjection, Projection
 from tidemark_client._projection_run import Batch
 from tidemark_client._query import Criterion, Key, Query, any_of, event_type, every_event, field, tag, write_id
 from tidemark_client._reader import AsyncReader
 from tidemark_client._selection import Selection, select
 from tidemark_client._spans import process_span
+from tidemark_client._store import AsyncStore, Store
 from tidemark_client._subscription import AsyncSubscription, CaughtUp
 from tidemark_client._typed import Events, new_event, stored_as
 from tidemark_client._version import __version__
@@ -54,6 +56,7 @@ __all__ = [
     "AsyncSubscription",
     "AsyncWorker",
     "Batch",
+    "Cached",
     "CaughtUp",
     "Client",
     "ClosedError",

@@ -15,7 +15,7 @@ from tidemark_client._decide import EVENTS_MAX, Decided, Decider, Decision, Deci
 from tidemark_client._erase import ERASE_TIMEOUT, EraseOptions, erase_message
 from tidemark_client._errors import ApiError
 from tidemark_client._events import Duration, Observation, Tracking, Written, clock_ms_of
-from tidemark_client._facts import Facts, Found, read_facts, read_latest
+from tidemark_client._facts import FactReader, Facts, Found, read_latest
 from tidemark_client._feed import Consistency, consistency_message
 from tidemark_client._index_advice import ScanWarnings, create_index, ensure_indexes
 from tidemark_client._model import Command, ExecuteOptions, Model, S, state_of
@@ -190,19 +190,20 @@ class AsyncClient(AsyncCalls):
         `request_timeout`; `TooManyEventsError` if more than `events_max` events match; and the errors of `save`.
         """
         decider = Decider(self._cluster, boundary, facts, tracking, key, fingerprint, attempts_max, events_max)
-        try:
-            step = await decider.begin()
-            while isinstance(step, DecisionContext):
-                decision = decide(step)
-                save = decider.save_of(await decision if inspect.isawaitable(decision) else decision)
-                try:
-                    return decider.decided(None if save is None else await self._saver.save(save))
-                except ApiError as error:
-                    refusal = error
-                step = await decider.go_on(refusal)
-            return step
-        finally:
-            decider.end()
+        async with decider.reader.snapshots:
+            try:
+                step = await decider.begin()
+                while isinstance(step, DecisionContext):
+                    decision = decide(step)
+                    save = decider.save_of(await decision if inspect.isawaitable(decision) else decision)
+                    try:
+                        return decider.decided(None if save is None else await self._saver.save(save))
+                    except ApiError as error:
+                        refusal = error
+                    step = await decider.go_on(refusal)
+                return step
+            finally:
+                decider.end()
 
     async def execute(self, boundary: str, command: Command, **options: Unpack[ExecuteOptions]) -> Decided:
         """Runs a command as `decide` does, with the queries of its models as the facts. Also raises `DecodeError`."""
@@ -211,7 +212,9 @@ class AsyncClient(AsyncCalls):
 
     async def state(self, boundary: str, model: Model[S], *, events_max: int = EVENTS_MAX) -> S:
         """Reads the current state of a model."""
-        return state_of(model, await read_facts(self._cluster, boundary, model._facts, events_max))
+        reader = FactReader(self._cluster, boundary, model._facts, events_max)
+        async with reader.snapshots:
+            return state_of(model, await reader.read())
 
     async def ensure_indexes(self, boundary: str, *models: Model[*tuple[Any, ...]] | QueryLike) -> list[str]:
         """Creates the indexes that these models or queries lack, waits until they are ready, and returns their names.

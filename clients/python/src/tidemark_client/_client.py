@@ -16,7 +16,7 @@ from tidemark_client._decide import EVENTS_MAX, Decided, Decider, Decision, Deci
 from tidemark_client._erase import ERASE_TIMEOUT, EraseOptions, erase_message
 from tidemark_client._errors import ApiError, ClosedError
 from tidemark_client._events import Duration, Event, Observation, Tracking, Written
-from tidemark_client._facts import Facts, Found, read_facts
+from tidemark_client._facts import FactReader, Facts, Found
 from tidemark_client._feed import Consistency, Feed
 from tidemark_client._loop import LoopThread
 from tidemark_client._model import Command, ExecuteOptions, Model, S, state_of
@@ -262,18 +262,19 @@ class Client(BlockingCalls):
         After a conflict it reads and decides again, so `decide` must have no side effects.
         """
         decider = Decider(self._client._cluster, boundary, facts, tracking, key, fingerprint, attempts_max, events_max)
-        try:
-            step = self._loop.run(decider.begin())
-            while isinstance(step, DecisionContext):
-                save = decider.save_of(decide(step))
-                try:
-                    return decider.decided(None if save is None else self._saver.save(save, None))
-                except ApiError as error:
-                    refusal = error
-                step = self._loop.run(decider.go_on(refusal))
-            return step
-        finally:
-            self._loop.call_soon(decider.end)
+        with decider.reader.snapshots:
+            try:
+                step = self._loop.run(decider.begin())
+                while isinstance(step, DecisionContext):
+                    save = decider.save_of(decide(step))
+                    try:
+                        return decider.decided(None if save is None else self._saver.save(save, None))
+                    except ApiError as error:
+                        refusal = error
+                    step = self._loop.run(decider.go_on(refusal))
+                return step
+            finally:
+                self._loop.call_soon(decider.end)
 
     def execute(self, boundary: str, command: Command, **options: Unpack[ExecuteOptions]) -> Decided:
         """Runs a command as `decide` does, with the queries of its models as the facts. Also raises `DecodeError`."""
@@ -282,8 +283,10 @@ class Client(BlockingCalls):
         return self.decide(boundary, command._model._facts, command._decide, **options)
 
     def state(self, boundary: str, model: Model[S], *, events_max: int = EVENTS_MAX) -> S:
-        """Reads the current state of a model, and folds it in this thread."""
-        return state_of(model, self._loop.run(read_facts(self._client._cluster, boundary, model._facts, events_max)))
+        """Reads the current state of a model. Unless that is cached, it is folded in this thread."""
+        reader = FactReader(self._client._cluster, boundary, model._facts, events_max)
+        with reader.snapshots:
+            return state_of(model, self._loop.run(reader.read()))
 
     def subscribe(
         self,

@@ -15,6 +15,7 @@ from tidemark_client._errors import ApiError, ClosedError, UnavailableError
 from tidemark_client._failure import Again, Failure, Outcome, backoff
 from tidemark_client._node import Node
 from tidemark_client._options import Options, check_timeout
+from tidemark_client._states import States
 from tidemark_client._stream import M
 from tidemark_client._tasks import Tasks
 from tidemark_client._topology import Topology
@@ -37,6 +38,7 @@ class Cluster:
         self.tasks = Tasks()
         self.topology = Topology(self.connector, self.tasks)
         self.turns = Turns()
+        self.states = States()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._pid = 0
 

@@ -14,7 +14,7 @@ from tidemark_client import v1
 from tidemark_client._cluster import Attempts, Cluster
 from tidemark_client._errors import ApiError, ConflictError, ContendedError
 from tidemark_client._events import Event, Observation, Tracking, Written, written_of
-from tidemark_client._facts import Facts, Found, query_of, read_facts
+from tidemark_client._facts import FactReader, Facts, Found, as_fresh_as, query_of
 from tidemark_client._position import NOTHING, START
 from tidemark_client._query import query_message
 from tidemark_client._reused_key import warn_of_other_condition
@@ -85,7 +85,7 @@ class Decider:
         if fingerprint is not None and not (key and fingerprint):
             raise ValueError("a fingerprint needs a key, and must not be empty: give both, or no fingerprint")
         self._fingerprint = fingerprint or ""
-        self._attempts_max, self._events_max = attempts_max, events_max
+        self._attempts_max, self.reader = attempts_max, FactReader(cluster, boundary, self._facts, events_max)
         self._attempts = self._conflicts_in_turn = 0
         self._observations: list[Observation] = []
         self._began_at = 0.0
@@ -153,19 +153,22 @@ class Decider:
     async def _read(self) -> DecisionContext | Decided:
         self._attempts += 1
         self._began_at = monotonic()
-        found = await read_facts(self._cluster, self._boundary, self._facts, self._events_max)
+        found = await self.reader.read()
         self._observations = [
             Observation(query_of(facts), one.position) for facts, one in zip(self._facts, found, strict=True)
         ]
         # In this order the function never sees the events of an earlier call with its key.
-        return await self._look_up() or DecisionContext(found, self._attempts)
+        return await self._look_up(self.reader.first) or DecisionContext(found, self._attempts)
 
-    async def _look_up(self) -> Decided | None:
+    async def _look_up(self, view: v1.ReadState | None = None) -> Decided | None:
         if self._key is None:
             return None
         path = "/tidemark.v1.EventStore/GetWriteResult"
         request = v1.GetWriteResultRequest(
-            boundary=self._boundary, idempotency_key=self._key, fingerprint=self._fingerprint
+            boundary=self._boundary,
+            idempotency_key=self._key,
+            fingerprint=self._fingerprint,
+            consistency=as_fresh_as(view),
         )
         try:
             answer = await Attempts(self._cluster).unary(path, v1.GetWriteResultResponse, request)

@@ -143,7 +143,8 @@ class TooManyEventsError(TidemarkError):
         self.events_max = events_max
 
     def __str__(self) -> str:
-        return f"more than {self.events_max} events match: narrow the query, use latest(), or raise events_max"
+        advice = "narrow the query, use latest(), cache the model, or raise events_max"
+        return f"more than {self.events_max} events match: {advice}"
 
 
 class DecodeError(TidemarkError):

@@ -1,10 +1,10 @@
 """What a save takes and gives, and the events that come back."""
 
 import json
-from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
-from dataclasses import KW_ONLY, dataclass, field
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from dataclasses import KW_ONLY, dataclass, field, fields
 from datetime import UTC, datetime, timedelta
-from typing import Any, ClassVar, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol, TypeAlias
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
@@ -105,8 +105,27 @@ class Written:
     """One for each event with `fire_if`."""
 
 
+class _Lazy:
+    """Converts the fields that few programs use when they are read."""
+
+    # Not the message, which would keep its whole page in memory.
+    __slots__ = ("_encoded",)
+    _encoded: bytes
+
+    if not TYPE_CHECKING:
+
+        def __getattr__(self, name: str) -> Any:
+            if (convert := _LAZY_FIELDS.get(name)) is None:
+                return object.__getattribute__(self, name)
+            setattr(self, name, value := convert(v1.Event.FromString(self._encoded)))
+            return value
+
+    def __getstate__(self: Any) -> object:
+        return None, {one.name: getattr(self, one.name) for one in fields(self)}
+
+
 @dataclass(slots=True)
-class Event:
+class Event(_Lazy):
     """A stored event."""
 
     type: str
@@ -185,26 +204,35 @@ def written_of(message: v1.WriteResult) -> Written:
 
 
 def event_of(message: v1.Event) -> Event:
+    event = object.__new__(Event)
+    event.type, event.data, event.position = message.event_type, message.data, position_of(message.position)
+    event.id, event.write_id, event.metadata = message.event_id, message.write_id, message.metadata
+    event.content_type, event.erasure = message.content_type, message.erasure
+    event.traceparent, event.tracestate = message.traceparent, message.tracestate
+    event.expires_at = _time(message.expires_at) if message.HasField("expires_at") else None
+    if len(event.data) + len(event.metadata) <= _LAZY_BYTES_MAX:
+        event._encoded = message.SerializeToString()  # type: ignore[misc]  # mypy misses inherited slots.
+    else:
+        for name, convert in _LAZY_FIELDS.items():
+            setattr(event, name, convert(message))
+    return event
+
+
+def _attributes_of(message: v1.Event) -> dict[str, list[str | int]]:
     attributes: dict[str, list[str | int]] = {}
     for attribute in message.attributes:
         value = attribute.integer if attribute.HasField("integer") else attribute.text
         attributes.setdefault(attribute.key, []).append(value)
-    return Event(
-        message.event_type,
-        message.data,
-        position=position_of(message.position),
-        id=message.event_id,
-        metadata=message.metadata,
-        content_type=message.content_type,
-        attributes=attributes,
-        write_id=message.write_id,
-        created_at=_time(message.date_created),
-        appended_at=_time(message.date_appended),
-        expires_at=_time(message.expires_at) if message.HasField("expires_at") else None,
-        erasure=message.erasure,
-        traceparent=message.traceparent,
-        tracestate=message.tracestate,
-    )
+    return attributes
+
+
+# A larger event is not worth a second copy.
+_LAZY_BYTES_MAX = 1024
+_LAZY_FIELDS: dict[str, Callable[[v1.Event], object]] = {
+    "attributes": _attributes_of,
+    "created_at": lambda message: _time(message.date_created),
+    "appended_at": lambda message: _time(message.date_appended),
+}
 
 
 def _payload(payload: Payload | Record) -> bytes:

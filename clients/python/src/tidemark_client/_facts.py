@@ -1,22 +1,27 @@
 """Reads the facts of a decision, all as of one position."""
 
-from collections.abc import Sequence
+import asyncio
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
 from time import monotonic
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 import grpc
 
 from tidemark_client import v1
+from tidemark_client._cached import CachedFacts, Folding, Snapshots
 from tidemark_client._cluster import Attempts, Cluster
-from tidemark_client._errors import ConflictError, ContendedError, TooManyEventsError
-from tidemark_client._events import Event, event_of, time_at
-from tidemark_client._position import NOTHING, Position, position_message, position_of
+from tidemark_client._errors import ApiError, ConflictError, ContendedError, TooManyEventsError
+from tidemark_client._events import Event, event_of
+from tidemark_client._history import History
+from tidemark_client._position import NOTHING, Position, position_of
 from tidemark_client._query import QueryLike, query_message
 from tidemark_client._reader import AsyncReader
+from tidemark_client._topology import is_about_caller
 
 _FULL_PAGE = 2**32 - 1
+_FEW_EVENTS = 128
+_END = Position(2**63, 0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,64 +55,165 @@ def query_of(facts: Facts) -> QueryLike:
     return facts.query if isinstance(facts, Latest) else facts
 
 
-async def read_facts(cluster: Cluster, boundary: str, facts: Sequence[Facts], events_max: int) -> list[Found]:
-    deadline, attempts = cluster.deadline_after(None), 0
-    while (found := await _read_one_state(cluster, boundary, facts, events_max)) is None:
-        attempts += 1
-        if monotonic() >= deadline:
-            why = "no two reads showed the same state"
-            conflict = v1.Error(code=grpc.StatusCode.ABORTED.value[0], reason=v1.CONTEXT_CONFLICT, message=why)
-            raise ContendedError(attempts, ConflictError(conflict))
-    return found
+@dataclass(slots=True)
+class Folded(Found):
+    state: Any = None
 
 
-async def _read_one_state(
-    cluster: Cluster, boundary: str, facts: Sequence[Facts], events_max: int
-) -> list[Found] | None:
-    """`None` if the reads do not fit together."""
-    pin, head, room = cluster.topology.pin, None, events_max
-    read: dict[int, Found] = {}
-    expiries: list[datetime] = []
-    # An older node cannot read the latest matches as of an earlier position, so those come first.
-    for index, one in sorted(enumerate(facts), key=lambda entry: not isinstance(entry[1], Latest)):
-        if isinstance(one, Latest):
-            found, view = await read_latest(cluster, boundary, one.query, head)
-        else:
-            found, view = await _read_all(cluster, boundary, one, head, room)
-            if len(found.events) > max(room, 0):
-                raise TooManyEventsError(events_max)
-        if head is not None and found.position > head:
+class FactReader:
+    """Reads the same facts for each attempt of a decision: with one barrier, and only what is new."""
+
+    def __init__(self, cluster: Cluster, boundary: str, facts: Sequence[Facts], events_max: int) -> None:
+        self._cluster, self._boundary, self._events_max = cluster, boundary, events_max
+        self._facts = facts
+        self._histories = [
+            Folding(one, boundary, cluster.states) if isinstance(one, CachedFacts) else History() for one in facts
+        ]
+        self.snapshots = Snapshots(self._histories)
+        self.first: v1.ReadState | None = None
+        """The view that has fixed the position of the latest attempt."""
+
+    async def read(self) -> list[Found]:
+        deadline, attempts = self._cluster.deadline_after(None), 0
+        folds = [history for history in self._histories if isinstance(history, Folding)]
+        for fold in folds:
+            fold.resume()
+        while (found := await self._read_one_state()) is None:
+            attempts += 1
+            if monotonic() >= deadline:
+                why = "no two reads showed the same state"
+                conflict = v1.Error(code=grpc.StatusCode.ABORTED.value[0], reason=v1.CONTEXT_CONFLICT, message=why)
+                raise ContendedError(attempts, ConflictError(conflict))
+        for fold in folds:
+            fold.keep()
+        return found
+
+    async def _read_one_state(self) -> list[Found] | None:
+        """`None` if the reads do not fit together."""
+        pin, self.first = self._cluster.topology.pin, None
+        for history in self._histories:
+            if not history.mark.origin:
+                history.clear()
+        # An older node cannot read the latest matches as of an earlier position, so those come first.
+        leading = next((index for index, one in enumerate(self._facts) if isinstance(one, Latest)), 0)
+        found, first = await self._read_one(leading)
+        self.first = first
+        if len(self._facts) == 1:
+            return [found]
+        others = [asyncio.create_task(self._read_one(index)) for index in range(len(self._facts)) if index != leading]
+        try:
+            reads = list(await asyncio.gather(*others))
+        finally:
+            for other in others:
+                other.cancel()
+        reads.insert(leading, (found, first))
+        lives = {view.incarnation for _, view in reads if view.HasField("incarnation")}
+        if (
+            pin is not self._cluster.topology.pin
+            or len(lives) > 1
+            or any(one.position > _head(first) for one, _ in reads)
+        ):
             return None
-        if read and (pin is not cluster.topology.pin or (expiries and min(expiries) <= time_at(view.clock_ms))):
+        # A read lacks what had expired or was removed by then, perhaps a part of the same save.
+        newest = max((view for _, view in reads), key=lambda view: (view.clock_ms, position_of(view.removed_to)))
+        return None if any(one.mark.has_lost_events(newest) for one in self._histories) else [one for one, _ in reads]
+
+    async def _read_one(self, index: int) -> tuple[Found, v1.ReadState]:
+        facts, history = self._facts[index], self._histories[index]
+        if isinstance(facts, Latest):
+            found, view = await read_latest(self._cluster, self._boundary, facts.query, self.first)
+            for event in sorted(found.events, key=lambda event: event.position):
+                history.add(event)
+            return found, view
+        view = await self._read_all(query_message(facts), history)
+        history.mark.through = _head(self.first or view)
+        if isinstance(history, Folding):
+            return Folded([], history.mark.last, state=history.state), view
+        return Found(history.events.copy(), history.mark.last), view
+
+    async def _read_all(self, query: v1.Query, history: History) -> v1.ReadState:
+        seen = self.first
+        if page := await self._first_page(query, history):
+            seen = page.read_state
+            continues = history.mark.continues_in(seen)
+            if continues and not (self._add(history, map(event_of, page.events), seen) and page.has_more):
+                return seen
+            if not (continues and history.mark.origin):
+                history.clear()
+        while (view := await self._read_rest(query, history, seen)) is None:
+            history.clear()
+        return view
+
+    async def _first_page(self, query: v1.Query, history: History) -> v1.GetEventsResponse | None:
+        """In grpcio a unary call costs 0.6 of a streaming one, and no more than a message on a shared stream."""
+        request = v1.GetEventsRequest(
+            boundary=self._boundary,
+            query=query,
+            from_position=history.mark.next(),
+            count=_FEW_EVENTS,
+            consistency=as_fresh_as(self.first),
+        )
+        try:
+            return await Attempts(self._cluster).unary(
+                "/tidemark.v1.EventStore/GetEvents", v1.GetEventsResponse, request
+            )
+        except ApiError as error:
+            if is_about_caller(error):
+                raise
+            # The stream gets the same refusal, unless only a page has that limit.
             return None
-        if view.HasField("removed_to"):
-            cut = position_of(view.removed_to)
-            if any(event.position <= cut for earlier in read.values() for event in earlier.events):
+
+    async def _read_rest(self, query: v1.Query, history: History, seen: v1.ReadState | None) -> v1.ReadState | None:
+        """`None` if the history is stale."""
+        continues, start = bool(history.mark.origin), history.mark.next()
+        request = v1.ReadEventsRequest(
+            boundary=self._boundary, query=query, from_position=start, consistency=as_fresh_as(seen)
+        )
+        try:
+            async with AsyncReader(self._cluster, request) as reader:
+                events, view = await reader._next_page(), reader._first_view or v1.ReadState()
+                if not history.mark.continues_in(view):
+                    return None
+                while events and self._add(history, events, view):
+                    events = await reader._next_page()
+                return view
+        except ApiError as error:
+            if continues and error.reason in ("HISTORY_REMOVED", "HISTORY_LOST"):
                 return None
-        if not read and view.HasField("head_position"):
-            head = position_of(view.head_position)
-        expiries += [event.expires_at for event in found.events if event.expires_at]
-        read[index], room = found, room - len(found.events)
-    return [read[index] for index in range(len(facts))]
+            raise
+
+    def _add(self, history: History, events: Iterable[Event], view: v1.ReadState) -> bool:
+        """Tells whether all of them are within the position of the attempt."""
+        head = _head(self.first or view)
+        room = self._events_max - sum(len(other.events) for other in self._histories if other is not history)
+        for event in events:
+            if event.position > head:
+                return False
+            history.add(event)
+            if history.events and len(history.events) > room:
+                raise TooManyEventsError(self._events_max)
+        return True
 
 
-async def _read_all(
-    cluster: Cluster, boundary: str, query: QueryLike, until: Position | None, room: int
-) -> tuple[Found, v1.ReadState]:
-    """Stops at the first event for which there is no room."""
-    events: list[Event] = []
-    async with AsyncReader(cluster, v1.ReadEventsRequest(boundary=boundary, query=query_message(query))) as reader:
-        async for event in reader:
-            if until is not None and event.position > until:
-                break
-            events.append(event)
-            if len(events) > room:
-                break
-    return Found(events, events[-1].position if events else NOTHING), reader._first_view or v1.ReadState()
+def _head(view: v1.ReadState) -> Position:
+    return position_of(view.head_position) if view.HasField("head_position") else _END
+
+
+def as_fresh_as(view: v1.ReadState | None) -> v1.ReadConsistency | None:
+    """Linearizable without an earlier view."""
+    if view is None or not view.HasField("cluster_digest"):
+        return None
+    earlier = v1.EarlierRead(
+        applied_index=view.applied_index,
+        applied_event_id=view.applied_event_id,
+        clock_ms=view.clock_ms,
+        cluster_digest=view.cluster_digest,
+    )
+    return v1.ReadConsistency(as_fresh_as=earlier)
 
 
 async def read_latest(
-    cluster: Cluster, boundary: str, query: QueryLike, until: Position | None = None
+    cluster: Cluster, boundary: str, query: QueryLike, first: v1.ReadState | None = None
 ) -> tuple[Found, v1.ReadState]:
     wanted = query_message(query)
     request = v1.GetLatestByCriteriaRequest(
@@ -115,7 +221,8 @@ async def read_latest(
         criteria=wanted.criteria,
         text=wanted.text,
         count=_FULL_PAGE,
-        until_position=position_message(until),
+        until_position=first.head_position if first and first.HasField("head_position") else None,
+        consistency=as_fresh_as(first),
     )
 
     async def ask() -> v1.GetLatestByCriteriaResponse:

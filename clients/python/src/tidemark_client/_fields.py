@@ -74,7 +74,7 @@ class Field:
 
 
 def decoder_of(hint: Any) -> Callable[[bytes], Any]:
-    return msgspec.json.Decoder(hint, dec_hook=_validate, float_hook=Decimal).decode
+    return msgspec.json.Decoder(hint, dec_hook=validate_model, float_hook=Decimal).decode
 
 
 def fields_of(cls: Any) -> dict[str, Field]:
@@ -208,7 +208,7 @@ def _pydantic_reader(cls: Any, name: str) -> Callable[[Any], Any]:
     return lambda stored: validator.validate_python(stored, strict=False)
 
 
-def _validate(cls: Any, data: object) -> object:
+def validate_model(cls: Any, data: object) -> object:
     if not is_pydantic(cls):
         raise TypeError(f"JSON cannot hold {cls.__name__}")
     return cls.model_validate(data, strict=False)

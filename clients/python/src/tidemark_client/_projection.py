@@ -2,49 +2,17 @@
 
 import inspect
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Generic, TypeVar
 
 from tidemark_client._async_client import AsyncClient
 from tidemark_client._client import Client
 from tidemark_client._position import Position
 from tidemark_client._projection_run import Access, Batch, Runner
 from tidemark_client._selection import Selection
+from tidemark_client._store import AsyncStore, Db, Store
 
 E = TypeVar("E")
 T = TypeVar("T")
-Db = TypeVar("Db", covariant=True)
-
-
-class Store(Protocol[Db]):
-    """A database with the tables of a projection and its checkpoint, which is an opaque string.
-
-    A store may also have `is_transient(error) -> bool`. A projection outlasts the errors for which that is true.
-    """
-
-    def checkpoint(self, name: str) -> str:
-        """The committed checkpoint of the projection `name`; empty at first."""
-        ...
-
-    def advance(self, name: str, expected: str | None, new: str, change: Callable[[Db], object]) -> bool:
-        """In one transaction, calls `change` and replaces the checkpoint `expected` (`None`: any) by `new`.
-
-        If another checkpoint is stored, it changes nothing and returns `False`.
-        """
-        ...
-
-
-class AsyncStore(Protocol[Db]):
-    """A `Store` for asyncio."""
-
-    async def checkpoint(self, name: str) -> str:
-        """See `Store.checkpoint`."""
-        ...
-
-    async def advance(
-        self, name: str, expected: str | None, new: str, change: Callable[[Db], Awaitable[object]]
-    ) -> bool:
-        """See `Store.advance`."""
-        ...
 
 
 class Projection(Generic[Db]):

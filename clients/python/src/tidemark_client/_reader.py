@@ -49,6 +49,12 @@ class AsyncReader(Feed[v1.ReadEventsResponse, Event]):
             await self._wait()
         return self._arrived.popleft()
 
+    async def _next_page(self) -> list[Event]:
+        """All events that have arrived; none at the end."""
+        events = [first, *self._arrived] if (first := await anext(self, None)) else []
+        self._arrived.clear()
+        return events
+
     async def _fill(self) -> None:
         attempts = Attempts(self._cluster)
         while not (self._arrived or self._is_finished):

@@ -8,9 +8,10 @@ from dataclasses import dataclass, field
 from functools import reduce
 from typing import Any, Generic, TypeVar, cast, overload
 
+from tidemark_client._cached import Cached, CachedFacts
 from tidemark_client._errors import DecodeError
 from tidemark_client._events import Event
-from tidemark_client._facts import Found, Latest
+from tidemark_client._facts import Folded, Found, Latest
 from tidemark_client._field_path import Compared, FieldPath, resolved
 from tidemark_client._model import Model, S
 from tidemark_client._query import Criterion, Query, any_of, tag
@@ -52,8 +53,11 @@ class Selection(Query, Generic[E]):
         watches = _joined(self._watches, found)
         return Selection(resolved(marked._criteria, class_of, compared), self._codecs, watches, _unsorted=unsorted)
 
-    def fold(self, initial: S, evolve: Callable[[S, E], S]) -> Model[S]:
+    def fold(self, initial: S, evolve: Callable[[S, E], S], cached: Cached | None = None) -> Model[S]:
         """A model whose state begins as a copy of `initial`, and evolves with each event in the order of the log."""
+        if cached is not None:
+            facts = CachedFacts(self._criteria, cached, initial, lambda state, event: evolve(state, self.decode(event)))
+            return Model(self, (facts,), lambda found: (cast(Folded, next(found)).state,))
 
         def fold(found: Iterator[Found]) -> tuple[S]:
             return (reduce(evolve, map(self.decode, next(found).events), deepcopy(initial)),)

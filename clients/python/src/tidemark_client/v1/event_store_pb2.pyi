@@ -411,7 +411,7 @@ class CriterionPlan(_message.Message):
     def __init__(self, criterion: _Optional[_Union[_types_pb2.Criterion, _Mapping]] = ..., indexes: _Optional[_Iterable[str]] = ..., description: _Optional[str] = ..., filters: _Optional[_Iterable[_Union[_types_pb2.Tag, _Mapping]]] = ...) -> None: ...
 
 class ReadState(_message.Message):
-    __slots__ = ("node_id", "applied_index", "applied_event_id", "clock_ms", "leader_contact_ms", "head_position", "removed_to")
+    __slots__ = ("node_id", "applied_index", "applied_event_id", "clock_ms", "leader_contact_ms", "head_position", "removed_to", "incarnation", "erased_id", "cluster_digest")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     APPLIED_INDEX_FIELD_NUMBER: _ClassVar[int]
     APPLIED_EVENT_ID_FIELD_NUMBER: _ClassVar[int]
@@ -419,6 +419,9 @@ class ReadState(_message.Message):
     LEADER_CONTACT_MS_FIELD_NUMBER: _ClassVar[int]
     HEAD_POSITION_FIELD_NUMBER: _ClassVar[int]
     REMOVED_TO_FIELD_NUMBER: _ClassVar[int]
+    INCARNATION_FIELD_NUMBER: _ClassVar[int]
+    ERASED_ID_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_DIGEST_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     applied_index: int
     applied_event_id: int
@@ -426,7 +429,10 @@ class ReadState(_message.Message):
     leader_contact_ms: int
     head_position: _types_pb2.Position
     removed_to: _types_pb2.Position
-    def __init__(self, node_id: _Optional[int] = ..., applied_index: _Optional[int] = ..., applied_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., leader_contact_ms: _Optional[int] = ..., head_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
+    incarnation: int
+    erased_id: int
+    cluster_digest: int
+    def __init__(self, node_id: _Optional[int] = ..., applied_index: _Optional[int] = ..., applied_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., leader_contact_ms: _Optional[int] = ..., head_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., incarnation: _Optional[int] = ..., erased_id: _Optional[int] = ..., cluster_digest: _Optional[int] = ...) -> None: ...
 
 class PingRequest(_message.Message):
     __slots__ = ("payload",)

@@ -27,21 +27,21 @@ from tidemark_client.v1 import subscriptions_pb2 as tidemark_dot_v1_dot_subscrip
 from tidemark_client.v1 import types_pb2 as tidemark_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17tidemark/v1/reads.proto\x12\x0btidemark.v1\x1a\x1dtidemark/v1/event_store.proto\x1a\x1ftidemark/v1/subscriptions.proto\x1a\x17tidemark/v1/types.proto\"m\n\x16GetEventsStreamRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\x04\x12+\n\x04read\x18\x02 \x01(\x0b\x32\x1d.tidemark.v1.GetEventsRequest\x12\x12\n\ntimeout_ms\x18\x03 \x01(\r\"\xb9\x01\n\x17GetEventsStreamResponse\x12\x12\n\nrequest_id\x18\x01 \x01(\x04\x12&\n\x04page\x18\x02 \x01(\x0b\x32\x16.tidemark.v1.EventPageH\x00\x12#\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x12.tidemark.v1.ErrorH\x00\x12\x33\n\ttoo_large\x18\x04 \x01(\x0b\x32\x1e.tidemark.v1.TooLargeForStreamH\x00\x42\x08\n\x06result\"\xbe\x01\n\tEventPage\x12&\n\x05\x62\x61tch\x18\x01 \x01(\x0b\x32\x17.tidemark.v1.EventBatch\x12,\n\rnext_position\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12/\n\x10\x63ontext_position\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.Position\x12*\n\nread_state\x18\x04 \x01(\x0b\x32\x16.tidemark.v1.ReadState\"\x13\n\x11TooLargeForStream2i\n\x05Reads\x12`\n\x0fGetEventsStream\x12#.tidemark.v1.GetEventsStreamRequest\x1a$.tidemark.v1.GetEventsStreamResponse(\x01\x30\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17tidemark/v1/reads.proto\x12\x0btidemark.v1\x1a\x1dtidemark/v1/event_store.proto\x1a\x1ftidemark/v1/subscriptions.proto\x1a\x17tidemark/v1/types.proto\"\xe0\x01\n\x16GetEventsStreamRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\x04\x12+\n\x04read\x18\x02 \x01(\x0b\x32\x1d.tidemark.v1.GetEventsRequest\x12\x12\n\ntimeout_ms\x18\x03 \x01(\r\x12\x37\n\x06latest\x18\x04 \x01(\x0b\x32\'.tidemark.v1.GetLatestByCriteriaRequest\x12\x38\n\x0cwrite_result\x18\x05 \x01(\x0b\x32\".tidemark.v1.GetWriteResultRequest\"\xb2\x02\n\x17GetEventsStreamResponse\x12\x12\n\nrequest_id\x18\x01 \x01(\x04\x12&\n\x04page\x18\x02 \x01(\x0b\x32\x16.tidemark.v1.EventPageH\x00\x12#\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x12.tidemark.v1.ErrorH\x00\x12\x33\n\ttoo_large\x18\x04 \x01(\x0b\x32\x1e.tidemark.v1.TooLargeForStreamH\x00\x12:\n\x06latest\x18\x05 \x01(\x0b\x32(.tidemark.v1.GetLatestByCriteriaResponseH\x00\x12;\n\x0cwrite_result\x18\x06 \x01(\x0b\x32#.tidemark.v1.GetWriteResultResponseH\x00\x42\x08\n\x06result\"\xbe\x01\n\tEventPage\x12&\n\x05\x62\x61tch\x18\x01 \x01(\x0b\x32\x17.tidemark.v1.EventBatch\x12,\n\rnext_position\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12/\n\x10\x63ontext_position\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.Position\x12*\n\nread_state\x18\x04 \x01(\x0b\x32\x16.tidemark.v1.ReadState\"\x13\n\x11TooLargeForStream2i\n\x05Reads\x12`\n\x0fGetEventsStream\x12#.tidemark.v1.GetEventsStreamRequest\x1a$.tidemark.v1.GetEventsStreamResponse(\x01\x30\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'tidemark_client.v1.reads_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_GETEVENTSSTREAMREQUEST']._serialized_start=129
-  _globals['_GETEVENTSSTREAMREQUEST']._serialized_end=238
-  _globals['_GETEVENTSSTREAMRESPONSE']._serialized_start=241
-  _globals['_GETEVENTSSTREAMRESPONSE']._serialized_end=426
-  _globals['_EVENTPAGE']._serialized_start=429
-  _globals['_EVENTPAGE']._serialized_end=619
-  _globals['_TOOLARGEFORSTREAM']._serialized_start=621
-  _globals['_TOOLARGEFORSTREAM']._serialized_end=640
-  _globals['_READS']._serialized_start=642
-  _globals['_READS']._serialized_end=747
+  _globals['_GETEVENTSSTREAMREQUEST']._serialized_start=130
+  _globals['_GETEVENTSSTREAMREQUEST']._serialized_end=354
+  _globals['_GETEVENTSSTREAMRESPONSE']._serialized_start=357
+  _globals['_GETEVENTSSTREAMRESPONSE']._serialized_end=663
+  _globals['_EVENTPAGE']._serialized_start=666
+  _globals['_EVENTPAGE']._serialized_end=856
+  _globals['_TOOLARGEFORSTREAM']._serialized_start=858
+  _globals['_TOOLARGEFORSTREAM']._serialized_end=877
+  _globals['_READS']._serialized_start=879
+  _globals['_READS']._serialized_end=984
 # @@protoc_insertion_point(module_scope)

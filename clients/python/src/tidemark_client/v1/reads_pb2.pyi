@@ -9,26 +9,34 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class GetEventsStreamRequest(_message.Message):
-    __slots__ = ("request_id", "read", "timeout_ms")
+    __slots__ = ("request_id", "read", "timeout_ms", "latest", "write_result")
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     READ_FIELD_NUMBER: _ClassVar[int]
     TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    LATEST_FIELD_NUMBER: _ClassVar[int]
+    WRITE_RESULT_FIELD_NUMBER: _ClassVar[int]
     request_id: int
     read: _event_store_pb2.GetEventsRequest
     timeout_ms: int
-    def __init__(self, request_id: _Optional[int] = ..., read: _Optional[_Union[_event_store_pb2.GetEventsRequest, _Mapping]] = ..., timeout_ms: _Optional[int] = ...) -> None: ...
+    latest: _event_store_pb2.GetLatestByCriteriaRequest
+    write_result: _event_store_pb2.GetWriteResultRequest
+    def __init__(self, request_id: _Optional[int] = ..., read: _Optional[_Union[_event_store_pb2.GetEventsRequest, _Mapping]] = ..., timeout_ms: _Optional[int] = ..., latest: _Optional[_Union[_event_store_pb2.GetLatestByCriteriaRequest, _Mapping]] = ..., write_result: _Optional[_Union[_event_store_pb2.GetWriteResultRequest, _Mapping]] = ...) -> None: ...
 
 class GetEventsStreamResponse(_message.Message):
-    __slots__ = ("request_id", "page", "error", "too_large")
+    __slots__ = ("request_id", "page", "error", "too_large", "latest", "write_result")
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     PAGE_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     TOO_LARGE_FIELD_NUMBER: _ClassVar[int]
+    LATEST_FIELD_NUMBER: _ClassVar[int]
+    WRITE_RESULT_FIELD_NUMBER: _ClassVar[int]
     request_id: int
     page: EventPage
     error: _types_pb2.Error
     too_large: TooLargeForStream
-    def __init__(self, request_id: _Optional[int] = ..., page: _Optional[_Union[EventPage, _Mapping]] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., too_large: _Optional[_Union[TooLargeForStream, _Mapping]] = ...) -> None: ...
+    latest: _event_store_pb2.GetLatestByCriteriaResponse
+    write_result: _event_store_pb2.GetWriteResultResponse
+    def __init__(self, request_id: _Optional[int] = ..., page: _Optional[_Union[EventPage, _Mapping]] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., too_large: _Optional[_Union[TooLargeForStream, _Mapping]] = ..., latest: _Optional[_Union[_event_store_pb2.GetLatestByCriteriaResponse, _Mapping]] = ..., write_result: _Optional[_Union[_event_store_pb2.GetWriteResultResponse, _Mapping]] = ...) -> None: ...
 
 class EventPage(_message.Message):
     __slots__ = ("batch", "next_position", "context_position", "read_state")

@@ -132,14 +132,16 @@ class Attribute(_message.Message):
     def __init__(self, key: _Optional[str] = ..., text: _Optional[str] = ..., integer: _Optional[int] = ...) -> None: ...
 
 class ReadConsistency(_message.Message):
-    __slots__ = ("linearizable", "at_least", "local")
+    __slots__ = ("linearizable", "at_least", "local", "as_fresh_as")
     LINEARIZABLE_FIELD_NUMBER: _ClassVar[int]
     AT_LEAST_FIELD_NUMBER: _ClassVar[int]
     LOCAL_FIELD_NUMBER: _ClassVar[int]
+    AS_FRESH_AS_FIELD_NUMBER: _ClassVar[int]
     linearizable: Linearizable
     at_least: Position
     local: Local
-    def __init__(self, linearizable: _Optional[_Union[Linearizable, _Mapping]] = ..., at_least: _Optional[_Union[Position, _Mapping]] = ..., local: _Optional[_Union[Local, _Mapping]] = ...) -> None: ...
+    as_fresh_as: EarlierRead
+    def __init__(self, linearizable: _Optional[_Union[Linearizable, _Mapping]] = ..., at_least: _Optional[_Union[Position, _Mapping]] = ..., local: _Optional[_Union[Local, _Mapping]] = ..., as_fresh_as: _Optional[_Union[EarlierRead, _Mapping]] = ...) -> None: ...
 
 class Linearizable(_message.Message):
     __slots__ = ()
@@ -148,6 +150,18 @@ class Linearizable(_message.Message):
 class Local(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
+
+class EarlierRead(_message.Message):
+    __slots__ = ("applied_index", "applied_event_id", "clock_ms", "cluster_digest")
+    APPLIED_INDEX_FIELD_NUMBER: _ClassVar[int]
+    APPLIED_EVENT_ID_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_MS_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_DIGEST_FIELD_NUMBER: _ClassVar[int]
+    applied_index: int
+    applied_event_id: int
+    clock_ms: int
+    cluster_digest: int
+    def __init__(self, applied_index: _Optional[int] = ..., applied_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., cluster_digest: _Optional[int] = ...) -> None: ...
 
 class Observation(_message.Message):
     __slots__ = ("query", "position", "after")

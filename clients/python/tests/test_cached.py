@@ -1,0 +1,83 @@
+"""What is particular to cached models in Python. scripts/check/check-models.py has what all clients share."""
+
+import asyncio
+import copy
+import pickle
+from collections import Counter
+from dataclasses import dataclass, replace
+from decimal import Decimal
+
+import pydantic
+import pytest
+
+from tidemark_client import Cached, NewEvent, _states, select
+
+
+@dataclass
+class Paid:
+    amount: Decimal
+
+
+class Total(pydantic.BaseModel):
+    amount: Decimal = Decimal(0)
+
+
+@pytest.mark.parametrize(
+    ("initial", "evolve", "state_type", "is_kept"),
+    [
+        (Decimal(0), lambda total, e: total + e.amount, None, True),
+        (Total(), lambda total, e: Total(amount=total.amount + e.amount), None, True),
+        (Paid(Decimal(0)), lambda _, e: e, None, True),
+        (set(), lambda seen, e: seen | {e.amount}, set[Decimal], True),
+        (None, lambda _, e: e, Paid | None, True),
+        (0, lambda total, e: total + e.amount, None, False),
+        (Counter(), lambda seen, _: seen + Counter("a"), dict[str, int], False),
+        ([], lambda seen, _: [*seen, (1, 2)], None, False),
+    ],
+)
+def test_a_state_is_kept_only_if_it_comes_back_the_same(client, boundary, caplog, initial, evolve, state_type, is_kept):
+    client.save(boundary, [Paid(Decimal("1.50"))] * 2)
+    folded, cached = [], Cached("m", 1, state_type=state_type)
+    model = select(Paid).fold(initial, lambda state, e: folded.append(e) or evolve(state, e), cached)
+    expected = repr(client.state(boundary, select(Paid).fold(initial, evolve)))
+    assert [repr(client.state(boundary, model, events_max=1)) for _ in range(2)] == [expected] * 2
+    assert (len(folded), "cannot load or keep" in caplog.text) == ((2, False) if is_kept else (4, True))
+
+
+async def test_snapshots_go_to_an_async_store_whose_failure_stops_nothing(async_client, client, boundary, caplog):
+    class Store(dict):
+        async def checkpoint(self, name):
+            return self[name]
+
+        async def advance(self, name, expected, new, change):
+            await change(None)
+            self[name] = new
+
+    await async_client.save(boundary, [Paid(Decimal(1))] * 1000)
+    store = Store()
+    for initial in 0, 5:
+        model = select(Paid).fold(initial, lambda count, _: count + 1, Cached("count", 1, store=store))
+        assert await async_client.state(boundary, model) == initial + 1000
+    assert [record.split()[-1] for record in store.values()] == ["1000", "1005"]
+    assert "cannot load or keep" in caplog.text
+    with pytest.raises(TypeError, match="use AsyncClient"):
+        client.state(boundary, model)
+
+
+async def test_a_record_goes_when_it_is_old_or_others_need_the_room(monkeypatch):
+    monkeypatch.setattr(_states, "_GENERATION_SECONDS", 0.01)
+    states, large = _states.States(), "x" * (20 << 20)
+    for name in "abcc":
+        states.put(name, large)
+    assert [name for name in "abc" if states.get(name)] == ["b", "c"]
+    for _ in range(3):
+        await asyncio.sleep(0.02)
+    assert not states.get("c")
+
+
+@pytest.mark.parametrize("clone", [copy.copy, replace, lambda event: pickle.loads(pickle.dumps(event))])
+def test_a_copy_of_an_event_has_the_fields_that_were_not_converted_yet(client, boundary, clone):
+    client.save(boundary, [NewEvent("A", {"text": "x" * size}, attributes={"by": 7}) for size in (1, 2000)])
+    small, large = map(clone, client.read(boundary))
+    assert (small.attributes, small.created_at, small.appended_at) == ({"by": [7]}, large.created_at, large.appended_at)
+    assert not hasattr(small, "unknown")
