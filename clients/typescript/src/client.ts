@@ -16,7 +16,8 @@ import {
 } from "./decide.js";
 import { type Erased, type EraseOptions, erase } from "./erase.js";
 import { listOf, type NewEvent, type Written } from "./events.js";
-import { type Facts, type Found, readFacts, readLatest } from "./facts.js";
+import { FactReader, readLatest } from "./facts/reading.js";
+import type { Facts, Found } from "./facts.js";
 import { Bond } from "./identity.js";
 import { IndexAdvice } from "./index-advice.js";
 import { type Command, Model } from "./model.js";
@@ -198,7 +199,7 @@ export class Client implements AsyncDisposable {
     options: Pick<DecideOptions, "eventsMax" | "signal"> = {},
   ): Promise<S> {
     const reading = { cluster: this.#cluster, boundary, options: { signal: options.signal }, bond: new Bond() };
-    return model.stateOf(await readFacts(reading, model.facts, options.eventsMax ?? EVENTS_MAX));
+    return model.stateOf(await new FactReader(reading, model.facts, options.eventsMax ?? EVENTS_MAX).read());
   }
 
   /**

@@ -3,6 +3,7 @@
 import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { status } from "@grpc/grpc-js";
 import { type ApiError, ClosedError, UnavailableError } from "./errors.js";
+import { States } from "./facts/states.js";
 import { type Failure, failureOf } from "./failure.js";
 import type { Bond } from "./identity.js";
 import { type CallOptions, positive, type Settings } from "./options.js";
@@ -26,6 +27,7 @@ const TIMER_EARLY_MS = 2;
 export class Cluster {
   readonly connector: Connector;
   readonly topology: Topology;
+  readonly states = new States();
   private readonly closing = new AbortController();
   private isInUse = false;
 

@@ -5,7 +5,8 @@ import { status } from "@grpc/grpc-js";
 import { Attempts, type Cluster } from "./cluster.js";
 import { ApiError, ConflictError, ContendedError } from "./errors.js";
 import { type Event, listOf, type NewEvent, type Tracking, type Written, writtenOf } from "./events.js";
-import { eventsOf, type Facts, type Found, queryOf, readFacts } from "./facts.js";
+import { asFreshAs, FactReader, onStream, type Reading } from "./facts/reading.js";
+import { eventsOf, type Facts, type Found, queryOf } from "./facts.js";
 import { Bond } from "./identity.js";
 import type { Cancellable } from "./options.js";
 import { NOTHING } from "./position.js";
@@ -13,6 +14,7 @@ import { queryMessage } from "./query.js";
 import { warnOfOtherCondition } from "./reused-key.js";
 import type { Saver } from "./save.js";
 import { checkNames } from "./slips.js";
+import { encode } from "./transport/node.js";
 import { type Turn, Turns } from "./turns.js";
 import * as v1 from "./v1/index.js";
 import { now, sleep } from "./waiting.js";
@@ -85,6 +87,8 @@ export class Decider {
     const { attemptsMax, signal } = options;
     const { requestTimeoutMs } = this.cluster.settings;
     const queryKeys = () => facts.map((each) => `${boundary} query ${bytesOf(each)}`);
+    const reading = { cluster: this.cluster, boundary, options: { signal }, bond: new Bond() };
+    const reader = new FactReader(reading, facts, options.eventsMax ?? EVENTS_MAX);
     let turn: Turn | undefined;
     let giveUpAt: number | undefined;
     let pauseFactor = 1;
@@ -92,7 +96,7 @@ export class Decider {
       if (!this.turns.isEmpty) turn = await this.turns.join(queryKeys(), now() + requestTimeoutMs, signal);
       for (let attempt = 1; ; attempt++) {
         const began = now();
-        const result = await this.attempt(question, attempt);
+        const result = await this.attempt(question, reader, attempt);
         if (!(result instanceof ConflictError)) return { written: result, attempts: attempt };
         if (giveUpAt === undefined || attemptsMax !== undefined) giveUpAt = now() + requestTimeoutMs;
         const mayGoOn = attemptsMax === undefined ? now() < giveUpAt : attempt < attemptsMax;
@@ -117,13 +121,18 @@ export class Decider {
   }
 
   /** It returns its conflict, so that one that the function throws is not taken for it. */
-  private async attempt(question: Question, attempt: number): Promise<Written | ConflictError | undefined> {
+  private async attempt(
+    question: Question,
+    reader: FactReader,
+    attempt: number,
+  ): Promise<Written | ConflictError | undefined> {
     const { boundary, facts, decideOn, options } = question;
-    const { key, tracking, eventsMax = EVENTS_MAX, signal } = options;
+    const { key, tracking, signal } = options;
     const bond = new Bond();
-    const found = await readFacts({ cluster: this.cluster, boundary, options: { signal }, bond }, facts, eventsMax);
+    reader.reading.bond = bond;
+    const found = await reader.read();
     // After the facts, so that the function never sees the events of its own earlier run.
-    const earlier = await this.lookUp(question, bond);
+    const earlier = await this.lookUp(question, reader.reading, reader.first);
     if (earlier) return earlier;
     const observe = facts.map((each, index) => ({ query: queryOf(each), position: found[index]?.position ?? NOTHING }));
     const events = listOf((await decideOn({ events: eventsOf(found), found, attempt })) ?? []);
@@ -133,19 +142,26 @@ export class Decider {
     } catch (error) {
       if (error instanceof ConflictError) return error;
       const isTaken = error instanceof ApiError && error.reason === "IDEMPOTENCY_KEY_REUSED";
-      const meanwhile = isTaken && (await this.lookUp(question, bond));
+      const meanwhile = isTaken && (await this.lookUp(question, reader.reading));
       if (meanwhile) return meanwhile;
       throw error;
     }
   }
 
-  private async lookUp({ boundary, facts, options }: Question, bond: Bond): Promise<Written | undefined> {
+  private async lookUp(
+    { boundary, facts, options }: Question,
+    reading: Reading,
+    view?: v1.ReadState,
+  ): Promise<Written | undefined> {
     const { key, fingerprint, signal } = options;
     if (key === undefined) return undefined;
     try {
-      const attempts = new Attempts(this.cluster, { signal }, bond);
-      const request = { boundary, idempotencyKey: key, fingerprint };
-      const { written, fingerprintMatches } = await attempts.unary(v1.EventStore.method.getWriteResult, request);
+      const { bond } = reading;
+      const request = { boundary, idempotencyKey: key, fingerprint, consistency: asFreshAs(view) };
+      const small = await onStream(reading, "writeResult", encode(v1.GetWriteResultRequestSchema, request));
+      const call = () =>
+        new Attempts(this.cluster, { signal }, bond).unary(v1.EventStore.method.getWriteResult, request);
+      const { written, fingerprintMatches } = small?.case === "writeResult" ? small.value : await call();
       if (written && !fingerprintMatches) {
         const briefly = new Attempts(this.cluster, { signal, timeoutMs: COMPARE_TIMEOUT_MS }, bond);
         const queries = facts.map((each) => queryMessage(queryOf(each)));

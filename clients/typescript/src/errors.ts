@@ -138,7 +138,7 @@ export class TooManyEventsError extends TidemarkError {
     /** The limit. */
     readonly eventsMax: number,
   ) {
-    super(`more than ${eventsMax} events match: narrow the query, use latest(), or raise eventsMax`);
+    super(`more than ${eventsMax} events match: narrow the query, use latest(), cache the model, or raise eventsMax`);
   }
 }
 

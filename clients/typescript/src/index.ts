@@ -26,6 +26,7 @@ export {
 export type { AttributeValue, NewEvent, Observation, Payload, Tracking, Written } from "./events.js";
 export { Event } from "./events.js";
 export { Decimal, toDecimal } from "./exact.js";
+export type { Cached } from "./facts/cached.js";
 export type { Facts, Found, Latest } from "./facts.js";
 export { latest } from "./facts.js";
 export type { Consistency } from "./feed.js";

@@ -1,6 +1,5 @@
 // Decision models and commands. Each model is one of the facts of `decide`, so only nodes match events.
 
-import type { Event } from "./events.js";
 import type { Facts, Found } from "./facts.js";
 import { anyOf, type Query } from "./query.js";
 import type { EncodedEvent } from "./typed.js";
@@ -13,8 +12,8 @@ export interface Command {
   readonly model: Model<Ruling>;
 }
 
-/** Each call of `take` gives the events of the next facts. */
-type Fold<S> = (take: () => Event[]) => Promise<S>;
+/** Each call of `take` gives what was read for the next facts. */
+type Fold<S> = (take: () => Found) => Promise<S>;
 
 /** A state that is folded from the events of a query. A `Selection` makes one, and {@link combine} joins several. */
 export class Model<S> {
@@ -48,7 +47,7 @@ export class Model<S> {
   /** @internal */
   stateOf(found: Found[]): Promise<S> {
     let next = 0;
-    return this.fold(() => (found[next++] as Found).events);
+    return this.fold(() => found[next++] as Found);
   }
 }
 

@@ -49,6 +49,7 @@ export class Reader implements AsyncIterable<Event> {
     query: QueryLike | undefined,
     { from, after, count, descending, consistency, signal }: ReadOptions,
     private readonly bond = new Bond(),
+    freshness = consistencyMessage(consistency),
   ) {
     if (after && (from || descending)) throw new TypeError("after cannot be given together with from or descending");
     this.request = create(v1.ReadEventsRequestSchema, {
@@ -57,7 +58,7 @@ export class Reader implements AsyncIterable<Event> {
       fromPosition: positionMessage(after ? following(after) : from),
       count: count === undefined ? 0n : BigInt(positive("count", count, Number.MAX_SAFE_INTEGER)),
       direction: descending ? v1.Direction.DESCENDING : v1.Direction.ASCENDING,
-      consistency: consistencyMessage(consistency),
+      consistency: freshness,
     });
     this.feed = new Feed(cluster, "reader", () => this.fill(), signal);
   }
@@ -88,6 +89,20 @@ export class Reader implements AsyncIterable<Event> {
         if (event) yield event;
         else if (this.isFinished) return;
         else await this.feed.wait();
+      }
+    } finally {
+      this.feed.close();
+    }
+  }
+
+  /** @internal The events as they arrive. There is at least one page, which may be empty. */
+  async *pages(): AsyncGenerator<Event[], void, undefined> {
+    try {
+      while (!this.isFinished) {
+        await this.feed.wait();
+        const events = [];
+        for (let event = this.feed.take(); event; event = this.feed.take()) events.push(event);
+        yield events;
       }
     } finally {
       this.feed.close();
@@ -154,7 +169,7 @@ export class Reader implements AsyncIterable<Event> {
     const first = this.firstView;
     if (!first) {
       this.firstView = view;
-      if (this.request.consistency?.level.case !== "linearizable") {
+      if (["local", "atLeast"].includes(this.request.consistency?.level.case ?? "")) {
         this.request.consistency = consistencyMessage(new Position(0n, view.appliedEventId));
       }
     } else if (view.appliedEventId < first.appliedEventId || view.clockMs < first.clockMs) {
@@ -165,7 +180,8 @@ export class Reader implements AsyncIterable<Event> {
   }
 }
 
-function following(after: Position): Position | undefined {
+/** @internal */
+export function following(after: Position): Position | undefined {
   const last = positionOf(positionMessage(after));
   if (last.compare(START) <= 0) return undefined;
   return last.prepare < 2n ** 63n - 1n ? new Position(last.commit, last.prepare + 1n) : last;

@@ -4,6 +4,7 @@ import type { Codec } from "./codec.js";
 import { DecodeError } from "./errors.js";
 import type { Event } from "./events.js";
 import type { Decimal } from "./exact.js";
+import { type Cached, CachedFacts } from "./facts/cached.js";
 import { Latest } from "./facts.js";
 import { Model } from "./model.js";
 import { Criterion, type Key, type Operand, type Ordered, Query } from "./query.js";
@@ -96,16 +97,18 @@ export class Selection<E extends { data: object }> extends Query {
   }
 
   /** A model whose state begins as `initial()`, and evolves with each event in the order of the log. */
-  fold<S>(initial: () => S, evolve: (state: S, event: Decoded<E>) => S): Model<S> {
-    return new Model(this, [this], async (take) =>
-      (await this.decodeAll(take())).reduce((state, event) => evolve(state, event), initial()),
-    );
+  fold<S>(initial: () => S, evolve: (state: S, event: Decoded<E>) => S, cached?: Cached): Model<S> {
+    const evolveAll = async (start: unknown, events: Event[]) =>
+      (await this.decodeAll(events)).reduce((state, event) => evolve(state, event), start as S);
+    return cached === undefined
+      ? new Model(this, [this], (take) => evolveAll(initial(), take().events))
+      : new Model(this, [new CachedFacts(this, cached, initial, evolveAll)], async (take) => take().state as S);
   }
 
   /** A model whose state is the latest event. It reads no history. */
   latest(): Model<Decoded<E> | undefined> {
     return new Model(this, [new Latest(this)], async (take) => {
-      const newestFirst = [...take()].sort((one, other) => other.position.compare(one.position));
+      const newestFirst = [...take().events].sort((one, other) => other.position.compare(one.position));
       return (await this.decodeAll(newestFirst.slice(0, 1)))[0];
     });
   }

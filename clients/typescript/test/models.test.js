@@ -55,3 +55,21 @@ test("a scenario fails on any other outcome", async (t) => {
   await assert.rejects(when(define(POTTERY)).thenSaves(), Refused);
   await assert.rejects(given({ type: "", data: {} }).when(define(POTTERY)).thenThrows(Error), tm.ApiError);
 });
+
+test("a state is cached for its initial value, and only if it comes back the same", async (t) => {
+  const { client, boundary } = await fixture(t);
+  const warn = t.mock.method(console, "warn", () => {});
+  await client.save(boundary, [REMINDER, REMINDER]);
+  class Own {}
+  const rich = new Map([["a", { total: new tm.Decimal("0.10"), seen: new Set([1n]), at: [new Date(5)] }]]);
+  for (const [state, folds, warnings] of [
+    [rich, 2, 0],
+    [7, 2, 0],
+    [new Own(), 4, 2],
+  ]) {
+    const evolve = t.mock.fn((same) => same);
+    const model = events.select("ReminderDue").fold(() => state, evolve, { name: "m", version: 1 });
+    for (const _ of "12") assert.deepEqual(await client.state(boundary, model, { eventsMax: 1 }), state);
+    assert.deepEqual([evolve.mock.callCount(), warn.mock.callCount()], [folds, warnings]);
+  }
+});

@@ -17,7 +17,7 @@ import { backoff, now } from "../waiting.js";
 import { type Connector, type Endpoint, inPlainText } from "./connector.js";
 import type { Link } from "./link.js";
 import { Pool } from "./pool.js";
-import { SaveStream } from "./save-stream.js";
+import { type Kind, type Result, SAVES, SharedStream } from "./shared-stream.js";
 import { Stream } from "./stream.js";
 import type { Headers } from "./wire.js";
 
@@ -37,7 +37,7 @@ export class Node {
   readonly address: string;
   limits: v1.Limits | undefined;
   readonly pool: Pool;
-  private saves: SaveStream | undefined;
+  private readonly streams = new Map<Kind, SharedStream>();
   private foreignCluster: string | undefined;
   private failures = 0;
   private avoidedUntil = 0;
@@ -87,19 +87,26 @@ export class Node {
   }
 
   async save(request: Uint8Array, attempt: Attempt): Promise<v1.WriteResult> {
+    const { value } = await this.share(SAVES, v1.SaveEventsStreamRequestSchema.field.save.number, request, attempt);
+    return value as v1.WriteResult;
+  }
+
+  /** Sends a request over the stream of its kind. */
+  async share(kind: Kind, field: number, request: Uint8Array, attempt: Attempt): Promise<Result> {
     const { deadline, signal } = attempt;
     const authorization = await this.authorization(attempt);
     const overOpenStream = () => {
-      const { saves } = this;
-      const isUsable = saves && this.pool.isChecked(saves.link);
-      if (!isUsable || !saves.serves(request, this.headers(authorization, attempt))) return undefined;
-      return saves.save(request, deadline, signal);
+      const open = this.streams.get(kind);
+      const isUsable = open && this.pool.isChecked(open.link);
+      if (!isUsable || !open.serves(request, this.headers(authorization, attempt))) return undefined;
+      return open.send(field, request, deadline, signal);
     };
     const overNewStream = (link: Link) => {
       const headers = this.headers(authorization, attempt);
-      this.saves?.retire();
-      this.saves = new SaveStream(link, headers);
-      return this.saves.save(request, deadline, signal);
+      this.streams.get(kind)?.retire();
+      const stream = new SharedStream(kind, link, headers);
+      this.streams.set(kind, stream);
+      return stream.send(field, request, deadline, signal);
     };
     return overOpenStream() ?? this.pool.use({ authorization }, attempt, overNewStream, overOpenStream);
   }

@@ -4,7 +4,7 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
-import type { GetEventsRequest, ReadState } from "./event_store_pb.js";
+import type { GetEventsRequest, GetLatestByCriteriaRequest, GetLatestByCriteriaResponse, GetWriteResultRequest, GetWriteResultResponse, ReadState } from "./event_store_pb.js";
 import { file_tidemark_v1_event_store } from "./event_store_pb.js";
 import type { EventBatch } from "./subscriptions_pb.js";
 import { file_tidemark_v1_subscriptions } from "./subscriptions_pb.js";
@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/reads.proto.
  */
 export const file_tidemark_v1_reads: GenFile = /*@__PURE__*/
-  fileDesc("Chd0aWRlbWFyay92MS9yZWFkcy5wcm90bxILdGlkZW1hcmsudjEibQoWR2V0RXZlbnRzU3RyZWFtUmVxdWVzdBISCgpyZXF1ZXN0X2lkGAEgASgEEisKBHJlYWQYAiABKAsyHS50aWRlbWFyay52MS5HZXRFdmVudHNSZXF1ZXN0EhIKCnRpbWVvdXRfbXMYAyABKA0iuQEKF0dldEV2ZW50c1N0cmVhbVJlc3BvbnNlEhIKCnJlcXVlc3RfaWQYASABKAQSJgoEcGFnZRgCIAEoCzIWLnRpZGVtYXJrLnYxLkV2ZW50UGFnZUgAEiMKBWVycm9yGAMgASgLMhIudGlkZW1hcmsudjEuRXJyb3JIABIzCgl0b29fbGFyZ2UYBCABKAsyHi50aWRlbWFyay52MS5Ub29MYXJnZUZvclN0cmVhbUgAQggKBnJlc3VsdCK+AQoJRXZlbnRQYWdlEiYKBWJhdGNoGAEgASgLMhcudGlkZW1hcmsudjEuRXZlbnRCYXRjaBIsCg1uZXh0X3Bvc2l0aW9uGAIgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SLwoQY29udGV4dF9wb3NpdGlvbhgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEioKCnJlYWRfc3RhdGUYBCABKAsyFi50aWRlbWFyay52MS5SZWFkU3RhdGUiEwoRVG9vTGFyZ2VGb3JTdHJlYW0yaQoFUmVhZHMSYAoPR2V0RXZlbnRzU3RyZWFtEiMudGlkZW1hcmsudjEuR2V0RXZlbnRzU3RyZWFtUmVxdWVzdBokLnRpZGVtYXJrLnYxLkdldEV2ZW50c1N0cmVhbVJlc3BvbnNlKAEwAWIGcHJvdG8z", [file_tidemark_v1_event_store, file_tidemark_v1_subscriptions, file_tidemark_v1_types]);
+  fileDesc("Chd0aWRlbWFyay92MS9yZWFkcy5wcm90bxILdGlkZW1hcmsudjEi4AEKFkdldEV2ZW50c1N0cmVhbVJlcXVlc3QSEgoKcmVxdWVzdF9pZBgBIAEoBBIrCgRyZWFkGAIgASgLMh0udGlkZW1hcmsudjEuR2V0RXZlbnRzUmVxdWVzdBISCgp0aW1lb3V0X21zGAMgASgNEjcKBmxhdGVzdBgEIAEoCzInLnRpZGVtYXJrLnYxLkdldExhdGVzdEJ5Q3JpdGVyaWFSZXF1ZXN0EjgKDHdyaXRlX3Jlc3VsdBgFIAEoCzIiLnRpZGVtYXJrLnYxLkdldFdyaXRlUmVzdWx0UmVxdWVzdCKyAgoXR2V0RXZlbnRzU3RyZWFtUmVzcG9uc2USEgoKcmVxdWVzdF9pZBgBIAEoBBImCgRwYWdlGAIgASgLMhYudGlkZW1hcmsudjEuRXZlbnRQYWdlSAASIwoFZXJyb3IYAyABKAsyEi50aWRlbWFyay52MS5FcnJvckgAEjMKCXRvb19sYXJnZRgEIAEoCzIeLnRpZGVtYXJrLnYxLlRvb0xhcmdlRm9yU3RyZWFtSAASOgoGbGF0ZXN0GAUgASgLMigudGlkZW1hcmsudjEuR2V0TGF0ZXN0QnlDcml0ZXJpYVJlc3BvbnNlSAASOwoMd3JpdGVfcmVzdWx0GAYgASgLMiMudGlkZW1hcmsudjEuR2V0V3JpdGVSZXN1bHRSZXNwb25zZUgAQggKBnJlc3VsdCK+AQoJRXZlbnRQYWdlEiYKBWJhdGNoGAEgASgLMhcudGlkZW1hcmsudjEuRXZlbnRCYXRjaBIsCg1uZXh0X3Bvc2l0aW9uGAIgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SLwoQY29udGV4dF9wb3NpdGlvbhgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEioKCnJlYWRfc3RhdGUYBCABKAsyFi50aWRlbWFyay52MS5SZWFkU3RhdGUiEwoRVG9vTGFyZ2VGb3JTdHJlYW0yaQoFUmVhZHMSYAoPR2V0RXZlbnRzU3RyZWFtEiMudGlkZW1hcmsudjEuR2V0RXZlbnRzU3RyZWFtUmVxdWVzdBokLnRpZGVtYXJrLnYxLkdldEV2ZW50c1N0cmVhbVJlc3BvbnNlKAEwAWIGcHJvdG8z", [file_tidemark_v1_event_store, file_tidemark_v1_subscriptions, file_tidemark_v1_types]);
 
 /**
  * @generated from message tidemark.v1.GetEventsStreamRequest
@@ -30,6 +30,8 @@ export type GetEventsStreamRequest = Message<"tidemark.v1.GetEventsStreamRequest
   requestId: bigint;
 
   /**
+   * Set one of `read`, `latest` and `write_result`. Older nodes refuse the last two as invalid.
+   *
    * @generated from field: tidemark.v1.GetEventsRequest read = 2;
    */
   read?: GetEventsRequest | undefined;
@@ -40,6 +42,16 @@ export type GetEventsStreamRequest = Message<"tidemark.v1.GetEventsStreamRequest
    * @generated from field: uint32 timeout_ms = 3;
    */
   timeoutMs: number;
+
+  /**
+   * @generated from field: tidemark.v1.GetLatestByCriteriaRequest latest = 4;
+   */
+  latest?: GetLatestByCriteriaRequest | undefined;
+
+  /**
+   * @generated from field: tidemark.v1.GetWriteResultRequest write_result = 5;
+   */
+  writeResult?: GetWriteResultRequest | undefined;
 };
 
 /**
@@ -76,12 +88,24 @@ export type GetEventsStreamResponse = Message<"tidemark.v1.GetEventsStreamRespon
   } | {
     /**
      * The request has more than 4 KiB, its page more than 64 KiB, or its search more than 1,000 keys: send it as
-     * `EventStore.GetEvents`.
+     * a call of `EventStore`.
      *
      * @generated from field: tidemark.v1.TooLargeForStream too_large = 4;
      */
     value: TooLargeForStream;
     case: "tooLarge";
+  } | {
+    /**
+     * @generated from field: tidemark.v1.GetLatestByCriteriaResponse latest = 5;
+     */
+    value: GetLatestByCriteriaResponse;
+    case: "latest";
+  } | {
+    /**
+     * @generated from field: tidemark.v1.GetWriteResultResponse write_result = 6;
+     */
+    value: GetWriteResultResponse;
+    case: "writeResult";
   } | { case: undefined; value?: undefined };
 };
 

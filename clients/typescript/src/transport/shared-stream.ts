@@ -1,4 +1,4 @@
-// The stream that all saves to one node share. A call for each save would cost more CPU at both ends.
+// A stream that all saves to one node share, or all small reads. A call for each would cost more CPU at both ends.
 
 import { fromBinary } from "@bufbuild/protobuf";
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
@@ -9,27 +9,34 @@ import { now, onAbort } from "../waiting.js";
 import { givenUp, type Link } from "./link.js";
 import { type Call, type Headers, PREFIX_BYTES } from "./wire.js";
 
-const PATH = "/tidemark.v1.EventStore/SaveEventsStream";
-/** A stream without saves ends after this time, or up to twice as long, so that it holds no place at the node. */
+/** A stream without requests ends after this time, or up to twice as long, so that it holds no place at the node. */
 const IDLE_MAX_MS = 500;
-/** To a proxy all saves of a stream are one body, and nginx cuts that at 1 MiB by default. */
+/** To a proxy all requests of a stream are one body, and nginx cuts that at 1 MiB by default. */
 const BODY_BYTES_MAX = 1_000_000;
-/** At most this much goes with each save. */
+/** At most this much goes with each request. */
 const ENVELOPE_BYTES = PREFIX_BYTES + 24;
 
-export class SaveStream {
-  private takesSaves = true;
+export const SAVES = { path: "/tidemark.v1.EventStore/SaveEventsStream", response: v1.SaveEventsStreamResponseSchema };
+export const READS = { path: "/tidemark.v1.Reads/GetEventsStream", response: v1.GetEventsStreamResponseSchema };
+export type Kind = typeof SAVES | typeof READS;
+
+type Response = v1.SaveEventsStreamResponse | v1.GetEventsStreamResponse;
+export type Result = Response["result"];
+
+export class SharedStream {
+  private takesRequests = true;
   private lastId = 0;
   private bodyBytes = 0;
-  private readonly waiting = new Map<number, (answer: v1.WriteResult | Failure) => void>();
+  private readonly waiting = new Map<number, (answer: Result | Failure) => void>();
   private readonly call: Call;
   private readonly idleCheck: NodeJS.Timeout;
 
   constructor(
+    private readonly kind: Kind,
     readonly link: Link,
     private readonly headers: Headers,
   ) {
-    this.call = link.call(PATH, headers, {
+    this.call = link.call(kind.path, headers, {
       onMessage: (encoded) => this.answer(encoded),
       onEnd: (failure) => this.ended(failure),
     });
@@ -41,24 +48,24 @@ export class SaveStream {
   }
 
   /** New credentials need a new stream: the node ends this one when its own expire. */
-  serves(save: Uint8Array, headers: Headers): boolean {
-    if (!this.takesSaves || this.bodyBytes + save.length + ENVELOPE_BYTES > BODY_BYTES_MAX) return false;
+  serves(encoded: Uint8Array, headers: Headers): boolean {
+    if (!this.takesRequests || this.bodyBytes + encoded.length + ENVELOPE_BYTES > BODY_BYTES_MAX) return false;
     for (const name in headers) if (headers[name] !== this.headers[name]) return false;
     return true;
   }
 
-  /** The node answers the saves that it has, and then ends the stream. */
+  /** The node answers the requests that it has, and then ends the stream. */
   retire(): void {
-    this.takesSaves = false;
+    this.takesRequests = false;
     this.call.halfClose();
   }
 
-  /** `save` is an encoded `SaveEventsRequest`. */
-  save(save: Uint8Array, deadline: number, signal?: AbortSignal): Promise<v1.WriteResult> {
+  /** `encoded` goes into the field with this number. The other fields are the same for both kinds. */
+  send(field: number, encoded: Uint8Array, deadline: number, signal?: AbortSignal): Promise<Result> {
     const id = ++this.lastId;
     const timeoutMs = Math.max(Math.ceil(deadline - now()), 1);
     return new Promise((resolve, reject) => {
-      const end = (answer: v1.WriteResult | Failure) => {
+      const end = (answer: Result | Failure) => {
         clearTimeout(timer);
         remove();
         this.waiting.delete(id);
@@ -70,27 +77,28 @@ export class SaveStream {
       const remove = onAbort(signal, () => end(givenUp()));
       this.waiting.set(id, end);
       this.link.watch(this.call);
-      this.bodyBytes += save.length + ENVELOPE_BYTES;
-      const { requestId, save: saveField, timeoutMs: timeoutField } = v1.SaveEventsStreamRequestSchema.field;
+      this.bodyBytes += encoded.length + ENVELOPE_BYTES;
+      const { requestId, timeoutMs: timeoutField } = v1.SaveEventsStreamRequestSchema.field;
       const request = new BinaryWriter().tag(requestId.number, WireType.Varint).uint64(id);
-      request.tag(saveField.number, WireType.LengthDelimited).bytes(save);
+      request.tag(field, WireType.LengthDelimited).bytes(encoded);
       this.call.send(request.tag(timeoutField.number, WireType.Varint).uint32(timeoutMs).finish());
     });
   }
 
   private ended(failure: Failure | undefined): void {
-    this.takesSaves = false;
+    this.takesRequests = false;
     clearInterval(this.idleCheck);
     if (this.waiting.size === 0) return;
     // Only a node that refuses the stream as such has looked at no save.
-    const answer = failure && this.call.headers ? new Failure("lost", failure.error) : (failure ?? Failure.ended());
+    const mayBeWritten = this.kind === SAVES && this.call.headers;
+    const answer = failure && mayBeWritten ? new Failure("lost", failure.error) : (failure ?? Failure.ended());
     for (const end of this.waiting.values()) end(answer);
   }
 
   private answer(encoded: Buffer): void {
-    let response: v1.SaveEventsStreamResponse;
+    let response: Response;
     try {
-      response = fromBinary(v1.SaveEventsStreamResponseSchema, encoded);
+      response = fromBinary(this.kind.response, encoded);
     } catch {
       // Thrown from a listener, it would end the process.
       this.call.end(Failure.broken("the node has sent a response that cannot be read"));
@@ -98,8 +106,8 @@ export class SaveStream {
     }
     const { requestId, result } = response;
     const end = this.waiting.get(Number(requestId));
-    if (result.case === "written") end?.(result.value);
-    else if (result.case === "error") end?.(Failure.ofError(apiError(result.value)));
+    if (result.case === "error") end?.(Failure.ofError(apiError(result.value)));
+    else if (result.case) end?.(result);
     else end?.(Failure.broken("the node has sent a response without a result"));
   }
 }

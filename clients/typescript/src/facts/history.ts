@@ -1,0 +1,61 @@
+// What has been read of one query, and the signs that it is stale (ADR 048).
+
+import type { Event } from "../events.js";
+import { NOTHING, positionOf, START } from "../position.js";
+import type * as v1 from "../v1/index.js";
+
+/** Which matches were read. */
+export class Mark {
+  constructor(
+    /** Cluster, incarnation and last erasure. Empty: the read cannot be continued. */
+    public origin = "",
+    public through = START,
+    public first = NOTHING,
+    public last = NOTHING,
+    public expiresMs = Infinity,
+  ) {}
+
+  /** Whether one of the matches has expired or was removed. */
+  hasLostEvents({ removedTo, clockMs }: v1.ReadState): boolean {
+    const isCut = !this.first.equals(NOTHING) && this.first.compare(positionOf(removedTo)) <= 0;
+    return isCut || this.expiresMs <= Number(clockMs);
+  }
+
+  /** Goes on in `view`, unless that shows other matches up to here. */
+  continuesIn(view: v1.ReadState): boolean {
+    const origin = view.clusterDigest === undefined ? "" : `${view.clusterDigest}.${view.incarnation}.${view.erasedId}`;
+    if (this.origin === "") {
+      this.origin = origin;
+      return true;
+    }
+    return (
+      this.origin === origin && this.through.compare(positionOf(view.headPosition)) <= 0 && !this.hasLostEvents(view)
+    );
+  }
+}
+
+/** The matches of one of the facts, from one attempt to the next. */
+export class History {
+  mark = new Mark();
+  events: Event[] = [];
+
+  clear(): void {
+    this.mark = new Mark();
+    this.events = [];
+  }
+
+  /** In the order of the log. */
+  async add(events: Event[]): Promise<void> {
+    const { mark } = this;
+    if (mark.first.equals(NOTHING)) mark.first = events[0]?.position ?? NOTHING;
+    for (const { position, expiresAt } of events) {
+      mark.through = mark.last = position;
+      if (expiresAt) mark.expiresMs = Math.min(mark.expiresMs, expiresAt.getTime());
+    }
+    await this.take(events);
+  }
+
+  protected async take(events: Event[]): Promise<void> {
+    for (const event of events) this.events.push(event);
+  }
+}
