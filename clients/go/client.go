@@ -22,6 +22,7 @@ type Client struct {
 	tracer     trace.Tracer
 	inFlight   chan struct{} // Has one element for each save in progress.
 	turns      turns
+	states     states
 	explained  explainedShapes
 
 	lifetime context.Context

@@ -49,12 +49,6 @@ func (c *Client) Decide(ctx context.Context, boundary string, facts Facts, decid
 	if facts != nil {
 		d.facts = facts.facts()
 	}
-	if d.err != nil {
-		return Decided{}, d.err
-	}
-	if len(d.facts) == 0 {
-		return Decided{}, invalidf("a decision needs a condition: give at least one query, or use Save")
-	}
 	return d.run(ctx)
 }
 
@@ -64,12 +58,20 @@ type decision struct {
 	boundary string
 	facts    []fact
 	decide   DecideFunc
+	reader   *factReader
 	// hasRefused is set when the function has returned an error.
 	hasRefused bool
 }
 
 func (d *decision) run(ctx context.Context) (Decided, error) {
+	if d.err != nil {
+		return Decided{}, d.err
+	}
+	if len(d.facts) == 0 {
+		return Decided{}, invalidf("a decision needs a condition: give at least one query, or use Save")
+	}
 	c := d.client
+	d.reader = c.newFactReader(d.boundary, d.facts, d.maxEvents)
 	var mine *turn
 	defer func() { mine.end() }()
 	if !c.turns.isEmpty() {
@@ -120,13 +122,12 @@ func lackedTime(ctx context.Context, err error, began time.Time) bool {
 
 // attempt returns its conflict separately, so that a conflict that the function returns is not taken for it.
 func (d *decision) attempt(ctx context.Context, attempt int) (*Written, *ConflictError, error) {
-	reader := &factReader{client: d.client, boundary: d.boundary, maxEvents: d.maxEvents}
-	found, err := reader.read(ctx, d.facts)
+	found, err := d.reader.read(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	// After the facts, so that the function never sees the events of its own earlier run.
-	if earlier, err := d.lookUp(ctx, &reader.bond); earlier != nil || err != nil {
+	if earlier, err := d.lookUp(ctx, d.reader.first); earlier != nil || err != nil {
 		return earlier, nil, err
 	}
 	settings := d.saveSettings
@@ -137,12 +138,12 @@ func (d *decision) attempt(ctx context.Context, attempt int) (*Written, *Conflic
 	if d.hasRefused = err != nil; err != nil || len(events) == 0 {
 		return nil, nil, err
 	}
-	written, err := d.client.save(ctx, d.boundary, events, settings, reader.bond)
+	written, err := d.client.save(ctx, d.boundary, events, settings, d.reader.bond)
 	if err == nil {
 		return &written, nil, nil
 	}
 	if ReasonOf(err) == v1.Reason_IDEMPOTENCY_KEY_REUSED {
-		if meanwhile, err := d.lookUp(ctx, &reader.bond); meanwhile != nil || err != nil {
+		if meanwhile, err := d.lookUp(ctx, nil); meanwhile != nil || err != nil {
 			return meanwhile, nil, err
 		}
 	}
@@ -151,13 +152,18 @@ func (d *decision) attempt(ctx context.Context, attempt int) (*Written, *Conflic
 }
 
 // lookUp returns the result of the save that had the decision's key, or nil.
-func (d *decision) lookUp(ctx context.Context, b *bond) (*Written, error) {
+func (d *decision) lookUp(ctx context.Context, view *v1.ReadState) (*Written, error) {
 	if d.key == "" {
 		return nil, nil
 	}
-	var response v1.GetWriteResultResponse
-	request := &v1.GetWriteResultRequest{Boundary: d.boundary, IdempotencyKey: d.key, Fingerprint: d.fingerprint}
-	err := d.client.newAttempts(ctx).unary(ctx, call{method: v1.EventStore_GetWriteResult_FullMethodName, bond: b}, request, &response)
+	b := &d.reader.bond
+	request := &v1.GetWriteResultRequest{Boundary: d.boundary, IdempotencyKey: d.key, Fingerprint: d.fingerprint, Consistency: asFreshAs(view)}
+	small, err := d.client.readOnStream(ctx, b, &v1.GetEventsStreamRequest{WriteResult: request})
+	response := small.GetWriteResult()
+	if err == nil && response == nil {
+		response = &v1.GetWriteResultResponse{}
+		err = d.client.newAttempts(ctx).unary(ctx, call{method: v1.EventStore_GetWriteResult_FullMethodName, bond: b}, request, response)
+	}
 	if status.Code(err) == codes.Unimplemented {
 		// An older node. The key of the save still lets the decision take effect only once.
 		return nil, nil

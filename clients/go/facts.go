@@ -2,14 +2,7 @@ package tidemark
 
 import (
 	"context"
-	"fmt"
-	"math"
 	"slices"
-	"time"
-
-	"google.golang.org/grpc/codes"
-
-	v1 "tidemark/v1"
 )
 
 // Facts are what a decision is based on: all matches of a [Query], the result of [Latest], or a [FactList].
@@ -21,11 +14,13 @@ type FactList []Facts
 type fact struct {
 	query    Query
 	isLatest bool
+	// newFold is set for a cached model.
+	newFold func(client *Client, boundary string) fold
 }
 
 // Latest returns facts of which only the latest match of each alternative is read, as for a balance. The whole query is
 // observed.
-func Latest(query Query) Facts { return fact{query, true} }
+func Latest(query Query) Facts { return fact{query: query, isLatest: true} }
 
 func (q Query) facts() []fact { return []fact{{query: q}} }
 func (f fact) facts() []fact  { return []fact{f} }
@@ -49,120 +44,11 @@ type Found struct {
 
 // Latest reads the latest match of each alternative of the query, all from one view.
 func (c *Client) Latest(ctx context.Context, boundary string, query Query) (Found, error) {
-	found, _, err := (&factReader{client: c, boundary: boundary}).readLatest(ctx, query, nil)
-	return found, err
-}
-
-// A factReader reads the facts of one attempt at a decision.
-type factReader struct {
-	client    *Client
-	boundary  string
-	maxEvents int
-	bond      bond
-}
-
-// read returns one Found for each fact, all as of one position.
-func (r *factReader) read(ctx context.Context, facts []fact) ([]Found, error) {
-	var deadline time.Time
-	for {
-		found, err := r.readOneState(ctx, facts)
-		switch {
-		case found != nil || err != nil:
-			return found, err
-		case deadline.IsZero():
-			deadline = time.Now().Add(r.client.options.RequestTimeout)
-		case time.Now().After(deadline):
-			return nil, &UnavailableError{&APIError{Code: codes.Aborted, Message: "the events changed each time while they were read"}}
-		}
-	}
-}
-
-// readOneState returns nil if the reads do not show one state.
-func (r *factReader) readOneState(ctx context.Context, facts []fact) ([]Found, error) {
-	// An older node cannot read the latest matches as of a position, and the first read needs none.
-	var latest, others []int
-	for i, f := range facts {
-		if f.isLatest {
-			latest = append(latest, i)
-		} else {
-			others = append(others, i)
-		}
-	}
-	all := make([]Found, len(facts))
-	anyEvent := func(holds func(*Event) bool) bool {
-		return slices.ContainsFunc(all, func(found Found) bool { return slices.ContainsFunc(found.Events, holds) })
-	}
-	var until *Position
-	var clock int64
-	room := r.maxEvents
-	for count, i := range slices.Concat(latest, others) {
-		var found Found
-		var view *v1.ReadState
-		var err error
-		if facts[i].isLatest {
-			found, view, err = r.readLatest(ctx, facts[i].query, until)
-		} else {
-			found, view, err = r.readAll(ctx, facts[i].query, until, room)
-		}
-		if err != nil {
-			return nil, err
-		}
-		isRemoved := func(e *Event) bool { return e.Position.Compare(PositionFromProto(view.GetRemovedTo())) <= 0 }
-		if isTooNew := until != nil && found.Position.Compare(*until) > 0; isTooNew || anyEvent(isRemoved) {
-			return nil, nil
-		}
-		if count == 0 && view.GetHeadPosition() != nil {
-			until = new(PositionFromProto(view.HeadPosition))
-		}
-		clock = max(clock, int64(view.GetClockMs()))
-		room -= len(found.Events)
-		all[i] = found
-	}
-	hasExpired := func(e *Event) bool { return !e.ExpiresAt.IsZero() && e.ExpiresAt.UnixMilli() <= clock }
-	if len(facts) > 1 && anyEvent(hasExpired) {
-		return nil, nil
-	}
-	return all, nil
-}
-
-func (r *factReader) readLatest(ctx context.Context, q Query, until *Position) (Found, *v1.ReadState, error) {
-	query, err := q.Proto()
+	found, err := c.newFactReader(boundary, Latest(query).facts(), 0).read(ctx)
 	if err != nil {
-		return Found{}, nil, err
+		return Found{}, err
 	}
-	c := call{method: v1.EventStore_GetLatestByCriteria_FullMethodName, bond: &r.bond}
-	request := &v1.GetLatestByCriteriaRequest{
-		Boundary:      r.boundary,
-		Criteria:      query.Criteria,
-		Text:          query.Text,
-		UntilPosition: optionalPosition(until),
-		Count:         math.MaxUint32,
-	}
-	var found Found
-	for {
-		var page v1.GetLatestByCriteriaResponse
-		if err := r.client.newAttempts(ctx).unary(ctx, c, request, &page); err != nil {
-			return Found{}, nil, err
-		}
-		r.bond.isFixed = true
-		position := PositionFromProto(page.ContextPosition)
-		if request.FromIndex > 0 && position != found.Position {
-			// If a fact has changed between two pages, it may do so each time. One response is of one view.
-			found, request.FromIndex, request.Count = Found{}, 0, 0
-			continue
-		}
-		found.Position = position
-		for _, result := range page.Results {
-			found.ByAlternative = append(found.ByAlternative, EventFromProto(result.Event))
-		}
-		if request.FromIndex = page.NextIndex; page.NextIndex == 0 {
-			if len(query.Criteria) > len(q.alternatives) && len(query.Criteria) == len(found.ByAlternative) {
-				found.ByAlternative = latestOfEach(q.alternatives, found.ByAlternative)
-			}
-			found.Events = withoutNil(found.ByAlternative)
-			return found, page.ReadState, nil
-		}
-	}
+	return found[0], nil
 }
 
 // latestOfEach joins the matches of the criteria that stand for one alternative.
@@ -185,30 +71,6 @@ func withoutNil(events []*Event) (present []*Event) {
 		}
 	}
 	return present
-}
-
-func (r *factReader) readAll(ctx context.Context, q Query, until *Position, room int) (Found, *v1.ReadState, error) {
-	query, err := q.Proto()
-	if err != nil {
-		return Found{}, nil, err
-	}
-	request := &v1.ReadEventsRequest{Boundary: r.boundary, Query: query, Consistency: Linearizable().proto()}
-	all := &reader{client: r.client, request: request, bond: &r.bond}
-	found := Found{Position: Nothing}
-	for event, err := range all.events(ctx) {
-		if err != nil {
-			return Found{}, nil, err
-		}
-		if until != nil && event.Position.Compare(*until) > 0 {
-			break
-		}
-		if len(found.Events) >= room {
-			const advice = "narrow the query, use Latest, or raise MaxEvents"
-			return Found{}, nil, fmt.Errorf("%w: the limit is %d; %s", ErrTooManyEvents, r.maxEvents, advice)
-		}
-		found.Events, found.Position = append(found.Events, event), event.Position
-	}
-	return found, all.firstView, nil
 }
 
 // eventsOf returns each event once, in the order of the log.

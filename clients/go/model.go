@@ -12,8 +12,8 @@ import (
 // must have no side effects.
 type Model[S any] struct {
 	facts []fact
-	// state gets one Found for each fact.
-	state func([]Found, *slog.Logger) (S, error)
+	// state gets one history for each fact.
+	state func([]*factHistory, *slog.Logger) (S, error)
 }
 
 // Command is a model whose state is the events to save. Make one with [Map] or [Combine], whose function refuses by
@@ -31,8 +31,8 @@ func (m Model[S]) Query() Query {
 
 // Fold returns a model whose state begins as the zero value, and evolves with each event in the order of the log.
 func Fold[S any, E DomainEvent](events Selection[E], evolve func(state S, event Decoded[E]) S) Model[S] {
-	return Model[S]{[]fact{{query: events.Query()}}, func(found []Found, logger *slog.Logger) (state S, err error) {
-		decoded, err := events.decodeAll(found[0].Events, logger)
+	return Model[S]{[]fact{{query: events.Query()}}, func(found []*factHistory, logger *slog.Logger) (state S, err error) {
+		decoded, err := events.decodeAll(found[0].events, logger)
 		for _, event := range decoded {
 			state = evolve(state, event)
 		}
@@ -42,11 +42,11 @@ func Fold[S any, E DomainEvent](events Selection[E], evolve func(state S, event 
 
 // Latest returns a model whose state is the latest event, or nil. It reads no history.
 func (s Selection[E]) Latest() Model[*Decoded[E]] {
-	return Model[*Decoded[E]]{[]fact{{s.Query(), true}}, func(found []Found, logger *slog.Logger) (*Decoded[E], error) {
-		if len(found[0].Events) == 0 {
+	return Model[*Decoded[E]]{[]fact{{query: s.Query(), isLatest: true}}, func(found []*factHistory, logger *slog.Logger) (*Decoded[E], error) {
+		if len(found[0].events) == 0 {
 			return nil, nil
 		}
-		stored := slices.MaxFunc(found[0].Events, byPosition)
+		stored := slices.MaxFunc(found[0].events, byPosition)
 		data, err := s.decode(stored, logger)
 		if err != nil {
 			return nil, err
@@ -57,7 +57,7 @@ func (s Selection[E]) Latest() Model[*Decoded[E]] {
 
 // Map returns a model whose state is derived from that of another.
 func Map[A, S any](a Model[A], derive func(A) (S, error)) Model[S] {
-	return Model[S]{a.facts, func(found []Found, logger *slog.Logger) (state S, err error) {
+	return Model[S]{a.facts, func(found []*factHistory, logger *slog.Logger) (state S, err error) {
 		stateA, err := a.state(found, logger)
 		if err != nil {
 			return state, err
@@ -68,7 +68,7 @@ func Map[A, S any](a Model[A], derive func(A) (S, error)) Model[S] {
 
 // Combine returns a model whose state is derived from those of two others. For more, combine the result again.
 func Combine[A, B, S any](a Model[A], b Model[B], derive func(A, B) (S, error)) Model[S] {
-	return Model[S]{slices.Concat(a.facts, b.facts), func(found []Found, logger *slog.Logger) (state S, err error) {
+	return Model[S]{slices.Concat(a.facts, b.facts), func(found []*factHistory, logger *slog.Logger) (state S, err error) {
 		stateA, errA := a.state(found[:len(a.facts)], logger)
 		stateB, errB := b.state(found[len(a.facts):], logger)
 		if err := cmp.Or(errA, errB); err != nil {
@@ -80,7 +80,7 @@ func Combine[A, B, S any](a Model[A], b Model[B], derive func(A, B) (S, error)) 
 
 // All returns a model whose state has the states of any number of models of one type.
 func All[S any](models ...Model[S]) Model[[]S] {
-	all := Model[[]S]{state: func([]Found, *slog.Logger) ([]S, error) { return nil, nil }}
+	all := Model[[]S]{state: func([]*factHistory, *slog.Logger) ([]S, error) { return nil, nil }}
 	for _, model := range models {
 		all = Combine(all, model, func(states []S, state S) ([]S, error) { return append(states, state), nil })
 	}
@@ -93,11 +93,11 @@ func (m Model[S]) State(ctx context.Context, client *Client, boundary string, op
 	if settings.err != nil {
 		return state, settings.err
 	}
-	found, err := (&factReader{client: client, boundary: boundary, maxEvents: settings.maxEvents}).read(ctx, m.facts)
-	if err != nil {
+	reader := client.newFactReader(boundary, m.facts, settings.maxEvents)
+	if _, err := reader.read(ctx); err != nil {
 		return state, err
 	}
-	return m.state(found, client.options.Logger)
+	return m.state(reader.histories, client.options.Logger)
 }
 
 // Execute runs a command as [Client.Decide] does, with the queries of its models as the facts. A stored event that does
@@ -106,10 +106,7 @@ func (c *Client) Execute(ctx context.Context, boundary string, command Command, 
 	if err := c.warnOfScans(ctx, boundary, command.Query()); err != nil {
 		return Decided{}, err
 	}
-	var facts FactList
-	for _, f := range command.facts {
-		facts = append(facts, f)
-	}
-	decide := func(seen *DecisionContext) ([]NewEvent, error) { return command.state(seen.Found, c.options.Logger) }
-	return c.Decide(ctx, boundary, facts, decide, options...)
+	d := &decision{client: c, boundary: boundary, facts: command.facts, decideSettings: decideSettingsOf(options)}
+	d.decide = func(*DecisionContext) ([]NewEvent, error) { return command.state(d.reader.histories, c.options.Logger) }
+	return d.run(ctx)
 }

@@ -98,3 +98,18 @@ func TestIndexesAreCreatedOnceAndNamedAsInTheOtherLanguages(t *testing.T) {
 		}
 	}
 }
+
+func TestAStateThatJSONWouldChangeIsNotCached(t *testing.T) {
+	t.Parallel()
+	var log testkit.Log
+	f := tidemarktest.New(t)
+	f.Given(counted{1}, counted{2})
+	client := connect(t, tidemark.Options{Logger: log.Logger()}, f.Address)
+	type lossy struct{ count int }
+	model := tidemark.FoldCached(tidemark.Cached{Name: "m", Version: 1}, tidemark.Select(counted{}),
+		func(state lossy, _ tidemark.Decoded[counted]) lossy { return lossy{state.count + 1} })
+	for range 2 {
+		testkit.Equal(t, testkit.Must(model.State(t.Context(), client, f.Boundary, tidemark.MaxEvents(1))).count, 2)
+	}
+	testkit.Equal(t, log.Count("export all its fields"), 2)
+}

@@ -26,8 +26,7 @@ type node struct {
 	pool
 	limits atomic.Pointer[v1.Limits]
 
-	saves        atomic.Pointer[saveStream]
-	openingSaves chan struct{} // A lock that a context can give up.
+	saves, reads *streamSlot
 
 	healthMu       sync.Mutex
 	failures       int
@@ -36,7 +35,11 @@ type node struct {
 }
 
 func newNode(client *Client, e endpoint) *node {
-	return &node{pool: pool{endpoint: e, client: client}, openingSaves: make(chan struct{}, 1)}
+	return &node{
+		pool:  pool{endpoint: e, client: client},
+		saves: newStreamSlot(v1.EventStore_SaveEventsStream_FullMethodName, (*v1.SaveEventsStreamResponse)(nil)),
+		reads: newStreamSlot(v1.Reads_GetEventsStream_FullMethodName, (*v1.GetEventsStreamResponse)(nil)),
+	}
 }
 
 // A call is what all attempts at a method have in common.

@@ -98,6 +98,10 @@ func (r *projectionRun[E, Tx]) consume(ctx context.Context, subscription *Subscr
 			}
 			isActive = true
 		}
+		if u.hasMore != nil && *u.hasMore {
+			// The next batch is received and parsed while this one is applied.
+			subscription.ask()
+		}
 		events, position, err := saves.take(ctx, u)
 		if err != nil {
 			return err

@@ -100,7 +100,7 @@ func (r *reader) checkView(view *v1.ReadState) error {
 	case view == nil:
 	case first == nil:
 		r.firstView = view
-		if r.request.Consistency.GetLinearizable() == nil {
+		if r.request.Consistency.GetLinearizable() == nil && r.request.Consistency.GetAsFreshAs() == nil {
 			r.request.Consistency = AtLeast(Position{0, int64(view.AppliedEventId)}).proto()
 		}
 	case view.AppliedEventId < first.AppliedEventId || view.ClockMs < first.ClockMs:

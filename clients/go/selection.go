@@ -139,6 +139,9 @@ func (s Selection[E]) decode(stored *Event, logger *slog.Logger) (data E, err er
 	if t == nil {
 		return data, &DecodeError{stored.Position, stored.Type, errors.New("this type is not selected")}
 	}
+	if flat := decodeFlat(t, stored.Data); flat != nil {
+		return flat.(E), nil
+	}
 	object, err := unmarshalObject(stored.Data)
 	if err != nil {
 		return data, &DecodeError{stored.Position, stored.Type, err}

@@ -104,11 +104,7 @@ func (s *Subscription) Receive(ctx context.Context) (Item, error) {
 
 // wait returns the next update of the feed. Its position counts as taken, unless it has events.
 func (s *Subscription) wait(ctx context.Context) (update, error) {
-	if s.pending == nil {
-		pending := make(chan update, 1)
-		go func() { pending <- s.feed.next(s.ctx) }()
-		s.pending = pending
-	}
+	s.ask()
 	select {
 	case u := <-s.pending:
 		s.pending = nil
@@ -123,6 +119,15 @@ func (s *Subscription) wait(ctx context.Context) (update, error) {
 		return u, nil
 	case <-ctx.Done():
 		return update{}, ctx.Err()
+	}
+}
+
+// ask begins to receive the next update, unless that has begun.
+func (s *Subscription) ask() {
+	if s.pending == nil {
+		pending := make(chan update, 1)
+		go func() { pending <- s.feed.next(s.ctx) }()
+		s.pending = pending
 	}
 }
 

@@ -2374,7 +2374,15 @@ type ReadState struct {
 	// Whatever becomes visible in the boundary later sorts after this position. Use it as `Observation.after`.
 	HeadPosition *Position `protobuf:"bytes,6,opt,name=head_position,json=headPosition,proto3" json:"head_position,omitempty"`
 	// The cut: retention has removed all events up to here. Absent: none.
-	RemovedTo     *Position `protobuf:"bytes,7,opt,name=removed_to,json=removedTo,proto3" json:"removed_to,omitempty"`
+	RemovedTo *Position `protobuf:"bytes,7,opt,name=removed_to,json=removedTo,proto3" json:"removed_to,omitempty"`
+	// A state that was folded from earlier reads is stale once one of these three has changed. Keep no such state from a node
+	// that omits them.
+	// Changes when the boundary is created again.
+	Incarnation *uint64 `protobuf:"varint,8,opt,name=incarnation,proto3,oneof" json:"incarnation,omitempty"`
+	// Changes when an erasure changes events of the boundary.
+	ErasedId *uint64 `protobuf:"varint,9,opt,name=erased_id,json=erasedId,proto3,oneof" json:"erased_id,omitempty"`
+	// Changes with the cluster's identity, as after a restore.
+	ClusterDigest *uint64 `protobuf:"varint,10,opt,name=cluster_digest,json=clusterDigest,proto3,oneof" json:"cluster_digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2456,6 +2464,27 @@ func (x *ReadState) GetRemovedTo() *Position {
 		return x.RemovedTo
 	}
 	return nil
+}
+
+func (x *ReadState) GetIncarnation() uint64 {
+	if x != nil && x.Incarnation != nil {
+		return *x.Incarnation
+	}
+	return 0
+}
+
+func (x *ReadState) GetErasedId() uint64 {
+	if x != nil && x.ErasedId != nil {
+		return *x.ErasedId
+	}
+	return 0
+}
+
+func (x *ReadState) GetClusterDigest() uint64 {
+	if x != nil && x.ClusterDigest != nil {
+		return *x.ClusterDigest
+	}
+	return 0
 }
 
 type PingRequest struct {
@@ -3068,7 +3097,7 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\tcriterion\x18\x01 \x01(\v2\x16.tidemark.v1.CriterionR\tcriterion\x12\x18\n" +
 	"\aindexes\x18\x02 \x03(\tR\aindexes\x12 \n" +
 	"\vdescription\x18\x03 \x01(\tR\vdescription\x12*\n" +
-	"\afilters\x18\x04 \x03(\v2\x10.tidemark.v1.TagR\afilters\"\xc7\x02\n" +
+	"\afilters\x18\x04 \x03(\v2\x10.tidemark.v1.TagR\afilters\"\xed\x03\n" +
 	"\tReadState\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12#\n" +
 	"\rapplied_index\x18\x02 \x01(\x04R\fappliedIndex\x12(\n" +
@@ -3077,8 +3106,16 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\x11leader_contact_ms\x18\x05 \x01(\x04H\x00R\x0fleaderContactMs\x88\x01\x01\x12:\n" +
 	"\rhead_position\x18\x06 \x01(\v2\x15.tidemark.v1.PositionR\fheadPosition\x124\n" +
 	"\n" +
-	"removed_to\x18\a \x01(\v2\x15.tidemark.v1.PositionR\tremovedToB\x14\n" +
-	"\x12_leader_contact_ms\"'\n" +
+	"removed_to\x18\a \x01(\v2\x15.tidemark.v1.PositionR\tremovedTo\x12%\n" +
+	"\vincarnation\x18\b \x01(\x04H\x01R\vincarnation\x88\x01\x01\x12 \n" +
+	"\terased_id\x18\t \x01(\x04H\x02R\berasedId\x88\x01\x01\x12*\n" +
+	"\x0ecluster_digest\x18\n" +
+	" \x01(\x04H\x03R\rclusterDigest\x88\x01\x01B\x14\n" +
+	"\x12_leader_contact_msB\x0e\n" +
+	"\f_incarnationB\f\n" +
+	"\n" +
+	"_erased_idB\x11\n" +
+	"\x0f_cluster_digest\"'\n" +
 	"\vPingRequest\x12\x18\n" +
 	"\apayload\x18\x01 \x01(\fR\apayload\"(\n" +
 	"\fPingResponse\x12\x18\n" +

@@ -24,10 +24,13 @@ const (
 type GetEventsStreamRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Chosen by the caller, returned with the answer; unique among its unanswered requests.
-	RequestId uint64            `protobuf:"varint,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	Read      *GetEventsRequest `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
+	RequestId uint64 `protobuf:"varint,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Set one of `read`, `latest` and `write_result`. Older nodes refuse the last two as invalid.
+	Read *GetEventsRequest `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
 	// The timeout of this read. 0: the server's default.
-	TimeoutMs     uint32 `protobuf:"varint,3,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	TimeoutMs     uint32                      `protobuf:"varint,3,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	Latest        *GetLatestByCriteriaRequest `protobuf:"bytes,4,opt,name=latest,proto3" json:"latest,omitempty"`
+	WriteResult   *GetWriteResultRequest      `protobuf:"bytes,5,opt,name=write_result,json=writeResult,proto3" json:"write_result,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -83,6 +86,20 @@ func (x *GetEventsStreamRequest) GetTimeoutMs() uint32 {
 	return 0
 }
 
+func (x *GetEventsStreamRequest) GetLatest() *GetLatestByCriteriaRequest {
+	if x != nil {
+		return x.Latest
+	}
+	return nil
+}
+
+func (x *GetEventsStreamRequest) GetWriteResult() *GetWriteResultRequest {
+	if x != nil {
+		return x.WriteResult
+	}
+	return nil
+}
+
 type GetEventsStreamResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	RequestId uint64                 `protobuf:"varint,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -91,6 +108,8 @@ type GetEventsStreamResponse struct {
 	//	*GetEventsStreamResponse_Page
 	//	*GetEventsStreamResponse_Error
 	//	*GetEventsStreamResponse_TooLarge
+	//	*GetEventsStreamResponse_Latest
+	//	*GetEventsStreamResponse_WriteResult
 	Result        isGetEventsStreamResponse_Result `protobuf_oneof:"result"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -167,6 +186,24 @@ func (x *GetEventsStreamResponse) GetTooLarge() *TooLargeForStream {
 	return nil
 }
 
+func (x *GetEventsStreamResponse) GetLatest() *GetLatestByCriteriaResponse {
+	if x != nil {
+		if x, ok := x.Result.(*GetEventsStreamResponse_Latest); ok {
+			return x.Latest
+		}
+	}
+	return nil
+}
+
+func (x *GetEventsStreamResponse) GetWriteResult() *GetWriteResultResponse {
+	if x != nil {
+		if x, ok := x.Result.(*GetEventsStreamResponse_WriteResult); ok {
+			return x.WriteResult
+		}
+	}
+	return nil
+}
+
 type isGetEventsStreamResponse_Result interface {
 	isGetEventsStreamResponse_Result()
 }
@@ -181,8 +218,16 @@ type GetEventsStreamResponse_Error struct {
 
 type GetEventsStreamResponse_TooLarge struct {
 	// The request has more than 4 KiB, its page more than 64 KiB, or its search more than 1,000 keys: send it as
-	// `EventStore.GetEvents`.
+	// a call of `EventStore`.
 	TooLarge *TooLargeForStream `protobuf:"bytes,4,opt,name=too_large,json=tooLarge,proto3,oneof"`
+}
+
+type GetEventsStreamResponse_Latest struct {
+	Latest *GetLatestByCriteriaResponse `protobuf:"bytes,5,opt,name=latest,proto3,oneof"`
+}
+
+type GetEventsStreamResponse_WriteResult struct {
+	WriteResult *GetWriteResultResponse `protobuf:"bytes,6,opt,name=write_result,json=writeResult,proto3,oneof"`
 }
 
 func (*GetEventsStreamResponse_Page) isGetEventsStreamResponse_Result() {}
@@ -190,6 +235,10 @@ func (*GetEventsStreamResponse_Page) isGetEventsStreamResponse_Result() {}
 func (*GetEventsStreamResponse_Error) isGetEventsStreamResponse_Result() {}
 
 func (*GetEventsStreamResponse_TooLarge) isGetEventsStreamResponse_Result() {}
+
+func (*GetEventsStreamResponse_Latest) isGetEventsStreamResponse_Result() {}
+
+func (*GetEventsStreamResponse_WriteResult) isGetEventsStreamResponse_Result() {}
 
 // What `GetEventsResponse` has. There are more events if `next_position` is set.
 type EventPage struct {
@@ -300,19 +349,23 @@ var File_tidemark_v1_reads_proto protoreflect.FileDescriptor
 
 const file_tidemark_v1_reads_proto_rawDesc = "" +
 	"\n" +
-	"\x17tidemark/v1/reads.proto\x12\vtidemark.v1\x1a\x1dtidemark/v1/event_store.proto\x1a\x1ftidemark/v1/subscriptions.proto\x1a\x17tidemark/v1/types.proto\"\x89\x01\n" +
+	"\x17tidemark/v1/reads.proto\x12\vtidemark.v1\x1a\x1dtidemark/v1/event_store.proto\x1a\x1ftidemark/v1/subscriptions.proto\x1a\x17tidemark/v1/types.proto\"\x91\x02\n" +
 	"\x16GetEventsStreamRequest\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\x04R\trequestId\x121\n" +
 	"\x04read\x18\x02 \x01(\v2\x1d.tidemark.v1.GetEventsRequestR\x04read\x12\x1d\n" +
 	"\n" +
-	"timeout_ms\x18\x03 \x01(\rR\ttimeoutMs\"\xdb\x01\n" +
+	"timeout_ms\x18\x03 \x01(\rR\ttimeoutMs\x12?\n" +
+	"\x06latest\x18\x04 \x01(\v2'.tidemark.v1.GetLatestByCriteriaRequestR\x06latest\x12E\n" +
+	"\fwrite_result\x18\x05 \x01(\v2\".tidemark.v1.GetWriteResultRequestR\vwriteResult\"\xe9\x02\n" +
 	"\x17GetEventsStreamResponse\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\x04R\trequestId\x12,\n" +
 	"\x04page\x18\x02 \x01(\v2\x16.tidemark.v1.EventPageH\x00R\x04page\x12*\n" +
 	"\x05error\x18\x03 \x01(\v2\x12.tidemark.v1.ErrorH\x00R\x05error\x12=\n" +
-	"\ttoo_large\x18\x04 \x01(\v2\x1e.tidemark.v1.TooLargeForStreamH\x00R\btooLargeB\b\n" +
+	"\ttoo_large\x18\x04 \x01(\v2\x1e.tidemark.v1.TooLargeForStreamH\x00R\btooLarge\x12B\n" +
+	"\x06latest\x18\x05 \x01(\v2(.tidemark.v1.GetLatestByCriteriaResponseH\x00R\x06latest\x12H\n" +
+	"\fwrite_result\x18\x06 \x01(\v2#.tidemark.v1.GetWriteResultResponseH\x00R\vwriteResultB\b\n" +
 	"\x06result\"\xef\x01\n" +
 	"\tEventPage\x12-\n" +
 	"\x05batch\x18\x01 \x01(\v2\x17.tidemark.v1.EventBatchR\x05batch\x12:\n" +
@@ -338,32 +391,40 @@ func file_tidemark_v1_reads_proto_rawDescGZIP() []byte {
 
 var file_tidemark_v1_reads_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_tidemark_v1_reads_proto_goTypes = []any{
-	(*GetEventsStreamRequest)(nil),  // 0: tidemark.v1.GetEventsStreamRequest
-	(*GetEventsStreamResponse)(nil), // 1: tidemark.v1.GetEventsStreamResponse
-	(*EventPage)(nil),               // 2: tidemark.v1.EventPage
-	(*TooLargeForStream)(nil),       // 3: tidemark.v1.TooLargeForStream
-	(*GetEventsRequest)(nil),        // 4: tidemark.v1.GetEventsRequest
-	(*Error)(nil),                   // 5: tidemark.v1.Error
-	(*EventBatch)(nil),              // 6: tidemark.v1.EventBatch
-	(*Position)(nil),                // 7: tidemark.v1.Position
-	(*ReadState)(nil),               // 8: tidemark.v1.ReadState
+	(*GetEventsStreamRequest)(nil),      // 0: tidemark.v1.GetEventsStreamRequest
+	(*GetEventsStreamResponse)(nil),     // 1: tidemark.v1.GetEventsStreamResponse
+	(*EventPage)(nil),                   // 2: tidemark.v1.EventPage
+	(*TooLargeForStream)(nil),           // 3: tidemark.v1.TooLargeForStream
+	(*GetEventsRequest)(nil),            // 4: tidemark.v1.GetEventsRequest
+	(*GetLatestByCriteriaRequest)(nil),  // 5: tidemark.v1.GetLatestByCriteriaRequest
+	(*GetWriteResultRequest)(nil),       // 6: tidemark.v1.GetWriteResultRequest
+	(*Error)(nil),                       // 7: tidemark.v1.Error
+	(*GetLatestByCriteriaResponse)(nil), // 8: tidemark.v1.GetLatestByCriteriaResponse
+	(*GetWriteResultResponse)(nil),      // 9: tidemark.v1.GetWriteResultResponse
+	(*EventBatch)(nil),                  // 10: tidemark.v1.EventBatch
+	(*Position)(nil),                    // 11: tidemark.v1.Position
+	(*ReadState)(nil),                   // 12: tidemark.v1.ReadState
 }
 var file_tidemark_v1_reads_proto_depIdxs = []int32{
-	4, // 0: tidemark.v1.GetEventsStreamRequest.read:type_name -> tidemark.v1.GetEventsRequest
-	2, // 1: tidemark.v1.GetEventsStreamResponse.page:type_name -> tidemark.v1.EventPage
-	5, // 2: tidemark.v1.GetEventsStreamResponse.error:type_name -> tidemark.v1.Error
-	3, // 3: tidemark.v1.GetEventsStreamResponse.too_large:type_name -> tidemark.v1.TooLargeForStream
-	6, // 4: tidemark.v1.EventPage.batch:type_name -> tidemark.v1.EventBatch
-	7, // 5: tidemark.v1.EventPage.next_position:type_name -> tidemark.v1.Position
-	7, // 6: tidemark.v1.EventPage.context_position:type_name -> tidemark.v1.Position
-	8, // 7: tidemark.v1.EventPage.read_state:type_name -> tidemark.v1.ReadState
-	0, // 8: tidemark.v1.Reads.GetEventsStream:input_type -> tidemark.v1.GetEventsStreamRequest
-	1, // 9: tidemark.v1.Reads.GetEventsStream:output_type -> tidemark.v1.GetEventsStreamResponse
-	9, // [9:10] is the sub-list for method output_type
-	8, // [8:9] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	4,  // 0: tidemark.v1.GetEventsStreamRequest.read:type_name -> tidemark.v1.GetEventsRequest
+	5,  // 1: tidemark.v1.GetEventsStreamRequest.latest:type_name -> tidemark.v1.GetLatestByCriteriaRequest
+	6,  // 2: tidemark.v1.GetEventsStreamRequest.write_result:type_name -> tidemark.v1.GetWriteResultRequest
+	2,  // 3: tidemark.v1.GetEventsStreamResponse.page:type_name -> tidemark.v1.EventPage
+	7,  // 4: tidemark.v1.GetEventsStreamResponse.error:type_name -> tidemark.v1.Error
+	3,  // 5: tidemark.v1.GetEventsStreamResponse.too_large:type_name -> tidemark.v1.TooLargeForStream
+	8,  // 6: tidemark.v1.GetEventsStreamResponse.latest:type_name -> tidemark.v1.GetLatestByCriteriaResponse
+	9,  // 7: tidemark.v1.GetEventsStreamResponse.write_result:type_name -> tidemark.v1.GetWriteResultResponse
+	10, // 8: tidemark.v1.EventPage.batch:type_name -> tidemark.v1.EventBatch
+	11, // 9: tidemark.v1.EventPage.next_position:type_name -> tidemark.v1.Position
+	11, // 10: tidemark.v1.EventPage.context_position:type_name -> tidemark.v1.Position
+	12, // 11: tidemark.v1.EventPage.read_state:type_name -> tidemark.v1.ReadState
+	0,  // 12: tidemark.v1.Reads.GetEventsStream:input_type -> tidemark.v1.GetEventsStreamRequest
+	1,  // 13: tidemark.v1.Reads.GetEventsStream:output_type -> tidemark.v1.GetEventsStreamResponse
+	13, // [13:14] is the sub-list for method output_type
+	12, // [12:13] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_reads_proto_init() }
@@ -378,6 +439,8 @@ func file_tidemark_v1_reads_proto_init() {
 		(*GetEventsStreamResponse_Page)(nil),
 		(*GetEventsStreamResponse_Error)(nil),
 		(*GetEventsStreamResponse_TooLarge)(nil),
+		(*GetEventsStreamResponse_Latest)(nil),
+		(*GetEventsStreamResponse_WriteResult)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"database/sql"
 	"fmt"
@@ -60,6 +61,10 @@ func run(ctx context.Context, mode, target string) error {
 	switch mode {
 	case "run":
 		err = totals.Run(ctx)
+	case "commands":
+		for input := bufio.NewReader(os.Stdin); err == nil; {
+			err = command(ctx, client, tidemark.SnapshotsIn(store), input)
+		}
 	case "read":
 		for _, err = range client.Read(ctx, "payments", tidemark.Query{}) {
 		}
@@ -76,6 +81,37 @@ func run(ctx context.Context, mode, target string) error {
 	}
 	fmt.Println(time.Since(began).Seconds())
 	return err
+}
+
+func command(ctx context.Context, client *tidemark.Client, snapshots *tidemark.Snapshots, input *bufio.Reader) error {
+	var account, key string
+	var version, folded int
+	if _, err := fmt.Fscan(input, &account, &version, &key); err != nil {
+		return err
+	}
+	evolve := func(state map[string]int64, event tidemark.Decoded[paid]) map[string]int64 {
+		folded++
+		return map[string]int64{"events": state["events"] + 1, "digest": (state["digest"]*31 + event.Data.Amount) % 1_000_000_007}
+	}
+	own, other := tidemark.Select(paid{}).Where("account", account), tidemark.Select(paid{}).Where("account", "other")
+	digest := tidemark.Fold(own, evolve)
+	if version > 0 {
+		digest = tidemark.FoldCached(tidemark.Cached{Name: "digest", Version: version, Snapshots: snapshots}, own, evolve)
+	}
+	count := tidemark.Fold(other, func(count int, _ tidemark.Decoded[paid]) int { return count + 1 })
+	others := tidemark.Combine(other.Latest(), count, func(_ *tidemark.Decoded[paid], count int) (int, error) { return count, nil })
+	pay := tidemark.Combine(digest, others, func(state map[string]int64, _ int) ([]tidemark.NewEvent, error) {
+		fmt.Println(state["events"], state["digest"], folded)
+		clear(state)
+		event := paid{Account: account}
+		_, err := fmt.Fscan(input, &event.Amount)
+		return tidemark.Events(event), err
+	})
+	if _, err := client.Execute(ctx, "payments", pay, tidemark.IdempotencyKey(key)); err != nil {
+		return err
+	}
+	fmt.Println("done")
+	return nil
 }
 
 func open(target string) (*sql.DB, error) {
