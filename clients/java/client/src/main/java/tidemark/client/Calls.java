@@ -3,7 +3,11 @@ package tidemark.client;
 import io.grpc.MethodDescriptor;
 import java.io.ByteArrayInputStream;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Supplier;
 import tidemark.v1.EraseRequest;
+import tidemark.v1.GetEventsStreamRequest;
+import tidemark.v1.GetEventsStreamResponse;
 import tidemark.v1.Reason;
 
 /** Makes unary calls with all their attempts, and waits for them. */
@@ -20,6 +24,7 @@ record Calls(Cluster cluster, long timeoutMs) {
           "RevokeToken", Reason.NOT_FOUND);
 
   private static final long BRIEF_MS = 3000;
+  private static final int SMALL_READ_BYTES_MAX = 4096;
 
   /** For calls whose failure does not matter. */
   Calls brief() {
@@ -28,6 +33,36 @@ record Calls(Cluster cluster, long timeoutMs) {
 
   Loop loop() {
     return cluster.loop;
+  }
+
+  /**
+   * Sends a read over the shared stream, and gives what waits for its response. Unless that has the
+   * wanted result, the caller makes a call.
+   */
+  Supplier<GetEventsStreamResponse> onStream(GetEventsStreamRequest read, Bond bond) {
+    Futures.checkInterrupt();
+    if (read.getSerializedSize() > SMALL_READ_BYTES_MAX) {
+      return GetEventsStreamResponse::getDefaultInstance;
+    }
+    var attempts = new Attempts(this, bond);
+    CompletableFuture<GetEventsStreamResponse> sent =
+        loop()
+            .submit(
+                result ->
+                    attempts.repeat(result, Map.of(), (node, attempt) -> node.read(read, attempt)));
+    return () -> {
+      try {
+        GetEventsStreamResponse response = Futures.await(sent);
+        bond.fix();
+        return response;
+      } catch (ApiException e) {
+        if (ApiException.isAboutCaller(e.reason())) {
+          throw e;
+        }
+        // An older node or a proxy may refuse only the stream.
+        return GetEventsStreamResponse.getDefaultInstance();
+      }
+    };
   }
 
   <Q, R> R unary(MethodDescriptor<Q, R> method, Q request) {

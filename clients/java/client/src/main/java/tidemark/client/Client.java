@@ -174,7 +174,7 @@ public final class Client implements AutoCloseable {
 
   /** Reads the latest match of each criterion, all from one view. */
   public Found latest(String boundary, Query query) {
-    return new FactReader(calls, boundary, new Bond()).readLatest(query, null).found();
+    return new FactReader(calls, boundary, List.of(Facts.latest(query)), 0).read().get(0);
   }
 
   /** The position after which all events sort that become visible later. */
@@ -258,8 +258,7 @@ public final class Client implements AutoCloseable {
   /** Reads the current state of a model, from at most 100,000 events. */
   public <S> S state(String boundary, Model<S> model) {
     return model.stateOf(
-        new FactReader(calls, boundary, new Bond())
-            .read(model.facts, new DecideOptions().eventsMax));
+        new FactReader(calls, boundary, model.facts, new DecideOptions().eventsMax).read());
   }
 
   /** Follows the events of a boundary: stored ones, and then new ones as they happen. */

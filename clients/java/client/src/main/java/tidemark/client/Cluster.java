@@ -15,6 +15,7 @@ final class Cluster {
   final Topology topology;
   final Room room;
   final Turns turns;
+  final States states;
 
   /**
    * Completes the futures that the application gets. It adds threads while callbacks wait for
@@ -31,6 +32,7 @@ final class Cluster {
     topology = new Topology(connector);
     room = new Room(loop, settings.maxInFlight());
     turns = new Turns(loop);
+    states = new States(loop);
     callbacks =
         new ForkJoinPool(
             Runtime.getRuntime().availableProcessors(),

@@ -6,6 +6,7 @@ import static tidemark.client.Time.now;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.ThreadLocalRandom;
+import tidemark.v1.ReadState;
 import tidemark.v1.Reason;
 import tidemark.v1.SaveEventsRequest;
 
@@ -34,6 +35,7 @@ record Decider<X extends Exception>(
   }
 
   Decided run() throws X {
+    var reader = new FactReader(calls, boundary, facts, options.eventsMax);
     Turns turns = calls.cluster().turns;
     List<?> queryKeys =
         facts.stream().map(each -> List.of(boundary, Latest.queryOf(each).toMessage())).toList();
@@ -43,7 +45,7 @@ record Decider<X extends Exception>(
     try {
       for (int attempt = 1; ; attempt++) {
         long began = now();
-        Outcome outcome = attempt(attempt);
+        Outcome outcome = attempt(reader, attempt);
         ConflictException conflict = outcome.conflict;
         if (conflict == null) {
           return new Decided(outcome.written, attempt);
@@ -78,11 +80,11 @@ record Decider<X extends Exception>(
     }
   }
 
-  private Outcome attempt(int attempt) throws X {
-    var bond = new Bond();
-    List<Found> found = new FactReader(calls, boundary, bond).read(facts, options.eventsMax);
+  private Outcome attempt(FactReader reader, int attempt) throws X {
+    List<Found> found = reader.read();
+    Bond bond = reader.bond;
     // After the facts, so that the function never sees the events of its own earlier run.
-    Optional<Written> earlier = lookUp(bond);
+    Optional<Written> earlier = lookUp(bond, reader.first);
     if (earlier.isPresent()) {
       return new Outcome(earlier, null);
     }
@@ -104,14 +106,14 @@ record Decider<X extends Exception>(
       return new Outcome(Optional.empty(), conflict);
     } catch (ApiException e) {
       Optional<Written> meanwhile =
-          e.reason() == Reason.IDEMPOTENCY_KEY_REUSED ? lookUp(bond) : Optional.empty();
+          e.reason() == Reason.IDEMPOTENCY_KEY_REUSED ? lookUp(bond, null) : Optional.empty();
       return new Outcome(Optional.of(meanwhile.orElseThrow(() -> e)), null);
     }
   }
 
-  private Optional<Written> lookUp(Bond bond) {
+  private Optional<Written> lookUp(Bond bond, ReadState view) {
     SaveEventsRequest.Builder save = options.save.request;
     return new KeyedResult(calls, boundary, save.getIdempotencyKey(), save.getFingerprint(), facts)
-        .find(bond);
+        .find(bond, FactReader.asFreshAs(view));
   }
 }

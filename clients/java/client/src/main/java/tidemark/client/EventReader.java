@@ -92,8 +92,11 @@ public final class EventReader implements Iterable<Event>, AutoCloseable {
     feed.shutDown();
   }
 
-  /** What the first node has seen, once {@code hasNext} has returned. */
+  /** What the first node has seen. */
   ReadState view() {
+    if (view == null) {
+      fill();
+    }
     return view;
   }
 

@@ -38,7 +38,7 @@ public final class EventTypes<E> {
   /** Paths into maps may come from outside. */
   private static final int PATHS_MAX = 10_000;
 
-  private final TypedJson json;
+  final TypedJson json;
 
   /** The stored types of each class, the current one first. */
   private final Map<Class<? extends E>, List<String>> names;

@@ -3,31 +3,82 @@ package tidemark.client;
 import static tidemark.client.Time.now;
 
 import io.grpc.Status;
-import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.TreeMap;
 import java.util.function.BiFunction;
-import java.util.stream.IntStream;
+import java.util.function.Supplier;
+import tidemark.v1.EarlierRead;
+import tidemark.v1.EventPage;
 import tidemark.v1.EventStoreGrpc;
+import tidemark.v1.GetEventsRequest;
+import tidemark.v1.GetEventsStreamRequest;
+import tidemark.v1.GetEventsStreamResponse;
 import tidemark.v1.GetLatestByCriteriaRequest;
 import tidemark.v1.GetLatestByCriteriaResponse;
+import tidemark.v1.Linearizable;
+import tidemark.v1.ReadConsistency;
+import tidemark.v1.ReadEventsRequest;
 import tidemark.v1.ReadState;
 import tidemark.v1.Reason;
 
-/** Reads the facts of a decision, all as of one position. */
-record FactReader(Calls calls, String boundary, Bond bond) {
+/**
+ * Reads the facts for each attempt of a decision: as of one position (ADR 030), with one barrier,
+ * and only what is new (ADR 048).
+ */
+final class FactReader {
   /** The largest count of 32 bits without a sign. */
   private static final int FULL_PAGE = -1;
 
-  record Read(Found found, ReadState view) {}
+  private static final int FEW_EVENTS = 128;
+
+  private record Read(Found found, ReadState view) {}
+
+  /** Of the latest attempt. */
+  Bond bond;
+
+  /** The view that has fixed the position of that attempt; null before. */
+  ReadState first;
+
+  private final Calls calls;
+  private final String boundary;
+  private final List<FactHistory> histories = new ArrayList<>();
+  private final int eventsMax;
+
+  FactReader(Calls calls, String boundary, List<Facts> facts, int eventsMax) {
+    this.calls = calls;
+    this.boundary = boundary;
+    this.eventsMax = eventsMax;
+    for (Facts each : facts) {
+      histories.add(
+          each instanceof Folding.Definition<?> cached
+              ? new Folding<>(cached, boundary, calls.cluster().states)
+              : new FactHistory(each));
+    }
+  }
+
+  /** Linearizable if {@code view} is null. */
+  static ReadConsistency asFreshAs(ReadState view) {
+    var consistency =
+        ReadConsistency.newBuilder().setLinearizable(Linearizable.getDefaultInstance());
+    if (view != null && view.hasClusterDigest()) {
+      consistency.setAsFreshAs(
+          EarlierRead.newBuilder()
+              .setAppliedIndex(view.getAppliedIndex())
+              .setAppliedEventId(view.getAppliedEventId())
+              .setClockMs(view.getClockMs())
+              .setClusterDigest(view.getClusterDigest()));
+    }
+    return consistency.build();
+  }
 
   /** Gives one {@link Found} for each of the facts. */
-  List<Found> read(List<? extends Facts> facts, int eventsMax) {
-    Optional<List<Found>> found = readOneState(facts, eventsMax);
+  List<Found> read() {
+    bond = new Bond();
+    histories.forEach(FactHistory::resume);
+    Optional<List<Found>> found = histories.isEmpty() ? Optional.of(List.of()) : readOneState();
     long deadline = now() + calls.timeoutMs();
     for (int attempts = 1; found.isEmpty(); attempts++) {
       if (now() >= deadline) {
@@ -38,21 +89,86 @@ record FactReader(Calls calls, String boundary, Bond bond) {
                     .setReason(Reason.CONTEXT_CONFLICT)
                     .build()));
       }
-      found = readOneState(facts, eventsMax);
+      found = readOneState();
     }
+    histories.forEach(FactHistory::keep);
     return found.get();
   }
 
-  /** {@code until} may be null. */
-  Read readLatest(Query query, Position until) {
-    var request =
-        GetLatestByCriteriaRequest.newBuilder()
-            .setBoundary(boundary)
-            .addAllCriteria(query.toMessage().getCriteriaList())
-            .setText(query.toMessage().getText());
-    if (until != null) {
-      request.setUntilPosition(until.toMessage());
+  /** Gives nothing if the reads do not show one state. */
+  private Optional<List<Found>> readOneState() {
+    first = null;
+    histories.stream().filter(history -> history.origin.isEmpty()).forEach(FactHistory::clear);
+    // An older node cannot read the latest matches as of a position, and the first read needs none.
+    FactHistory leading =
+        histories.stream()
+            .filter(history -> history.facts instanceof Latest)
+            .findFirst()
+            .orElse(histories.get(0));
+    Read ofLeading = begin(leading).get();
+    first = ofLeading.view;
+    List<Supplier<Read>> begun =
+        histories.stream()
+            .<Supplier<Read>>map(history -> history == leading ? () -> ofLeading : begin(history))
+            .toList();
+    List<Read> reads = begun.stream().map(Supplier::get).toList();
+    return reads.size() == 1 || reads.stream().allMatch(this::fits)
+        ? Optional.of(reads.stream().map(Read::found).toList())
+        : Optional.empty();
+  }
+
+  /** A read lacks what had expired or was removed by then, perhaps a part of the same save. */
+  private boolean fits(Read read) {
+    boolean isOtherLife =
+        read.view.hasIncarnation()
+            && first.hasIncarnation()
+            && read.view.getIncarnation() != first.getIncarnation();
+    return !isOtherLife
+        && FactHistory.isWithin(read.found.position(), first)
+        && histories.stream().noneMatch(history -> history.hasLostEvents(read.view));
+  }
+
+  /** Sends the first request, and gives what finishes the read on the caller's thread. */
+  private Supplier<Read> begin(FactHistory history) {
+    var query = Latest.queryOf(history.facts).toMessage();
+    var request = GetEventsStreamRequest.newBuilder();
+    if (history.facts instanceof Latest) {
+      var latest =
+          GetLatestByCriteriaRequest.newBuilder()
+              .setBoundary(boundary)
+              .addAllCriteria(query.getCriteriaList())
+              .setText(query.getText())
+              .setConsistency(asFreshAs(first));
+      if (first != null && first.hasHeadPosition()) {
+        latest.setUntilPosition(first.getHeadPosition());
+      }
+      var small = calls.onStream(request.setLatest(latest).build(), bond);
+      return () -> readLatest(history, latest, small.get());
     }
+    var page =
+        GetEventsRequest.newBuilder()
+            .setBoundary(boundary)
+            .setQuery(query)
+            .setCount(FEW_EVENTS)
+            .setConsistency(asFreshAs(first));
+    var rest = restOf(history);
+    if (rest.hasFromPosition()) {
+      page.setFromPosition(rest.getFromPosition());
+    }
+    var small = calls.onStream(request.setRead(page).build(), bond);
+    return () -> {
+      ReadState view = readAll(history, small.get());
+      ReadState fixing = first == null ? view : first;
+      history.through =
+          fixing.hasHeadPosition() ? Position.of(fixing.getHeadPosition()) : history.through;
+      return new Read(history.found(), view);
+    };
+  }
+
+  private Read readLatest(
+      FactHistory history,
+      GetLatestByCriteriaRequest.Builder request,
+      GetEventsStreamResponse small) {
     BiFunction<Integer, Integer, GetLatestByCriteriaResponse> ask =
         (fromIndex, count) ->
             calls.unary(
@@ -60,7 +176,8 @@ record FactReader(Calls calls, String boundary, Bond bond) {
                 request.setFromIndex(fromIndex).setCount(count).build(),
                 bond,
                 Map.of());
-    GetLatestByCriteriaResponse all = ask.apply(0, FULL_PAGE);
+    GetLatestByCriteriaResponse all =
+        small.hasLatest() ? small.getLatest() : ask.apply(0, FULL_PAGE);
     bond.fix();
     while (all.getNextIndex() > 0) {
       GetLatestByCriteriaResponse page = ask.apply(all.getNextIndex(), FULL_PAGE);
@@ -84,66 +201,61 @@ record FactReader(Calls calls, String boundary, Bond bond) {
                         : Optional.<Event>empty())
             .toList();
     List<Event> events = byCriterion.stream().flatMap(Optional::stream).toList();
+    events.stream().sorted(Comparator.comparing(Event::position)).forEach(history::add);
     return new Read(
         new Found(events, Position.of(all.getContextPosition()), byCriterion), all.getReadState());
   }
 
-  /** Gives nothing if the reads do not show one state. */
-  private Optional<List<Found>> readOneState(List<? extends Facts> facts, int eventsMax) {
-    // An older node cannot read the latest matches as of a position, and the first read needs none.
-    List<Integer> order =
-        IntStream.range(0, facts.size())
-            .boxed()
-            .sorted(Comparator.comparing(index -> facts.get(index) instanceof Query))
-            .toList();
-    var all = new TreeMap<Integer, Found>();
-    var events = new ArrayList<Event>();
-    Position until = null;
-    long clockMs = 0;
-    for (int index : order) {
-      Query query = Latest.queryOf(facts.get(index));
-      Read read =
-          facts.get(index) instanceof Latest
-              ? readLatest(query, until)
-              : readAll(query, until, events.size(), eventsMax);
-      Position cut = Position.of(read.view.getRemovedTo());
-      if ((until != null && read.found.position().isAfter(until))
-          || events.stream().anyMatch(event -> !event.position().isAfter(cut))) {
-        return Optional.empty();
+  private ReadState readAll(FactHistory history, GetEventsStreamResponse small) {
+    ReadState seen = first;
+    if (small.hasPage()) {
+      EventPage page = small.getPage();
+      seen = page.getReadState();
+      boolean continues = history.continuesIn(seen);
+      List<Event> events = page.getBatch().getEventsList().stream().map(Event::of).toList();
+      if (continues && !(add(history, events, seen) && page.hasNextPosition())) {
+        return seen;
       }
-      if (all.isEmpty() && read.view.hasHeadPosition()) {
-        until = Position.of(read.view.getHeadPosition());
+      if (!continues || history.origin.isEmpty()) {
+        history.clear();
       }
-      clockMs = Math.max(clockMs, read.view.getClockMs());
-      events.addAll(read.found.events());
-      all.put(index, read.found);
     }
-    Instant clock = Instant.ofEpochMilli(clockMs);
-    boolean hasExpired =
-        facts.size() > 1
-            && events.stream()
-                .flatMap(event -> event.expiresAt().stream())
-                .anyMatch(end -> !end.isAfter(clock));
-    return hasExpired ? Optional.empty() : Optional.of(List.copyOf(all.values()));
+    for (; ; history.clear()) {
+      boolean continues = !history.origin.isEmpty();
+      try (var reader =
+          new EventReader(calls, bond, restOf(history).setConsistency(asFreshAs(seen)))) {
+        if (history.continuesIn(reader.view())) {
+          add(history, reader, reader.view());
+          return reader.view();
+        }
+      } catch (ApiException e) {
+        if (!continues
+            || (e.reason() != Reason.HISTORY_REMOVED && e.reason() != Reason.HISTORY_LOST)) {
+          throw e;
+        }
+      }
+    }
   }
 
-  private Read readAll(Query query, Position until, int eventsBefore, int eventsMax) {
-    try (var reader =
-        new EventReader(
-            calls, bond, new ReadOptions().request(boundary).setQuery(query.toMessage()))) {
-      var events = new ArrayList<Event>();
-      Position position = Position.NOTHING;
-      for (Event event : reader) {
-        if (until != null && event.position().isAfter(until)) {
-          break;
-        }
-        if (eventsBefore + events.size() >= eventsMax) {
-          throw new TooManyEventsException(eventsMax);
-        }
-        events.add(event);
-        position = event.position();
+  private ReadEventsRequest.Builder restOf(FactHistory history) {
+    return new ReadOptions()
+        .after(history.through)
+        .request(boundary)
+        .setQuery(Latest.queryOf(history.facts).toMessage());
+  }
+
+  /** Tells whether all events are within the position of the attempt. */
+  private boolean add(FactHistory history, Iterable<Event> events, ReadState view) {
+    int room = eventsMax - histories.stream().mapToInt(each -> each.events.size()).sum();
+    for (Event event : events) {
+      if (!FactHistory.isWithin(event.position(), first == null ? view : first)) {
+        return false;
       }
-      return new Read(new Found(List.copyOf(events), position, List.of()), reader.view());
+      if (!(history instanceof Folding) && --room < 0) {
+        throw new TooManyEventsException(eventsMax);
+      }
+      history.add(event);
     }
+    return true;
   }
 }

@@ -11,10 +11,12 @@ import java.util.Set;
 import java.util.stream.Collectors;
 import tidemark.v1.CriterionPlan;
 import tidemark.v1.EventStoreGrpc;
+import tidemark.v1.GetEventsStreamRequest;
 import tidemark.v1.GetWriteContextRequest;
 import tidemark.v1.GetWriteContextResponse;
 import tidemark.v1.GetWriteResultRequest;
 import tidemark.v1.GetWriteResultResponse;
+import tidemark.v1.ReadConsistency;
 
 /** Looks up what an earlier decision with the same key has written. */
 record KeyedResult(
@@ -24,7 +26,7 @@ record KeyedResult(
    *
    * @throws ApiException if that save had another fingerprint
    */
-  Optional<Written> find(Bond bond) {
+  Optional<Written> find(Bond bond, ReadConsistency consistency) {
     if (key.isEmpty()) {
       return Optional.empty();
     }
@@ -32,11 +34,19 @@ record KeyedResult(
         GetWriteResultRequest.newBuilder()
             .setBoundary(boundary)
             .setIdempotencyKey(key)
-            .setFingerprint(fingerprint);
+            .setFingerprint(fingerprint)
+            .setConsistency(consistency);
     GetWriteResultResponse result;
     try {
+      var small =
+          calls
+              .onStream(GetEventsStreamRequest.newBuilder().setWriteResult(request).build(), bond)
+              .get();
       result =
-          calls.unary(EventStoreGrpc.getGetWriteResultMethod(), request.build(), bond, Map.of());
+          small.hasWriteResult()
+              ? small.getWriteResult()
+              : calls.unary(
+                  EventStoreGrpc.getGetWriteResultMethod(), request.build(), bond, Map.of());
     } catch (ApiException e) {
       // An older node. The key of the save still lets the decision take effect only once.
       if (e.code() == Status.Code.UNIMPLEMENTED) {

@@ -15,10 +15,14 @@ import tidemark.v1.ClusterGrpc;
 import tidemark.v1.GetCallerRequest;
 import tidemark.v1.GetClusterInfoRequest;
 import tidemark.v1.GetClusterInfoResponse;
+import tidemark.v1.GetEventsStreamRequest;
+import tidemark.v1.GetEventsStreamResponse;
 import tidemark.v1.Limits;
 import tidemark.v1.LogInRequest;
 import tidemark.v1.Reason;
 import tidemark.v1.SaveEventsRequest;
+import tidemark.v1.SaveEventsStreamRequest;
+import tidemark.v1.SaveEventsStreamResponse;
 import tidemark.v1.WriteResult;
 
 /**
@@ -35,6 +39,36 @@ final class Node {
   /** Sends a call with these headers. */
   interface Sender<T> extends BiFunction<Link, Map<String, String>, CompletableFuture<T>> {}
 
+  /** Has the current stream of one kind. */
+  private final class Slot<Q, R> {
+    private final SharedStream.Kind<Q, R> kind;
+    private SharedStream<Q, R> stream;
+
+    Slot(SharedStream.Kind<Q, R> kind) {
+      this.kind = kind;
+    }
+
+    CompletableFuture<R> send(SharedStream.Request<Q> request, int bytes, Attempt attempt) {
+      Predicate<Link> hasStream =
+          link ->
+              stream != null
+                  && stream.serves(link, bytes, connector.headers(connector.authorizer.latest()));
+      return authorized(
+          attempt,
+          link -> link.hasRoom() || hasStream.test(link),
+          false,
+          (link, headers) -> {
+            if (stream == null || !stream.serves(link, bytes, headers)) {
+              if (stream != null) {
+                stream.retire();
+              }
+              stream = new SharedStream<>(kind, link, headers, connector.loop);
+            }
+            return stream.send(request, bytes, attempt.remainingMs());
+          });
+    }
+  }
+
   final String address;
   final Pool pool;
 
@@ -43,7 +77,10 @@ final class Node {
 
   private final Endpoint endpoint;
   private final Connector connector;
-  private SaveStream saves;
+  private final Slot<SaveEventsStreamRequest, SaveEventsStreamResponse> saves =
+      new Slot<>(SharedStream.SAVES);
+  private final Slot<GetEventsStreamRequest, GetEventsStreamResponse> reads =
+      new Slot<>(SharedStream.READS);
   private String foreignCluster;
   private int failures;
   private long avoidedUntil;
@@ -69,23 +106,24 @@ final class Node {
   }
 
   CompletableFuture<WriteResult> save(SaveEventsRequest save, Attempt attempt) {
-    Predicate<Link> hasStream =
-        link ->
-            saves != null
-                && saves.serves(link, save, connector.headers(connector.authorizer.latest()));
-    return authorized(
-        attempt,
-        link -> link.hasRoom() || hasStream.test(link),
-        false,
-        (link, headers) -> {
-          if (saves == null || !saves.serves(link, save, headers)) {
-            if (saves != null) {
-              saves.retire();
-            }
-            saves = new SaveStream(link, headers, connector.loop);
-          }
-          return saves.save(save, attempt.remainingMs());
-        });
+    return saves
+        .send(
+            (id, timeoutMs) ->
+                SaveEventsStreamRequest.newBuilder()
+                    .setRequestId(id)
+                    .setSave(save)
+                    .setTimeoutMs(timeoutMs)
+                    .build(),
+            save.getSerializedSize(),
+            attempt)
+        .thenApply(SaveEventsStreamResponse::getWritten);
+  }
+
+  CompletableFuture<GetEventsStreamResponse> read(GetEventsStreamRequest read, Attempt attempt) {
+    return reads.send(
+        (id, timeoutMs) -> read.toBuilder().setRequestId(id).setTimeoutMs(timeoutMs).build(),
+        read.getSerializedSize(),
+        attempt);
   }
 
   CompletableFuture<GetClusterInfoResponse> clusterInfo(long deadline) {

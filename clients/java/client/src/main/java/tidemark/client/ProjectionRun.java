@@ -3,6 +3,7 @@ package tidemark.client;
 import static tidemark.client.Log.LOG;
 
 import java.lang.System.Logger.Level;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.function.Consumer;
 import tidemark.v1.Reason;
@@ -13,6 +14,11 @@ final class ProjectionRun<E, T> {
   private static final long IDLE_MS = 500;
 
   private static final long STANDBY_MS = 250;
+
+  /**
+   * While it catches up, so many messages share a transaction, each of which takes a connection.
+   */
+  private static final int MESSAGES_MAX = 8;
 
   /** A node has refused this checkpoint, although it was verified. */
   private record Lost(Position position, String origin, ApiException refusal) {}
@@ -110,14 +116,17 @@ final class ProjectionRun<E, T> {
 
   private boolean applyAll(SubscriptionFeed feed, History history, Position target) {
     var saves = new WholeSaves(this::endsItsSave);
+    var whole = new ArrayList<Event>();
+    int messages = 0;
     boolean isActive = false;
     while (true) {
       Futures.checkInterrupt();
       SubscriptionFeed.Batch batch = feed.poll(IDLE_MS).orElse(null);
       if (batch == null) {
-        if (isActive && !commit(List.of(), checkpoint.position(), false, null)) {
+        if (isActive && !commit(whole, endOf(whole), false, null)) {
           return false;
         }
+        whole = new ArrayList<>();
         continue;
       }
       if (!Checkpoint.isSameOrigin(batch.origin(), checkpoint.origin())) {
@@ -128,18 +137,24 @@ final class ProjectionRun<E, T> {
         return false;
       }
       isActive = true;
-      List<Event> whole = saves.take(batch);
-      Position reached =
-          !saves.holdsBack()
-              ? batch.position()
-              : whole.isEmpty() ? checkpoint.position() : whole.get(whole.size() - 1).position();
+      whole.addAll(saves.take(batch));
+      // The first message is committed alone, so that an instance that is soon killed gets on.
+      if (batch.message().getEvents().getHasMore() && messages++ % MESSAGES_MAX != 0) {
+        continue;
+      }
+      Position reached = saves.holdsBack() ? endOf(whole) : batch.position();
       if (!commit(whole, reached, batch.message().hasCaughtUp(), target)) {
         return false;
       }
+      whole = new ArrayList<>();
       if (hasReached(target)) {
         return true;
       }
     }
+  }
+
+  private Position endOf(List<Event> events) {
+    return events.isEmpty() ? checkpoint.position() : events.get(events.size() - 1).position();
   }
 
   /** Returns false if the instance before has gone on meanwhile. */

@@ -73,7 +73,7 @@ final class ReadFeed extends Feed<ReadEventsRequest, ReadEventsResponse, ReadFee
   private void checkView(ReadState view) {
     if (firstView == null) {
       firstView = view;
-      if (!request.getConsistency().hasLinearizable()) {
+      if (!request.getConsistency().hasLinearizable() && !request.getConsistency().hasAsFreshAs()) {
         request.setConsistency(
             Consistency.atLeast(new Position(0, view.getAppliedEventId())).message);
       }

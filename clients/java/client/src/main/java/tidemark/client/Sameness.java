@@ -193,7 +193,7 @@ final class Sameness {
         || (value instanceof Number && isOfJava(value.getClass()));
   }
 
-  private static boolean isOfJava(Class<?> type) {
+  static boolean isOfJava(Class<?> type) {
     return type.isArray()
         || Enum.class.isAssignableFrom(type)
         || type.getName().startsWith("java.");

@@ -129,6 +129,25 @@ public final class Selection<E> extends Query {
         });
   }
 
+  /**
+   * As {@link #foldDecoded}, but the client keeps the state, and a command reads only the events
+   * that are new.
+   *
+   * <p>A state belongs to the name, the version, the boundary, this selection and the initial
+   * state, so {@code evolve} must depend on nothing else.
+   */
+  public <S> Model<S> foldCached(
+      Cached<S> cached, Supplier<S> initial, BiFunction<S, Decoded<E>, S> evolve) {
+    var definition =
+        new Folding.Definition<S>(
+            this,
+            cached,
+            owner.json,
+            initial,
+            (state, event) -> evolve.apply(state, new Decoded<>(decode(event), event)));
+    return new Model<>(List.of(definition), found -> definition.stateOf(found.next().events()));
+  }
+
   /** A model whose state is the latest event. It reads no history. */
   public Model<Optional<E>> latest() {
     return new Model<>(

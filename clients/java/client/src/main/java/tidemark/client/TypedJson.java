@@ -53,6 +53,11 @@ final class TypedJson {
     return text;
   }
 
+  /** The same for equal values in every process. */
+  String stableText(Object value) {
+    return value == null ? "null" : writer.write(value).bytes().toStringUtf8();
+  }
+
   /** {@code upcast} may be null. */
   <T> T read(Event event, Class<T> type, EventTypes.Upcast upcast) {
     try {

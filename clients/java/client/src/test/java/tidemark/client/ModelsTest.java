@@ -6,7 +6,10 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
 import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
 import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Supplier;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
@@ -39,6 +42,31 @@ class ModelsTest extends Support {
               }
               return List.of(TYPES.encode(new Booked(room, guest)));
             });
+  }
+
+  record Rooms(Map<String, Object> guests) {}
+
+  @Test
+  void aStateIsCachedForItsInitialValueAndOnlyIfItComesBackTheSame(Fixture hotel) {
+    hotel.client().execute(hotel.boundary(), book("r1", "g1"));
+    List<Map<String, Object>> states =
+        List.of(Map.of("a", 1), Map.of("b", List.of("x")), Map.of("c", 1L), new TreeMap<>());
+    var folded = new AtomicInteger();
+    for (var guests : states) {
+      var model =
+          TYPES
+              .select(Booked.class)
+              .foldCached(
+                  Cached.of("m", 1, Rooms.class),
+                  () -> new Rooms(guests),
+                  (state, event) -> {
+                    folded.incrementAndGet();
+                    return state;
+                  });
+      hotel.client().state(hotel.boundary(), model);
+      assertEquals(guests, hotel.client().state(hotel.boundary(), model).guests());
+      assertEquals(states.indexOf(guests) < 2 ? 1 : 2, folded.getAndSet(0), guests::toString);
+    }
   }
 
   @Test
