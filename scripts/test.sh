@@ -276,6 +276,7 @@ server_packages() {
         scripts/release/package-server.py "$built/stripped" "$built/server" && scripts/check/check-server-packages.py "$built/server"
 }
 projections() { RUST_EXAMPLES=$built scripts/check/check-projections.py "$built/tidemark" rust "${languages[@]}" --kills 3; }
+models() { RUST_EXAMPLES=$built scripts/check/check-models.py "$built/tidemark" rust "${languages[@]}"; }
 rust_courses() {
     # shellcheck disable=SC2016 # The inner shell has the variable.
     scripts/check/with-test-nodes.py "$built/tidemark" sh -c 'cd "$0" && TIDEMARK_URL=$TEST_ADDRESS ./courses' "$built" |
@@ -300,7 +301,7 @@ tier_test-clients() {
         step "the program of the README for Rust, and projections that are killed, while leaders die" \
             side_by_side rust_readme -- projections
         step "the course example in Rust, and the API references" side_by_side rust_courses -- scripts/clients.sh docs "$built/docs"
-        step "the commands and programs of the README and the manual" manual
+        step "the commands and programs of the README and the manual, and cached models against a full fold" side_by_side manual -- models
     fi
     step "conformance of the clients" suite sqlite --language rust "${languages[@]/#/--language=}"
     step "seeded faults of a client are caught" client_faults

@@ -8,6 +8,7 @@ use std::{
     net::{IpAddr, Ipv4Addr},
     path::PathBuf,
     process::{ExitStatus, Stdio},
+    sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
 
@@ -89,6 +90,8 @@ pub struct Cluster {
     initial_members: Option<String>,
     last_id: u64,
     joins_at_peer_addresses: bool,
+    /// Counts the starts of nodes, if they alternate their threads.
+    turn: Option<u64>,
 }
 
 impl Cluster {
@@ -104,6 +107,7 @@ impl Cluster {
             initial_members: None,
             last_id: options.nodes,
             joins_at_peer_addresses: false,
+            turn: None,
             options,
         })
     }
@@ -119,6 +123,12 @@ impl Cluster {
     /// New nodes join at an address for members, as they must where those have certificates or enforce access.
     pub fn join_at_peer_addresses(&mut self) {
         self.joins_at_peer_addresses = true;
+    }
+
+    /// From now on, each node that starts gets the other [arrangement of threads](crate::threads_in_turn) than the one before.
+    pub fn alternate_threads(&mut self) {
+        static CLUSTERS: AtomicU64 = AtomicU64::new(0);
+        self.turn = Some(CLUSTERS.fetch_add(1, Ordering::Relaxed));
     }
 
     /// Records that the cluster has assigned all ids up to this one.
@@ -210,6 +220,11 @@ impl Cluster {
             if name.to_string_lossy().starts_with("TIDEMARK_") {
                 command.env_remove(&name);
             }
+        }
+        self.turn = self.turn.map(|turn| turn + 1);
+        if let Some((raft, runtime)) = self.turn.map(crate::threads_in_turn) {
+            command.env("TIDEMARK_SERVER_RAFT_THREADS", raft.to_string());
+            command.env("TIDEMARK_SERVER_RUNTIME_THREADS", runtime.to_string());
         }
         command.envs(self.node(id).variables.iter().map(|(name, value)| (name, value)));
         let child = command.spawn().map_err(|source| ProcessError::Spawn { program, source })?;

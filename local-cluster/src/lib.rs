@@ -8,8 +8,10 @@ mod cluster;
 mod error;
 mod ports;
 mod scratch;
+mod threads;
 
 pub use cluster::{Cluster, ClusterOptions, Host};
 pub use error::ProcessError;
 pub use ports::ReservedPort;
 pub use scratch::{Keep, Scratch};
+pub use threads::threads_in_turn;

@@ -1,7 +1,7 @@
 """The projection of transfers that each client has, with its database and its events.
 
 `tasks projector MODE FILE_OR_URL` prints the seconds that a mode took. The modes are
-run, read, rebuild, session (the fixture of one test) or tests (of 100).
+run, read, rebuild, session (the fixture of one test) or tests (of 100). commanders.py describes the mode commands.
 """
 
 import json

@@ -113,6 +113,7 @@ async fn run(mut args: Args, seed: u64) -> Result<Vec<String>, Error> {
     let securing = security::arguments(certificates.path());
     arguments.extend(securing.iter().map(String::as_str).filter(|_| args.secure));
     let (mut cluster, scratch) = args.servers.prepare(args.nodes, &arguments)?;
+    cluster.alternate_threads();
     let hosts = needs_hosts.then(|| Hosts::new(args.nodes)).transpose()?;
     for id in 1..=args.nodes {
         if let Some(hosts) = &hosts {

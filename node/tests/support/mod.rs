@@ -65,6 +65,10 @@ impl Cluster {
             };
             // On a busy machine the time would end a search before the keys that a test counts on.
             config.limits.read_scan_ms = 60_000;
+            // By the name of the test, so that a failure repeats.
+            let turn = std::thread::current().name().map_or(0, str::len) as u64 + id;
+            (config.server.raft_threads, config.server.runtime_threads) =
+                tidemark_local_cluster::threads_in_turn(turn);
             config.cluster.node_id = Some(id);
             config.cluster.initial_members = members.clone();
             adjust(&mut config);

@@ -35,6 +35,7 @@ pub(super) struct Stage {
 impl Stage {
     pub(super) async fn start(Args { servers, default_leases, .. }: &Args) -> Result<Self, Error> {
         let (mut cluster, scratch) = servers.prepare(3, if *default_leases { &[] } else { &LEASES })?;
+        cluster.alternate_threads();
         let (mut proxies, mut peer_proxies) = (BTreeMap::new(), BTreeMap::new());
         for id in cluster.ids() {
             let proxy = Proxy::start(cluster.client_address(id), OPEN).map_err(broken)?;
