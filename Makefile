@@ -90,8 +90,8 @@ bench-peers: release ## Compares Tidemark with those of Tephra, UmaDB, etcd and 
 
 measure: release ## Measures and writes the tables of docs/benchmarks.md in 15 to 20 minutes, or prints one (TABLE=growth ARGS=--write)
 	$(if $(filter counts profile,$(TABLE)),@scripts/system-packages.sh perf)
-	$(if $(filter clients rush projections,$(TABLE)),scripts/clients.sh build)
-	$(if $(filter rush projections,$(TABLE)),cargo build --locked --release --workspace --example driver --example projector)
+	$(if $(filter clients rush projections models,$(TABLE)),scripts/clients.sh build)
+	$(if $(filter rush projections models,$(TABLE)),cargo build --locked --release --workspace --example driver --example projector)
 	RUST_DRIVER=$(abspath $(target_dir))/release/examples/driver benchmarks/measure.py $(or $(TABLE),all) --engine $(engine) $(ARGS)
 
 boundaries: N ?= 10000

@@ -20,8 +20,8 @@ import pages
 from client_folders import TARGET
 from tables.figures import Settings, progress
 
-ALL = ["peers", "failover", "conditions", "growth", "delivery", "operations", "traces"]
-OTHERS = ["builds", "counts", "profile", "console", "clients", "rush", "projections", "retention", "soak"]
+ALL = ["peers", "failover", "conditions", "growth", "reads", "delivery", "operations", "traces"]
+OTHERS = ["builds", "counts", "profile", "console", "clients", "rush", "projections", "models", "retention", "soak"]
 RELEASE = TARGET / "dist/tidemark"
 SECONDS_MIN = 3
 

@@ -8,7 +8,7 @@ import time
 from dataclasses import replace
 from pathlib import Path
 
-from local_nodes import Nodes, stop, wait_until
+from local_nodes import Nodes, Program, stop, wait_until
 
 from .figures import Run, Settings, observe, progress
 from .usage import wait_until_quiet
@@ -25,6 +25,8 @@ class Cluster(Nodes):
         self.directory = Path(tempfile.mkdtemp(dir=settings.directory))
         self.flags = [f"--engine={settings.engine}"]
         super().__init__(settings.tidemark, self.directory, size)
+        self.server: Program | None = None
+        """The build of the nodes, if it is not that of the load."""
 
     def __exit__(self, *_: object) -> None:
         self.kill()
@@ -37,7 +39,7 @@ class Cluster(Nodes):
         """Starts all nodes, and gives the seconds until they answer a linearizable read."""
         began = time.monotonic()
         for number in range(1, self.size + 1):
-            self.start_node(number, *self.flags)
+            self.start_node(number, *self.flags, build=self.server)
         wait_until("the nodes answer", lambda: self.program.run("boundary", "list").returncode == 0)
         return time.monotonic() - began
 

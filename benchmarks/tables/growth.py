@@ -10,8 +10,7 @@ from .figures import Runs, Settings, event_count, print_table, progress
 from .usage import disk_bytes, memory_mib
 
 CLIENTS = 64
-# Reads come first, while the node has only the events of its fill.
-WORKS = {"read": "reads", "conditional": "conditional appends", "update": "appends on ten old events"}
+WORKS = {"decide": "decisions", "conditional": "conditional appends", "update": "appends on ten old events"}
 
 RENEWED_UP_TO = 10**6
 """A turn would multiply the events of a smaller node, so each turn gets a new one."""

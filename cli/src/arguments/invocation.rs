@@ -85,6 +85,7 @@ impl Invocation {
                 (self.benches_running_cluster(), &["--engine", "--secure"], "it is for nodes that the benchmark starts"),
                 (!self.benches_running_cluster(), &[CONNECTION_HEADING], "the benchmark starts its own nodes without --nodes 0"),
                 (begins("work", "read"), &["--batch", "--ttl"], "this workload only reads"),
+                (!begins("work", "read"), &["--busy-accounts"], "it is for the workloads that only read"),
             ],
             "cert renew" | "cert rotate" => vec![
                 (true, &["--client", "nodes"], "it is for new certificates"),

@@ -123,12 +123,15 @@ impl Caller {
 
     async fn read(&mut self, client: &Client, freshness: Freshness) -> Result<Answer, Error> {
         self.sequence += 1;
-        let account = match self.load.history.accounts {
-            0 => Account {
+        let account = match (self.load.history.accounts, self.load.busy_accounts) {
+            (0, _) => Account {
                 boundary: self.load.boundaries.nth(self.number as u64),
                 name: account_name(self.number, self.sequence % ACCOUNTS_PER_CLIENT as u64),
             },
-            _ => self.old_account(self.sequence),
+            (_, Some(busy)) => {
+                self.load.history.account(&self.load.boundaries, rand::random_range(0..busy.get()).into())
+            }
+            (_, None) => self.old_account(self.sequence),
         };
         let level = match freshness {
             Freshness::Linearizable => v1::read_consistency::Level::Linearizable(v1::Linearizable {}),

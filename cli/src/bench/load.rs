@@ -57,6 +57,8 @@ pub struct Load {
     pub boundaries: Boundaries,
     /// What they have already.
     pub history: History,
+    /// The accounts of the history that are read, if not all.
+    pub busy_accounts: Option<NonZeroU32>,
     /// Requests per second, at most.
     pub rate: Option<NonZeroU32>,
     /// The lifetime of new events.

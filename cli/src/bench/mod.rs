@@ -67,6 +67,9 @@ pub struct BenchArgs {
     /// among those accounts. Their data are random, so compression gains little. What an earlier run has filled counts [default: 100000 for update, otherwise 0].
     #[arg(long, value_name = "EVENTS")]
     fill: Option<u64>,
+    /// Reads come back to this number of the filled accounts [default: they go through all].
+    #[arg(long, value_name = "NUMBER", requires = "fill")]
+    busy_accounts: Option<NonZeroU32>,
     /// How long to measure, after the warm-up.
     #[arg(long, default_value_t = 10)]
     seconds: u64,
@@ -242,6 +245,7 @@ async fn measure(
         work: args.work.work(),
         boundaries,
         history,
+        busy_accounts: args.busy_accounts,
         rate: args.rate,
         ttl: args.ttl,
         clients: args.clients.get(),
