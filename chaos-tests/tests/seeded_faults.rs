@@ -197,7 +197,7 @@ fn a_cursor_that_is_one_event_ahead_leaves_that_event_out() {
 
 #[test]
 fn a_read_without_a_barrier_misses_acknowledged_saves() {
-    caught(0, &["stale-read"], &["linearizable_reads"]);
+    caught(2, &["stale-read"], &["linearizable_reads"]);
 }
 
 #[test]

@@ -22,7 +22,7 @@ async fn shop(definition: v1::BoundaryDefinition, heartbeat_ms: u32) -> (Cluster
         heartbeat_ms,
         ..Default::default()
     });
-    while !matches!(subscription.next().await.unwrap(), Received::CaughtUp { .. }) {}
+    while !matches!(subscription.next().await.expect("it goes on"), Received::CaughtUp { .. }) {}
     (cluster, client, subscription)
 }
 
@@ -31,12 +31,13 @@ fn paid(account: &str) -> EventToSave {
 }
 
 async fn append(client: &Client, event: EventToSave) -> Option<v1::Position> {
-    client.save(SaveRequest::new("shop").event(event)).await.unwrap().log_position
+    client.save(SaveRequest::new("shop").event(event)).await.expect("it is appended").log_position
 }
 
 async fn wakes_for(client: &Client, subscription: &mut Subscription, event: EventToSave) {
     let position = append(client, event).await;
-    let received = tokio::time::timeout(SOON, subscription.next()).await.expect("it wakes").unwrap();
+    let received =
+        tokio::time::timeout(SOON, subscription.next()).await.expect("it wakes").expect("it goes on");
     assert!(matches!(&received, Received::Event(event) if event.position == position), "{received:?}");
 }
 
