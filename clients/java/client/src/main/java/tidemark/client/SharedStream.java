@@ -6,6 +6,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
+import java.util.function.Supplier;
 import java.util.function.ToLongFunction;
 import tidemark.v1.EventStoreGrpc;
 import tidemark.v1.GetEventsStreamRequest;
@@ -21,7 +22,9 @@ import tidemark.v1.SaveEventsStreamResponse;
 final class SharedStream<Q, R> implements Call.Listener<R> {
   /** {@code failureOf} gives null for a success. */
   record Kind<Q, R>(
-      MethodDescriptor<Q, R> method, ToLongFunction<R> idOf, Function<R, Failure> failureOf) {}
+      Supplier<MethodDescriptor<Q, R>> method,
+      ToLongFunction<R> idOf,
+      Function<R, Failure> failureOf) {}
 
   /** Makes the message of one attempt. */
   interface Request<Q> {
@@ -30,7 +33,7 @@ final class SharedStream<Q, R> implements Call.Listener<R> {
 
   static final Kind<SaveEventsStreamRequest, SaveEventsStreamResponse> SAVES =
       new Kind<>(
-          EventStoreGrpc.getSaveEventsStreamMethod(),
+          EventStoreGrpc::getSaveEventsStreamMethod,
           SaveEventsStreamResponse::getRequestId,
           response ->
               switch (response.getResultCase()) {
@@ -42,7 +45,7 @@ final class SharedStream<Q, R> implements Call.Listener<R> {
 
   static final Kind<GetEventsStreamRequest, GetEventsStreamResponse> READS =
       new Kind<>(
-          ReadsGrpc.getGetEventsStreamMethod(),
+          ReadsGrpc::getGetEventsStreamMethod,
           GetEventsStreamResponse::getRequestId,
           response -> response.hasError() ? Failure.of(response.getError()) : null);
 
@@ -76,7 +79,7 @@ final class SharedStream<Q, R> implements Call.Listener<R> {
     this.link = link;
     this.headers = headers;
     this.loop = loop;
-    call = link.stream(kind.method, headers, this);
+    call = link.stream(kind.method.get(), headers, this);
     call.request(Integer.MAX_VALUE);
     checkIdleLater();
   }
