@@ -33,6 +33,7 @@ class Save:
     last_step: int
     has_token: bool
     is_acknowledged: bool
+    error: str
 
 
 class Securing(Nodes):
@@ -61,7 +62,7 @@ class Securing(Nodes):
             program = replace(self.new if has_token else self.old, variables=variables)
             credentials = ["--ca", CA, "--token-file", "shop.token"] if has_token else []
             ended = program.run("put", *credentials, "orders", "Placed", f"n={number}")
-            saves.append(Save(began, self.step, has_token, ended.returncode == 0))
+            saves.append(Save(began, self.step, has_token, ended.returncode == 0, ended.stderr))
         return saves
 
     def create_users(self) -> None:
@@ -121,12 +122,13 @@ def main() -> None:
         with Securing(old, new) as securing:
             saves, stored = securing.run()
     failed = [save for save in saves if not save.is_acknowledged]
-    wrongly_failed = sum(save.has_token or save.last_step < 5 for save in failed)
+    wrongly_failed = [save for save in failed if save.has_token or save.last_step < 5]
     wrongly_passed = sum(save.is_acknowledged and not save.has_token and save.first_step == 6 for save in saves)
     acknowledged = len(saves) - len(failed)
     print(f"{acknowledged} saves acknowledged, {stored} stored, {len(failed)} failed")
-    print(f"failed before step 5 or with a token: {wrongly_failed}; passed without one after step 5: {wrongly_passed}")
+    print(f"failed before step 5 or with a token: {len(wrongly_failed)}; passed without one after step 5: {wrongly_passed}")
     if wrongly_failed or wrongly_passed or stored != acknowledged or not failed:
+        print(*wrongly_failed, sep="\n")
         sys.exit("securing the cluster did not go as docs/operations/security.md says")
 
 
