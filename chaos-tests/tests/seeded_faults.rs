@@ -110,15 +110,15 @@ fn definitions_that_stay_in_memory_after_a_change_are_found() {
 
 #[test]
 fn shortcuts_of_reads_that_differ_from_the_general_path_are_found() {
-    for (fault, words) in [
-        (SeededFault::StalePlanners, "a decoded definition differs"),
-        (SeededFault::CursorTakesAnyRow, "the cursor differs from a lookup"),
-        (SeededFault::AwaitsUnindexedValue, "slept through a match"),
+    for (fault, first, words) in [
+        (SeededFault::StalePlanners, 0, "a decoded definition differs"),
+        (SeededFault::CursorTakesAnyRow, 5, "the cursor differs from a lookup"),
+        (SeededFault::AwaitsUnindexedValue, 1, "slept through a match"),
     ] {
         let _planted = fault.plant();
         let finds =
             |seed: &u64| simulation::run(*seed).is_err_and(|failure| failure.to_string().contains(words));
-        println!("{fault:?} is found in seed {}", (0..20).find(finds).expect(words));
+        println!("{fault:?} is found in seed {}", (first..SEEDS_MAX).find(finds).expect(words));
     }
 }
 

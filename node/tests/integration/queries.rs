@@ -1,6 +1,7 @@
 //! Query texts, `after`, counts and hints against real nodes.
 
 mod conditions;
+mod decisions;
 mod read_stream;
 mod sleeping;
 #[path = "../../../proto/tests/vectors/query_texts.rs"]

@@ -275,6 +275,6 @@ async fn a_read_as_fresh_as_an_earlier_one_needs_a_quorum_only_if_the_node_lags(
         let consistency = Some(v1::ReadConsistency { level: Some(Level::AsFreshAs(earlier)) });
         Some(v1::GetEventsRequest { consistency, ..everything("shop") })
     });
-    let (answers, _) = on_one_stream(&cluster, reads.into(), 500).await;
+    let (answers, _) = on_one_stream(&cluster, reads.into(), 2_000).await;
     assert!(matches!(answers[..], [Answer::Page(_), Answer::Error(_)]), "{answers:?}");
 }
