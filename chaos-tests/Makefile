@@ -49,8 +49,8 @@ chaos-syscalls: ## Makes each system call on a server's files fail once, then cu
 
 racers: N ?= 200
 racers: ## Checks that exactly one of several conflicting saves commits (N=200)
-	$(call build,debug,$(engine))
-	$(target_dir)/debug/chaos racers --rounds $(N) --kills $(N) --engine $(engine)
+	$(call build,release,$(engine))
+	$(target_dir)/release/chaos racers --rounds $(N) --kills $(N) --engine $(engine)
 
 catalog: N ?= 100
 catalog: ## Kills and pauses the node that provisions and removes boundaries (N=100)
