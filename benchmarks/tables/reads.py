@@ -18,6 +18,8 @@ from .figures import Runs, Settings, event_count, print_table
 from .usage import cpu_seconds
 
 SMALL_CACHE = "--storage-block-cache-bytes=64MiB"
+WARM_UP_READS = 15_000
+REPLAYED_MAX = 200_000
 
 
 @dataclass(frozen=True)
@@ -54,7 +56,9 @@ class Node:
 
     def warm(self, *flags: str) -> Cost:
         self.restart(SMALL_CACHE)
-        self.read(1, *flags)
+        reads = 0
+        while reads < WARM_UP_READS:
+            reads += self.read(2, *flags)
         return self.cost(partial(self.read, self.settings.seconds, *flags))
 
     def cold(self, is_on_disk: bool) -> Cost:
@@ -66,7 +70,9 @@ class Node:
 
     def replay(self, *query: str) -> Cost:
         def work() -> int:
-            return sys.exit("the replay failed") if self.cluster.program.start("read", "bench", *query).wait() else self.events
+            events = min(self.events, REPLAYED_MAX)
+            replay = self.cluster.program.start("read", "bench", *query, f"--limit={events}")
+            return sys.exit("the replay failed") if replay.wait() else events
 
         return self.cost(work)
 
