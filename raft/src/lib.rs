@@ -27,6 +27,7 @@ pub mod log;
 mod machine;
 mod members;
 pub mod network;
+pub mod pace;
 pub mod peer;
 mod progress;
 pub mod scrub;
