@@ -41,6 +41,7 @@ nav:
   - Guides:
       - guides/conditional-appends.md
       - guides/event-sourcing.md
+      - guides/event-types.md
       - guides/subscriptions.md
       - guides/consumer-groups.md
       - guides/scheduled-events.md

@@ -64,6 +64,7 @@ pub async fn run(client: &Client, mut args: ExplainArgs, output: Output) -> Resu
             "latest": latest,
             "advised_fields": plan.advised_fields,
             "unseen_fields": plan.unseen_fields,
+            "unseen_types": plan.unseen_types,
         }));
     }
     let mut table = Table::new(["criterion", "indexes", "how", "only filters"]);
@@ -95,7 +96,7 @@ fn filters_text(plan: &CriterionPlan) -> String {
     criterion_text(&Criterion { tags: plan.filters.clone() })
 }
 
-/// Says which names of `queries` the newest events lack, and which values look like lists.
+/// Says which names and event types of `queries` the newest events lack, and which values look like lists.
 /// The command goes on whether or not the node can tell.
 pub async fn note_unseen<'q>(
     client: &Client,
@@ -104,12 +105,17 @@ pub async fn note_unseen<'q>(
     consistency: Consistency,
 ) {
     let criteria = queries.into_iter().flat_map(|query| &query.criteria);
+    let is_checked = |tag: &&Tag| !tag.field.is_empty() || tag.key == "__eventType";
     let mut tags: Vec<Tag> =
-        criteria.flat_map(|criterion| &criterion.tags).filter(|tag| !tag.field.is_empty()).cloned().collect();
+        criteria.flat_map(|criterion| &criterion.tags).filter(is_checked).cloned().collect();
     if tags.is_empty() {
         return;
     }
     tags.iter().filter_map(list_hint).for_each(note);
+    // A criterion cannot be equal to two types.
+    for tag in tags.iter_mut().filter(|tag| tag.field.is_empty() && tag.operator == "eq") {
+        "ne".clone_into(&mut tag.operator);
+    }
     // Only the names matter. No event is this old, so the node searches nothing.
     tags.push(Tag::new("__dateCreated", "lt", "1970-01-01T00:00:00.000Z"));
     let request = ExplainQueryRequest {
@@ -126,20 +132,21 @@ pub async fn note_unseen<'q>(
 fn list_hint(tag: &Tag) -> Option<String> {
     let is_list = tag.value.contains(',') && !tag.value.contains(char::is_whitespace);
     (tag.operator == "eq" && is_list).then(|| {
-        let (name, values) = (name_text(&tag.field), tag.value.replace(',', ", "));
+        let (name, values) = (name_text(tag.name()), tag.value.replace(',', ", "));
         format!("{:?} is one value; for one of several write: {name} in ({values})", tag.value)
     })
 }
 
 fn hints(plan: &ExplainQueryResponse) -> impl Iterator<Item = String> {
-    plan.unseen_fields.iter().zip(&plan.nearest_fields).map(|(unseen, nearest)| {
-        let meant = if nearest.is_empty() {
-            String::new()
-        } else {
-            format!("; did you mean {}?", name_text(nearest))
-        };
-        format!("none of the newest events has a value of {}{meant}", name_text(unseen))
-    })
+    let hint = |what: &str, text: fn(&str) -> String, (unseen, nearest): (&String, &String)| {
+        let meant =
+            if nearest.is_empty() { String::new() } else { format!("; did you mean {}?", text(nearest)) };
+        format!("none of the newest events has {what} {}{meant}", text(unseen))
+    };
+    let types = plan.unseen_types.iter().zip(&plan.nearest_types);
+    let fields = plan.unseen_fields.iter().zip(&plan.nearest_fields);
+    let types = types.map(move |names| hint("the type", str::to_owned, names));
+    types.chain(fields.map(move |names| hint("a value of", name_text, names)))
 }
 
 #[cfg(test)]

@@ -25,6 +25,7 @@ mod demo;
 mod doctor;
 mod each_node;
 mod erasure;
+mod event_type;
 mod exit;
 mod explain;
 mod group;
@@ -124,6 +125,12 @@ enum Command {
         connection: Connection,
         #[command(subcommand)]
         command: index::IndexCommand,
+    },
+    Type {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(subcommand)]
+        command: event_type::TypeCommand,
     },
     Schedule {
         #[command(flatten)]
@@ -323,6 +330,9 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
         }
         Command::Index { connection, command } => {
             index::run(&connection.client().await?, command, output).await
+        }
+        Command::Type { connection, command } => {
+            event_type::run(&connection.client().await?, command, output).await
         }
         Command::Schedule { connection, command } => {
             schedule::run(&connection.client().await?, command, output).await

@@ -1,7 +1,9 @@
-// What the console adds to pages that work without it: local times, copying, a refresh of figures, the live tail, and keys.
+// What the console adds to pages that work without it: local times, copying, a refresh of figures, the live tail,
+// suggestions, and keys.
 
 const REFRESH_MS = 5000;
 const LIVE_ROWS_MAX = 500;
+const SUGGESTIONS_MAX = 50;
 
 /** @type {(selector: string, root?: ParentNode) => HTMLElement | null} */
 const one = (selector, root = document) => root.querySelector(selector);
@@ -172,6 +174,35 @@ function toggleLive() {
   sayLive("");
   updateLive();
 }
+
+// Suggestions
+
+/** @type {Promise<string[]> | undefined} */
+let knownNames;
+
+/** The types and fields on all pages of the tab Types, as a query writes them. */
+async function loadNames() {
+  /** @type {Set<string>} */
+  const names = new Set();
+  let link = one(".tabs a[href$='/types']:not(:first-child)");
+  while (link) {
+    const answer = await fetch(link.getAttribute("href") ?? "", { redirect: "error" });
+    const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+    for (const name of all("[data-suggest]", page)) names.add(name.dataset.suggest ?? "");
+    link = one(".pager a[href*='from=']", page);
+  }
+  return Array.from(names).sort();
+}
+
+/** Offers the names that complete the last comparison. @param {HTMLInputElement} input */
+async function suggest(input) {
+  const names = await (knownNames ??= loadNames().catch(() => []));
+  const [, before = "", typed = ""] = /^(.*(?:\b(?:and|or|not)\s+|\(\s*))?(.*)$/is.exec(input.value) ?? [];
+  const fitting = names.filter((name) => name !== typed && name.toLowerCase().startsWith(typed.toLowerCase()));
+  input.list?.replaceChildren(...fitting.slice(0, SUGGESTIONS_MAX).map((name) => new Option("", before + name)));
+}
+
+one("[list=names]")?.addEventListener("input", (event) => suggest(/** @type {HTMLInputElement} */ (event.target)));
 
 // Keys and buttons
 

@@ -32,6 +32,9 @@ mod scrub;
 // One view of a boundary, as fresh as the caller asks.
 pub mod reads;
 
+// The event types and fields of boundaries, counted on request.
+mod census;
+
 // Deliveries of consumer groups, on the leader.
 mod consumer_groups;
 

@@ -5,7 +5,7 @@ use clap::Command;
 const TOPICS: [(&str, &[&str]); 7] = [
     ("Events", &["put", "append", "read", "count", "context", "schedule", "tracking", "erase", "erasure"]),
     ("Delivery", &["subscribe", "subscription", "consume", "group"]),
-    ("Boundaries and indexes", &["boundary", "index", "explain"]),
+    ("Boundaries and indexes", &["boundary", "type", "index", "explain"]),
     ("Cluster", &["server", "cluster", "health", "connections", "lease"]),
     ("Backup and transfer", &["backup", "verify", "restore", "export", "import", "import-orisun"]),
     ("Security", &["access", "user", "role", "token", "cert", "audit", "login", "whoami", "profile"]),

@@ -4,6 +4,7 @@ mod access;
 mod backups;
 mod boundaries;
 mod erasures;
+mod event_types;
 mod generated;
 mod groups;
 mod indexes;

@@ -2192,6 +2192,10 @@ type ExplainQueryResponse struct {
 	UnseenFields []string `protobuf:"bytes,8,rep,name=unseen_fields,json=unseenFields,proto3" json:"unseen_fields,omitempty"`
 	// For each of them the most similar name that these events have; an empty text if none is similar.
 	NearestFields []string `protobuf:"bytes,9,rep,name=nearest_fields,json=nearestFields,proto3" json:"nearest_fields,omitempty"`
+	// Event types of the query that neither those events nor the index on types has.
+	UnseenTypes []string `protobuf:"bytes,10,rep,name=unseen_types,json=unseenTypes,proto3" json:"unseen_types,omitempty"`
+	// For each of them the most similar type among those events; an empty string if none is similar.
+	NearestTypes  []string `protobuf:"bytes,11,rep,name=nearest_types,json=nearestTypes,proto3" json:"nearest_types,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2285,6 +2289,20 @@ func (x *ExplainQueryResponse) GetUnseenFields() []string {
 func (x *ExplainQueryResponse) GetNearestFields() []string {
 	if x != nil {
 		return x.NearestFields
+	}
+	return nil
+}
+
+func (x *ExplainQueryResponse) GetUnseenTypes() []string {
+	if x != nil {
+		return x.UnseenTypes
+	}
+	return nil
+}
+
+func (x *ExplainQueryResponse) GetNearestTypes() []string {
+	if x != nil {
+		return x.NearestTypes
 	}
 	return nil
 }
@@ -3080,7 +3098,7 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\vconsistency\x18\x03 \x01(\v2\x1c.tidemark.v1.ReadConsistencyR\vconsistency\x12\x1d\n" +
 	"\n" +
 	"from_index\x18\x04 \x01(\rR\tfromIndex\x12\x14\n" +
-	"\x05count\x18\x05 \x01(\rR\x05count\"\x9f\x03\n" +
+	"\x05count\x18\x05 \x01(\rR\x05count\"\xe7\x03\n" +
 	"\x14ExplainQueryResponse\x120\n" +
 	"\x05plans\x18\x01 \x03(\v2\x1a.tidemark.v1.CriterionPlanR\x05plans\x12#\n" +
 	"\rkeys_examined\x18\x02 \x01(\x04R\fkeysExamined\x12'\n" +
@@ -3092,7 +3110,10 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\n" +
 	"next_index\x18\a \x01(\rR\tnextIndex\x12#\n" +
 	"\runseen_fields\x18\b \x03(\tR\funseenFields\x12%\n" +
-	"\x0enearest_fields\x18\t \x03(\tR\rnearestFields\"\xad\x01\n" +
+	"\x0enearest_fields\x18\t \x03(\tR\rnearestFields\x12!\n" +
+	"\funseen_types\x18\n" +
+	" \x03(\tR\vunseenTypes\x12#\n" +
+	"\rnearest_types\x18\v \x03(\tR\fnearestTypes\"\xad\x01\n" +
 	"\rCriterionPlan\x124\n" +
 	"\tcriterion\x18\x01 \x01(\v2\x16.tidemark.v1.CriterionR\tcriterion\x12\x18\n" +
 	"\aindexes\x18\x02 \x03(\tR\aindexes\x12 \n" +

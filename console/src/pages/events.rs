@@ -157,8 +157,9 @@ impl Search<'_> {
                 label.grow {
                     span { "Query" }
                     input.query type="search" name="q" value=(text) placeholder="@type=OrderPlaced and amount>=100"
-                        data-query autocapitalize="off" spellcheck="false";
+                        data-query list="names" autocomplete="off" autocapitalize="off" spellcheck="false";
                 }
+                datalist #names {}
                 (time::input("Begin at", self.at_ms))
                 (form::labelled("Order", "", &html! {
                     select name="order" {
@@ -198,6 +199,8 @@ impl Search<'_> {
         indexes.sort_unstable();
         indexes.dedup();
         let advised: Vec<_> = plan.advised_fields.iter().map(|field| name_text(field)).collect();
+        let types = plan.unseen_types.iter().zip(&plan.nearest_types).map(|names| ("type", names));
+        let fields = plan.unseen_fields.iter().zip(&plan.nearest_fields).map(|names| ("field", names));
         html! {
             p.muted {
                 @if indexes.is_empty() { "No index serves this query. " } @else { "Uses the index " (indexes.join(", ")) ". " }
@@ -206,9 +209,9 @@ impl Search<'_> {
                     a href=(links::new_index(self.visit.boundary(), &plan.advised_fields)) { "Create an index on " (advised.join(", ")) }
                 }
             }
-            @for (unseen, nearest) in plan.unseen_fields.iter().zip(&plan.nearest_fields) {
+            @for (what, (unseen, nearest)) in types.chain(fields) {
                 p.notice.warn {
-                    "None of the newest 1,000 events has the field " code { (unseen) } "."
+                    "None of the newest 1,000 events has the " (what) " " code { (unseen) } "."
                     @if !nearest.is_empty() { " Did you mean " code { (nearest) } "?" }
                 }
             }

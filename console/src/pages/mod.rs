@@ -14,6 +14,7 @@ pub(crate) mod parked;
 pub(crate) mod role;
 pub(crate) mod schedule;
 pub(crate) mod settings;
+pub(crate) mod types;
 pub(crate) mod user;
 pub(crate) mod write;
 

@@ -22,8 +22,9 @@ const MENU: [(&str, &str); 5] = [
 ];
 
 /// Each with the rights of which a visitor needs one, if any.
-const TABS: [(&str, &str, &[Right]); 5] = [
+const TABS: [(&str, &str, &[Right]); 6] = [
     ("Events", "", &[Right::Read]),
+    ("Types", "/types", &[Right::Read]),
     ("Groups", "/groups", &[Right::Consume, Right::Manage]),
     ("Schedule", "/schedule", &[Right::Read]),
     ("Write", "/write", &[Right::Append]),

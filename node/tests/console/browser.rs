@@ -65,6 +65,7 @@ async fn the_same_works_behind_nginx() {
 async fn tour(browser: Chromium, url: &str, mut shop: Shop) {
     shop.save_types(["Placed", "Paid", "Other"]).await;
     shop.park(json!({"name": "billing", "query": "@type=Paid"}), 1, "card refused").await;
+    shop.count_types().await;
     shop.api.tell("Access/SetAccess", json!({"mode": "ACCESS_MODE_REPORTED"})).await;
     browser.client.goto(&format!("{url}/")).await.unwrap();
     tab_to(&browser, "token").await;
@@ -76,7 +77,11 @@ async fn tour(browser: Chromium, url: &str, mut shop: Shop) {
     browser.shows("Live on or off").await;
     browser.press(&format!("{ESCAPE}j{ENTER}")).await;
     browser.shows("Other").await;
-    browser.press(&format!("/@type^=P{ENTER}")).await;
+    browser.press("/@type").await;
+    let suggested = "Array.from(document.activeElement.list.options, option => option.value).join()";
+    let expected = "@type=Other,@type=Paid,@type=Placed";
+    wait_until("types are suggested", async || browser.evaluate(suggested).await == expected).await;
+    browser.press(&format!("^=P{ENTER}")).await;
     browser.shows("looked at").await;
     browser.press("l").await;
     browser.shows("new events appear on top").await;

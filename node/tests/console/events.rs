@@ -233,3 +233,22 @@ async fn a_skip_that_lets_retention_remove_events_asks_again_with_their_number()
     let form = ["event", "loss"].map(|name| (name, asked.says(200, "remove 1 event").value(name)));
     shop.visitor.post(&format!("{group}/skip"), &form).await.says(200, "The group has skipped 1 event.");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn types_come_in_pages_and_lead_to_their_events() {
+    let shop = Shop::start(1, |_| {}).await;
+    shop.save_types(types(10..62)).await;
+    let counted = async |path: &str| {
+        wait_until("the count is complete", async || {
+            shop.visitor.get(path).await.text.contains("52 events up to")
+        })
+        .await;
+        shop.visitor.get(path).await
+    };
+    let first = counted(&format!("{EVENTS}/types")).await;
+    let second = counted(first.link("Next").unwrap()).await;
+    assert_eq!([first.rows(), second.rows()].concat(), types(10..62));
+    assert_eq!(shop.visitor.get(second.link("T61").unwrap()).await.rows(), ["T61"]);
+    shop.visitor.get(second.link("Last event").unwrap()).await.says(200, "T60");
+    shop.visitor.get(&format!("{EVENTS}?q=@type=t61")).await.says(200, "has the type t61. Did you mean T61?");
+}

@@ -116,6 +116,7 @@ impl Shop {
         });
         self.save(json!([later]), json!([])).await;
 
+        self.count_types().await;
         self.park(json!({"name": text, "query": query}), 2, text).await;
         let subscribe = json!({"boundary": "shop", "subscriberName": text, "query": query});
         let mut subscriber =
@@ -154,5 +155,11 @@ impl Shop {
             "a new part of a path needs a value here: {paths:?}"
         );
         paths
+    }
+
+    /// A page waits only briefly for the count.
+    pub async fn count_types(&self) {
+        let listed = async || self.api.tell("EventTypes/ListEventTypes", json!({"boundary": "shop"})).await;
+        wait_until("the types are counted", async || listed().await["complete"] == true).await;
     }
 }

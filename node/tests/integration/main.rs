@@ -5,6 +5,7 @@ mod cli;
 mod cluster;
 mod decisions;
 mod errors;
+mod event_types;
 mod groups;
 #[allow(dead_code)] // Each test binary uses a part of it.
 #[path = "../support/http.rs"]

@@ -12,7 +12,7 @@ use protox::prost_reflect::prost_types::FileDescriptorSet;
 
 const RECORD: &str = "tidemark/record/record.proto";
 const PEER: &str = "tidemark/peer/v1/peer.proto";
-const API: [&str; 13] = [
+const API: [&str; 14] = [
     "tidemark/v1/types.proto",
     "tidemark/v1/event_store.proto",
     "tidemark/v1/backups.proto",
@@ -26,6 +26,7 @@ const API: [&str; 13] = [
     "tidemark/v1/access.proto",
     "tidemark/v1/reads.proto",
     "tidemark/v1/erasures.proto",
+    "tidemark/v1/event_types.proto",
 ];
 
 /// Messages with a password or a token: their `Debug` shows nothing.

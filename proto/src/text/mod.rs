@@ -4,6 +4,7 @@
 pub mod erasure;
 #[cfg(feature = "event-lines")]
 pub mod event_lines;
+pub mod event_types;
 pub mod figures;
 pub mod grant;
 pub mod groups;

@@ -79,6 +79,8 @@ needs! {
     "Schedules.CancelScheduled", v1::CancelScheduledRequest, |r| scheduled(&r.boundary, r.position, r.handle);
     "Schedules.RescheduleScheduled", v1::RescheduleScheduledRequest, |r| scheduled(&r.boundary, r.position, r.handle);
 
+    "EventTypes.ListEventTypes", v1::ListEventTypesRequest, |r| all(&[Read], &r.boundary);
+
     "Indexes.CreateIndex", v1::CreateIndexRequest, |r| manage(&r.boundary, r.definition.as_ref().map_or("", |index| &index.name));
     "Indexes.DropIndex", v1::DropIndexRequest, |r| manage(&r.boundary, &r.name);
     "Indexes.GetIndex", v1::GetIndexRequest, |r| one_of(&[Read, Manage], &r.boundary);

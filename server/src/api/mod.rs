@@ -5,6 +5,7 @@ mod backup;
 mod boundaries;
 mod cluster;
 mod erasures;
+mod event_types;
 mod first_format;
 mod groups;
 pub mod grpc;
@@ -38,6 +39,7 @@ use self::backup::Backups;
 use crate::{
     access::{AccessControl, Gate, Options as AccessOptions},
     catalog::Catalog,
+    census::Censuses,
     config::limits::Limits,
     consumer_groups::{GroupStats, Groups},
     leader_tasks::trimmer,
@@ -69,6 +71,7 @@ pub struct Api {
     groups: Groups,
     relays: Arc<RelayStates>,
     backups: Backups,
+    censuses: Arc<Censuses>,
     scrubber: Arc<Scrubber>,
     leases: LeaseHolder,
     /// One erasure runs at a time, which bounds their memory and their load.
@@ -170,6 +173,7 @@ impl Api {
             environment.clone(),
         );
         Self {
+            censuses: Censuses::new(Arc::clone(&reads), environment.clone()),
             access,
             raft,
             router,
@@ -256,6 +260,10 @@ impl Api {
     pub(crate) fn gate(self: Arc<Self>) -> Gate<Self> {
         let (access, timeout) = (Arc::clone(&self.access), self.request_timeout);
         Gate::new(self, access, timeout)
+    }
+
+    pub(crate) fn censuses(&self) -> &Censuses {
+        &self.censuses
     }
 
     pub(crate) fn scrubber(&self) -> &Scrubber {

@@ -181,7 +181,12 @@ impl Readings {
             "tidemark_read_duration_seconds",
             "Reads of a boundary, with the wait until this node was fresh enough; subscriptions read as local",
             &self.sources.api.reads().stats().read_seconds,
-        )
+        )?;
+        let censuses = self.sources.api.censuses();
+        let [events, bytes] =
+            [&censuses.events_counted, &censuses.bytes].map(|value| value.load(Ordering::Relaxed));
+        page.counter("tidemark_type_list_events", "Events that were read to list event types", events)?;
+        page.gauge("tidemark_type_list_memory_bytes", "Estimated memory of the lists of event types", bytes)
     }
 
     fn access(&self, page: &mut Page<'_>) -> fmt::Result {

@@ -10,8 +10,8 @@ use tidemark_proto::{
     v1::{
         access_server::AccessServer, backups_server::BackupsServer, boundaries_server::BoundariesServer,
         cluster_server::ClusterServer, erasures_server::ErasuresServer, event_store_server::EventStoreServer,
-        groups_server::GroupsServer, indexes_server::IndexesServer, leases_server::LeasesServer,
-        reads_server::ReadsServer, schedules_server::SchedulesServer,
+        event_types_server::EventTypesServer, groups_server::GroupsServer, indexes_server::IndexesServer,
+        leases_server::LeasesServer, reads_server::ReadsServer, schedules_server::SchedulesServer,
         subscriptions_server::SubscriptionsServer,
     },
 };
@@ -145,6 +145,7 @@ pub(super) async fn serve_clients(
             .add_service(ReadsServer::new(services.clone()))
             .add_service(BoundariesServer::new(services.clone()))
             .add_service(IndexesServer::new(services.clone()))
+            .add_service(EventTypesServer::new(services.clone()))
             .add_service(GroupsServer::new(services.clone()))
             .add_service(ErasuresServer::new(services.clone()))
             .add_service(LeasesServer::new(services.clone()))

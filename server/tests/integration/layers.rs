@@ -23,6 +23,7 @@ const MODULES: &[(&str, &[&str])] = &[
     ("catalog", &["convert", "write_path", "leader_tasks", "lease_holder"]),
     ("scrub", &["write_path", "lease_holder", "catalog"]),
     ("reads", &["config", "convert", "scan_budget", "telemetry", "catalog"]),
+    ("census", &["convert", "reads"]),
     ("consumer_groups", &["convert", "scan_budget", "telemetry", "write_path", "leader_tasks"]),
     ("subscriptions", &["convert", "write_path", "lease_holder", "reads"]),
     ("relay_status", &["config"]),

@@ -27,6 +27,7 @@ pub(crate) mod names;
 mod needle;
 pub(crate) mod nested;
 mod operator;
+pub(crate) mod shape;
 pub(crate) mod times;
 pub mod value;
 mod values;

@@ -14,7 +14,7 @@ pub(crate) trait Visitor<'a> {
     /// Whether anything at this name or below it is wanted.
     fn enters(&self, name: &str) -> bool;
 
-    /// Takes a text, a number or a boolean.
+    /// Takes a text, a number or a boolean, and null as [`Value::Other`].
     fn take(&mut self, name: &str, value: Value<'a>);
 
     /// How many things were kept so far.
@@ -41,7 +41,7 @@ pub(crate) fn walk<'a>(key: &str, json: &'a str, visitor: &mut impl Visitor<'a>)
     let mut objects: Vec<Object<'a>> = Vec::new();
     while let Some(token) = tokens.next() {
         match token {
-            "[" | "]" | "," | "null" => {}
+            "[" | "]" | "," => {}
             "{" => objects.push(Object { name_length: name.len(), member: None, earlier: BTreeMap::new() }),
             "}" => name.truncate(objects.pop().map_or(0, |object| object.name_length)),
             _ if tokens.take_colon() => {

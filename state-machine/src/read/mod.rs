@@ -5,6 +5,7 @@
 
 mod awaited;
 mod budget;
+mod census;
 mod dependents;
 mod events;
 mod explain;
@@ -38,6 +39,7 @@ use crate::{
 
 pub use awaited::AwaitedValues;
 pub use budget::{Budget, RowBudget, Unlimited};
+pub use census::{Census, FieldCounts, TypeCounts};
 pub use dependents::{Dependent, dependents};
 pub use events::{Page, PageRequest, count_events, read_events, read_scheduled};
 pub use explain::{AccessPath, CriterionExplanation, explain, explain_with_filters};

@@ -97,6 +97,29 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
+    fn a_census_that_follows_in_small_steps_counts_each_visible_event_once(
+        steps in steps(),
+        rows in 1_usize..4,
+        width_ms in prop_oneof![Just(1_u64), Just(10)],
+    ) {
+        let (mut run, beginnings) = (Run::new(width_ms), FirstVisiblePositions::default());
+        let (mut census, mut seen) = (read::Census::default(), std::collections::BTreeSet::new());
+        for step in &steps {
+            run.take(step);
+            let (view, boundary) = (run.replica.snapshot(), &run.boundary);
+            let head = read::head(&*view, boundary).expect("readable");
+            while census.counted_to < head {
+                census.advance(&*view, boundary, &beginnings, head, rows).expect("readable");
+            }
+            let all = read::read_events(&*view, boundary, &request(None, 1_000), None, &mut Unlimited);
+            seen.extend(all.expect("readable").events.iter().map(|(key, _)| key.position()));
+            prop_assert_eq!(census.events, seen.len() as u64);
+            let ends = census.types.values().next().map(|counts| (&counts.first, &counts.last));
+            prop_assert_eq!(ends, seen.first().zip(seen.last()));
+        }
+    }
+
+    #[test]
     fn what_is_passed_over_is_never_missed(
         steps in steps(),
         looks in vec((any::<Index>(), 1_usize..6, any::<bool>()), 1..40),

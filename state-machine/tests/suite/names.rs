@@ -92,8 +92,7 @@ impl Nested {
         object(&self.root, flat).into()
     }
 
-    fn holds(&self, tag: &Tag) -> bool {
-        let Predicate { comparison, by_name, negated } = tag.operator.predicate();
+    fn leaves(&self, by_name: bool) -> Vec<(String, Model)> {
         let mut leaves: Vec<_> = self
             .attributes
             .iter()
@@ -104,6 +103,12 @@ impl Nested {
                 value.flatten(key, &mut leaves);
             }
         }
+        leaves
+    }
+
+    fn holds(&self, tag: &Tag) -> bool {
+        let Predicate { comparison, by_name, negated } = tag.operator.predicate();
+        let leaves = self.leaves(by_name);
         let values = || leaves.iter().filter(|(name, _)| *name == tag.key).map(|(_, value)| value);
         let any = |operator| values().any(|value| value.holds(operator, &tag.value));
         let is_below = |(name, _): &(String, Model)| by_name && name.starts_with(&format!("{}.", tag.key));
@@ -170,7 +175,7 @@ fn by_name(key: &str, comparison: Comparison, value: &str) -> Tag {
     Tag { key: key.to_owned(), operator, value: value.to_owned() }
 }
 
-fn event(stored: StoredEvent) -> Event {
+pub fn event(stored: StoredEvent) -> Event {
     Event { key: EventKey::at(BoundaryHash(1), Position::START), stored }
 }
 
@@ -246,6 +251,24 @@ proptest! {
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 120, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_census_agrees_with_a_model_that_flattens_the_events(events in vec(nested(), 20)) {
+        let (mut census, mut expected) = (read::Census::default(), BTreeMap::<String, [u64; 5]>::new());
+        for nested in events {
+            census.add(&event(nested.stored()));
+            let mut found = std::collections::BTreeSet::new();
+            for (name, value) in nested.leaves(true) {
+                let column = match value { Model::Text(_) => 1, Model::Number(_) => 2, _ => 3 };
+                found.extend([(name.clone(), 0), (name, column)]);
+            }
+            found.extend(nested.attributes.iter().map(|(key, _)| ((*key).to_owned(), 4)));
+            found.into_iter().for_each(|(name, column)| expected.entry(name).or_default()[column] += 1);
+        }
+        let fields = census.types["T"].fields.iter().filter(|(_, counts)| counts.events > 0);
+        let counted = fields.map(|(name, n)| (name.clone(), [n.events, n.strings, n.numbers, n.booleans, n.attributes]));
+        prop_assert_eq!(BTreeMap::from_iter(counted), expected);
+    }
 
     #[test]
     fn no_answer_changes_while_indexes_of_an_earlier_release_learn_names(

@@ -5,6 +5,7 @@ export * from "./boundaries_pb.js";
 export * from "./cluster_pb.js";
 export * from "./erasures_pb.js";
 export * from "./event_store_pb.js";
+export * from "./event_types_pb.js";
 export * from "./groups_pb.js";
 export * from "./indexes_pb.js";
 export * from "./leases_pb.js";

@@ -1031,6 +1031,12 @@ pub struct ExplainQueryResponse {
     /// For each of them the most similar name that these events have; an empty text if none is similar.
     #[prost(string, repeated, tag = "9")]
     pub nearest_fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Event types of the query that neither those events nor the index on types has.
+    #[prost(string, repeated, tag = "10")]
+    pub unseen_types: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For each of them the most similar type among those events; an empty string if none is similar.
+    #[prost(string, repeated, tag = "11")]
+    pub nearest_types: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CriterionPlan {
@@ -12793,6 +12799,397 @@ pub mod erasures_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "tidemark.v1.Erasures";
     impl<T> tonic::server::NamedService for ErasuresServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListEventTypesRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    /// The `next_token` of the previous response, from any node. Empty: count up to the newest event, and start with the first type.
+    #[prost(string, tag = "2")]
+    pub from_token: ::prost::alloc::string::String,
+    /// Maximum number of types; a full page ends earlier. 0: a full page.
+    #[prost(uint32, tag = "3")]
+    pub count: u32,
+    #[prost(message, optional, tag = "4")]
+    pub consistency: ::core::option::Option<ReadConsistency>,
+    /// Discards earlier results, which include events that have expired or were removed since. A token carries this along.
+    #[prost(bool, tag = "5")]
+    pub fresh: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListEventTypesResponse {
+    /// Ascending by name.
+    #[prost(message, repeated, tag = "1")]
+    pub types: ::prost::alloc::vec::Vec<EventTypeSummary>,
+    /// Continues the count or, once that is complete, names the next page. Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_token: ::prost::alloc::string::String,
+    /// The count includes all events that were visible at the first call. Otherwise `types` is provisional.
+    #[prost(bool, tag = "3")]
+    pub complete: bool,
+    /// The count covers the positions after this one: the cut when it began. Absent: there was none.
+    #[prost(message, optional, tag = "4")]
+    pub counted_after: ::core::option::Option<Position>,
+    /// The count covers the positions up to this one, inclusive.
+    #[prost(message, optional, tag = "5")]
+    pub counted_to: ::core::option::Option<Position>,
+    /// Of all types.
+    #[prost(uint64, tag = "6")]
+    pub events_counted: u64,
+    /// An estimate of the events in the boundary, to show progress.
+    #[prost(uint64, tag = "7")]
+    pub events_stored: u64,
+    /// Counted events whose types are not listed, because the result has reached its limits.
+    #[prost(uint64, tag = "8")]
+    pub events_unlisted: u64,
+    #[prost(message, optional, tag = "9")]
+    pub read_state: ::core::option::Option<ReadState>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EventTypeSummary {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub events: u64,
+    #[prost(message, optional, tag = "3")]
+    pub first_position: ::core::option::Option<Position>,
+    #[prost(message, optional, tag = "4")]
+    pub last_position: ::core::option::Option<Position>,
+    /// Ascending by name.
+    #[prost(message, repeated, tag = "5")]
+    pub fields: ::prost::alloc::vec::Vec<FieldSummary>,
+    /// Some names are not listed, because they are too long or the result has reached its limits.
+    #[prost(bool, tag = "6")]
+    pub has_more_fields: bool,
+}
+/// All numbers count events. An event with several values, as in an array, counts once for each JSON type among them.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FieldSummary {
+    /// As in `Tag.field`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Events with a string, a number or a boolean under this name.
+    #[prost(uint64, tag = "2")]
+    pub events: u64,
+    #[prost(uint64, tag = "3")]
+    pub strings: u64,
+    #[prost(uint64, tag = "4")]
+    pub numbers: u64,
+    #[prost(uint64, tag = "5")]
+    pub booleans: u64,
+    /// Queries treat null as a missing value.
+    #[prost(uint64, tag = "6")]
+    pub nulls: u64,
+    /// Events in which the name is that of an attribute.
+    #[prost(uint64, tag = "7")]
+    pub attributes: u64,
+}
+/// Generated client implementations.
+pub mod event_types_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Describes the events of a boundary.
+    #[derive(Debug, Clone)]
+    pub struct EventTypesClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl EventTypesClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> EventTypesClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> EventTypesClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            EventTypesClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Returns the event types of a boundary and their fields, without values. The node counts in the background and keeps the result
+        /// in memory, so a later call reads only new events. A call waits for about a second. Repeat it with `next_token` until that is
+        /// empty, and use the types of the responses that are `complete`.
+        pub async fn list_event_types(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListEventTypesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListEventTypesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.EventTypes/ListEventTypes",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.EventTypes", "ListEventTypes"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod event_types_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with EventTypesServer.
+    #[async_trait]
+    pub trait EventTypes: std::marker::Send + std::marker::Sync + 'static {
+        /// Returns the event types of a boundary and their fields, without values. The node counts in the background and keeps the result
+        /// in memory, so a later call reads only new events. A call waits for about a second. Repeat it with `next_token` until that is
+        /// empty, and use the types of the responses that are `complete`.
+        async fn list_event_types(
+            &self,
+            request: tonic::Request<super::ListEventTypesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListEventTypesResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Describes the events of a boundary.
+    #[derive(Debug)]
+    pub struct EventTypesServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> EventTypesServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for EventTypesServer<T>
+    where
+        T: EventTypes,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/tidemark.v1.EventTypes/ListEventTypes" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListEventTypesSvc<T: EventTypes>(pub Arc<T>);
+                    impl<
+                        T: EventTypes,
+                    > tonic::server::UnaryService<super::ListEventTypesRequest>
+                    for ListEventTypesSvc<T> {
+                        type Response = super::ListEventTypesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListEventTypesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as EventTypes>::list_event_types(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListEventTypesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for EventTypesServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "tidemark.v1.EventTypes";
+    impl<T> tonic::server::NamedService for EventTypesServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

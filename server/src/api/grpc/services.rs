@@ -7,8 +7,9 @@ use tidemark_proto::{
     v1::{
         self, access_server::Access, backups_server::Backups, boundaries_server::Boundaries,
         cluster_server::Cluster, erasures_server::Erasures, event_store_server::EventStore,
-        groups_server::Groups, indexes_server::Indexes, leases_server::Leases, reads_server::Reads,
-        schedules_server::Schedules, subscriptions_server::Subscriptions,
+        event_types_server::EventTypes, groups_server::Groups, indexes_server::Indexes,
+        leases_server::Leases, reads_server::Reads, schedules_server::Schedules,
+        subscriptions_server::Subscriptions,
     },
 };
 use tonic::{Request, Response, Status, Streaming};
@@ -149,6 +150,12 @@ service! {
         drop_index(DropIndexRequest) -> DropIndexResponse = api.drop_index(request, deadline);
         get_index(GetIndexRequest) -> GetIndexResponse = api.get_index(request, deadline);
         list_indexes(ListIndexesRequest) -> ListIndexesResponse = api.list_indexes(request, deadline);
+    }
+}
+
+service! {
+    EventTypes [api, request, pass, deadline] {
+        list_event_types(ListEventTypesRequest) -> ListEventTypesResponse = api.list_event_types(request, deadline);
     }
 }
 

@@ -1,5 +1,7 @@
 //! Explains which indexes a query uses and how many keys it scans.
 
+use std::collections::BTreeSet;
+
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     query::Tag,
@@ -50,9 +52,9 @@ impl Api {
             let clock_ms = read::clock_ms(snapshot)?;
             let plans = explain_with_filters(snapshot, boundary, asked.query())?;
             let latest = latest_match(snapshot, boundary, &asked, Position::NONE, clock_ms, &mut budget)?;
-            Ok((plans, latest, budget.keys(), hints(unseen_names(snapshot, boundary, asked.query())?)))
+            Ok((plans, latest, budget.keys(), hints(&unseen_names(snapshot, boundary, asked.query())?)))
         });
-        let ((plans, latest, keys_examined, (unseen_fields, nearest_fields)), state) = explained.await?;
+        let ((plans, latest, keys_examined, hints), state) = explained.await?;
         let needs_scan = plans.iter().any(|(plan, _)| plan.way == AccessPath::Scan);
         let mut advised_fields = if needs_scan { fields_to_index(&query) } else { Vec::new() };
         advised_fields.truncate(ADVISED_FIELDS_MAX);
@@ -65,26 +67,41 @@ impl Api {
             budget_exceeded: latest == Latest::OverBudget,
             latest_position: Some(position_to_message(latest.position().unwrap_or(Position::NONE))),
             advised_fields,
-            unseen_fields,
-            nearest_fields,
             read_state: Some(state),
+            ..hints
         })
     }
 }
 
-/// The unseen names, and the nearest one to each.
-fn hints(UnseenNames { unseen, known, .. }: UnseenNames) -> (Vec<String>, Vec<String>) {
+/// The unseen names and types, and the nearest one to each.
+fn hints(names: &UnseenNames) -> v1::ExplainQueryResponse {
+    let (unseen_fields, nearest_fields) = with_nearest(&names.unseen, &names.known, &STORE_NAMES);
+    let (unseen_types, nearest_types) = with_nearest(&names.unseen_types, &names.known_types, &[]);
+    v1::ExplainQueryResponse {
+        unseen_fields,
+        nearest_fields,
+        unseen_types,
+        nearest_types,
+        ..Default::default()
+    }
+}
+
+fn with_nearest<'n>(
+    unseen: impl IntoIterator<Item = &'n String>,
+    known: &BTreeSet<String>,
+    store_names: &[(&[&str], &str)],
+) -> (Vec<String>, Vec<String>) {
     let plain = |name: &str| name.to_lowercase().replace('_', "");
     let nearest = |name: &String| {
         let (plain_name, ending) = (plain(name), format!(".{name}"));
-        let of_store = STORE_NAMES.iter().find(|(habits, _)| habits.contains(&plain_name.as_str()));
+        let of_store = store_names.iter().find(|(habits, _)| habits.contains(&plain_name.as_str()));
         let same = known.iter().find(|known| plain(known) == plain_name).cloned();
         same.or_else(|| of_store.map(|(_, key)| (*key).to_owned()))
             .or_else(|| known.iter().find(|known| known.ends_with(&ending)).cloned())
             .or_else(|| most_similar(name, known.iter().filter(|known| *known != name).cloned()))
     };
     let named = unseen.into_iter().take(UNSEEN_FIELDS_MAX);
-    named.map(|name| (name.clone(), nearest(&name).unwrap_or_default())).unzip()
+    named.map(|name| (name.clone(), nearest(name).unwrap_or_default())).unzip()
 }
 
 fn plan_message((plan, filters): (CriterionExplanation, Vec<Tag>)) -> v1::CriterionPlan {

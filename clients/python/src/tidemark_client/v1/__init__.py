@@ -7,6 +7,7 @@ from tidemark_client.v1.boundaries_pb2 import *
 from tidemark_client.v1.cluster_pb2 import *
 from tidemark_client.v1.erasures_pb2 import *
 from tidemark_client.v1.event_store_pb2 import *
+from tidemark_client.v1.event_types_pb2 import *
 from tidemark_client.v1.groups_pb2 import *
 from tidemark_client.v1.indexes_pb2 import *
 from tidemark_client.v1.leases_pb2 import *

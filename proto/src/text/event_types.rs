@@ -1,0 +1,57 @@
+//! Describes the fields of event types, and what a list of them leaves out.
+
+use super::figures::{counted, grouped};
+use crate::v1;
+
+/// For a node that lacks the service.
+pub const NEEDS_UPGRADE: &str =
+    "this node is too old to list event types: upgrade it, or connect to another one";
+
+/// The JSON types of a field among `events` events: `string`, `string (in 61 %)`, or `number (97,309) or string (1)`.
+pub fn json_types(field: &v1::FieldSummary, events: u64) -> String {
+    let mut kinds = vec![
+        ("string", field.strings),
+        ("number", field.numbers),
+        ("boolean", field.booleans),
+        ("null", field.nulls),
+    ];
+    kinds.retain(|(_, count)| *count > 0);
+    kinds.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+    match kinds[..] {
+        [(kind, count)] if count >= events => kind.to_owned(),
+        [(kind, count)] if count * 100 >= events => format!("{kind} (in {} %)", count * 100 / events),
+        _ => Vec::from_iter(kinds.iter().map(|(kind, count)| format!("{kind} ({})", grouped(*count))))
+            .join(" or "),
+    }
+}
+
+/// Says that there are more types than `list` has.
+pub fn unlisted(list: &v1::ListEventTypesResponse) -> Option<String> {
+    (list.events_unlisted > 0).then(|| {
+        format!(
+            "the boundary has too many types: the list leaves out {}",
+            counted(list.events_unlisted, "event")
+        )
+    })
+}
+
+/// Whether `list` is known to include events that the boundary no longer has.
+pub fn is_outdated(list: &v1::ListEventTypesResponse) -> bool {
+    list.complete && list.read_state.is_some_and(|state| state.removed_to != list.counted_after)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_share_is_never_rounded_to_all_or_to_none() {
+        let text = |(strings, numbers)| {
+            json_types(&v1::FieldSummary { strings, numbers, ..Default::default() }, 2_000)
+        };
+        assert_eq!(
+            [(2_000, 0), (1_999, 0), (19, 0), (1, 1_999)].map(text),
+            ["string", "string (in 99 %)", "string (19)", "number (1,999) or string (1)"]
+        );
+    }
+}
