@@ -20,6 +20,7 @@ use crate::{peer::Transport, vfs::Vfs};
 
 mod event_loop;
 mod executor;
+pub mod pace;
 mod pool;
 mod supervisor;
 

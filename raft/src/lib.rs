@@ -27,7 +27,6 @@ pub mod log;
 mod machine;
 mod members;
 pub mod network;
-pub mod pace;
 pub mod peer;
 mod progress;
 pub mod scrub;

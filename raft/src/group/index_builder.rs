@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tidemark_state_machine::index::backfill::IndexBackfill;
 use tokio::time::{Instant, sleep};
 
-use crate::{machine::Replica, pace::Pacer, space::Space};
+use crate::{environment::pace::Pacer, machine::Replica, space::Space};
 
 /// Pause after a failed step.
 const BUILD_AGAIN: Duration = Duration::from_secs(5);

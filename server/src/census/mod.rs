@@ -15,7 +15,7 @@ use std::{
 };
 
 use tidemark_proto::ApiError;
-use tidemark_raft::{environment::Environment, pace::Pacer};
+use tidemark_raft::environment::{Environment, pace::Pacer};
 use tidemark_state_machine::{
     Boundary, Fault,
     read::{self, Census},

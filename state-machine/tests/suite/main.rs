@@ -1,7 +1,6 @@
 //! The state machine from outside: golden scripts, properties against a naive reference, and crashes.
 
 mod catalog;
-mod census;
 mod codec;
 mod conditional;
 mod contexts;

@@ -1,6 +1,8 @@
 //! Names, arrays and attributes with several values: the evaluator against a model that flattens the event, and indexes
 //! against the evaluator.
 
+mod census;
+
 use std::{collections::BTreeMap, num::NonZeroU64};
 
 use bytes::Bytes;
@@ -175,7 +177,7 @@ fn by_name(key: &str, comparison: Comparison, value: &str) -> Tag {
     Tag { key: key.to_owned(), operator, value: value.to_owned() }
 }
 
-pub fn event(stored: StoredEvent) -> Event {
+fn event(stored: StoredEvent) -> Event {
     Event { key: EventKey::at(BoundaryHash(1), Position::START), stored }
 }
 

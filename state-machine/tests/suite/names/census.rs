@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 use tidemark_proto::record::StoredEvent;
 use tidemark_state_machine::read::Census;
 
-use crate::names::event;
+use super::event;
 
 fn add(census: &mut Census, event_type: &str, data: &str) {
     let (event_type, data) = (event_type.to_owned(), data.to_owned().into());
