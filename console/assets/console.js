@@ -189,6 +189,8 @@ async function loadNames() {
     const answer = await fetch(link.getAttribute("href") ?? "", { redirect: "error" });
     const page = new DOMParser().parseFromString(await answer.text(), "text/html");
     for (const name of all("[data-suggest]", page)) names.add(name.dataset.suggest ?? "");
+    // After a failure, or while the node is still counting, the next key asks again.
+    if (!one("#types:not([data-refresh])", page)) knownNames = undefined;
     link = one(".pager a[href*='from=']", page);
   }
   return Array.from(names).sort();
@@ -196,7 +198,11 @@ async function loadNames() {
 
 /** Offers the names that complete the last comparison. @param {HTMLInputElement} input */
 async function suggest(input) {
-  const names = await (knownNames ??= loadNames().catch(() => []));
+  knownNames ??= loadNames().catch(() => {
+    knownNames = undefined;
+    return [];
+  });
+  const names = await knownNames;
   const [, before = "", typed = ""] = /^(.*(?:\b(?:and|or|not)\s+|\(\s*))?(.*)$/is.exec(input.value) ?? [];
   const fitting = names.filter((name) => name !== typed && name.toLowerCase().startsWith(typed.toLowerCase()));
   input.list?.replaceChildren(...fitting.slice(0, SUGGESTIONS_MAX).map((name) => new Option("", before + name)));
