@@ -36,7 +36,7 @@ demo: ## Imports real flights into three nodes, kills the leader, checks the dat
 
 docs: ## Writes the API references of the clients into target/doc
 	@scripts/system-packages.sh clients
-	cargo doc --locked --no-deps -p tidemark-client -p tidemark-proto -p tidemark-eventsourcing --features tidemark-eventsourcing/sqlite,tidemark-eventsourcing/testing
+	cargo doc --locked --no-deps -p tidemark-client -p tidemark-proto -p tidemark-eventsourcing --features tidemark-eventsourcing/schemas,tidemark-eventsourcing/sqlite,tidemark-eventsourcing/testing
 	scripts/clients.sh build
 	scripts/clients.sh docs $(target_dir)/doc
 	@ls $(target_dir)/doc/*/index.html

@@ -42,6 +42,7 @@ nav:
       - guides/conditional-appends.md
       - guides/event-sourcing.md
       - guides/event-types.md
+      - guides/schemas.md
       - guides/subscriptions.md
       - guides/consumer-groups.md
       - guides/scheduled-events.md

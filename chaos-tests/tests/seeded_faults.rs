@@ -310,3 +310,18 @@ fn a_scrub_that_keeps_a_segment_leaves_old_entries() {
 fn a_scrub_that_skips_its_replay_loses_entries() {
     caught(7, &["scrub-skips-replay"], &["replicas_equal"]);
 }
+
+#[test]
+fn an_apply_that_validates_rejects_what_a_node_has_accepted() {
+    caught(4, &["apply-validates"], &["apply_never_validates"]);
+}
+
+#[test]
+fn a_node_with_earlier_schemas_lets_an_old_release_append() {
+    caught(4, &["any-schemas-count"], &["current_schemas_judge"]);
+}
+
+#[test]
+fn a_refusal_without_the_key_denies_a_stored_append() {
+    caught(4, &["schemas-before-key"], &["repeats_outlast_schemas"]);
+}

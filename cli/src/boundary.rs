@@ -7,8 +7,11 @@ use serde_json::json;
 use tidemark_client::{Client, Error};
 use tidemark_proto::{
     ApiError,
-    text::retention::{conditions, holder, kept, of},
-    v1::{Boundary, BoundaryDefinition, BoundaryState, GetBoundaryResponse, Hold, Position},
+    text::{
+        event_types::{mode_name, mode_text},
+        retention::{conditions, holder, kept, of},
+    },
+    v1::{Boundary, BoundaryDefinition, BoundaryState, GetBoundaryResponse, Hold, Position, SchemaMode},
 };
 use tidemark_server::config::most_similar;
 use tidemark_state_machine::boundary::NAME_BYTES_MAX;
@@ -32,7 +35,7 @@ const POLL: Duration = Duration::from_millis(50);
 pub enum BoundaryCommand {
     /// Creates a boundary and waits until it accepts events. Succeeds if it already exists with the same definition.
     Create(CreateArgs),
-    /// Changes a boundary's retention or description.
+    /// Changes a boundary's retention, schema mode or description.
     Change(ChangeArgs),
     /// Lists all boundaries.
     List,
@@ -157,6 +160,9 @@ fn show(found: &GetBoundaryResponse, holds: &[Hold], output: Output) -> Result<(
     }
     if let Some((what, _)) = retention::problem(&boundary, holds) {
         row("warning", what);
+    }
+    if boundary.schema_mode() != SchemaMode::Off {
+        row("schemas", mode_text(boundary.schema_mode()));
     }
     row("bucket", format!("{} ms", definition.time_bucket_ms));
     row("idempotency", duration_ms(retention_ms(definition.idempotency_retention_ms)));
@@ -333,6 +339,7 @@ pub fn as_json(boundary: &Boundary) -> serde_json::Value {
         "incarnation": boundary.incarnation,
         "failure": boundary.failure,
         "retention": retention::as_json(boundary),
+        "schemas": mode_name(boundary.schema_mode()),
     })
 }
 

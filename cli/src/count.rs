@@ -8,7 +8,7 @@ use tidemark_proto::v1::CountEventsRequest;
 use crate::{
     arguments::{consistency::Consistency, position::shown, query::QueryArgs, time_span::TimeSpan},
     exit::CliError,
-    explain::note_unseen,
+    explain::{note_slip, note_unseen},
     output::{Form, Output, waiting},
 };
 
@@ -46,6 +46,8 @@ pub async fn run(client: &Client, mut args: CountArgs, output: Output) -> Result
     let counted = counted?;
     if counted.count == 0 {
         note_unseen(client, &args.boundary, &query, args.consistency).await;
+    } else {
+        note_slip(client, &args.boundary, query.as_ref()).await;
     }
     match output.form() {
         Form::Json => {

@@ -65,6 +65,7 @@ pub async fn run(client: &Client, mut args: ExplainArgs, output: Output) -> Resu
             "advised_fields": plan.advised_fields,
             "unseen_fields": plan.unseen_fields,
             "unseen_types": plan.unseen_types,
+            "schema_warning": plan.schema_warning,
         }));
     }
     let mut table = Table::new(["criterion", "indexes", "how", "only filters"]);
@@ -84,7 +85,7 @@ pub async fn run(client: &Client, mut args: ExplainArgs, output: Output) -> Resu
     } else {
         output.line(format!("latest match: {latest}, after {keys} keys"))?;
     }
-    if !plan.advised_fields.is_empty() {
+    if !plan.advised_fields.is_empty() && plan.schema_warning.is_empty() {
         let text =
             format!("it would be faster with: {}", create_command(&args.boundary, &plan.advised_fields));
         output.line(output.paint(Tone::Warning, &text))?;
@@ -96,7 +97,7 @@ fn filters_text(plan: &CriterionPlan) -> String {
     criterion_text(&Criterion { tags: plan.filters.clone() })
 }
 
-/// Says which names and event types of `queries` the newest events lack, and which values look like lists.
+/// Says which names and event types of `queries` the newest events or the schemas lack, and which values look like lists.
 /// The command goes on whether or not the node can tell.
 pub async fn note_unseen<'q>(
     client: &Client,
@@ -104,29 +105,62 @@ pub async fn note_unseen<'q>(
     queries: impl IntoIterator<Item = &'q Query>,
     consistency: Consistency,
 ) {
-    let criteria = queries.into_iter().flat_map(|query| &query.criteria);
-    let is_checked = |tag: &&Tag| !tag.field.is_empty() || tag.key == "__eventType";
-    let mut tags: Vec<Tag> =
-        criteria.flat_map(|criterion| &criterion.tags).filter(is_checked).cloned().collect();
-    if tags.is_empty() {
-        return;
+    let queries = Vec::from_iter(queries);
+    note_lists(&queries);
+    hints(&explain_names(client, boundary, &queries, consistency).await).for_each(note);
+}
+
+/// The same before an append, where a strict boundary says it with its refusal.
+pub async fn note_conditions<'q>(
+    client: &Client,
+    boundary: &str,
+    queries: impl IntoIterator<Item = &'q Query>,
+) {
+    let queries = Vec::from_iter(queries);
+    note_lists(&queries);
+    let plan = explain_names(client, boundary, &queries, Consistency::Local).await;
+    hints(&ExplainQueryResponse { schema_warning: String::new(), ..plan }).for_each(note);
+}
+
+/// For a read with results, of which a mistake may still have cost some.
+pub async fn note_slip(client: &Client, boundary: &str, query: Option<&Query>) {
+    let plan = explain_names(client, boundary, query.as_slice(), Consistency::Local).await;
+    Some(plan.schema_warning).filter(|warning| !warning.is_empty()).into_iter().for_each(note);
+}
+
+fn note_lists(queries: &[&Query]) {
+    let tags = queries.iter().flat_map(|query| &query.criteria).flat_map(|criterion| &criterion.tags);
+    tags.filter(is_checked).filter_map(list_hint).for_each(note);
+}
+
+fn is_checked(tag: &&Tag) -> bool {
+    !tag.field.is_empty() || tag.key == "__eventType"
+}
+
+async fn explain_names(
+    client: &Client,
+    boundary: &str,
+    queries: &[&Query],
+    consistency: Consistency,
+) -> ExplainQueryResponse {
+    let criteria = queries.iter().flat_map(|query| &query.criteria).filter_map(|criterion| {
+        let mut tags = Vec::from_iter(criterion.tags.iter().filter(is_checked).cloned());
+        // Only the names matter. No event is this old, so the node searches nothing.
+        tags.push(Tag::new("__dateCreated", "lt", "1970-01-01T00:00:00.000Z"));
+        (tags.len() > 1).then_some(Criterion { tags })
+    });
+    let query = Query::from_iter(criteria);
+    if query.criteria.is_empty() {
+        return ExplainQueryResponse::default();
     }
-    tags.iter().filter_map(list_hint).for_each(note);
-    // A criterion cannot be equal to two types.
-    for tag in tags.iter_mut().filter(|tag| tag.field.is_empty() && tag.operator == "eq") {
-        "ne".clone_into(&mut tag.operator);
-    }
-    // Only the names matter. No event is this old, so the node searches nothing.
-    tags.push(Tag::new("__dateCreated", "lt", "1970-01-01T00:00:00.000Z"));
     let request = ExplainQueryRequest {
         boundary: boundary.to_owned(),
-        query: Some([Criterion { tags }].into_iter().collect()),
+        query: Some(query),
         consistency: Some(consistency.into()),
+        count: 1,
         ..Default::default()
     };
-    if let Ok(Ok(plan)) = timeout(HINT_TIMEOUT, client.explain_query(request)).await {
-        hints(&plan).for_each(note);
-    }
+    timeout(HINT_TIMEOUT, client.explain_query(request)).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
 fn list_hint(tag: &Tag) -> Option<String> {
@@ -146,7 +180,9 @@ fn hints(plan: &ExplainQueryResponse) -> impl Iterator<Item = String> {
     let types = plan.unseen_types.iter().zip(&plan.nearest_types);
     let fields = plan.unseen_fields.iter().zip(&plan.nearest_fields);
     let types = types.map(move |names| hint("the type", str::to_owned, names));
-    types.chain(fields.map(move |names| hint("a value of", name_text, names)))
+    types
+        .chain(fields.map(move |names| hint("a value of", name_text, names)))
+        .chain(Some(plan.schema_warning.clone()).filter(|warning| !warning.is_empty()))
 }
 
 #[cfg(test)]

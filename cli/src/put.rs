@@ -11,13 +11,12 @@ use crate::{
     append::{Draft, Section, attribute_value, string},
     arguments::{
         command_line,
-        consistency::Consistency,
         position::shown,
         query::{EXPECT_HELP, Expectation},
         time::{parse_duration, parse_moment},
     },
     exit::CliError,
-    explain::note_unseen,
+    explain::note_conditions,
     output::{self, Form, Output},
 };
 
@@ -130,7 +129,7 @@ pub async fn run(client: &Client, args: PutArgs, output: Output) -> Result<(), C
         ..Default::default()
     };
     let queries = request.consistency.iter().filter_map(|fact| fact.query.as_ref());
-    note_unseen(client, &request.boundary, queries, Consistency::Local).await;
+    note_conditions(client, &request.boundary, queries).await;
     let written = client.save(SaveRequest::from(request)).await.map_err(|error| match error {
         Error::OutcomeUnknown { idempotency_key } => {
             let again = command_line::with_key(args.key.is_none().then_some(&idempotency_key));

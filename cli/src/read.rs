@@ -22,7 +22,7 @@ use crate::{
         time_span::TimeSpan,
     },
     exit::CliError,
-    explain::note_unseen,
+    explain::{note_slip, note_unseen},
     index::create_command,
     output::{
         Form, Output, Table,
@@ -101,6 +101,8 @@ pub async fn run(client: &Client, mut args: ReadArgs, output: Output) -> Result<
             let latest = latest(client, &args, query.clone()).await?;
             if latest.results.iter().all(|found| found.event.is_none()) {
                 note_unseen(client, &args.boundary, [&query.0], args.consistency).await;
+            } else {
+                note_slip(client, &args.boundary, Some(&query.0)).await;
             }
             if args.context {
                 return print_context(&latest, output);
@@ -181,6 +183,8 @@ async fn print_all(client: &Client, args: ReadArgs, output: Output) -> Result<()
     if is_first && left > 0 {
         note_nothing(&args);
         note_unseen(client, &args.boundary, args.query.iter().map(|query| &query.0), args.consistency).await;
+    } else {
+        note_slip(client, &args.boundary, args.query.as_ref().map(|query| &query.0)).await;
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tidemark_client::{ApiError, Client, Error};
 use tidemark_proto::{
     text::{figures::duration_in_words, retention},
-    v1::{Boundary, BoundaryState, ChangeBoundaryRequest, Hold, Retention, RetentionPreview},
+    v1::{Boundary, BoundaryState, ChangeBoundaryRequest, Hold, Retention, RetentionPreview, SchemaMode},
 };
 
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
         position::shown,
         time::{DurationError, moment, parse_duration},
     },
-    boundary,
+    boundary, event_type,
     exit::CliError,
     output::Output,
 };
@@ -70,7 +70,7 @@ const OTHER_CHANGES: [&str; 6] =
 
 /// What to change. Everything else stays.
 #[derive(Args, Debug)]
-#[command(group(ArgGroup::new("change").args(LIMITS).args(OTHER_CHANGES).required(true).multiple(true)))]
+#[command(group(ArgGroup::new("change").args(LIMITS).args(OTHER_CHANGES).arg("schemas").required(true).multiple(true)))]
 pub struct ChangeArgs {
     /// Name of the boundary.
     name: String,
@@ -91,6 +91,10 @@ pub struct ChangeArgs {
     /// How long the idempotency keys of later appends are kept, for example 12h.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     idempotency_retention: Option<Duration>,
+    /// What the schemas do: report counts the events that fit none, enforce refuses them, and strict also refuses undeclared types
+    /// and misspelt conditions. It takes a command of its own.
+    #[arg(long, value_name = "MODE", value_parser = event_type::mode_parser(), conflicts_with_all = LIMITS, conflicts_with_all = OTHER_CHANGES)]
+    schemas: Option<SchemaMode>,
     /// Applies a tighter retention, or resumes one that removes old events. Without this flag, the command only reports what would
     /// be removed.
     #[arg(long)]
@@ -99,6 +103,9 @@ pub struct ChangeArgs {
 
 /// Runs `tidemark boundary change`.
 pub async fn change(client: &Client, args: ChangeArgs, output: Output) -> Result<(), CliError> {
+    if let Some(mode) = args.schemas {
+        return event_type::set_mode(client, &args.name, mode, output).await;
+    }
     let (limits, lifted) = (&args.retention, args.keep_all.then_some(0));
     let request = ChangeBoundaryRequest {
         name: args.name.clone(),

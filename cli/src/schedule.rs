@@ -203,7 +203,7 @@ async fn next_events(client: &Client, boundary: &str, limit: u32) -> Result<List
 }
 
 /// What names an event in the other commands.
-fn name(event: &Event) -> String {
+pub fn name(event: &Event) -> String {
     match &event.condition {
         Some(condition) => condition.handle.to_string(),
         None => shown(event.position.as_ref()),

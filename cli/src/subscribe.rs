@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::{
     arguments::{consistency::Consistency, position::PositionText, query::QueryArgs, time_span::TimeSpan},
     exit::CliError,
+    explain::note_slip,
     output::{Output, event_lines::ndjson, note},
     pages::Pages,
     signals::interrupted,
@@ -77,9 +78,11 @@ pub async fn run(client: &Client, mut args: SubscribeArgs, output: Output) -> Re
             "beginning with the newest event that matches; --new leaves it out, --all begins with the oldest",
         );
     }
+    let query = args.times.narrow(args.query.take())?;
+    note_slip(client, &args.boundary, query.as_ref()).await;
     let subscription = client.subscribe(CatchUpSubscribeToEventsRequest {
         boundary: args.boundary,
-        query: args.times.narrow(args.query.take())?,
+        query,
         after_position: start,
         subscriber_name: args.name.unwrap_or_default(),
         consistency: Some(args.consistency.into()),
@@ -119,6 +122,7 @@ pub async fn follow(
     limit: u64,
     output: Output,
 ) -> Result<(), CliError> {
+    note_slip(client, &request.boundary, request.query.as_ref()).await;
     let subscription = client.subscribe(request);
     let mut printing = Printer { subscription, commits: false, uncommitted_since: None, left: limit, output };
     tokio::select! {

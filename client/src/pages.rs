@@ -62,6 +62,7 @@ macro_rules! paged {
     };
 }
 
+paged!(ListSchemasRequest.from_index, ListSchemasResponse.next_index, schemas);
 paged!(ListBoundariesRequest.from_name, ListBoundariesResponse.next_name, boundaries);
 paged!(ListErasuresRequest.from_id, ListErasuresResponse.next_id, erasures);
 paged!(ListIndexesRequest.from_name, ListIndexesResponse.next_name, indexes);

@@ -43,7 +43,7 @@ func FoldCached[S any, E DomainEvent](cached Cached, events Selection[E], evolve
 		hash := sha256.Sum256(fmt.Appendf(nil, "go %s %s", boundary, encoded))
 		return &folding[S, E]{Cached: cached, client: client, key: fmt.Sprintf("model:%s:%x", cached.Name, hash[:16]), events: events, evolve: evolve}
 	}
-	return Model[S]{[]fact{{query: events.Query(), newFold: newFold}}, func(read []*factHistory, _ *slog.Logger) (S, error) {
+	return Model[S]{[]fact{{query: events.Query(), types: events.types, newFold: newFold}}, func(read []*factHistory, _ *slog.Logger) (S, error) {
 		return read[0].fold.(*folding[S, E]).record.State, nil
 	}}
 }

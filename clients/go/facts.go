@@ -2,6 +2,7 @@ package tidemark
 
 import (
 	"context"
+	"reflect"
 	"slices"
 )
 
@@ -12,6 +13,7 @@ type Facts interface{ facts() []fact }
 type FactList []Facts
 
 type fact struct {
+	types    map[string]reflect.Type // Of a model, by stored type.
 	query    Query
 	isLatest bool
 	// newFold is set for a cached model.

@@ -31,7 +31,7 @@ func (m Model[S]) Query() Query {
 
 // Fold returns a model whose state begins as the zero value, and evolves with each event in the order of the log.
 func Fold[S any, E DomainEvent](events Selection[E], evolve func(state S, event Decoded[E]) S) Model[S] {
-	return Model[S]{[]fact{{query: events.Query()}}, func(found []*factHistory, logger *slog.Logger) (state S, err error) {
+	return Model[S]{[]fact{{query: events.Query(), types: events.types}}, func(found []*factHistory, logger *slog.Logger) (state S, err error) {
 		decoded, err := events.decodeAll(found[0].events, logger)
 		for _, event := range decoded {
 			state = evolve(state, event)
@@ -42,7 +42,7 @@ func Fold[S any, E DomainEvent](events Selection[E], evolve func(state S, event 
 
 // Latest returns a model whose state is the latest event, or nil. It reads no history.
 func (s Selection[E]) Latest() Model[*Decoded[E]] {
-	return Model[*Decoded[E]]{[]fact{{query: s.Query(), isLatest: true}}, func(found []*factHistory, logger *slog.Logger) (*Decoded[E], error) {
+	return Model[*Decoded[E]]{[]fact{{query: s.Query(), types: s.types, isLatest: true}}, func(found []*factHistory, logger *slog.Logger) (*Decoded[E], error) {
 		if len(found[0].events) == 0 {
 			return nil, nil
 		}

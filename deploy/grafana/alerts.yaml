@@ -115,6 +115,10 @@ groups:
         expr: tidemark_retention_held_seconds > 3600
         annotations:
           summary: A hold keeps a boundary above its limit. `tidemark boundary show` lists all holds.
+      - alert: TidemarkEventsFitNoSchema
+        expr: increase(tidemark_schema_misfits_total[15m]) > 0
+        annotations:
+          summary: Events were stored that fit no schema. The node's log names the boundary; run `tidemark type check`.
       - alert: TidemarkErasureInterrupted
         expr: tidemark_erasures{state="interrupted"} > 0
         for: 5m

@@ -1,8 +1,8 @@
 //! Typed events, decision models and projections on top of [`tidemark_client`].
 //!
 //! A [`DomainEvent`] is a serde enum. A [`Selection`] of its variants is folded into a [`Model`], and a [`Command`] decides on the
-//! states of models. A [`Projection`] keeps a [`ReadModel`] up to date. The feature `sqlite` adds a read model, and `testing` a
-//! node for tests.
+//! states of models. A [`Projection`] keeps a [`ReadModel`] up to date. The feature `sqlite` adds a read model, `schemas` declares
+//! event types, and `testing` adds a node for tests.
 //!
 //! ```no_run
 #![doc = include_str!("../examples/courses/domain.rs")]
@@ -16,6 +16,8 @@ mod json;
 mod model;
 mod names;
 mod projection;
+#[cfg(feature = "schemas")]
+pub mod schemas;
 mod selection;
 #[cfg(feature = "sqlite")]
 pub mod sqlite;

@@ -35,6 +35,18 @@ impl Fixture {
         Self { client, boundary: BOUNDARY, _node: node }
     }
 
+    /// Declares the types of `E` and makes the boundary strict, so that a misspelt condition fails the test.
+    #[cfg(feature = "schemas")]
+    pub async fn strict<E: DomainEvent + schemars::JsonSchema>(&self, attributes: &[&str]) {
+        crate::schemas::declare::<E>(&self.client, self.boundary, attributes)
+            .await
+            .expect("the types are declared");
+        self.client
+            .set_schema_mode(self.boundary, v1::SchemaMode::Strict)
+            .await
+            .expect("the boundary becomes strict");
+    }
+
     /// Saves the history of a scenario.
     pub async fn given(&self, events: impl IntoIterator<Item = impl DomainEvent>) {
         let events = Vec::from_iter(events.into_iter().map(|event| event.encode().expect("a valid event")));

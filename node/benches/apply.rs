@@ -87,6 +87,8 @@ impl Run {
             original_hash: None,
             trim: Default::default(),
             erased_id: EventId::ZERO,
+            schema_mode: Default::default(),
+            schemas_id: None,
         };
         // The index on the event type is complete at once.
         let prefix = [&[1][..], &boundary.incarnation.get().to_be_bytes()].concat();

@@ -34,6 +34,7 @@ pub mod reads;
 
 // The event types and fields of boundaries, counted on request.
 mod census;
+mod schemas;
 
 // Deliveries of consumer groups, on the leader.
 mod consumer_groups;

@@ -12,6 +12,7 @@ use crate::{
     fault::Fault,
     outcome::AppendRejection,
     retention::{RetentionPolicy, TrimState},
+    seeded,
 };
 
 /// Length limit of a boundary's name in bytes.
@@ -88,6 +89,10 @@ pub struct Boundary {
     pub original_hash: Option<u64>,
     /// The event id of the latest step of an erasure that changed events; 0: none did.
     pub erased_id: EventId,
+    /// What its schemas do.
+    pub schema_mode: record::SchemaMode,
+    /// The event id of the latest change of its schemas or their mode; nothing while the mode is off.
+    pub schemas_id: Option<EventId>,
 }
 
 /// How far the data of a boundary is removed.
@@ -152,6 +157,8 @@ impl Boundary {
             trim: TrimState::default(),
             original_hash: None,
             erased_id: EventId::ZERO,
+            schema_mode: record::SchemaMode::Off,
+            schemas_id: None,
         }
     }
 
@@ -181,9 +188,17 @@ impl Boundary {
         frontier.prepare_position < self.erased_id.position_part()
     }
 
+    /// What an append must name as its incarnation. Event ids never repeat, so it identifies the incarnation and also the schemas
+    /// that the append was validated against.
+    pub fn revision(&self) -> EventId {
+        self.schemas_id.unwrap_or(self.incarnation)
+    }
+
     /// Why the boundary does not take `request`, which names it.
     pub(crate) fn rejects(&self, request: &AppendRequest) -> Option<AppendRejection> {
-        if self.incarnation != request.incarnation {
+        if self.revision() != request.incarnation
+            && !(seeded!(AnySchemasCount) && self.incarnation <= request.incarnation)
+        {
             Some(AppendRejection::BoundaryRecreated { incarnation: self.incarnation })
         } else if self.state != BoundaryState::Active {
             Some(AppendRejection::BoundaryNotActive { state: self.state })
@@ -225,6 +240,8 @@ impl Boundary {
             trim: self.trim.to_record(),
             original_hash: self.original_hash,
             erased_id: self.erased_id.get(),
+            schema_mode: self.schema_mode.into(),
+            schemas_id: self.schemas_id.map(EventId::get),
         }
         .encode_to_vec()
     }
@@ -259,6 +276,8 @@ impl Boundary {
             trim: TrimState::from_record(row.trim),
             original_hash: row.original_hash,
             erased_id: EventId::new(row.erased_id).map_err(|_| corrupt(None))?,
+            schema_mode: row.schema_mode.try_into().map_err(|_| corrupt(None))?,
+            schemas_id: row.schemas_id.map(EventId::new).transpose().map_err(|_| corrupt(None))?,
             definition: BoundaryDefinition {
                 name: row.name,
                 description: row.description,
@@ -331,6 +350,8 @@ mod tests {
             trim: TrimState { trimmed_at_ms: 100, held_since_ms: Some(99), ..TrimState::default() },
             original_hash: Some(1),
             erased_id: EventId::ZERO,
+            schema_mode: record::SchemaMode::Off,
+            schemas_id: None,
         }
     }
 

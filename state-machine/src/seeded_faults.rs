@@ -208,11 +208,17 @@ mod planted {
         AwaitsUnindexedValue,
         /// Decoded boundaries and planners stay in memory after their rows have changed.
         StalePlanners,
+        /// Apply validates events too, with a parser that differs from that of the nodes.
+        ApplyValidates,
+        /// Apply takes an append that was validated against earlier schemas.
+        AnySchemasCount,
+        /// An append is refused for its schemas without a look at its idempotency key.
+        SchemasBeforeKey,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 86] = [
+        pub const ALL: [(&'static str, Self); 89] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -299,6 +305,9 @@ mod planted {
             ("cursor-takes-any-row", Self::CursorTakesAnyRow),
             ("awaits-unindexed-value", Self::AwaitsUnindexedValue),
             ("stale-planners", Self::StalePlanners),
+            ("apply-validates", Self::ApplyValidates),
+            ("any-schemas-count", Self::AnySchemasCount),
+            ("schemas-before-key", Self::SchemasBeforeKey),
         ];
 
         /// The fault of this name.

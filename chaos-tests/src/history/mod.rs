@@ -11,6 +11,7 @@ mod replicas;
 mod requests;
 mod retention;
 mod schedules;
+mod schemas;
 mod subscriptions;
 
 use std::collections::BTreeSet;
@@ -27,6 +28,7 @@ pub use self::{
     requests::{Append, Level, Lookup, Outcome, Read},
     retention::{ADDRESS_PREFIX, Forgotten, KEPT_EVENTS_MIN, Retained, Scrubbed},
     schedules::{Planned, Shown},
+    schemas::{Judged, SchemaResponse},
     subscriptions::{Subscribed, Told},
 };
 
@@ -83,6 +85,8 @@ pub struct History {
     pub forgotten: Vec<Forgotten>,
     /// The addresses in the rows of all nodes at the end, in a simulated run with erasures.
     pub stored_addresses: BTreeSet<String>,
+    /// The appends to boundaries whose schemas change.
+    pub judged: Vec<Judged>,
 }
 
 impl History {

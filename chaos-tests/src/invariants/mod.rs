@@ -10,6 +10,7 @@ mod leases;
 mod reads;
 mod retention;
 mod saves;
+mod schemas;
 mod subscriptions;
 mod time;
 
@@ -115,6 +116,9 @@ pub const ALL: &[(&str, Check)] = &[
     ("conditions_see_erasure", conditions_see_erasure::check),
     ("erasure_keeps_the_rest", erasure_keeps_the_rest::check),
     ("erased_is_gone", erased_is_gone::check),
+    ("apply_never_validates", schemas::apply_never_validates::check),
+    ("current_schemas_judge", schemas::current_schemas_judge::check),
+    ("repeats_outlast_schemas", schemas::repeats_outlast_schemas::check),
 ];
 
 /// Every violation, one per invariant.

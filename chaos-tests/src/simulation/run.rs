@@ -39,6 +39,7 @@ use crate::{
         retention::RetentionClient,
         revocations::Revocations,
         schedules::Scheduler,
+        schemas::SchemaClient,
         subscriber::Subscriber,
     },
 };
@@ -73,6 +74,9 @@ const UNINDEXED_EVERY: u64 = 3;
 
 /// One of this many runs has erasures and scrubs.
 const SCRUBS_EVERY: u64 = 3;
+
+/// One of this many runs has schemas.
+const SCHEMAS_EVERY: u64 = 5;
 
 /// How long things break, in simulated time.
 const SAFETY_PHASE: Duration = Duration::from_secs(25);
@@ -362,6 +366,10 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
     if !consumes {
         let client = RetentionClient::new(random.random(), cluster.clone(), LIMITED.to_owned());
         books.push(tokio::spawn(client.run(Arc::clone(&history), until)));
+    }
+    if seed % SCHEMAS_EVERY == SCHEMAS_EVERY - 1 {
+        let (nodes, history) = (cluster.clone(), Arc::clone(&history));
+        books.push(tokio::spawn(SchemaClient { nodes, boundary: "typed".to_owned(), history, until }.run()));
     }
     if scrubs.is_some() {
         let client = ErasureClient::new(random.random(), cluster.clone(), "people".to_owned(), until);

@@ -18,6 +18,7 @@ pub mod retention;
 pub mod revocations;
 mod saves;
 pub mod schedules;
+pub mod schemas;
 pub mod subscriber;
 
 use std::time::Duration;

@@ -8,8 +8,8 @@ use tidemark_proto::{
     v1::{
         self, access_client::AccessClient, access_server::Access, boundaries_client::BoundariesClient,
         erasures_client::ErasuresClient, event_store_client::EventStoreClient,
-        event_store_server::EventStore, groups_client::GroupsClient, schedules_client::SchedulesClient,
-        subscriptions_client::SubscriptionsClient,
+        event_store_server::EventStore, event_types_client::EventTypesClient, groups_client::GroupsClient,
+        schedules_client::SchedulesClient, subscriptions_client::SubscriptionsClient,
     },
 };
 use tokio::time::Instant;
@@ -62,6 +62,9 @@ requests! {
     CommitPositionRequest -> CommitPositionResponse: SubscriptionsClient.commit_position(&);
     DeletePositionRequest -> DeletePositionResponse: SubscriptionsClient.delete_position(&);
     ChangeBoundaryRequest -> ChangeBoundaryResponse: BoundariesClient.change_boundary(&);
+    DeclareSchemasRequest -> DeclareSchemasResponse: EventTypesClient.declare_schemas();
+    RetireSchemaRequest -> RetireSchemaResponse: EventTypesClient.retire_schema();
+    SetSchemaModeRequest -> SetSchemaModeResponse: EventTypesClient.set_schema_mode();
     EraseRequest -> EraseResponse: ErasuresClient.erase(&);
     CancelScheduledRequest -> CancelScheduledResponse: SchedulesClient.cancel_scheduled(&);
     RescheduleScheduledRequest -> RescheduleScheduledResponse: SchedulesClient.reschedule_scheduled(&);

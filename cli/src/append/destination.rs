@@ -5,8 +5,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tidemark_client::{Client, Error, SaveRequest};
 use tidemark_proto::v1::{
-    GetEventsRequest, GetEventsResponse, GetTrackingRequest, Index, ListIndexesRequest, SaveEventsRequest,
-    Tracking, WriteResult,
+    GetEventsRequest, GetEventsResponse, GetTrackingRequest, Index, ListIndexesRequest, RefusedEvent,
+    SaveEventsRequest, SchemaMode, Tracking, ValidateEventsRequest, WriteResult,
 };
 use tokio::time::{Instant, sleep};
 
@@ -26,6 +26,14 @@ pub trait Destination: Send + Sync {
     async fn read(&self, request: GetEventsRequest) -> Result<GetEventsResponse, Error>;
     /// The indexes that were created on request.
     async fn indexes(&self, boundary: &str) -> Result<Vec<Index>, Error>;
+    /// Whether the schemas refuse events.
+    async fn enforces_schemas(&self, _boundary: &str) -> Result<bool, Error> {
+        Ok(false)
+    }
+    /// Those that they refuse.
+    async fn misfits(&self, _request: ValidateEventsRequest) -> Result<Vec<RefusedEvent>, Error> {
+        Ok(Vec::new())
+    }
 }
 
 #[async_trait]
@@ -46,6 +54,15 @@ impl Destination for Client {
 
     async fn indexes(&self, boundary: &str) -> Result<Vec<Index>, Error> {
         self.list_indexes(ListIndexesRequest { boundary: boundary.to_owned(), ..Default::default() }).await
+    }
+
+    async fn enforces_schemas(&self, boundary: &str) -> Result<bool, Error> {
+        Ok(self.get_boundary(boundary).await?.boundary.unwrap_or_default().schema_mode()
+            >= SchemaMode::Enforce)
+    }
+
+    async fn misfits(&self, request: ValidateEventsRequest) -> Result<Vec<RefusedEvent>, Error> {
+        self.validate_events(request).await
     }
 }
 

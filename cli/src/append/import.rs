@@ -24,7 +24,7 @@ use tokio::{
 
 use super::{
     destination::{Destination, patiently},
-    entries::Entries,
+    entries::{Entries, Invalid},
     identity::Scope,
     plan::{Batch, Planner},
     rate_limit::RateLimit,
@@ -65,6 +65,8 @@ pub struct ImportOptions {
     pub rate: Option<NonZeroU32>,
     /// How long one batch is repeated while the cluster does not answer.
     pub patience: Duration,
+    /// Asks which events the schemas refuse before they are sent, and treats them like this.
+    pub misfits: Option<Invalid>,
 }
 
 /// Receives every batch that is done with, in the order of the input.

@@ -151,6 +151,7 @@ fn options() -> ImportOptions {
         order: Order::Kept,
         rate: None,
         patience: Duration::from_secs(60),
+        misfits: None,
     }
 }
 

@@ -31,11 +31,10 @@ use self::{destination::Destination, input::CsvArgs, progress::Progress};
 use crate::{
     arguments::{
         command_line,
-        consistency::Consistency,
         query::{EXPECT_HELP, Expectation},
     },
     exit::CliError,
-    explain::note_unseen,
+    explain::note_conditions,
     output::{self, Output},
     signals,
 };
@@ -126,7 +125,7 @@ pub struct AppendArgs {
     /// Maximum number of events per second.
     #[arg(long, value_name = "EVENTS")]
     rate: Option<NonZeroU32>,
-    /// Skips, counts and names invalid lines instead of stopping.
+    /// Skips, counts and names invalid lines, also those that the boundary's schemas refuse, instead of stopping.
     #[arg(long)]
     skip_invalid: bool,
     /// How long to retry a batch while no node responds.
@@ -153,11 +152,11 @@ impl AppendArgs {
     }
 
     fn entries(&self) -> Entries {
-        Entries::read(
-            self.input(),
-            self.batch.get(),
-            if self.skip_invalid { Invalid::Skip } else { Invalid::Stop },
-        )
+        Entries::read(self.input(), self.batch.get(), self.invalid())
+    }
+
+    fn invalid(&self) -> Invalid {
+        if self.skip_invalid { Invalid::Skip } else { Invalid::Stop }
     }
 
     fn scope(&self) -> Scope {
@@ -184,6 +183,7 @@ impl AppendArgs {
             order: if self.unordered { Order::Free { in_flight: self.in_flight } } else { Order::Kept },
             rate: self.rate,
             patience: Duration::from_secs(self.patience),
+            misfits: (self.dry_run || self.skip_invalid).then(|| self.invalid()),
         }
     }
 }
@@ -200,7 +200,7 @@ pub async fn run(client: Result<Client, CliError>, args: AppendArgs, output: Out
     }
     let client = client.map_err(|error| not_begun(error, output))?;
     let queries = options.observations.iter().filter_map(|fact| fact.query.as_ref());
-    note_unseen(&client, &args.boundary, queries, Consistency::Local).await;
+    note_conditions(&client, &args.boundary, queries).await;
     let template = Progress {
         boundary: args.boundary.clone(),
         source: source_name(&args),

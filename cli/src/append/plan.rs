@@ -1,12 +1,12 @@
 //! Cuts the events of an input into saves, and leaves out those that the boundary has already.
 
 use tidemark_client::Error;
-use tidemark_proto::v1::{EventToSave, Tracking};
+use tidemark_proto::v1::{EventToSave, Tracking, ValidateEventsRequest};
 
 use super::{
     ImportOptions,
     destination::{Destination, patiently},
-    entries::{Entries, Entry, MAX_BATCH_BYTES},
+    entries::{Entries, Entry, Invalid, MAX_BATCH_BYTES},
     identity::{Chain, MARKED_EVENTS_MAX, Scope, marked_events},
     input::Prefix,
     stored_ids::{Stored, StoredIds},
@@ -44,6 +44,7 @@ pub struct Planner<'a> {
     /// Whether an earlier import began with some of these.
     has_known_beginning: bool,
     stored_ids: Option<StoredIds>,
+    enforces_schemas: Option<bool>,
 }
 
 /// What the marks say of the next events.
@@ -57,7 +58,15 @@ enum Marked {
 impl<'a> Planner<'a> {
     pub fn new(destination: &'a dyn Destination, options: &'a ImportOptions, entries: Entries) -> Self {
         let chain = Chain::start(&options.scope);
-        Self { destination, options, entries, chain, has_known_beginning: false, stored_ids: None }
+        Self {
+            destination,
+            options,
+            entries,
+            chain,
+            has_known_beginning: false,
+            stored_ids: None,
+            enforces_schemas: None,
+        }
     }
 
     /// The next batch; nothing at the end of the input.
@@ -81,7 +90,43 @@ impl<'a> Planner<'a> {
             },
         };
         batch.left_out.invalid = self.entries.take_invalid();
+        self.leave_out_misfits(&mut batch).await?;
         Ok((batch != Batch::default()).then_some(batch))
+    }
+
+    /// They stay in the chain and under the mark, so that the file is still recognised after the schemas have changed.
+    async fn leave_out_misfits(&mut self, batch: &mut Batch) -> Result<(), CliError> {
+        let (destination, options) = (self.destination, self.options);
+        let Some(invalid) = options.misfits.filter(|_| !batch.events.is_empty()) else { return Ok(()) };
+        if self.enforces_schemas.is_none() {
+            self.enforces_schemas = Some(
+                patiently(options.patience, || destination.enforces_schemas(&options.boundary)).await.0?,
+            );
+        }
+        if self.enforces_schemas != Some(true) {
+            return Ok(());
+        }
+        let request = || ValidateEventsRequest {
+            boundary: options.boundary.clone(),
+            events: batch.events.clone(),
+            consistency: options.observations.clone(),
+        };
+        let misfits = patiently(options.patience, || destination.misfits(request())).await.0?;
+        for (removed, misfit) in misfits.into_iter().enumerate() {
+            let index = misfit.index as usize - removed;
+            batch.events.remove(index);
+            let text = format!(
+                "{}:{}: {}",
+                options.label,
+                batch.lines.remove(index),
+                output::printable(&misfit.why)
+            );
+            match invalid {
+                Invalid::Stop => return Err(CliError::Refused(text)),
+                Invalid::Skip => batch.left_out.invalid.add(|| text),
+            }
+        }
+        Ok(())
     }
 
     /// All events in one save. Its conditions decide whether they are new.

@@ -84,7 +84,7 @@ impl Invocation {
                 (true, &["--timeout"], "a benchmark has the timeout of the client libraries"),
                 (self.benches_running_cluster(), &["--engine", "--secure"], "it is for nodes that the benchmark starts"),
                 (!self.benches_running_cluster(), &[CONNECTION_HEADING], "the benchmark starts its own nodes without --nodes 0"),
-                (begins("work", "read"), &["--batch", "--ttl"], "this workload only reads"),
+                (begins("work", "read"), &["--batch", "--ttl", "--fields"], "this workload only reads"),
                 (!begins("work", "read"), &["--busy-accounts"], "it is for the workloads that only read"),
             ],
             "cert renew" | "cert rotate" => vec![

@@ -56,7 +56,7 @@ async fn write_accounts(client: &Client, load: &Load) -> Result<v1::Position, Er
         // The events of an account do not stand side by side.
         for _ in 0..ACCOUNT_EVENTS {
             let events = (0..ACCOUNTS_PER_CLIENT).map(|account| {
-                EventToSave::new("BenchEvent", event_data(&account_name(number, account as u64)))
+                EventToSave::new("BenchEvent", event_data(&account_name(number, account as u64), ""))
             });
             let written =
                 client.save(SaveRequest::new(load.boundaries.nth(number as u64)).events(events)).await?;
@@ -114,7 +114,7 @@ impl Caller {
     }
 
     fn event(&self, account: &str) -> EventToSave {
-        let event = EventToSave::new("BenchEvent", event_data(account));
+        let event = EventToSave::new("BenchEvent", event_data(account, &self.load.numbers));
         match self.load.ttl {
             Some(ttl) => event.ttl(ttl),
             None => event,
@@ -209,17 +209,19 @@ fn account_name(client: usize, number: u64) -> String {
     format!("{}-{client}-{number}", *PROCESS)
 }
 
-fn event_data(account: &str) -> Bytes {
-    filled_event_data(account, std::iter::repeat(b'x'))
+fn event_data(account: &str, numbers: &str) -> Bytes {
+    filled_event_data(account, numbers, std::iter::repeat(b'x'))
 }
 
 /// A JSON object of exactly [`EVENT_BYTES`] bytes.
-pub fn filled_event_data(account: &str, letters: impl Iterator<Item = u8>) -> Bytes {
+pub fn filled_event_data(account: &str, numbers: &str, letters: impl Iterator<Item = u8>) -> Bytes {
     const END: &[u8] = b"\"}";
     let mut text = Vec::with_capacity(EVENT_BYTES);
     text.extend_from_slice(b"{\"account\":\"");
     text.extend_from_slice(account.as_bytes());
-    text.extend_from_slice(b"\",\"filler\":\"");
+    text.extend_from_slice(b"\",");
+    text.extend_from_slice(numbers.as_bytes());
+    text.extend_from_slice(b"\"filler\":\"");
     text.extend(letters.take((EVENT_BYTES - END.len()).saturating_sub(text.len())));
     text.extend_from_slice(END);
     text.into()
@@ -240,7 +242,7 @@ mod tests {
     fn events_are_json_objects_of_256_bytes() {
         for (client, sequence) in [(0, 0), (9_999, u64::MAX)] {
             let account = account_name(client, sequence);
-            let data = event_data(&account);
+            let data = event_data(&account, r#""n3":3.50,"#);
             assert_eq!(data.len(), 256);
             let parsed: serde_json::Value = serde_json::from_slice(&data).unwrap();
             assert_eq!(parsed["account"], account);

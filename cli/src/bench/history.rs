@@ -130,7 +130,10 @@ impl History {
 fn event(account: &str) -> EventToSave {
     let mut random = [0_u8; 256];
     rand::fill(&mut random);
-    EventToSave::new(EVENT_TYPE, filled_event_data(account, random.into_iter().map(|byte| b'a' + byte % 26)))
+    EventToSave::new(
+        EVENT_TYPE,
+        filled_event_data(account, "", random.into_iter().map(|byte| b'a' + byte % 26)),
+    )
 }
 
 #[cfg(test)]

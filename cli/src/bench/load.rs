@@ -63,6 +63,8 @@ pub struct Load {
     pub rate: Option<NonZeroU32>,
     /// The lifetime of new events.
     pub ttl: Option<Duration>,
+    /// Further members of their data, each with its comma.
+    pub numbers: String,
     /// Saves in flight.
     pub clients: usize,
     /// Events per save.

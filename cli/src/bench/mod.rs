@@ -91,6 +91,9 @@ pub struct BenchArgs {
     /// The events of the run expire after this time, for example 30s.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     ttl: Option<Duration>,
+    /// Fields in the data of the run's events: account, filler, and the numbers n3, n4 and so on.
+    #[arg(long, default_value_t = 2, value_name = "NUMBER", value_parser = clap::value_parser!(u8).range(2..=16))]
+    fields: u8,
     /// Stops measuring early when standard input closes.
     #[arg(long)]
     stop_with_stdin: bool,
@@ -248,6 +251,7 @@ async fn measure(
         busy_accounts: args.busy_accounts,
         rate: args.rate,
         ttl: args.ttl,
+        numbers: (3..=args.fields).map(|n| format!("\"n{n}\":{n}.50,")).collect(),
         clients: args.clients.get(),
         batch: args.batch.get(),
         warm_up: Duration::from_secs(args.warm_up),

@@ -181,6 +181,7 @@ async fn story(
         order: Order::Kept,
         rate: Some(args.rate),
         patience: PATIENCE,
+        misfits: None,
     };
     let entries = Entries::read(Input::json(source), options.batch, Invalid::Stop);
     let importing = import(&client, entries, &options, &mut tally, &mut ledger);

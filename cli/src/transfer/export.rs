@@ -34,7 +34,7 @@ const BUFFER_BYTES: usize = 1 << 18;
 /// Writes one boundary as lines of JSON, with positions and ids
 ///
 /// `tidemark import` recreates the boundary in another cluster, with its events (including scheduled ones), write
-/// contexts, indexes, consumer groups, tracked sources and subscriber positions. The boundary stays in use during the
+/// contexts, indexes, schemas, consumer groups, tracked sources and subscriber positions. The boundary stays in use during the
 /// export; the file holds its state at one moment.
 #[derive(Args, Debug)]
 pub struct ExportArgs {

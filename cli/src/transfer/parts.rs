@@ -96,7 +96,7 @@ impl RowFilter<'_> {
             tables::CONSUMER_GROUPS => self.is_of_group(&key, &value)?,
             // A relay's place belongs to its stream, which stays where it is.
             tables::POSITIONS => is_of_subscriber(&key)?,
-            tables::TRACKING | tables::WRITE_CONTEXTS => true,
+            tables::SCHEMAS | tables::TRACKING | tables::WRITE_CONTEXTS => true,
             tables::CONDITIONAL_EVENTS => {
                 self.left_out += u64::from(is_pending(&key, &value)?);
                 false

@@ -2,7 +2,16 @@
 
 use tidemark_proto::v1::{self, event_types_client::EventTypesClient};
 
-use crate::{client::Client, error::Error};
+use crate::{client::Client, error::Error, pages::all_pages};
+
+macro_rules! call {
+    ($client:ident.$method:ident($request:expr)) => {
+        $client.call($client.timeouts(), $request, |channel, request| async move {
+            let limit = $client.options().max_message_bytes;
+            EventTypesClient::new(channel).max_decoding_message_size(limit).$method(request).await
+        })
+    };
+}
 
 impl Client {
     /// Returns all event types of a boundary with their fields. The first call to a node reads the whole boundary, which can take
@@ -15,15 +24,9 @@ impl Client {
         mut request: v1::ListEventTypesRequest,
         mut progress: impl FnMut(&v1::ListEventTypesResponse),
     ) -> Result<v1::ListEventTypesResponse, Error> {
-        let (limit, mut types) = (self.options().max_message_bytes, Vec::new());
+        let mut types = Vec::new();
         loop {
-            let page = self.call(self.timeouts(), &request, move |channel, request| async move {
-                EventTypesClient::new(channel)
-                    .max_decoding_message_size(limit)
-                    .list_event_types(request)
-                    .await
-            });
-            let mut page = page.await?;
+            let mut page = call!(self.list_event_types(&request)).await?;
             if page.complete {
                 types.append(&mut page.types);
             } else {
@@ -33,6 +36,75 @@ impl Client {
                 return Ok(v1::ListEventTypesResponse { types, ..page });
             }
             request.from_token = page.next_token;
+        }
+    }
+
+    /// Adds each schema to those that its type accepts, unless an equal one is there.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events).
+    pub async fn declare_schemas(
+        &self,
+        request: v1::DeclareSchemasRequest,
+    ) -> Result<v1::DeclareSchemasResponse, Error> {
+        call!(self.declare_schemas(&request)).await
+    }
+
+    /// Stops accepting a schema, or accepts it again. Returns the numbers of the schemas that the type accepts now.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events).
+    pub async fn retire_schema(&self, request: v1::RetireSchemaRequest) -> Result<Vec<u32>, Error> {
+        Ok(call!(self.retire_schema(&request)).await?.accepted)
+    }
+
+    /// Sets what the schemas of a boundary do. To become strict, the node may have to read the whole boundary.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events).
+    pub async fn set_schema_mode(
+        &self,
+        boundary: impl Into<String>,
+        mode: v1::SchemaMode,
+    ) -> Result<(), Error> {
+        let request = v1::SetSchemaModeRequest { boundary: boundary.into(), mode: Some(mode.into()) };
+        while !call!(self.set_schema_mode(&request)).await?.complete {}
+        Ok(())
+    }
+
+    /// Returns the schemas of a boundary, also the retired ones. With a `count`, returns one page.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events).
+    pub async fn list_schemas(
+        &self,
+        request: v1::ListSchemasRequest,
+    ) -> Result<v1::ListSchemasResponse, Error> {
+        all_pages(request, |request| async move { call!(self.list_schemas(&request)).await }).await
+    }
+
+    /// Returns the events that an append would be refused for, and writes nothing.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events).
+    pub async fn validate_events(
+        &self,
+        request: v1::ValidateEventsRequest,
+    ) -> Result<Vec<v1::RefusedEvent>, Error> {
+        Ok(call!(self.validate_events(&request)).await?.refused)
+    }
+
+    /// Reports the stored events that lack a field which the query compares, or have it in another JSON type. The node may have to
+    /// read the whole boundary.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events).
+    pub async fn check_query(&self, request: v1::CheckQueryRequest) -> Result<Vec<v1::QueryFinding>, Error> {
+        loop {
+            let response = call!(self.check_query(&request)).await?;
+            if response.complete {
+                return Ok(response.findings);
+            }
         }
     }
 }

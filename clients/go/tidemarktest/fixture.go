@@ -48,6 +48,21 @@ func New(t testing.TB) *Fixture {
 	return f
 }
 
+// Strict declares the types of these values and makes the boundary strict, so that a misspelt condition fails the test.
+func (f *Fixture) Strict(events ...tidemark.DomainEvent) *Fixture {
+	f.t.Helper()
+	_, err := f.Client.Declare(f.t.Context(), f.Boundary, events...)
+	request := &v1.SetSchemaModeRequest{Boundary: f.Boundary, Mode: v1.SchemaMode_SCHEMA_MODE_STRICT.Enum()}
+	var response *v1.SetSchemaModeResponse
+	for err == nil && !response.GetComplete() {
+		response, err = v1.NewEventTypesClient(f.Client.Conn()).SetSchemaMode(f.t.Context(), request)
+	}
+	if err != nil {
+		f.t.Fatalf("cannot make the boundary strict: %v", err)
+	}
+	return f
+}
+
 // Given saves the history of a scenario. Each event is a [tidemark.DomainEvent] or a [tidemark.NewEvent].
 func (f *Fixture) Given(events ...any) *Fixture {
 	f.t.Helper()

@@ -85,6 +85,63 @@ func (BoundaryState) EnumDescriptor() ([]byte, []int) {
 	return file_tidemark_v1_boundaries_proto_rawDescGZIP(), []int{0}
 }
 
+// What the schemas of a boundary do.
+type SchemaMode int32
+
+const (
+	// Nothing is validated.
+	SchemaMode_SCHEMA_MODE_OFF SchemaMode = 0
+	// An event that fits no schema of its type is stored and counted.
+	SchemaMode_SCHEMA_MODE_REPORT SchemaMode = 1
+	// Such an event refuses its whole append.
+	SchemaMode_SCHEMA_MODE_ENFORCE SchemaMode = 2
+	// So does an event of an undeclared type, and a condition with a type, name or value that no schema has.
+	SchemaMode_SCHEMA_MODE_STRICT SchemaMode = 3
+)
+
+// Enum value maps for SchemaMode.
+var (
+	SchemaMode_name = map[int32]string{
+		0: "SCHEMA_MODE_OFF",
+		1: "SCHEMA_MODE_REPORT",
+		2: "SCHEMA_MODE_ENFORCE",
+		3: "SCHEMA_MODE_STRICT",
+	}
+	SchemaMode_value = map[string]int32{
+		"SCHEMA_MODE_OFF":     0,
+		"SCHEMA_MODE_REPORT":  1,
+		"SCHEMA_MODE_ENFORCE": 2,
+		"SCHEMA_MODE_STRICT":  3,
+	}
+)
+
+func (x SchemaMode) Enum() *SchemaMode {
+	p := new(SchemaMode)
+	*p = x
+	return p
+}
+
+func (x SchemaMode) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (SchemaMode) Descriptor() protoreflect.EnumDescriptor {
+	return file_tidemark_v1_boundaries_proto_enumTypes[1].Descriptor()
+}
+
+func (SchemaMode) Type() protoreflect.EnumType {
+	return &file_tidemark_v1_boundaries_proto_enumTypes[1]
+}
+
+func (x SchemaMode) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use SchemaMode.Descriptor instead.
+func (SchemaMode) EnumDescriptor() ([]byte, []int) {
+	return file_tidemark_v1_boundaries_proto_rawDescGZIP(), []int{1}
+}
+
 type HoldKind int32
 
 const (
@@ -129,11 +186,11 @@ func (x HoldKind) String() string {
 }
 
 func (HoldKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_tidemark_v1_boundaries_proto_enumTypes[1].Descriptor()
+	return file_tidemark_v1_boundaries_proto_enumTypes[2].Descriptor()
 }
 
 func (HoldKind) Type() protoreflect.EnumType {
-	return &file_tidemark_v1_boundaries_proto_enumTypes[1]
+	return &file_tidemark_v1_boundaries_proto_enumTypes[2]
 }
 
 func (x HoldKind) Number() protoreflect.EnumNumber {
@@ -142,7 +199,7 @@ func (x HoldKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HoldKind.Descriptor instead.
 func (HoldKind) EnumDescriptor() ([]byte, []int) {
-	return file_tidemark_v1_boundaries_proto_rawDescGZIP(), []int{1}
+	return file_tidemark_v1_boundaries_proto_rawDescGZIP(), []int{2}
 }
 
 type Placement struct {
@@ -385,7 +442,8 @@ type Boundary struct {
 	// Retention paused itself, because the clock moved on by more than seven days at once.
 	PausedByClock bool `protobuf:"varint,9,opt,name=paused_by_clock,json=pausedByClock,proto3" json:"paused_by_clock,omitempty"`
 	// Retention paused itself, because the age limit would have removed restored or imported events at once.
-	PausedByRestore bool `protobuf:"varint,10,opt,name=paused_by_restore,json=pausedByRestore,proto3" json:"paused_by_restore,omitempty"`
+	PausedByRestore bool       `protobuf:"varint,10,opt,name=paused_by_restore,json=pausedByRestore,proto3" json:"paused_by_restore,omitempty"`
+	SchemaMode      SchemaMode `protobuf:"varint,11,opt,name=schema_mode,json=schemaMode,proto3,enum=tidemark.v1.SchemaMode" json:"schema_mode,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -488,6 +546,13 @@ func (x *Boundary) GetPausedByRestore() bool {
 		return x.PausedByRestore
 	}
 	return false
+}
+
+func (x *Boundary) GetSchemaMode() SchemaMode {
+	if x != nil {
+		return x.SchemaMode
+	}
+	return SchemaMode_SCHEMA_MODE_OFF
 }
 
 type CreateBoundaryRequest struct {
@@ -1727,7 +1792,7 @@ const file_tidemark_v1_boundaries_proto_rawDesc = "" +
 	"\tplacement\x18\x03 \x01(\v2\x16.tidemark.v1.PlacementR\tplacement\x12$\n" +
 	"\x0etime_bucket_ms\x18\x04 \x01(\x04R\ftimeBucketMs\x124\n" +
 	"\tretention\x18\x05 \x01(\v2\x16.tidemark.v1.RetentionR\tretention\x128\n" +
-	"\x18idempotency_retention_ms\x18\x06 \x01(\x04R\x16idempotencyRetentionMs\"\xe3\x03\n" +
+	"\x18idempotency_retention_ms\x18\x06 \x01(\x04R\x16idempotencyRetentionMs\"\x9d\x04\n" +
 	"\bBoundary\x12?\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2\x1f.tidemark.v1.BoundaryDefinitionR\n" +
@@ -1744,7 +1809,9 @@ const file_tidemark_v1_boundaries_proto_rawDesc = "" +
 	"held_since\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\theldSince\x12&\n" +
 	"\x0fpaused_by_clock\x18\t \x01(\bR\rpausedByClock\x12*\n" +
 	"\x11paused_by_restore\x18\n" +
-	" \x01(\bR\x0fpausedByRestore\"\x82\x01\n" +
+	" \x01(\bR\x0fpausedByRestore\x128\n" +
+	"\vschema_mode\x18\v \x01(\x0e2\x17.tidemark.v1.SchemaModeR\n" +
+	"schemaMode\"\x82\x01\n" +
 	"\x15CreateBoundaryRequest\x12?\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2\x1f.tidemark.v1.BoundaryDefinitionR\n" +
@@ -1849,7 +1916,13 @@ const file_tidemark_v1_boundaries_proto_rawDesc = "" +
 	"\x15BOUNDARY_STATE_ACTIVE\x10\x02\x12\x19\n" +
 	"\x15BOUNDARY_STATE_FAILED\x10\x03\x12\x1b\n" +
 	"\x17BOUNDARY_STATE_INACTIVE\x10\x04\x12\x1c\n" +
-	"\x18BOUNDARY_STATE_IMPORTING\x10\x05*\xa0\x01\n" +
+	"\x18BOUNDARY_STATE_IMPORTING\x10\x05*j\n" +
+	"\n" +
+	"SchemaMode\x12\x13\n" +
+	"\x0fSCHEMA_MODE_OFF\x10\x00\x12\x16\n" +
+	"\x12SCHEMA_MODE_REPORT\x10\x01\x12\x17\n" +
+	"\x13SCHEMA_MODE_ENFORCE\x10\x02\x12\x16\n" +
+	"\x12SCHEMA_MODE_STRICT\x10\x03*\xa0\x01\n" +
 	"\bHoldKind\x12\x19\n" +
 	"\x15HOLD_KIND_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fHOLD_KIND_GROUP\x10\x01\x12\x14\n" +
@@ -1880,90 +1953,92 @@ func file_tidemark_v1_boundaries_proto_rawDescGZIP() []byte {
 	return file_tidemark_v1_boundaries_proto_rawDescData
 }
 
-var file_tidemark_v1_boundaries_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_tidemark_v1_boundaries_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
 var file_tidemark_v1_boundaries_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_tidemark_v1_boundaries_proto_goTypes = []any{
 	(BoundaryState)(0),             // 0: tidemark.v1.BoundaryState
-	(HoldKind)(0),                  // 1: tidemark.v1.HoldKind
-	(*Placement)(nil),              // 2: tidemark.v1.Placement
-	(*Retention)(nil),              // 3: tidemark.v1.Retention
-	(*BoundaryDefinition)(nil),     // 4: tidemark.v1.BoundaryDefinition
-	(*Boundary)(nil),               // 5: tidemark.v1.Boundary
-	(*CreateBoundaryRequest)(nil),  // 6: tidemark.v1.CreateBoundaryRequest
-	(*CreateBoundaryResponse)(nil), // 7: tidemark.v1.CreateBoundaryResponse
-	(*GetBoundaryRequest)(nil),     // 8: tidemark.v1.GetBoundaryRequest
-	(*GetBoundaryResponse)(nil),    // 9: tidemark.v1.GetBoundaryResponse
-	(*BoundaryStatistics)(nil),     // 10: tidemark.v1.BoundaryStatistics
-	(*DeleteBoundaryRequest)(nil),  // 11: tidemark.v1.DeleteBoundaryRequest
-	(*DeleteBoundaryResponse)(nil), // 12: tidemark.v1.DeleteBoundaryResponse
-	(*RetryBoundaryRequest)(nil),   // 13: tidemark.v1.RetryBoundaryRequest
-	(*RetryBoundaryResponse)(nil),  // 14: tidemark.v1.RetryBoundaryResponse
-	(*ListBoundariesRequest)(nil),  // 15: tidemark.v1.ListBoundariesRequest
-	(*ListBoundariesResponse)(nil), // 16: tidemark.v1.ListBoundariesResponse
-	(*Quota)(nil),                  // 17: tidemark.v1.Quota
-	(*SetQuotaRequest)(nil),        // 18: tidemark.v1.SetQuotaRequest
-	(*SetQuotaResponse)(nil),       // 19: tidemark.v1.SetQuotaResponse
-	(*ChangeBoundaryRequest)(nil),  // 20: tidemark.v1.ChangeBoundaryRequest
-	(*ChangeBoundaryResponse)(nil), // 21: tidemark.v1.ChangeBoundaryResponse
-	(*RetentionPreview)(nil),       // 22: tidemark.v1.RetentionPreview
-	(*ListHoldsRequest)(nil),       // 23: tidemark.v1.ListHoldsRequest
-	(*ListHoldsResponse)(nil),      // 24: tidemark.v1.ListHoldsResponse
-	(*Hold)(nil),                   // 25: tidemark.v1.Hold
-	(*timestamppb.Timestamp)(nil),  // 26: google.protobuf.Timestamp
-	(*Position)(nil),               // 27: tidemark.v1.Position
-	(*ReadConsistency)(nil),        // 28: tidemark.v1.ReadConsistency
+	(SchemaMode)(0),                // 1: tidemark.v1.SchemaMode
+	(HoldKind)(0),                  // 2: tidemark.v1.HoldKind
+	(*Placement)(nil),              // 3: tidemark.v1.Placement
+	(*Retention)(nil),              // 4: tidemark.v1.Retention
+	(*BoundaryDefinition)(nil),     // 5: tidemark.v1.BoundaryDefinition
+	(*Boundary)(nil),               // 6: tidemark.v1.Boundary
+	(*CreateBoundaryRequest)(nil),  // 7: tidemark.v1.CreateBoundaryRequest
+	(*CreateBoundaryResponse)(nil), // 8: tidemark.v1.CreateBoundaryResponse
+	(*GetBoundaryRequest)(nil),     // 9: tidemark.v1.GetBoundaryRequest
+	(*GetBoundaryResponse)(nil),    // 10: tidemark.v1.GetBoundaryResponse
+	(*BoundaryStatistics)(nil),     // 11: tidemark.v1.BoundaryStatistics
+	(*DeleteBoundaryRequest)(nil),  // 12: tidemark.v1.DeleteBoundaryRequest
+	(*DeleteBoundaryResponse)(nil), // 13: tidemark.v1.DeleteBoundaryResponse
+	(*RetryBoundaryRequest)(nil),   // 14: tidemark.v1.RetryBoundaryRequest
+	(*RetryBoundaryResponse)(nil),  // 15: tidemark.v1.RetryBoundaryResponse
+	(*ListBoundariesRequest)(nil),  // 16: tidemark.v1.ListBoundariesRequest
+	(*ListBoundariesResponse)(nil), // 17: tidemark.v1.ListBoundariesResponse
+	(*Quota)(nil),                  // 18: tidemark.v1.Quota
+	(*SetQuotaRequest)(nil),        // 19: tidemark.v1.SetQuotaRequest
+	(*SetQuotaResponse)(nil),       // 20: tidemark.v1.SetQuotaResponse
+	(*ChangeBoundaryRequest)(nil),  // 21: tidemark.v1.ChangeBoundaryRequest
+	(*ChangeBoundaryResponse)(nil), // 22: tidemark.v1.ChangeBoundaryResponse
+	(*RetentionPreview)(nil),       // 23: tidemark.v1.RetentionPreview
+	(*ListHoldsRequest)(nil),       // 24: tidemark.v1.ListHoldsRequest
+	(*ListHoldsResponse)(nil),      // 25: tidemark.v1.ListHoldsResponse
+	(*Hold)(nil),                   // 26: tidemark.v1.Hold
+	(*timestamppb.Timestamp)(nil),  // 27: google.protobuf.Timestamp
+	(*Position)(nil),               // 28: tidemark.v1.Position
+	(*ReadConsistency)(nil),        // 29: tidemark.v1.ReadConsistency
 }
 var file_tidemark_v1_boundaries_proto_depIdxs = []int32{
-	2,  // 0: tidemark.v1.BoundaryDefinition.placement:type_name -> tidemark.v1.Placement
-	3,  // 1: tidemark.v1.BoundaryDefinition.retention:type_name -> tidemark.v1.Retention
-	4,  // 2: tidemark.v1.Boundary.definition:type_name -> tidemark.v1.BoundaryDefinition
+	3,  // 0: tidemark.v1.BoundaryDefinition.placement:type_name -> tidemark.v1.Placement
+	4,  // 1: tidemark.v1.BoundaryDefinition.retention:type_name -> tidemark.v1.Retention
+	5,  // 2: tidemark.v1.Boundary.definition:type_name -> tidemark.v1.BoundaryDefinition
 	0,  // 3: tidemark.v1.Boundary.state:type_name -> tidemark.v1.BoundaryState
-	26, // 4: tidemark.v1.Boundary.created_at:type_name -> google.protobuf.Timestamp
-	17, // 5: tidemark.v1.Boundary.quota:type_name -> tidemark.v1.Quota
-	27, // 6: tidemark.v1.Boundary.removed_to:type_name -> tidemark.v1.Position
-	26, // 7: tidemark.v1.Boundary.held_since:type_name -> google.protobuf.Timestamp
-	4,  // 8: tidemark.v1.CreateBoundaryRequest.definition:type_name -> tidemark.v1.BoundaryDefinition
-	5,  // 9: tidemark.v1.CreateBoundaryResponse.boundary:type_name -> tidemark.v1.Boundary
-	28, // 10: tidemark.v1.GetBoundaryRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	5,  // 11: tidemark.v1.GetBoundaryResponse.boundary:type_name -> tidemark.v1.Boundary
-	10, // 12: tidemark.v1.GetBoundaryResponse.statistics:type_name -> tidemark.v1.BoundaryStatistics
-	27, // 13: tidemark.v1.BoundaryStatistics.first_position:type_name -> tidemark.v1.Position
-	27, // 14: tidemark.v1.BoundaryStatistics.last_position:type_name -> tidemark.v1.Position
-	5,  // 15: tidemark.v1.DeleteBoundaryResponse.boundary:type_name -> tidemark.v1.Boundary
-	5,  // 16: tidemark.v1.RetryBoundaryResponse.boundary:type_name -> tidemark.v1.Boundary
-	28, // 17: tidemark.v1.ListBoundariesRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	5,  // 18: tidemark.v1.ListBoundariesResponse.boundaries:type_name -> tidemark.v1.Boundary
-	17, // 19: tidemark.v1.SetQuotaRequest.quota:type_name -> tidemark.v1.Quota
-	5,  // 20: tidemark.v1.SetQuotaResponse.boundary:type_name -> tidemark.v1.Boundary
-	5,  // 21: tidemark.v1.ChangeBoundaryResponse.boundary:type_name -> tidemark.v1.Boundary
-	22, // 22: tidemark.v1.ChangeBoundaryResponse.preview:type_name -> tidemark.v1.RetentionPreview
-	3,  // 23: tidemark.v1.ChangeBoundaryResponse.wanted:type_name -> tidemark.v1.Retention
-	22, // 24: tidemark.v1.ChangeBoundaryResponse.removes:type_name -> tidemark.v1.RetentionPreview
-	28, // 25: tidemark.v1.ListHoldsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	25, // 26: tidemark.v1.ListHoldsResponse.holds:type_name -> tidemark.v1.Hold
-	1,  // 27: tidemark.v1.Hold.kind:type_name -> tidemark.v1.HoldKind
-	27, // 28: tidemark.v1.Hold.position:type_name -> tidemark.v1.Position
-	6,  // 29: tidemark.v1.Boundaries.CreateBoundary:input_type -> tidemark.v1.CreateBoundaryRequest
-	8,  // 30: tidemark.v1.Boundaries.GetBoundary:input_type -> tidemark.v1.GetBoundaryRequest
-	15, // 31: tidemark.v1.Boundaries.ListBoundaries:input_type -> tidemark.v1.ListBoundariesRequest
-	11, // 32: tidemark.v1.Boundaries.DeleteBoundary:input_type -> tidemark.v1.DeleteBoundaryRequest
-	13, // 33: tidemark.v1.Boundaries.RetryBoundary:input_type -> tidemark.v1.RetryBoundaryRequest
-	18, // 34: tidemark.v1.Boundaries.SetQuota:input_type -> tidemark.v1.SetQuotaRequest
-	20, // 35: tidemark.v1.Boundaries.ChangeBoundary:input_type -> tidemark.v1.ChangeBoundaryRequest
-	23, // 36: tidemark.v1.Boundaries.ListHolds:input_type -> tidemark.v1.ListHoldsRequest
-	7,  // 37: tidemark.v1.Boundaries.CreateBoundary:output_type -> tidemark.v1.CreateBoundaryResponse
-	9,  // 38: tidemark.v1.Boundaries.GetBoundary:output_type -> tidemark.v1.GetBoundaryResponse
-	16, // 39: tidemark.v1.Boundaries.ListBoundaries:output_type -> tidemark.v1.ListBoundariesResponse
-	12, // 40: tidemark.v1.Boundaries.DeleteBoundary:output_type -> tidemark.v1.DeleteBoundaryResponse
-	14, // 41: tidemark.v1.Boundaries.RetryBoundary:output_type -> tidemark.v1.RetryBoundaryResponse
-	19, // 42: tidemark.v1.Boundaries.SetQuota:output_type -> tidemark.v1.SetQuotaResponse
-	21, // 43: tidemark.v1.Boundaries.ChangeBoundary:output_type -> tidemark.v1.ChangeBoundaryResponse
-	24, // 44: tidemark.v1.Boundaries.ListHolds:output_type -> tidemark.v1.ListHoldsResponse
-	37, // [37:45] is the sub-list for method output_type
-	29, // [29:37] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	27, // 4: tidemark.v1.Boundary.created_at:type_name -> google.protobuf.Timestamp
+	18, // 5: tidemark.v1.Boundary.quota:type_name -> tidemark.v1.Quota
+	28, // 6: tidemark.v1.Boundary.removed_to:type_name -> tidemark.v1.Position
+	27, // 7: tidemark.v1.Boundary.held_since:type_name -> google.protobuf.Timestamp
+	1,  // 8: tidemark.v1.Boundary.schema_mode:type_name -> tidemark.v1.SchemaMode
+	5,  // 9: tidemark.v1.CreateBoundaryRequest.definition:type_name -> tidemark.v1.BoundaryDefinition
+	6,  // 10: tidemark.v1.CreateBoundaryResponse.boundary:type_name -> tidemark.v1.Boundary
+	29, // 11: tidemark.v1.GetBoundaryRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	6,  // 12: tidemark.v1.GetBoundaryResponse.boundary:type_name -> tidemark.v1.Boundary
+	11, // 13: tidemark.v1.GetBoundaryResponse.statistics:type_name -> tidemark.v1.BoundaryStatistics
+	28, // 14: tidemark.v1.BoundaryStatistics.first_position:type_name -> tidemark.v1.Position
+	28, // 15: tidemark.v1.BoundaryStatistics.last_position:type_name -> tidemark.v1.Position
+	6,  // 16: tidemark.v1.DeleteBoundaryResponse.boundary:type_name -> tidemark.v1.Boundary
+	6,  // 17: tidemark.v1.RetryBoundaryResponse.boundary:type_name -> tidemark.v1.Boundary
+	29, // 18: tidemark.v1.ListBoundariesRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	6,  // 19: tidemark.v1.ListBoundariesResponse.boundaries:type_name -> tidemark.v1.Boundary
+	18, // 20: tidemark.v1.SetQuotaRequest.quota:type_name -> tidemark.v1.Quota
+	6,  // 21: tidemark.v1.SetQuotaResponse.boundary:type_name -> tidemark.v1.Boundary
+	6,  // 22: tidemark.v1.ChangeBoundaryResponse.boundary:type_name -> tidemark.v1.Boundary
+	23, // 23: tidemark.v1.ChangeBoundaryResponse.preview:type_name -> tidemark.v1.RetentionPreview
+	4,  // 24: tidemark.v1.ChangeBoundaryResponse.wanted:type_name -> tidemark.v1.Retention
+	23, // 25: tidemark.v1.ChangeBoundaryResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	29, // 26: tidemark.v1.ListHoldsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	26, // 27: tidemark.v1.ListHoldsResponse.holds:type_name -> tidemark.v1.Hold
+	2,  // 28: tidemark.v1.Hold.kind:type_name -> tidemark.v1.HoldKind
+	28, // 29: tidemark.v1.Hold.position:type_name -> tidemark.v1.Position
+	7,  // 30: tidemark.v1.Boundaries.CreateBoundary:input_type -> tidemark.v1.CreateBoundaryRequest
+	9,  // 31: tidemark.v1.Boundaries.GetBoundary:input_type -> tidemark.v1.GetBoundaryRequest
+	16, // 32: tidemark.v1.Boundaries.ListBoundaries:input_type -> tidemark.v1.ListBoundariesRequest
+	12, // 33: tidemark.v1.Boundaries.DeleteBoundary:input_type -> tidemark.v1.DeleteBoundaryRequest
+	14, // 34: tidemark.v1.Boundaries.RetryBoundary:input_type -> tidemark.v1.RetryBoundaryRequest
+	19, // 35: tidemark.v1.Boundaries.SetQuota:input_type -> tidemark.v1.SetQuotaRequest
+	21, // 36: tidemark.v1.Boundaries.ChangeBoundary:input_type -> tidemark.v1.ChangeBoundaryRequest
+	24, // 37: tidemark.v1.Boundaries.ListHolds:input_type -> tidemark.v1.ListHoldsRequest
+	8,  // 38: tidemark.v1.Boundaries.CreateBoundary:output_type -> tidemark.v1.CreateBoundaryResponse
+	10, // 39: tidemark.v1.Boundaries.GetBoundary:output_type -> tidemark.v1.GetBoundaryResponse
+	17, // 40: tidemark.v1.Boundaries.ListBoundaries:output_type -> tidemark.v1.ListBoundariesResponse
+	13, // 41: tidemark.v1.Boundaries.DeleteBoundary:output_type -> tidemark.v1.DeleteBoundaryResponse
+	15, // 42: tidemark.v1.Boundaries.RetryBoundary:output_type -> tidemark.v1.RetryBoundaryResponse
+	20, // 43: tidemark.v1.Boundaries.SetQuota:output_type -> tidemark.v1.SetQuotaResponse
+	22, // 44: tidemark.v1.Boundaries.ChangeBoundary:output_type -> tidemark.v1.ChangeBoundaryResponse
+	25, // 45: tidemark.v1.Boundaries.ListHolds:output_type -> tidemark.v1.ListHoldsResponse
+	38, // [38:46] is the sub-list for method output_type
+	30, // [30:38] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_boundaries_proto_init() }
@@ -1981,7 +2056,7 @@ func file_tidemark_v1_boundaries_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_boundaries_proto_rawDesc), len(file_tidemark_v1_boundaries_proto_rawDesc)),
-			NumEnums:      2,
+			NumEnums:      3,
 			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -2195,7 +2195,9 @@ type ExplainQueryResponse struct {
 	// Event types of the query that neither those events nor the index on types has.
 	UnseenTypes []string `protobuf:"bytes,10,rep,name=unseen_types,json=unseenTypes,proto3" json:"unseen_types,omitempty"`
 	// For each of them the most similar type among those events; an empty string if none is similar.
-	NearestTypes  []string `protobuf:"bytes,11,rep,name=nearest_types,json=nearestTypes,proto3" json:"nearest_types,omitempty"`
+	NearestTypes []string `protobuf:"bytes,11,rep,name=nearest_types,json=nearestTypes,proto3" json:"nearest_types,omitempty"`
+	// Why a strict boundary would refuse the query as a condition. There this replaces the unseen names and types.
+	SchemaWarning string `protobuf:"bytes,12,opt,name=schema_warning,json=schemaWarning,proto3" json:"schema_warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2305,6 +2307,13 @@ func (x *ExplainQueryResponse) GetNearestTypes() []string {
 		return x.NearestTypes
 	}
 	return nil
+}
+
+func (x *ExplainQueryResponse) GetSchemaWarning() string {
+	if x != nil {
+		return x.SchemaWarning
+	}
+	return ""
 }
 
 type CriterionPlan struct {
@@ -3098,7 +3107,7 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\vconsistency\x18\x03 \x01(\v2\x1c.tidemark.v1.ReadConsistencyR\vconsistency\x12\x1d\n" +
 	"\n" +
 	"from_index\x18\x04 \x01(\rR\tfromIndex\x12\x14\n" +
-	"\x05count\x18\x05 \x01(\rR\x05count\"\xe7\x03\n" +
+	"\x05count\x18\x05 \x01(\rR\x05count\"\x8e\x04\n" +
 	"\x14ExplainQueryResponse\x120\n" +
 	"\x05plans\x18\x01 \x03(\v2\x1a.tidemark.v1.CriterionPlanR\x05plans\x12#\n" +
 	"\rkeys_examined\x18\x02 \x01(\x04R\fkeysExamined\x12'\n" +
@@ -3113,7 +3122,8 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\x0enearest_fields\x18\t \x03(\tR\rnearestFields\x12!\n" +
 	"\funseen_types\x18\n" +
 	" \x03(\tR\vunseenTypes\x12#\n" +
-	"\rnearest_types\x18\v \x03(\tR\fnearestTypes\"\xad\x01\n" +
+	"\rnearest_types\x18\v \x03(\tR\fnearestTypes\x12%\n" +
+	"\x0eschema_warning\x18\f \x01(\tR\rschemaWarning\"\xad\x01\n" +
 	"\rCriterionPlan\x124\n" +
 	"\tcriterion\x18\x01 \x01(\v2\x16.tidemark.v1.CriterionR\tcriterion\x12\x18\n" +
 	"\aindexes\x18\x02 \x03(\tR\aindexes\x12 \n" +

@@ -106,7 +106,7 @@ type ListEventTypesResponse struct {
 	Types []*EventTypeSummary `protobuf:"bytes,1,rep,name=types,proto3" json:"types,omitempty"`
 	// Continues the count or, once that is complete, names the next page. Empty on the last page.
 	NextToken string `protobuf:"bytes,2,opt,name=next_token,json=nextToken,proto3" json:"next_token,omitempty"`
-	// The count includes all events that were visible at the first call. Otherwise `types` is provisional.
+	// The count includes all events that were visible at the first call. Otherwise `types` is provisional, and only the first call has it.
 	Complete bool `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"`
 	// The count covers the positions after this one: the cut when it began. Absent: there was none.
 	CountedAfter *Position `protobuf:"bytes,4,opt,name=counted_after,json=countedAfter,proto3" json:"counted_after,omitempty"`
@@ -399,11 +399,980 @@ func (x *FieldSummary) GetAttributes() uint64 {
 	return 0
 }
 
+// A JSON Schema 2020-12 for the data of one event type.
+type EventTypeSchema struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	EventType string                 `protobuf:"bytes,1,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	// JSON. `x-attributes` lists the attributes of the type, and `x-formerly` the former names of the type or of a property.
+	Schema string `protobuf:"bytes,2,opt,name=schema,proto3" json:"schema,omitempty"`
+	// Set by the node: it counts from 1 within the type.
+	Number uint32 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	// Set by the node: it accepts no new events, but conditions may still use its names.
+	Retired       bool `protobuf:"varint,4,opt,name=retired,proto3" json:"retired,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EventTypeSchema) Reset() {
+	*x = EventTypeSchema{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EventTypeSchema) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EventTypeSchema) ProtoMessage() {}
+
+func (x *EventTypeSchema) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EventTypeSchema.ProtoReflect.Descriptor instead.
+func (*EventTypeSchema) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *EventTypeSchema) GetEventType() string {
+	if x != nil {
+		return x.EventType
+	}
+	return ""
+}
+
+func (x *EventTypeSchema) GetSchema() string {
+	if x != nil {
+		return x.Schema
+	}
+	return ""
+}
+
+func (x *EventTypeSchema) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *EventTypeSchema) GetRetired() bool {
+	if x != nil {
+		return x.Retired
+	}
+	return false
+}
+
+type DeclareSchemasRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
+	Schemas  []*EventTypeSchema     `protobuf:"bytes,2,rep,name=schemas,proto3" json:"schemas,omitempty"`
+	// Returns the same response or error, and changes nothing. It needs only the permission of `ListSchemas`.
+	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeclareSchemasRequest) Reset() {
+	*x = DeclareSchemasRequest{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclareSchemasRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclareSchemasRequest) ProtoMessage() {}
+
+func (x *DeclareSchemasRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclareSchemasRequest.ProtoReflect.Descriptor instead.
+func (*DeclareSchemasRequest) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *DeclareSchemasRequest) GetBoundary() string {
+	if x != nil {
+		return x.Boundary
+	}
+	return ""
+}
+
+func (x *DeclareSchemasRequest) GetSchemas() []*EventTypeSchema {
+	if x != nil {
+		return x.Schemas
+	}
+	return nil
+}
+
+func (x *DeclareSchemasRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type DeclareSchemasResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of the request.
+	Schemas []*DeclaredSchema `protobuf:"bytes,1,rep,name=schemas,proto3" json:"schemas,omitempty"`
+	Mode    SchemaMode        `protobuf:"varint,2,opt,name=mode,proto3,enum=tidemark.v1.SchemaMode" json:"mode,omitempty"`
+	// For the application's log: one for each schema that is retired.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeclareSchemasResponse) Reset() {
+	*x = DeclareSchemasResponse{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclareSchemasResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclareSchemasResponse) ProtoMessage() {}
+
+func (x *DeclareSchemasResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclareSchemasResponse.ProtoReflect.Descriptor instead.
+func (*DeclareSchemasResponse) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *DeclareSchemasResponse) GetSchemas() []*DeclaredSchema {
+	if x != nil {
+		return x.Schemas
+	}
+	return nil
+}
+
+func (x *DeclareSchemasResponse) GetMode() SchemaMode {
+	if x != nil {
+		return x.Mode
+	}
+	return SchemaMode_SCHEMA_MODE_OFF
+}
+
+func (x *DeclareSchemasResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+type DeclaredSchema struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	EventType string                 `protobuf:"bytes,1,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	Number    uint32                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	// The boundary had no equal schema.
+	IsNew bool `protobuf:"varint,3,opt,name=is_new,json=isNew,proto3" json:"is_new,omitempty"`
+	// Declaring a retired schema does not accept it again.
+	Retired       bool `protobuf:"varint,4,opt,name=retired,proto3" json:"retired,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeclaredSchema) Reset() {
+	*x = DeclaredSchema{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclaredSchema) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclaredSchema) ProtoMessage() {}
+
+func (x *DeclaredSchema) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclaredSchema.ProtoReflect.Descriptor instead.
+func (*DeclaredSchema) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *DeclaredSchema) GetEventType() string {
+	if x != nil {
+		return x.EventType
+	}
+	return ""
+}
+
+func (x *DeclaredSchema) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *DeclaredSchema) GetIsNew() bool {
+	if x != nil {
+		return x.IsNew
+	}
+	return false
+}
+
+func (x *DeclaredSchema) GetRetired() bool {
+	if x != nil {
+		return x.Retired
+	}
+	return false
+}
+
+type RetireSchemaRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Boundary  string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
+	EventType string                 `protobuf:"bytes,2,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	Number    uint32                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	// Accepts the schema again.
+	Undo          bool `protobuf:"varint,4,opt,name=undo,proto3" json:"undo,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetireSchemaRequest) Reset() {
+	*x = RetireSchemaRequest{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetireSchemaRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetireSchemaRequest) ProtoMessage() {}
+
+func (x *RetireSchemaRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetireSchemaRequest.ProtoReflect.Descriptor instead.
+func (*RetireSchemaRequest) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *RetireSchemaRequest) GetBoundary() string {
+	if x != nil {
+		return x.Boundary
+	}
+	return ""
+}
+
+func (x *RetireSchemaRequest) GetEventType() string {
+	if x != nil {
+		return x.EventType
+	}
+	return ""
+}
+
+func (x *RetireSchemaRequest) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *RetireSchemaRequest) GetUndo() bool {
+	if x != nil {
+		return x.Undo
+	}
+	return false
+}
+
+type RetireSchemaResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The numbers of the schemas that the type accepts now.
+	Accepted      []uint32 `protobuf:"varint,1,rep,packed,name=accepted,proto3" json:"accepted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetireSchemaResponse) Reset() {
+	*x = RetireSchemaResponse{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetireSchemaResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetireSchemaResponse) ProtoMessage() {}
+
+func (x *RetireSchemaResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetireSchemaResponse.ProtoReflect.Descriptor instead.
+func (*RetireSchemaResponse) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *RetireSchemaResponse) GetAccepted() []uint32 {
+	if x != nil {
+		return x.Accepted
+	}
+	return nil
+}
+
+type SetSchemaModeRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
+	// Required.
+	Mode          *SchemaMode `protobuf:"varint,2,opt,name=mode,proto3,enum=tidemark.v1.SchemaMode,oneof" json:"mode,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetSchemaModeRequest) Reset() {
+	*x = SetSchemaModeRequest{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetSchemaModeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetSchemaModeRequest) ProtoMessage() {}
+
+func (x *SetSchemaModeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetSchemaModeRequest.ProtoReflect.Descriptor instead.
+func (*SetSchemaModeRequest) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *SetSchemaModeRequest) GetBoundary() string {
+	if x != nil {
+		return x.Boundary
+	}
+	return ""
+}
+
+func (x *SetSchemaModeRequest) GetMode() SchemaMode {
+	if x != nil && x.Mode != nil {
+		return *x.Mode
+	}
+	return SchemaMode_SCHEMA_MODE_OFF
+}
+
+type SetSchemaModeResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// False: the node is still counting the stored events for STRICT. Repeat the call.
+	Complete      bool `protobuf:"varint,1,opt,name=complete,proto3" json:"complete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetSchemaModeResponse) Reset() {
+	*x = SetSchemaModeResponse{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetSchemaModeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetSchemaModeResponse) ProtoMessage() {}
+
+func (x *SetSchemaModeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetSchemaModeResponse.ProtoReflect.Descriptor instead.
+func (*SetSchemaModeResponse) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *SetSchemaModeResponse) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
+type ListSchemasRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
+	// Empty: all types.
+	EventType string `protobuf:"bytes,2,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	FromIndex uint32 `protobuf:"varint,3,opt,name=from_index,json=fromIndex,proto3" json:"from_index,omitempty"`
+	// Maximum number of schemas; a full page ends earlier. 0: a full page.
+	Count         uint32           `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
+	Consistency   *ReadConsistency `protobuf:"bytes,5,opt,name=consistency,proto3" json:"consistency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSchemasRequest) Reset() {
+	*x = ListSchemasRequest{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSchemasRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSchemasRequest) ProtoMessage() {}
+
+func (x *ListSchemasRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSchemasRequest.ProtoReflect.Descriptor instead.
+func (*ListSchemasRequest) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ListSchemasRequest) GetBoundary() string {
+	if x != nil {
+		return x.Boundary
+	}
+	return ""
+}
+
+func (x *ListSchemasRequest) GetEventType() string {
+	if x != nil {
+		return x.EventType
+	}
+	return ""
+}
+
+func (x *ListSchemasRequest) GetFromIndex() uint32 {
+	if x != nil {
+		return x.FromIndex
+	}
+	return 0
+}
+
+func (x *ListSchemasRequest) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *ListSchemasRequest) GetConsistency() *ReadConsistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return nil
+}
+
+type ListSchemasResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of their declaration.
+	Schemas []*EventTypeSchema `protobuf:"bytes,1,rep,name=schemas,proto3" json:"schemas,omitempty"`
+	// Where the next page begins; 0 on the last page.
+	NextIndex     uint32     `protobuf:"varint,2,opt,name=next_index,json=nextIndex,proto3" json:"next_index,omitempty"`
+	Mode          SchemaMode `protobuf:"varint,3,opt,name=mode,proto3,enum=tidemark.v1.SchemaMode" json:"mode,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSchemasResponse) Reset() {
+	*x = ListSchemasResponse{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSchemasResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSchemasResponse) ProtoMessage() {}
+
+func (x *ListSchemasResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSchemasResponse.ProtoReflect.Descriptor instead.
+func (*ListSchemasResponse) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ListSchemasResponse) GetSchemas() []*EventTypeSchema {
+	if x != nil {
+		return x.Schemas
+	}
+	return nil
+}
+
+func (x *ListSchemasResponse) GetNextIndex() uint32 {
+	if x != nil {
+		return x.NextIndex
+	}
+	return 0
+}
+
+func (x *ListSchemasResponse) GetMode() SchemaMode {
+	if x != nil {
+		return x.Mode
+	}
+	return SchemaMode_SCHEMA_MODE_OFF
+}
+
+type ValidateEventsRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
+	Events   []*EventToSave         `protobuf:"bytes,2,rep,name=events,proto3" json:"events,omitempty"`
+	// A mistake in these conditions is the error of the call.
+	Consistency   []*Observation `protobuf:"bytes,3,rep,name=consistency,proto3" json:"consistency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ValidateEventsRequest) Reset() {
+	*x = ValidateEventsRequest{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ValidateEventsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ValidateEventsRequest) ProtoMessage() {}
+
+func (x *ValidateEventsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ValidateEventsRequest.ProtoReflect.Descriptor instead.
+func (*ValidateEventsRequest) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ValidateEventsRequest) GetBoundary() string {
+	if x != nil {
+		return x.Boundary
+	}
+	return ""
+}
+
+func (x *ValidateEventsRequest) GetEvents() []*EventToSave {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+func (x *ValidateEventsRequest) GetConsistency() []*Observation {
+	if x != nil {
+		return x.Consistency
+	}
+	return nil
+}
+
+type ValidateEventsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Ascending by index.
+	Refused       []*RefusedEvent `protobuf:"bytes,1,rep,name=refused,proto3" json:"refused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ValidateEventsResponse) Reset() {
+	*x = ValidateEventsResponse{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ValidateEventsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ValidateEventsResponse) ProtoMessage() {}
+
+func (x *ValidateEventsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ValidateEventsResponse.ProtoReflect.Descriptor instead.
+func (*ValidateEventsResponse) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ValidateEventsResponse) GetRefused() []*RefusedEvent {
+	if x != nil {
+		return x.Refused
+	}
+	return nil
+}
+
+type RefusedEvent struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint32                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	Why           string                 `protobuf:"bytes,2,opt,name=why,proto3" json:"why,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RefusedEvent) Reset() {
+	*x = RefusedEvent{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RefusedEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RefusedEvent) ProtoMessage() {}
+
+func (x *RefusedEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RefusedEvent.ProtoReflect.Descriptor instead.
+func (*RefusedEvent) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *RefusedEvent) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *RefusedEvent) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
+type CheckQueryRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
+	Query    *Query                 `protobuf:"bytes,2,opt,name=query,proto3" json:"query,omitempty"`
+	// What the application expects of the selected types; they are not declared. A field that they do not require may be missing.
+	Schemas       []*EventTypeSchema `protobuf:"bytes,3,rep,name=schemas,proto3" json:"schemas,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckQueryRequest) Reset() {
+	*x = CheckQueryRequest{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckQueryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckQueryRequest) ProtoMessage() {}
+
+func (x *CheckQueryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckQueryRequest.ProtoReflect.Descriptor instead.
+func (*CheckQueryRequest) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *CheckQueryRequest) GetBoundary() string {
+	if x != nil {
+		return x.Boundary
+	}
+	return ""
+}
+
+func (x *CheckQueryRequest) GetQuery() *Query {
+	if x != nil {
+		return x.Query
+	}
+	return nil
+}
+
+func (x *CheckQueryRequest) GetSchemas() []*EventTypeSchema {
+	if x != nil {
+		return x.Schemas
+	}
+	return nil
+}
+
+type CheckQueryResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// False: the node is still counting the stored events. Repeat the call.
+	Complete bool `protobuf:"varint,1,opt,name=complete,proto3" json:"complete,omitempty"`
+	// Ascending by type and field; at most a full page.
+	Findings      []*QueryFinding `protobuf:"bytes,2,rep,name=findings,proto3" json:"findings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckQueryResponse) Reset() {
+	*x = CheckQueryResponse{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckQueryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckQueryResponse) ProtoMessage() {}
+
+func (x *CheckQueryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckQueryResponse.ProtoReflect.Descriptor instead.
+func (*CheckQueryResponse) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *CheckQueryResponse) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
+func (x *CheckQueryResponse) GetFindings() []*QueryFinding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+// Stored events that a query may miss.
+type QueryFinding struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	EventType string                 `protobuf:"bytes,1,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	Field     string                 `protobuf:"bytes,2,opt,name=field,proto3" json:"field,omitempty"`
+	// `string`, `number`, `boolean` or `null`: the unexpected type of the field. Empty: the events lack it.
+	JsonType string `protobuf:"bytes,3,opt,name=json_type,json=jsonType,proto3" json:"json_type,omitempty"`
+	Events   uint64 `protobuf:"varint,4,opt,name=events,proto3" json:"events,omitempty"`
+	// All of this as a sentence.
+	Message       string `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueryFinding) Reset() {
+	*x = QueryFinding{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueryFinding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueryFinding) ProtoMessage() {}
+
+func (x *QueryFinding) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueryFinding.ProtoReflect.Descriptor instead.
+func (*QueryFinding) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *QueryFinding) GetEventType() string {
+	if x != nil {
+		return x.EventType
+	}
+	return ""
+}
+
+func (x *QueryFinding) GetField() string {
+	if x != nil {
+		return x.Field
+	}
+	return ""
+}
+
+func (x *QueryFinding) GetJsonType() string {
+	if x != nil {
+		return x.JsonType
+	}
+	return ""
+}
+
+func (x *QueryFinding) GetEvents() uint64 {
+	if x != nil {
+		return x.Events
+	}
+	return 0
+}
+
+func (x *QueryFinding) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
 var File_tidemark_v1_event_types_proto protoreflect.FileDescriptor
 
 const file_tidemark_v1_event_types_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtidemark/v1/event_types.proto\x12\vtidemark.v1\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xbe\x01\n" +
+	"\x1dtidemark/v1/event_types.proto\x12\vtidemark.v1\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xbe\x01\n" +
 	"\x15ListEventTypesRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x1d\n" +
 	"\n" +
@@ -440,10 +1409,87 @@ const file_tidemark_v1_event_types_proto_rawDesc = "" +
 	"\x05nulls\x18\x06 \x01(\x04R\x05nulls\x12\x1e\n" +
 	"\n" +
 	"attributes\x18\a \x01(\x04R\n" +
-	"attributes2g\n" +
+	"attributes\"z\n" +
+	"\x0fEventTypeSchema\x12\x1d\n" +
+	"\n" +
+	"event_type\x18\x01 \x01(\tR\teventType\x12\x16\n" +
+	"\x06schema\x18\x02 \x01(\tR\x06schema\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\rR\x06number\x12\x18\n" +
+	"\aretired\x18\x04 \x01(\bR\aretired\"\x84\x01\n" +
+	"\x15DeclareSchemasRequest\x12\x1a\n" +
+	"\bboundary\x18\x01 \x01(\tR\bboundary\x126\n" +
+	"\aschemas\x18\x02 \x03(\v2\x1c.tidemark.v1.EventTypeSchemaR\aschemas\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\x98\x01\n" +
+	"\x16DeclareSchemasResponse\x125\n" +
+	"\aschemas\x18\x01 \x03(\v2\x1b.tidemark.v1.DeclaredSchemaR\aschemas\x12+\n" +
+	"\x04mode\x18\x02 \x01(\x0e2\x17.tidemark.v1.SchemaModeR\x04mode\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"x\n" +
+	"\x0eDeclaredSchema\x12\x1d\n" +
+	"\n" +
+	"event_type\x18\x01 \x01(\tR\teventType\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\rR\x06number\x12\x15\n" +
+	"\x06is_new\x18\x03 \x01(\bR\x05isNew\x12\x18\n" +
+	"\aretired\x18\x04 \x01(\bR\aretired\"|\n" +
+	"\x13RetireSchemaRequest\x12\x1a\n" +
+	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x1d\n" +
+	"\n" +
+	"event_type\x18\x02 \x01(\tR\teventType\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\rR\x06number\x12\x12\n" +
+	"\x04undo\x18\x04 \x01(\bR\x04undo\"2\n" +
+	"\x14RetireSchemaResponse\x12\x1a\n" +
+	"\baccepted\x18\x01 \x03(\rR\baccepted\"m\n" +
+	"\x14SetSchemaModeRequest\x12\x1a\n" +
+	"\bboundary\x18\x01 \x01(\tR\bboundary\x120\n" +
+	"\x04mode\x18\x02 \x01(\x0e2\x17.tidemark.v1.SchemaModeH\x00R\x04mode\x88\x01\x01B\a\n" +
+	"\x05_mode\"3\n" +
+	"\x15SetSchemaModeResponse\x12\x1a\n" +
+	"\bcomplete\x18\x01 \x01(\bR\bcomplete\"\xc4\x01\n" +
+	"\x12ListSchemasRequest\x12\x1a\n" +
+	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x1d\n" +
+	"\n" +
+	"event_type\x18\x02 \x01(\tR\teventType\x12\x1d\n" +
+	"\n" +
+	"from_index\x18\x03 \x01(\rR\tfromIndex\x12\x14\n" +
+	"\x05count\x18\x04 \x01(\rR\x05count\x12>\n" +
+	"\vconsistency\x18\x05 \x01(\v2\x1c.tidemark.v1.ReadConsistencyR\vconsistency\"\x99\x01\n" +
+	"\x13ListSchemasResponse\x126\n" +
+	"\aschemas\x18\x01 \x03(\v2\x1c.tidemark.v1.EventTypeSchemaR\aschemas\x12\x1d\n" +
+	"\n" +
+	"next_index\x18\x02 \x01(\rR\tnextIndex\x12+\n" +
+	"\x04mode\x18\x03 \x01(\x0e2\x17.tidemark.v1.SchemaModeR\x04mode\"\xa1\x01\n" +
+	"\x15ValidateEventsRequest\x12\x1a\n" +
+	"\bboundary\x18\x01 \x01(\tR\bboundary\x120\n" +
+	"\x06events\x18\x02 \x03(\v2\x18.tidemark.v1.EventToSaveR\x06events\x12:\n" +
+	"\vconsistency\x18\x03 \x03(\v2\x18.tidemark.v1.ObservationR\vconsistency\"M\n" +
+	"\x16ValidateEventsResponse\x123\n" +
+	"\arefused\x18\x01 \x03(\v2\x19.tidemark.v1.RefusedEventR\arefused\"6\n" +
+	"\fRefusedEvent\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\rR\x05index\x12\x10\n" +
+	"\x03why\x18\x02 \x01(\tR\x03why\"\x91\x01\n" +
+	"\x11CheckQueryRequest\x12\x1a\n" +
+	"\bboundary\x18\x01 \x01(\tR\bboundary\x12(\n" +
+	"\x05query\x18\x02 \x01(\v2\x12.tidemark.v1.QueryR\x05query\x126\n" +
+	"\aschemas\x18\x03 \x03(\v2\x1c.tidemark.v1.EventTypeSchemaR\aschemas\"g\n" +
+	"\x12CheckQueryResponse\x12\x1a\n" +
+	"\bcomplete\x18\x01 \x01(\bR\bcomplete\x125\n" +
+	"\bfindings\x18\x02 \x03(\v2\x19.tidemark.v1.QueryFindingR\bfindings\"\x92\x01\n" +
+	"\fQueryFinding\x12\x1d\n" +
+	"\n" +
+	"event_type\x18\x01 \x01(\tR\teventType\x12\x14\n" +
+	"\x05field\x18\x02 \x01(\tR\x05field\x12\x1b\n" +
+	"\tjson_type\x18\x03 \x01(\tR\bjsonType\x12\x16\n" +
+	"\x06events\x18\x04 \x01(\x04R\x06events\x12\x18\n" +
+	"\amessage\x18\x05 \x01(\tR\amessage2\xeb\x04\n" +
 	"\n" +
 	"EventTypes\x12Y\n" +
-	"\x0eListEventTypes\x12\".tidemark.v1.ListEventTypesRequest\x1a#.tidemark.v1.ListEventTypesResponseb\x06proto3"
+	"\x0eListEventTypes\x12\".tidemark.v1.ListEventTypesRequest\x1a#.tidemark.v1.ListEventTypesResponse\x12Y\n" +
+	"\x0eDeclareSchemas\x12\".tidemark.v1.DeclareSchemasRequest\x1a#.tidemark.v1.DeclareSchemasResponse\x12S\n" +
+	"\fRetireSchema\x12 .tidemark.v1.RetireSchemaRequest\x1a!.tidemark.v1.RetireSchemaResponse\x12V\n" +
+	"\rSetSchemaMode\x12!.tidemark.v1.SetSchemaModeRequest\x1a\".tidemark.v1.SetSchemaModeResponse\x12P\n" +
+	"\vListSchemas\x12\x1f.tidemark.v1.ListSchemasRequest\x1a .tidemark.v1.ListSchemasResponse\x12Y\n" +
+	"\x0eValidateEvents\x12\".tidemark.v1.ValidateEventsRequest\x1a#.tidemark.v1.ValidateEventsResponse\x12M\n" +
+	"\n" +
+	"CheckQuery\x12\x1e.tidemark.v1.CheckQueryRequest\x1a\x1f.tidemark.v1.CheckQueryResponseb\x06proto3"
 
 var (
 	file_tidemark_v1_event_types_proto_rawDescOnce sync.Once
@@ -457,32 +1503,77 @@ func file_tidemark_v1_event_types_proto_rawDescGZIP() []byte {
 	return file_tidemark_v1_event_types_proto_rawDescData
 }
 
-var file_tidemark_v1_event_types_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_tidemark_v1_event_types_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_tidemark_v1_event_types_proto_goTypes = []any{
 	(*ListEventTypesRequest)(nil),  // 0: tidemark.v1.ListEventTypesRequest
 	(*ListEventTypesResponse)(nil), // 1: tidemark.v1.ListEventTypesResponse
 	(*EventTypeSummary)(nil),       // 2: tidemark.v1.EventTypeSummary
 	(*FieldSummary)(nil),           // 3: tidemark.v1.FieldSummary
-	(*ReadConsistency)(nil),        // 4: tidemark.v1.ReadConsistency
-	(*Position)(nil),               // 5: tidemark.v1.Position
-	(*ReadState)(nil),              // 6: tidemark.v1.ReadState
+	(*EventTypeSchema)(nil),        // 4: tidemark.v1.EventTypeSchema
+	(*DeclareSchemasRequest)(nil),  // 5: tidemark.v1.DeclareSchemasRequest
+	(*DeclareSchemasResponse)(nil), // 6: tidemark.v1.DeclareSchemasResponse
+	(*DeclaredSchema)(nil),         // 7: tidemark.v1.DeclaredSchema
+	(*RetireSchemaRequest)(nil),    // 8: tidemark.v1.RetireSchemaRequest
+	(*RetireSchemaResponse)(nil),   // 9: tidemark.v1.RetireSchemaResponse
+	(*SetSchemaModeRequest)(nil),   // 10: tidemark.v1.SetSchemaModeRequest
+	(*SetSchemaModeResponse)(nil),  // 11: tidemark.v1.SetSchemaModeResponse
+	(*ListSchemasRequest)(nil),     // 12: tidemark.v1.ListSchemasRequest
+	(*ListSchemasResponse)(nil),    // 13: tidemark.v1.ListSchemasResponse
+	(*ValidateEventsRequest)(nil),  // 14: tidemark.v1.ValidateEventsRequest
+	(*ValidateEventsResponse)(nil), // 15: tidemark.v1.ValidateEventsResponse
+	(*RefusedEvent)(nil),           // 16: tidemark.v1.RefusedEvent
+	(*CheckQueryRequest)(nil),      // 17: tidemark.v1.CheckQueryRequest
+	(*CheckQueryResponse)(nil),     // 18: tidemark.v1.CheckQueryResponse
+	(*QueryFinding)(nil),           // 19: tidemark.v1.QueryFinding
+	(*ReadConsistency)(nil),        // 20: tidemark.v1.ReadConsistency
+	(*Position)(nil),               // 21: tidemark.v1.Position
+	(*ReadState)(nil),              // 22: tidemark.v1.ReadState
+	(SchemaMode)(0),                // 23: tidemark.v1.SchemaMode
+	(*EventToSave)(nil),            // 24: tidemark.v1.EventToSave
+	(*Observation)(nil),            // 25: tidemark.v1.Observation
+	(*Query)(nil),                  // 26: tidemark.v1.Query
 }
 var file_tidemark_v1_event_types_proto_depIdxs = []int32{
-	4, // 0: tidemark.v1.ListEventTypesRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	2, // 1: tidemark.v1.ListEventTypesResponse.types:type_name -> tidemark.v1.EventTypeSummary
-	5, // 2: tidemark.v1.ListEventTypesResponse.counted_after:type_name -> tidemark.v1.Position
-	5, // 3: tidemark.v1.ListEventTypesResponse.counted_to:type_name -> tidemark.v1.Position
-	6, // 4: tidemark.v1.ListEventTypesResponse.read_state:type_name -> tidemark.v1.ReadState
-	5, // 5: tidemark.v1.EventTypeSummary.first_position:type_name -> tidemark.v1.Position
-	5, // 6: tidemark.v1.EventTypeSummary.last_position:type_name -> tidemark.v1.Position
-	3, // 7: tidemark.v1.EventTypeSummary.fields:type_name -> tidemark.v1.FieldSummary
-	0, // 8: tidemark.v1.EventTypes.ListEventTypes:input_type -> tidemark.v1.ListEventTypesRequest
-	1, // 9: tidemark.v1.EventTypes.ListEventTypes:output_type -> tidemark.v1.ListEventTypesResponse
-	9, // [9:10] is the sub-list for method output_type
-	8, // [8:9] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	20, // 0: tidemark.v1.ListEventTypesRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	2,  // 1: tidemark.v1.ListEventTypesResponse.types:type_name -> tidemark.v1.EventTypeSummary
+	21, // 2: tidemark.v1.ListEventTypesResponse.counted_after:type_name -> tidemark.v1.Position
+	21, // 3: tidemark.v1.ListEventTypesResponse.counted_to:type_name -> tidemark.v1.Position
+	22, // 4: tidemark.v1.ListEventTypesResponse.read_state:type_name -> tidemark.v1.ReadState
+	21, // 5: tidemark.v1.EventTypeSummary.first_position:type_name -> tidemark.v1.Position
+	21, // 6: tidemark.v1.EventTypeSummary.last_position:type_name -> tidemark.v1.Position
+	3,  // 7: tidemark.v1.EventTypeSummary.fields:type_name -> tidemark.v1.FieldSummary
+	4,  // 8: tidemark.v1.DeclareSchemasRequest.schemas:type_name -> tidemark.v1.EventTypeSchema
+	7,  // 9: tidemark.v1.DeclareSchemasResponse.schemas:type_name -> tidemark.v1.DeclaredSchema
+	23, // 10: tidemark.v1.DeclareSchemasResponse.mode:type_name -> tidemark.v1.SchemaMode
+	23, // 11: tidemark.v1.SetSchemaModeRequest.mode:type_name -> tidemark.v1.SchemaMode
+	20, // 12: tidemark.v1.ListSchemasRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	4,  // 13: tidemark.v1.ListSchemasResponse.schemas:type_name -> tidemark.v1.EventTypeSchema
+	23, // 14: tidemark.v1.ListSchemasResponse.mode:type_name -> tidemark.v1.SchemaMode
+	24, // 15: tidemark.v1.ValidateEventsRequest.events:type_name -> tidemark.v1.EventToSave
+	25, // 16: tidemark.v1.ValidateEventsRequest.consistency:type_name -> tidemark.v1.Observation
+	16, // 17: tidemark.v1.ValidateEventsResponse.refused:type_name -> tidemark.v1.RefusedEvent
+	26, // 18: tidemark.v1.CheckQueryRequest.query:type_name -> tidemark.v1.Query
+	4,  // 19: tidemark.v1.CheckQueryRequest.schemas:type_name -> tidemark.v1.EventTypeSchema
+	19, // 20: tidemark.v1.CheckQueryResponse.findings:type_name -> tidemark.v1.QueryFinding
+	0,  // 21: tidemark.v1.EventTypes.ListEventTypes:input_type -> tidemark.v1.ListEventTypesRequest
+	5,  // 22: tidemark.v1.EventTypes.DeclareSchemas:input_type -> tidemark.v1.DeclareSchemasRequest
+	8,  // 23: tidemark.v1.EventTypes.RetireSchema:input_type -> tidemark.v1.RetireSchemaRequest
+	10, // 24: tidemark.v1.EventTypes.SetSchemaMode:input_type -> tidemark.v1.SetSchemaModeRequest
+	12, // 25: tidemark.v1.EventTypes.ListSchemas:input_type -> tidemark.v1.ListSchemasRequest
+	14, // 26: tidemark.v1.EventTypes.ValidateEvents:input_type -> tidemark.v1.ValidateEventsRequest
+	17, // 27: tidemark.v1.EventTypes.CheckQuery:input_type -> tidemark.v1.CheckQueryRequest
+	1,  // 28: tidemark.v1.EventTypes.ListEventTypes:output_type -> tidemark.v1.ListEventTypesResponse
+	6,  // 29: tidemark.v1.EventTypes.DeclareSchemas:output_type -> tidemark.v1.DeclareSchemasResponse
+	9,  // 30: tidemark.v1.EventTypes.RetireSchema:output_type -> tidemark.v1.RetireSchemaResponse
+	11, // 31: tidemark.v1.EventTypes.SetSchemaMode:output_type -> tidemark.v1.SetSchemaModeResponse
+	13, // 32: tidemark.v1.EventTypes.ListSchemas:output_type -> tidemark.v1.ListSchemasResponse
+	15, // 33: tidemark.v1.EventTypes.ValidateEvents:output_type -> tidemark.v1.ValidateEventsResponse
+	18, // 34: tidemark.v1.EventTypes.CheckQuery:output_type -> tidemark.v1.CheckQueryResponse
+	28, // [28:35] is the sub-list for method output_type
+	21, // [21:28] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_event_types_proto_init() }
@@ -490,15 +1581,17 @@ func file_tidemark_v1_event_types_proto_init() {
 	if File_tidemark_v1_event_types_proto != nil {
 		return
 	}
+	file_tidemark_v1_boundaries_proto_init()
 	file_tidemark_v1_event_store_proto_init()
 	file_tidemark_v1_types_proto_init()
+	file_tidemark_v1_event_types_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_event_types_proto_rawDesc), len(file_tidemark_v1_event_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

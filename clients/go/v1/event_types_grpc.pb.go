@@ -20,18 +20,37 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	EventTypes_ListEventTypes_FullMethodName = "/tidemark.v1.EventTypes/ListEventTypes"
+	EventTypes_DeclareSchemas_FullMethodName = "/tidemark.v1.EventTypes/DeclareSchemas"
+	EventTypes_RetireSchema_FullMethodName   = "/tidemark.v1.EventTypes/RetireSchema"
+	EventTypes_SetSchemaMode_FullMethodName  = "/tidemark.v1.EventTypes/SetSchemaMode"
+	EventTypes_ListSchemas_FullMethodName    = "/tidemark.v1.EventTypes/ListSchemas"
+	EventTypes_ValidateEvents_FullMethodName = "/tidemark.v1.EventTypes/ValidateEvents"
+	EventTypes_CheckQuery_FullMethodName     = "/tidemark.v1.EventTypes/CheckQuery"
 )
 
 // EventTypesClient is the client API for EventTypes service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Describes the events of a boundary.
+// Describes the events of a boundary, and manages their schemas. All calls are safe to repeat.
 type EventTypesClient interface {
 	// Returns the event types of a boundary and their fields, without values. The node counts in the background and keeps the result
 	// in memory, so a later call reads only new events. A call waits for about a second. Repeat it with `next_token` until that is
 	// empty, and use the types of the responses that are `complete`.
 	ListEventTypes(ctx context.Context, in *ListEventTypesRequest, opts ...grpc.CallOption) (*ListEventTypesResponse, error)
+	// Adds each schema to those that its type accepts, unless an equal one is there. If one is invalid, none is added.
+	DeclareSchemas(ctx context.Context, in *DeclareSchemasRequest, opts ...grpc.CallOption) (*DeclareSchemasResponse, error)
+	// Stops accepting a schema.
+	RetireSchema(ctx context.Context, in *RetireSchemaRequest, opts ...grpc.CallOption) (*RetireSchemaResponse, error)
+	// Sets what the schemas do. STRICT needs each stored type and name to be in a schema.
+	SetSchemaMode(ctx context.Context, in *SetSchemaModeRequest, opts ...grpc.CallOption) (*SetSchemaModeResponse, error)
+	// Returns the accepted and the retired schemas.
+	ListSchemas(ctx context.Context, in *ListSchemasRequest, opts ...grpc.CallOption) (*ListSchemasResponse, error)
+	// Returns the events that an append would be refused for, and writes nothing.
+	ValidateEvents(ctx context.Context, in *ValidateEventsRequest, opts ...grpc.CallOption) (*ValidateEventsResponse, error)
+	// Reports the stored events that lack a field which a query compares, or have it in another JSON type. It counts as
+	// `ListEventTypes` does.
+	CheckQuery(ctx context.Context, in *CheckQueryRequest, opts ...grpc.CallOption) (*CheckQueryResponse, error)
 }
 
 type eventTypesClient struct {
@@ -52,16 +71,89 @@ func (c *eventTypesClient) ListEventTypes(ctx context.Context, in *ListEventType
 	return out, nil
 }
 
+func (c *eventTypesClient) DeclareSchemas(ctx context.Context, in *DeclareSchemasRequest, opts ...grpc.CallOption) (*DeclareSchemasResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeclareSchemasResponse)
+	err := c.cc.Invoke(ctx, EventTypes_DeclareSchemas_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *eventTypesClient) RetireSchema(ctx context.Context, in *RetireSchemaRequest, opts ...grpc.CallOption) (*RetireSchemaResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RetireSchemaResponse)
+	err := c.cc.Invoke(ctx, EventTypes_RetireSchema_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *eventTypesClient) SetSchemaMode(ctx context.Context, in *SetSchemaModeRequest, opts ...grpc.CallOption) (*SetSchemaModeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetSchemaModeResponse)
+	err := c.cc.Invoke(ctx, EventTypes_SetSchemaMode_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *eventTypesClient) ListSchemas(ctx context.Context, in *ListSchemasRequest, opts ...grpc.CallOption) (*ListSchemasResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListSchemasResponse)
+	err := c.cc.Invoke(ctx, EventTypes_ListSchemas_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *eventTypesClient) ValidateEvents(ctx context.Context, in *ValidateEventsRequest, opts ...grpc.CallOption) (*ValidateEventsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ValidateEventsResponse)
+	err := c.cc.Invoke(ctx, EventTypes_ValidateEvents_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *eventTypesClient) CheckQuery(ctx context.Context, in *CheckQueryRequest, opts ...grpc.CallOption) (*CheckQueryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckQueryResponse)
+	err := c.cc.Invoke(ctx, EventTypes_CheckQuery_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // EventTypesServer is the server API for EventTypes service.
 // All implementations must embed UnimplementedEventTypesServer
 // for forward compatibility.
 //
-// Describes the events of a boundary.
+// Describes the events of a boundary, and manages their schemas. All calls are safe to repeat.
 type EventTypesServer interface {
 	// Returns the event types of a boundary and their fields, without values. The node counts in the background and keeps the result
 	// in memory, so a later call reads only new events. A call waits for about a second. Repeat it with `next_token` until that is
 	// empty, and use the types of the responses that are `complete`.
 	ListEventTypes(context.Context, *ListEventTypesRequest) (*ListEventTypesResponse, error)
+	// Adds each schema to those that its type accepts, unless an equal one is there. If one is invalid, none is added.
+	DeclareSchemas(context.Context, *DeclareSchemasRequest) (*DeclareSchemasResponse, error)
+	// Stops accepting a schema.
+	RetireSchema(context.Context, *RetireSchemaRequest) (*RetireSchemaResponse, error)
+	// Sets what the schemas do. STRICT needs each stored type and name to be in a schema.
+	SetSchemaMode(context.Context, *SetSchemaModeRequest) (*SetSchemaModeResponse, error)
+	// Returns the accepted and the retired schemas.
+	ListSchemas(context.Context, *ListSchemasRequest) (*ListSchemasResponse, error)
+	// Returns the events that an append would be refused for, and writes nothing.
+	ValidateEvents(context.Context, *ValidateEventsRequest) (*ValidateEventsResponse, error)
+	// Reports the stored events that lack a field which a query compares, or have it in another JSON type. It counts as
+	// `ListEventTypes` does.
+	CheckQuery(context.Context, *CheckQueryRequest) (*CheckQueryResponse, error)
 	mustEmbedUnimplementedEventTypesServer()
 }
 
@@ -74,6 +166,24 @@ type UnimplementedEventTypesServer struct{}
 
 func (UnimplementedEventTypesServer) ListEventTypes(context.Context, *ListEventTypesRequest) (*ListEventTypesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListEventTypes not implemented")
+}
+func (UnimplementedEventTypesServer) DeclareSchemas(context.Context, *DeclareSchemasRequest) (*DeclareSchemasResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeclareSchemas not implemented")
+}
+func (UnimplementedEventTypesServer) RetireSchema(context.Context, *RetireSchemaRequest) (*RetireSchemaResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RetireSchema not implemented")
+}
+func (UnimplementedEventTypesServer) SetSchemaMode(context.Context, *SetSchemaModeRequest) (*SetSchemaModeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetSchemaMode not implemented")
+}
+func (UnimplementedEventTypesServer) ListSchemas(context.Context, *ListSchemasRequest) (*ListSchemasResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListSchemas not implemented")
+}
+func (UnimplementedEventTypesServer) ValidateEvents(context.Context, *ValidateEventsRequest) (*ValidateEventsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ValidateEvents not implemented")
+}
+func (UnimplementedEventTypesServer) CheckQuery(context.Context, *CheckQueryRequest) (*CheckQueryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckQuery not implemented")
 }
 func (UnimplementedEventTypesServer) mustEmbedUnimplementedEventTypesServer() {}
 func (UnimplementedEventTypesServer) testEmbeddedByValue()                    {}
@@ -114,6 +224,114 @@ func _EventTypes_ListEventTypes_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _EventTypes_DeclareSchemas_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeclareSchemasRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(EventTypesServer).DeclareSchemas(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: EventTypes_DeclareSchemas_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(EventTypesServer).DeclareSchemas(ctx, req.(*DeclareSchemasRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _EventTypes_RetireSchema_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RetireSchemaRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(EventTypesServer).RetireSchema(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: EventTypes_RetireSchema_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(EventTypesServer).RetireSchema(ctx, req.(*RetireSchemaRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _EventTypes_SetSchemaMode_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetSchemaModeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(EventTypesServer).SetSchemaMode(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: EventTypes_SetSchemaMode_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(EventTypesServer).SetSchemaMode(ctx, req.(*SetSchemaModeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _EventTypes_ListSchemas_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListSchemasRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(EventTypesServer).ListSchemas(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: EventTypes_ListSchemas_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(EventTypesServer).ListSchemas(ctx, req.(*ListSchemasRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _EventTypes_ValidateEvents_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ValidateEventsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(EventTypesServer).ValidateEvents(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: EventTypes_ValidateEvents_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(EventTypesServer).ValidateEvents(ctx, req.(*ValidateEventsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _EventTypes_CheckQuery_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckQueryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(EventTypesServer).CheckQuery(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: EventTypes_CheckQuery_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(EventTypesServer).CheckQuery(ctx, req.(*CheckQueryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // EventTypes_ServiceDesc is the grpc.ServiceDesc for EventTypes service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -124,6 +342,30 @@ var EventTypes_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListEventTypes",
 			Handler:    _EventTypes_ListEventTypes_Handler,
+		},
+		{
+			MethodName: "DeclareSchemas",
+			Handler:    _EventTypes_DeclareSchemas_Handler,
+		},
+		{
+			MethodName: "RetireSchema",
+			Handler:    _EventTypes_RetireSchema_Handler,
+		},
+		{
+			MethodName: "SetSchemaMode",
+			Handler:    _EventTypes_SetSchemaMode_Handler,
+		},
+		{
+			MethodName: "ListSchemas",
+			Handler:    _EventTypes_ListSchemas_Handler,
+		},
+		{
+			MethodName: "ValidateEvents",
+			Handler:    _EventTypes_ValidateEvents_Handler,
+		},
+		{
+			MethodName: "CheckQuery",
+			Handler:    _EventTypes_CheckQuery_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -41,8 +41,10 @@ import { type Position, positionMessage, positionOf, START } from "./position.js
 import { optionalQueryMessage, type QueryLike } from "./query.js";
 import { Reader, type ReadOptions } from "./reader.js";
 import { type SaveOptions, Saver } from "./save.js";
+import { checkModels, type DeclareOptions, declareEvents } from "./schemas.js";
 import { checkNames, checkSurplus } from "./slips.js";
 import { commitPosition, type SubscribeOptions, Subscription } from "./subscription.js";
+import type { Events, Schemas } from "./typed.js";
 import * as v1 from "./v1/index.js";
 import type { WorkerOptions } from "./work.js";
 import { Worker } from "./worker.js";
@@ -213,6 +215,30 @@ export class Client implements AsyncDisposable {
   ): Promise<string[]> {
     const queries = models.map((one) => (one instanceof Model ? one.query : one));
     return this.#advice.ensure(boundary, queries, options);
+  }
+
+  /**
+   * Declares a schema for each of these event types, whose validators must implement Standard JSON Schema. Call it at
+   * every start: it needs the permission `MANAGE` only if a schema is new.
+   */
+  async declare<S extends Schemas>(
+    boundary: string,
+    events: Events<S>,
+    options: DeclareOptions = {},
+  ): Promise<v1.DeclaredSchema[]> {
+    return declareEvents(this, boundary, events, options);
+  }
+
+  /**
+   * Reports the stored events that lack a field which these models compare, or have it in another JSON type. The node
+   * may have to read the whole boundary, so call it before a deployment and not at every start.
+   */
+  async check(
+    boundary: string,
+    models: readonly (Model<unknown> | QueryLike)[],
+    options: CallOptions = {},
+  ): Promise<v1.QueryFinding[]> {
+    return checkModels(this, boundary, models, options);
   }
 
   /** Creates an index of the events that match `where`, or of all. Nodes build it in the background. */

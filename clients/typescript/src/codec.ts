@@ -3,8 +3,9 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Event } from "./events.js";
 import { parseExact } from "./exact.js";
+import { listed, storedSchema } from "./json-schema.js";
 import { pathOf } from "./probe.js";
-import { objectsOf } from "./schema-parts.js";
+import { jsonSchemaAt, objectsOf } from "./schema-parts.js";
 import { hasValue, isObject, storedKind, valuesAt } from "./stored.js";
 import { keysOf, type StoredField, storedFields } from "./stored-field.js";
 import type { Versions } from "./typed.js";
@@ -14,6 +15,7 @@ const warned = new Set<string>();
 
 export class Codec {
   readonly #upcast: Versions["upcast"];
+  readonly #formerTypes: readonly string[];
   /** Parents come before their fields. */
   readonly #renames: { parent: string[]; key: string; former: readonly string[] }[];
   readonly #fields = new Map<string, StoredField[]>();
@@ -21,9 +23,10 @@ export class Codec {
   constructor(
     readonly type: string,
     private readonly schema: StandardSchemaV1<unknown, object>,
-    { upcast, formerFields = {} }: Versions,
+    { upcast, formerly = [], formerFields = {} }: Versions,
   ) {
     this.#upcast = upcast;
+    this.#formerTypes = [formerly].flat();
     this.#renames = Object.entries(formerFields)
       .map(([path, former = []]) => ({
         parent: path.split(".").slice(0, -1),
@@ -45,12 +48,20 @@ export class Codec {
     return validate(this.schema, data);
   }
 
+  /** Nothing if the validator has no Standard JSON Schema. */
+  schemaMessage(attributes: readonly string[]): { eventType: string; schema: string } | undefined {
+    const root = jsonSchemaAt(this.schema, []);
+    const names = { "x-formerly": listed(this.#formerTypes), "x-attributes": listed(attributes) };
+    return root && { eventType: this.type, schema: JSON.stringify({ ...storedSchema(root, this), ...names }) };
+  }
+
+  readonly formerNames = (path: string): readonly string[] =>
+    this.#renames.find(({ parent, key }) => [...parent, key].join(".") === path)?.former ?? [];
+
   readonly fieldsOf = (path: string): StoredField[] => {
     let fields = this.#fields.get(path);
     if (!fields) {
-      const formerNames = (at: string) =>
-        this.#renames.find(({ parent, key }) => [...parent, key].join(".") === at)?.former;
-      fields = storedFields(this.schema, keysOf(this.schema, path), (at) => formerNames(at) ?? []);
+      fields = storedFields(this.schema, keysOf(this.schema, path), this.formerNames);
       this.#fields.set(path, fields);
     }
     return fields;

@@ -42,6 +42,7 @@ export type { Criterion, Key, Operand, Ordered, Query, QueryLike } from "./query
 export { anyOf, eventType, everyEvent, field, not, tag, writeId } from "./query.js";
 export type { Reader, ReadOptions } from "./reader.js";
 export type { SaveOptions, SaveRequest } from "./save.js";
+export type { DeclareOptions } from "./schemas.js";
 export type { Decoded, Fields, Path, Selection } from "./selection.js";
 export { withProcessSpan } from "./spans.js";
 export type { SqliteDatabase } from "./sqlite.js";

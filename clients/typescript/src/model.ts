@@ -1,5 +1,6 @@
 // Decision models and commands. Each model is one of the facts of `decide`, so only nodes match events.
 
+import type { Codec } from "./codec.js";
 import type { Facts, Found } from "./facts.js";
 import { anyOf, type Query } from "./query.js";
 import type { EncodedEvent } from "./typed.js";
@@ -23,9 +24,12 @@ export class Model<S> {
   readonly facts: Facts[];
   /** @internal */
   readonly fold: Fold<S>;
+  /** @internal */
+  readonly codecs: Codec[];
 
   /** @internal */
-  constructor(query: Query, facts: Facts[], fold: Fold<S>) {
+  constructor(query: Query, facts: Facts[], codecs: Codec[], fold: Fold<S>) {
+    this.codecs = codecs;
     this.query = query;
     this.facts = facts;
     this.fold = fold;
@@ -33,7 +37,7 @@ export class Model<S> {
 
   /** A model whose state is derived from this one's. */
   map<T>(derive: (state: S) => T | Promise<T>): Model<T> {
-    return new Model(this.query, this.facts, async (take) => derive(await this.fold(take)));
+    return new Model(this.query, this.facts, this.codecs, async (take) => derive(await this.fold(take)));
   }
 
   /**
@@ -57,7 +61,8 @@ export function combine<S extends object>(models: { [K in keyof S]: Model<S[K]> 
   if (!parts.every(([, model]) => model instanceof Model)) throw new TypeError("write combine({ name: model, … })");
   const query = anyOf(parts.map(([, model]) => model.query));
   const facts = parts.flatMap(([, model]) => model.facts);
-  return new Model(query, facts, async (take) => {
+  const codecs = parts.flatMap(([, model]) => model.codecs);
+  return new Model(query, facts, codecs, async (take) => {
     const states = new Map<string, unknown>();
     for (const [name, model] of parts) states.set(name, await model.fold(take));
     return (Array.isArray(models) ? [...states.values()] : Object.fromEntries(states)) as S;

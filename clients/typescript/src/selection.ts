@@ -5,7 +5,7 @@ import { DecodeError } from "./errors.js";
 import type { Event } from "./events.js";
 import type { Decimal } from "./exact.js";
 import { type Cached, CachedFacts } from "./facts/cached.js";
-import { Latest } from "./facts.js";
+import { type Facts, Latest } from "./facts.js";
 import { Model } from "./model.js";
 import { Criterion, type Key, type Operand, type Ordered, Query } from "./query.js";
 import { Where } from "./where.js";
@@ -101,16 +101,20 @@ export class Selection<E extends { data: object }> extends Query {
     const evolveAll = async (start: unknown, events: Event[]) =>
       (await this.decodeAll(events)).reduce((state, event) => evolve(state, event), start as S);
     return cached === undefined
-      ? new Model(this, [this], (take) => evolveAll(initial(), take().events))
-      : new Model(this, [new CachedFacts(this, cached, initial, evolveAll)], async (take) => take().state as S);
+      ? this.#model(this, (take) => evolveAll(initial(), take().events))
+      : this.#model(new CachedFacts(this, cached, initial, evolveAll), async (take) => take().state as S);
   }
 
   /** A model whose state is the latest event. It reads no history. */
   latest(): Model<Decoded<E> | undefined> {
-    return new Model(this, [new Latest(this)], async (take) => {
+    return this.#model(new Latest(this), async (take) => {
       const newestFirst = [...take().events].sort((one, other) => other.position.compare(one.position));
       return (await this.decodeAll(newestFirst.slice(0, 1)))[0];
     });
+  }
+
+  #model<S>(facts: Facts, fold: Model<S>["fold"]): Model<S> {
+    return new Model(this, [facts], [...this.#codecs.values()], fold);
   }
 
   /** The value of a stored event. Throws `DecodeError`. */

@@ -11,6 +11,8 @@ import { eventMessage, listOf, type NewEvent } from "./events.js";
 import { parseExact } from "./exact.js";
 import type { Command } from "./model.js";
 import { startServer } from "./test-server.js";
+import type { Events, Schemas } from "./typed.js";
+import * as v1 from "./v1/index.js";
 
 const SAVE_EVENTS = 100;
 
@@ -44,14 +46,23 @@ export interface Outcome {
 /**
  * Creates an empty boundary. The first call in a process starts a node in memory, on a free port of the loopback
  * interface: that of the package `tidemark-server`, or else `tidemark` on the `PATH`.
+ *
+ * With `strict`, it declares these event types and makes the boundary strict, so that a misspelt condition fails the test.
  */
-export async function fixture(test: TestContext): Promise<Fixture> {
+export async function fixture<S extends Schemas>(
+  test: TestContext,
+  { strict, attributes }: { strict?: Events<S>; attributes?: readonly string[] } = {},
+): Promise<Fixture> {
   server ??= startServer();
   const [address, boundary] = [await server, `test_${randomUUID().replaceAll("-", "")}`];
   const client = new Client(address);
   if ("after" in test) test.after(() => client.close());
   else test.onTestFinished(() => client.close());
   await client.createBoundary(boundary);
+  if (strict) {
+    await client.declare(boundary, strict, { attributes });
+    while (!(await client.call(v1.EventTypes.method.setSchemaMode, { boundary, mode: v1.SchemaMode.STRICT })).complete);
+  }
 
   let history = Promise.resolve();
   const given = (...events: NewEvent[]) => {

@@ -205,10 +205,11 @@ impl Search<'_> {
             p.muted {
                 @if indexes.is_empty() { "No index serves this query. " } @else { "Uses the index " (indexes.join(", ")) ". " }
                 "The search for the latest match looked at " (counted(plan.keys_examined, "key")) ". "
-                @if !advised.is_empty() && plan.unseen_fields.is_empty() && self.visit.may(v1::Right::Manage, self.visit.boundary()) {
+                @if !advised.is_empty() && plan.unseen_fields.is_empty() && plan.schema_warning.is_empty() && self.visit.may(v1::Right::Manage, self.visit.boundary()) {
                     a href=(links::new_index(self.visit.boundary(), &plan.advised_fields)) { "Create an index on " (advised.join(", ")) }
                 }
             }
+            @if !plan.schema_warning.is_empty() { p.notice.warn { "As a condition, this query would be refused: " (plan.schema_warning) } }
             @for (what, (unseen, nearest)) in types.chain(fields) {
                 p.notice.warn {
                     "None of the newest 1,000 events has the " (what) " " code { (unseen) } "."

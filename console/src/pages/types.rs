@@ -1,4 +1,4 @@
-//! The event types of a boundary and their fields. The query field takes its suggestions from this page.
+//! The event types of a boundary with their fields and schemas. The query field takes its suggestions from this page.
 
 use maud::{Markup, html};
 use serde_json::json;
@@ -6,7 +6,7 @@ use tidemark_proto::{
     ApiError,
     query_text::{criterion_text, name_text, observed_text},
     text::{
-        event_types::{NEEDS_UPGRADE, is_outdated, json_types, unlisted},
+        event_types::{NEEDS_UPGRADE, is_outdated, json_types, mode_text, schema_label, unlisted},
         figures::{counted, grouped},
     },
     v1::{self, Criterion, Tag, event_types_client::EventTypesClient},
@@ -16,6 +16,7 @@ use super::ROWS;
 use crate::{
     failure, links,
     parts::{
+        json::block,
         layout::{Answer, Page},
         shell_command::Same,
         table::{Table, cells, pager},
@@ -24,6 +25,8 @@ use crate::{
 };
 
 const TYPES: Table<4> = Table([("Type", "type"), ("Events", "figure"), ("Fields", "text"), ("Show", "when")]);
+
+const SCHEMAS: Table<2> = Table([("Type", "type"), ("Schema", "text")]);
 
 pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
     let (boundary, fresh) = (visit.boundary(), !visit.params.text("fresh").is_empty());
@@ -41,7 +44,9 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
         Err(error) if error.code() == tonic::Code::Unimplemented => {
             html! { p.notice { "Note: " (NEEDS_UPGRADE) "." } }
         }
-        listed => failure::part(visit, listed, |page| rows(visit, &page)),
+        listed => {
+            html! { (failure::part(visit, listed, |page| rows(visit, &page))) h2 { "Schemas" } (schemas(visit).await) }
+        }
     };
     let same = Same::new("type list", "EventTypes/ListEventTypes", json!({"boundary": boundary}));
     Ok(Page::new("Event types", body).same_as(same.flag("-b", boundary)))
@@ -92,4 +97,31 @@ fn row(boundary: &str, summary: &v1::EventTypeSummary) -> [Markup; 4] {
         },
         { a href=(event(summary.first_position)) { "First event" } " · " a href=(event(summary.last_position)) { "Last event" } },
     ]
+}
+
+async fn schemas(visit: &Visit) -> Markup {
+    let (own, from_index) =
+        (links::tab(visit.boundary(), "types"), visit.params.text("schema").parse().unwrap_or(0));
+    let request = v1::ListSchemasRequest {
+        boundary: visit.boundary().to_owned(),
+        from_index,
+        count: ROWS,
+        consistency: visit.consistency(),
+        ..Default::default()
+    };
+    failure::part(visit, call!(visit, EventTypesClient.list_schemas, request).await, |page| {
+        let next =
+            (page.next_index > 0).then(|| links::with(&own, &[("schema", &page.next_index.to_string())]));
+        let rows = page.schemas.iter().map(|known| {
+            cells![
+                { (known.event_type) },
+                { details { summary { "Schema " (schema_label(known)) } (block(known.schema.as_bytes(), |_, _| None)) } },
+            ]
+        });
+        html! {
+            p.muted { "The mode is " (mode_text(page.mode())) "." }
+            (SCHEMAS.of(rows, "No schema is declared. The command tidemark type infer writes a start."))
+            (pager([("First schemas", (from_index > 0).then(|| own.clone())), ("Next schemas", next)]))
+        }
+    })
 }

@@ -1,12 +1,13 @@
 //! The events, rules and commands of course subscriptions.
 
 use rust_decimal::Decimal;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tidemark_eventsourcing::{BoxError, Command, DomainEvent, Exact, Model, Models, Timestamp};
 
 const DAY_MS: i64 = 86_400_000;
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Course {
     pub course: String,
     pub name: String,
@@ -15,7 +16,7 @@ pub struct Course {
     pub starts: Timestamp,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub enum Event {
     CourseDefined(Course),
     StudentSubscribed { course: String, student: String },

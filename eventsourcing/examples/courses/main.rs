@@ -8,6 +8,7 @@ use domain::{Course, Event, courses_of, define, free_seats, rival, subscribe};
 use tidemark_client::{Client, Options, v1};
 use tidemark_eventsourcing::{
     Batch, BoxError, CommandError, DomainEvent, Exact, Projection,
+    schemas::declare,
     sqlite::{
         Sqlite,
         rusqlite::{Connection, Transaction},
@@ -33,6 +34,7 @@ fn apply(db: &Transaction<'_>, batch: Batch<Event>) -> Result<(), BoxError> {
 async fn main() -> Result<(), BoxError> {
     let client = Client::connect(Options::from_environment()?).await?;
     client.create_boundary(v1::BoundaryDefinition { name: "school".into(), ..Default::default() }).await?;
+    declare::<Event>(&client, "school", &[]).await?;
     client
         .ensure_indexes("school", [rival("", "").query(), free_seats("").query(), courses_of("").query()])
         .await?;

@@ -8,6 +8,7 @@ mod domain;
 mod events;
 mod projections;
 mod queries;
+mod schemas;
 mod selections;
 
 use std::{

@@ -252,3 +252,18 @@ async fn types_come_in_pages_and_lead_to_their_events() {
     shop.visitor.get(second.link("Last event").unwrap()).await.says(200, "T60");
     shop.visitor.get(&format!("{EVENTS}?q=@type=t61")).await.says(200, "has the type t61. Did you mean T61?");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn schemas_are_shown_as_text_and_a_strict_boundary_warns() {
+    let shop = Shop::start(1, |_| {}).await;
+    let schemas = json!([{"eventType": "Paid", "schema": r#"{"properties":{"<b>":{}}}"#}]);
+    shop.api.tell("EventTypes/DeclareSchemas", json!({"boundary": "shop", "schemas": schemas})).await;
+    shop.cluster
+        .client(0)
+        .await
+        .set_schema_mode("shop", tidemark_proto::v1::SchemaMode::Strict)
+        .await
+        .unwrap();
+    shop.visitor.get(&format!("{EVENTS}/types")).await.says(200, "The mode is strict").says(200, "<b>");
+    shop.visitor.get(&format!("{EVENTS}?q=@type=Payed")).await.says(200, "did you mean Paid?");
+}

@@ -1,5 +1,8 @@
 //! What a boundary contains, on real nodes.
 
+mod schemas;
+pub mod strict;
+
 use serde_json::{Value, json};
 use tidemark_client::{Client, EventToSave, SaveRequest};
 use tidemark_proto::v1::{self, event_types_client::EventTypesClient};
@@ -73,18 +76,21 @@ async fn erasure_and_deletion_free_the_names_and_retention_needs_a_fresh_count()
     create(&client, boundary("shop")).await;
     save(&client, [("Voted".to_owned(), json!({"poll": 1, "by": {"ann": true}}))]).await;
     ok("put shop Closed poll=one").await;
-    assert_eq!(list("").await, "type events fields Closed 1 poll string Voted 1 by.ann boolean, poll number");
+    assert_eq!(
+        list("").await,
+        "type events schemas fields Closed 1 - poll string Voted 1 - by.ann boolean, poll number"
+    );
     assert!(metric(&cluster, "memory_bytes").await > 0);
 
     ok("erase shop poll=1 --fields by --reference ticket --yes").await;
     freed().await;
-    assert_eq!(list("").await, "type events fields Closed 1 poll string Voted 1 poll number");
+    assert_eq!(list("").await, "type events schemas fields Closed 1 - poll string Voted 1 - poll number");
 
     ok("boundary change shop --keep-events 1 --yes").await;
     wait_until("one event is left", async || ok("count shop").await.starts_with("1\n")).await;
     let outdated = list("").await;
     assert!(outdated.contains("Voted 1") && outdated.ends_with("--fresh counts again"), "{outdated}");
-    assert_eq!(list("--fresh").await, "type events fields Closed 1 poll string");
+    assert_eq!(list("--fresh").await, "type events schemas fields Closed 1 - poll string");
 
     ok("boundary delete shop --confirm shop").await;
     freed().await;

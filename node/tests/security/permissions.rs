@@ -129,6 +129,9 @@ fn request(line: &str) -> Vec<u8> {
             .encode_to_vec()
         }
         ((_, "CreateBoundary" | "BeginImport"), _) => v1::BeginImportRequest { definition }.encode_to_vec(),
+        (_, "as a dry run") => {
+            v1::DeclareSchemasRequest { boundary, dry_run: true, ..Default::default() }.encode_to_vec()
+        }
         (_, "of all boundaries") => Vec::new(),
         (_, "of a boundary") => v1::TakeBackupRequest { boundary, ..Default::default() }.encode_to_vec(),
         (_, "with credentials") => {

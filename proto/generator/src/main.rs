@@ -129,6 +129,10 @@ fn with_json(mut config: prost_build::Config) -> prost_build::Config {
     for message in ["Grant", "UserRow", "RoleRow", "TokenRow", "AccessRow", "QuotaRow", "ErasureRow"] {
         config.message_attribute(format!(".tidemark.record.{message}"), derive);
     }
+    config.enum_attribute(
+        ".tidemark.record.SchemaMode",
+        derive.replace("default", r#"rename_all = "lowercase""#),
+    );
     let derived = [
         "UserRow.has_password",
         "UserRow.changed_at",

@@ -4,8 +4,7 @@ use super::figures::{counted, grouped};
 use crate::v1;
 
 /// For a node that lacks the service.
-pub const NEEDS_UPGRADE: &str =
-    "this node is too old to list event types: upgrade it, or connect to another one";
+pub const NEEDS_UPGRADE: &str = "this node is too old for event types: upgrade it, or connect to another one";
 
 /// The JSON types of a field among `events` events: `string`, `string (in 61 %)`, or `number (97,309) or string (1)`.
 pub fn json_types(field: &v1::FieldSummary, events: u64) -> String {
@@ -23,6 +22,27 @@ pub fn json_types(field: &v1::FieldSummary, events: u64) -> String {
         _ => Vec::from_iter(kinds.iter().map(|(kind, count)| format!("{kind} ({})", grouped(*count))))
             .join(" or "),
     }
+}
+
+/// The mode as `--schemas` takes it.
+pub fn mode_name(mode: v1::SchemaMode) -> String {
+    mode.as_str_name().trim_start_matches("SCHEMA_MODE_").to_lowercase()
+}
+
+/// The mode and what it does.
+pub fn mode_text(mode: v1::SchemaMode) -> String {
+    let effect = match mode {
+        v1::SchemaMode::Off => "events are not validated",
+        v1::SchemaMode::Report => "an event that fits no schema of its type is stored and counted",
+        v1::SchemaMode::Enforce => "an event that fits no schema of its type is refused",
+        v1::SchemaMode::Strict => "events and conditions must fit the declared types",
+    };
+    format!("{}: {effect}", mode_name(mode))
+}
+
+/// The number of a schema, and whether it is retired.
+pub fn schema_label(schema: &v1::EventTypeSchema) -> String {
+    format!("{}{}", schema.number, if schema.retired { " (retired)" } else { "" })
 }
 
 /// Says that there are more types than `list` has.

@@ -108,7 +108,8 @@ impl Rows<'_> {
     fn lacks(&self, request: &AppendRequest, first_id: i64) -> Result<Option<(String, &'static str)>, Fault> {
         if let Some(idempotency) = &request.idempotency
             && let Some(boundary) = read::boundary(self.view, request.boundary)?
-            && (boundary.state, boundary.incarnation) == (BoundaryState::Active, request.incarnation)
+            && boundary.state == BoundaryState::Active
+            && boundary.incarnation <= request.incarnation
             && let Some(save) = read::recorded_save(self.view, request.boundary, idempotency.key_hash)?
             && (save.written.first.prepare_position, save.request_digest)
                 == (first_id, idempotency.request_digest)

@@ -80,6 +80,12 @@ needs! {
     "Schedules.RescheduleScheduled", v1::RescheduleScheduledRequest, |r| scheduled(&r.boundary, r.position, r.handle);
 
     "EventTypes.ListEventTypes", v1::ListEventTypesRequest, |r| all(&[Read], &r.boundary);
+    "EventTypes.DeclareSchemas", v1::DeclareSchemasRequest, |r| one_of(if r.dry_run { &[Read, Append, Manage] } else { &[Manage] }, &r.boundary);
+    "EventTypes.RetireSchema", v1::RetireSchemaRequest, |r| all(&[Manage], &r.boundary);
+    "EventTypes.SetSchemaMode", v1::SetSchemaModeRequest, |r| all(&[Manage], &r.boundary);
+    "EventTypes.ListSchemas", v1::ListSchemasRequest, |r| one_of(&[Read, Append, Manage], &r.boundary);
+    "EventTypes.ValidateEvents", v1::ValidateEventsRequest, |r| one_of(&[Read, Append], &r.boundary);
+    "EventTypes.CheckQuery", v1::CheckQueryRequest, |r| all(&[Read], &r.boundary);
 
     "Indexes.CreateIndex", v1::CreateIndexRequest, |r| manage(&r.boundary, r.definition.as_ref().map_or("", |index| &index.name));
     "Indexes.DropIndex", v1::DropIndexRequest, |r| manage(&r.boundary, &r.name);

@@ -368,5 +368,6 @@ pub(super) fn to_message(boundary: Boundary) -> v1::Boundary {
         created_at: Some(event::timestamp(boundary.created_at_ms)),
         failure: boundary.failure,
         quota: None,
+        schema_mode: boundary.schema_mode.into(),
     }
 }

@@ -71,6 +71,7 @@ impl Api {
     ) -> Result<v1::ImportRowsResponse, ApiError> {
         validate::boundary_of(&request.boundary, &self.limits)?;
         self.reads.serving(deadline).await?;
+        self.check_imported_schemas(&request, deadline).await?;
         let id = |field: &'static str, id: u64| {
             let id = EventId::new(id).ok().filter(|id| id.get() <= IMPORTED_ID_MAX);
             id.ok_or_else(|| ApiError::invalid(field, format!("is more than {IMPORTED_ID_MAX}")))

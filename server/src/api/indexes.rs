@@ -34,6 +34,18 @@ impl Api {
     ) -> Result<v1::CreateIndexResponse, ApiError> {
         let definition = validate::create_index(&request, &self.limits)?;
         let index = definition.name.clone();
+        // An index from before the boundary became strict stays as it is.
+        if let Err(slip) = self
+            .refuse_slip(&request.boundary, "definition.conditions", definition.condition.as_ref(), deadline)
+            .await
+            && !self
+                .indexes(&request.boundary, ReadLevel::Local, deadline)
+                .await?
+                .iter()
+                .any(|known| name_of(known) == index)
+        {
+            return Err(slip);
+        }
         let make = |incarnation| {
             WriteRequest::Single(UnstampedCommand::CreateIndex(CreateIndex {
                 time_ms: 0,
@@ -143,7 +155,10 @@ impl Api {
         };
         // A boundary that is being imported gets its indexes before its first query.
         let states = [BoundaryState::Active, BoundaryState::Importing];
-        self.reads.with_boundary_in(&states, boundary, deadline, submit).await.map_err(named)
+        self.reads
+            .with_boundary_in(&states, boundary, deadline, |known| submit(known.incarnation))
+            .await
+            .map_err(named)
     }
 
     /// Created ones ascending by name, then those that the store makes by itself.

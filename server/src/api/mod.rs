@@ -46,6 +46,7 @@ use crate::{
     lease_holder::LeaseHolder,
     reads::{Readiness, StateReader},
     relay_status::RelayStates,
+    schemas::Validator,
     scrub::Scrubber,
     subscriptions::Subscriptions,
     telemetry::RequestTelemetry,
@@ -72,6 +73,7 @@ pub struct Api {
     relays: Arc<RelayStates>,
     backups: Backups,
     censuses: Arc<Censuses>,
+    validator: Validator,
     scrubber: Arc<Scrubber>,
     leases: LeaseHolder,
     /// One erasure runs at a time, which bounds their memory and their load.
@@ -174,6 +176,7 @@ impl Api {
         );
         Self {
             censuses: Censuses::new(Arc::clone(&reads), environment.clone()),
+            validator: Validator::new(raft.clone(), environment.clone()),
             access,
             raft,
             router,
@@ -264,6 +267,10 @@ impl Api {
 
     pub(crate) fn censuses(&self) -> &Censuses {
         &self.censuses
+    }
+
+    pub(crate) fn validator(&self) -> &Validator {
+        &self.validator
     }
 
     pub(crate) fn scrubber(&self) -> &Scrubber {

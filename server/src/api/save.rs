@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidemark_proto::{ApiError, TraceContext, v1};
 use tidemark_state_machine::{
-    Fingerprint,
+    AppendOutcome, Boundary, BoundaryState, Fingerprint,
     access::AUDIT_BOUNDARY,
     catalog::ADMIN_BOUNDARY,
     command::{AppendRequest, FEATURE_LEVEL_APPLICATIONS, FEATURE_LEVEL_TRACES},
@@ -142,8 +142,9 @@ impl Api {
         {
             fingerprint.mark(&mut idempotency.request_digest);
         }
-        let submit = |incarnation| {
-            Arc::make_mut(&mut save.request).incarnation = incarnation;
+        let indexes = &save.observation_indexes;
+        let submit = |boundary: Arc<Boundary>| {
+            Arc::make_mut(&mut save.request).incarnation = boundary.revision();
             let request = Arc::clone(&save.request);
             let suspect = self.reads.first_suspect(name, observed_positions(&request));
             async move {
@@ -155,14 +156,30 @@ impl Api {
                 {
                     return write_result(outcome, name, conditional);
                 }
+                let misfits = match self.validator.pass_quickly(&boundary, &request) {
+                    Some(misfits) => misfits,
+                    None => {
+                        match Box::pin(self.judge(&boundary, Arc::clone(&request), indexes.clone(), deadline))
+                            .await?
+                        {
+                            Ok(misfits) => misfits,
+                            Err(first) => return write_result(first, name, conditional),
+                        }
+                    }
+                };
                 match self.router.submit_traced(WriteRequest::Append(request), Some(trace), deadline).await? {
-                    WriteAnswer::Append(outcome) => write_result(outcome, name, conditional),
+                    WriteAnswer::Append(outcome) => {
+                        if misfits > 0 && matches!(outcome, AppendOutcome::Written(_)) {
+                            self.validator.report(name, misfits);
+                        }
+                        write_result(outcome, name, conditional)
+                    }
                     WriteAnswer::Refused(error) => Err(error),
                     _ => Err(ApiError::Internal { what: "match a response to an append".to_owned() }),
                 }
             }
         };
-        let answer = self.reads.with_boundary(name, deadline, submit).await;
+        let answer = self.reads.with_boundary_in(&[BoundaryState::Active], name, deadline, submit).await;
         answer.map_err(|error| {
             errors::with_boundary(errors::with_observation(error, &save.observation_indexes), name)
         })

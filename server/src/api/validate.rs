@@ -15,6 +15,7 @@ mod read;
 mod rewind;
 mod save;
 mod schedule;
+mod schemas;
 mod subscription;
 
 #[cfg(test)]
@@ -35,12 +36,13 @@ pub use read::{
     ValidLatest, ValidRead, ValidStream, explain_query, get_events, get_latest, get_tracking,
     get_write_context, read_events,
 };
-pub(crate) use read::{count_events, get_dependents, get_write_result, level, until_position};
+pub(crate) use read::{checked_query, count_events, get_dependents, get_write_result, level, until_position};
 pub(crate) use rewind::RewindTarget;
 pub(crate) use save::save_with_context;
 pub use save::{ValidSave, save};
 pub(crate) use schedule::pending_context;
 pub use schedule::{ValidSchedulePage, list_scheduled, scheduled_event, scheduled_outcome};
+pub(crate) use schemas::event_schemas;
 pub use subscription::{commit_position, subscription};
 
 pub use crate::{reads::ReadLevel, subscriptions::ValidSubscription};

@@ -14,13 +14,16 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use tidemark_proto::ApiError;
 use tidemark_raft::environment::{Environment, pace::Pacer};
 use tidemark_state_machine::{
     Boundary, Fault,
     read::{self, Census},
 };
-use tidemark_storage::{BoundaryHash, Position};
+use tidemark_storage::{
+    BoundaryHash, Direction, KeyRange, Position, Read, Snapshot, contract::Visit, error::Error,
+};
 use tokio::{
     sync::{Mutex, Notify},
     time::{Instant, sleep, timeout, timeout_at},
@@ -113,11 +116,12 @@ impl Censuses {
             let mut visit = || -> Result<bool, Fault> {
                 let database = self.reads.raft().database();
                 let snapshot = database.snapshot()?;
-                let boundary = read::boundary(&*snapshot, hash)?.filter(|boundary| entry.describes(boundary));
+                let boundary =
+                    read::shared_boundary(&*snapshot, hash)?.filter(|boundary| entry.describes(boundary));
                 if let Some((boundary, rows)) = boundary.as_ref().zip(rows) {
                     let before = entry.census.events;
                     entry.census.advance(
-                        &*snapshot,
+                        &Uncached(&*snapshot),
                         boundary,
                         &self.reads.first_visible(),
                         entry.until,
@@ -129,5 +133,21 @@ impl Censuses {
             };
             visit().map_err(|fault| errors::fault(&fault))
         });
+    }
+}
+
+/// A count reads each event once, so it leaves the cache of the engine to others.
+struct Uncached<'a>(&'a dyn Snapshot);
+
+impl Read for Uncached<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        Snapshot::get(self.0, key)
+    }
+
+    fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<(), Error> {
+        match direction {
+            Direction::Ascending => self.0.copy(range, visit),
+            Direction::Descending => Snapshot::scan(self.0, range, direction, visit),
+        }
     }
 }

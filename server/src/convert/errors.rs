@@ -23,7 +23,7 @@ pub fn append_rejection(rejection: AppendRejection, boundary: &str) -> ApiError 
         AppendRejection::BoundaryNotActive { state } => boundary_state(state, boundary),
         AppendRejection::LeaseLost => ApiError::LeaseLost,
         AppendRejection::Catalog(rejection) => catalog_rejection(rejection, boundary),
-        // The node that asked knew an earlier boundary of this name.
+        // The node that asked knew an earlier boundary of this name, or earlier schemas.
         AppendRejection::BoundaryRecreated { .. } => ApiError::BoundaryNotInstalled { boundary },
         AppendRejection::IdempotencyKeyReused => ApiError::IdempotencyKeyReused,
         AppendRejection::ContextConflict { observation_index, expected, actual } => {

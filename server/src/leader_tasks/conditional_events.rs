@@ -10,7 +10,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tidemark_raft::{Handle, Leadership, environment::Environment};
 use tidemark_state_machine::{
-    Fault, ResolutionOutcome,
+    AppendRejection, Fault, ResolutionOutcome,
     command::Resolution,
     conditional::due::{self, DueEvents},
     read::HistoryCheck,
@@ -219,6 +219,10 @@ impl ConditionChecker {
                 request.checked = Some(checked);
             }
         };
+        // The schemas have changed during the check.
+        if matches!(found, HistoryCheck::Rejected(AppendRejection::BoundaryRecreated { .. })) {
+            return Remaining::Some(Duration::ZERO);
+        }
         // Otherwise its boundary is being deleted.
         let HistoryCheck::OverBudget { observation_index } = found else { return Remaining::Nothing };
         tracing::warn!(

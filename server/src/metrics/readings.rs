@@ -182,6 +182,20 @@ impl Readings {
             "Reads of a boundary, with the wait until this node was fresh enough; subscriptions read as local",
             &self.sources.api.reads().stats().read_seconds,
         )?;
+        let validator = self.sources.api.validator();
+        let [misfits, refusals] =
+            [&validator.misfits, &validator.refusals].map(|value| value.load(Ordering::Relaxed));
+        page.counter(
+            "tidemark_schema_misfits",
+            "Events that were stored although they fit no schema",
+            misfits,
+        )?;
+        page.counter("tidemark_schema_refusals", "Appends that schemas refused", refusals)?;
+        page.gauge(
+            "tidemark_schema_memory_bytes",
+            "Estimated memory of the compiled schemas",
+            validator.bytes(),
+        )?;
         let censuses = self.sources.api.censuses();
         let [events, bytes] =
             [&censuses.events_counted, &censuses.bytes].map(|value| value.load(Ordering::Relaxed));

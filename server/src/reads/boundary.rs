@@ -3,6 +3,8 @@
 //! **Invariant**: no call is refused because of what this node merely remembers. The boundary may have been deleted and created
 //! again a moment ago, so a refusal counts only after a barrier.
 
+use std::sync::Arc;
+
 use tidemark_proto::ApiError;
 use tidemark_state_machine::{Boundary, BoundaryState, Fault, catalog::ADMIN_BOUNDARY};
 use tidemark_storage::{EventId, Snapshot};
@@ -17,9 +19,9 @@ impl StateReader {
         &self,
         name: &str,
         deadline: Instant,
-        call: impl FnMut(EventId) -> F,
+        mut call: impl FnMut(EventId) -> F,
     ) -> impl Future<Output = Result<T, ApiError>> {
-        self.with_boundary_in(&[BoundaryState::Active], name, deadline, call)
+        self.with_boundary_in(&[BoundaryState::Active], name, deadline, move |known| call(known.incarnation))
     }
 
     /// As [`with_boundary`](Self::with_boundary), for a boundary in one of these states.
@@ -28,21 +30,29 @@ impl StateReader {
         states: &[BoundaryState],
         name: &str,
         deadline: Instant,
-        mut call: impl FnMut(EventId) -> F,
+        mut call: impl FnMut(Arc<Boundary>) -> F,
     ) -> Result<T, ApiError> {
         if let Some(remembered) = self.catalog.get(name).filter(|known| states.contains(&known.state)) {
-            match call(remembered.incarnation).await {
+            match call(remembered).await {
                 Err(error) if is_about_the_boundary(&error) => {}
                 answer => return answer,
             }
         }
-        Box::pin(self.refresh_catalog(deadline)).await?;
-        Box::pin(self.provisioned(name, deadline)).await;
-        match self.catalog.get(name) {
-            Some(boundary) if states.contains(&boundary.state) => call(boundary.incarnation).await,
-            Some(boundary) => Err(errors::unavailable(&boundary)),
-            None if self.catalog.get(ADMIN_BOUNDARY).is_none() => Err(ApiError::Recovering),
-            None => Err(ApiError::BoundaryUnknown { boundary: name.to_owned() }),
+        loop {
+            Box::pin(self.refresh_catalog(deadline)).await?;
+            Box::pin(self.provisioned(name, deadline)).await;
+            let boundary = match self.catalog.get(name) {
+                Some(boundary) if states.contains(&boundary.state) => boundary,
+                Some(boundary) => return Err(errors::unavailable(&boundary)),
+                None if self.catalog.get(ADMIN_BOUNDARY).is_none() => return Err(ApiError::Recovering),
+                None => return Err(ApiError::BoundaryUnknown { boundary: name.to_owned() }),
+            };
+            // Schemas often change several times in a row.
+            let may_repeat = boundary.schemas_id.is_some() && Instant::now() < deadline;
+            match call(boundary).await {
+                Err(ApiError::BoundaryNotInstalled { .. }) if may_repeat => {}
+                answer => return answer,
+            }
         }
     }
 

@@ -32,7 +32,7 @@ pub use sequencer::{Options as SequencerOptions, Sequencer, SequencerStats, Unst
 use std::sync::Arc;
 
 use tidemark_raft::{Handle, environment::Environment};
-use tidemark_state_machine::{command::AppendRequest, read::HistoryCheck};
+use tidemark_state_machine::{AppendOutcome, AppendRejection, command::AppendRequest, read::HistoryCheck};
 use tokio::{sync::watch, time::Instant};
 
 use self::{
@@ -170,8 +170,13 @@ impl WritePath {
             && request.idempotency.is_some()
         {
             let key_alone = AppendRequest { context: None, ..AppendRequest::clone(&request) };
-            if let Some(HistoryCheck::Recorded(outcome)) = self.check_history(key_alone, deadline).await? {
-                return Ok(WriteAnswer::Append(outcome));
+            match self.check_history(key_alone, deadline).await? {
+                Some(HistoryCheck::Recorded(outcome)) => return Ok(WriteAnswer::Append(outcome)),
+                // The key was not looked up. The node asks again with the current schemas.
+                Some(HistoryCheck::Rejected(outdated @ AppendRejection::BoundaryRecreated { .. })) => {
+                    return Ok(WriteAnswer::Append(AppendOutcome::Rejected(outdated)));
+                }
+                _ => {}
             }
         }
         Err(why)

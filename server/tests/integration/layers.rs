@@ -24,6 +24,7 @@ const MODULES: &[(&str, &[&str])] = &[
     ("scrub", &["write_path", "lease_holder", "catalog"]),
     ("reads", &["config", "convert", "scan_budget", "telemetry", "catalog"]),
     ("census", &["convert", "reads"]),
+    ("schemas", &["config", "convert"]),
     ("consumer_groups", &["convert", "scan_budget", "telemetry", "write_path", "leader_tasks"]),
     ("subscriptions", &["convert", "write_path", "lease_holder", "reads"]),
     ("relay_status", &["config"]),

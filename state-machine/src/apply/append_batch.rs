@@ -184,6 +184,15 @@ fn admit(state: &mut State<'_>, request: &AppendRequest) -> Result<Result<Target
     let Some(boundary) = state.boundary(request.boundary)? else {
         return Ok(Err(AppendRejection::BoundaryUnknown));
     };
+    if seeded!(ApplyValidates) && boundary.schemas_id.is_some() {
+        let is_valid = |event: &EventToAppend| {
+            <tidemark_proto::record::StoredEvent as prost::Message>::decode(event.stored.clone())
+                .is_ok_and(|stored| serde_json::from_slice::<serde_json::Value>(&stored.data).is_ok())
+        };
+        if !request.events.iter().all(is_valid) {
+            return Ok(Err(AppendRejection::NoEvents));
+        }
+    }
     Ok(match boundary.rejects(request) {
         Some(rejection) => Err(rejection),
         None => Ok(Target { hash: request.boundary, boundary: Arc::clone(boundary) }),

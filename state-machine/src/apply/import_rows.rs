@@ -9,6 +9,7 @@ use tidemark_storage::{BoundaryHash, EventId, EventKey, Position, tables};
 
 use crate::{
     boundary::{Boundary, BoundaryState},
+    catalog::schemas,
     command::{IMPORTED_ID_MAX, ImportRows},
     consumer_group,
     fault::Fault,
@@ -94,6 +95,7 @@ impl Row {
                 rest.len() == size_of::<EventId>() && write_contexts::decode_all(value).is_some()
             }
             tables::TRACKING => !rest.is_empty() && value.len() == size_of::<u64>(),
+            tables::SCHEMAS => rest.is_empty() && schemas::imported(value).is_some(),
             tables::POSITIONS => positions::is_intact(key, value),
             tables::CONSUMER_GROUPS => consumer_group::is_intact(key, value),
             _ => false,

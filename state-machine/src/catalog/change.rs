@@ -4,7 +4,11 @@ use prost::Message;
 use tidemark_proto::record::{ImportedHistory, StoredEvent};
 use tidemark_storage::{BoundaryHash, EventId, Position, tables};
 
-use super::{ADMIN_BOUNDARY, BoundaryLife, CatalogEvent, event::definition_hash};
+use super::{
+    ADMIN_BOUNDARY, BoundaryLife, CatalogEvent,
+    event::definition_hash,
+    schemas::{self, SchemaEvent, SchemasRow},
+};
 use crate::{
     access::{self, AccessEvent, Verifier},
     boundary::{
@@ -31,6 +35,7 @@ pub(crate) enum Change {
     Access(AccessEvent, Verifier),
     Scrub(ScrubEvent),
     Erasure(ErasureEvent),
+    Schemas(Box<Boundary>, SchemasRow),
 }
 
 /// Checks a request that writes to the catalog: one event that happens at once, and fits to the row of its boundary.
@@ -51,6 +56,10 @@ pub(crate) fn admit(
     }
     if let Some(event) = stored.as_ref().and_then(ErasureEvent::parse) {
         return Ok(Ok(Change::Erasure(event)));
+    }
+    if let Some(event) = stored.as_ref().and_then(SchemaEvent::parse) {
+        let change = event.admit(state)?.map(|(boundary, row)| Change::Schemas(boundary, row));
+        return Ok(change.ok_or(CatalogRejection::Outdated));
     }
     if let Some(event) = stored.as_ref().and_then(AccessEvent::parse) {
         let verifier = request.context.as_ref().map(|context| context.verifier().clone()).unwrap_or_default();
@@ -182,6 +191,10 @@ pub(crate) fn take_effect(
     let (event, before) = match change {
         Change::Boundary(event, before) => (event, before.map(|before| *before)),
         Change::Erasure(event) => return event.take_effect(state, position),
+        Change::Schemas(boundary, row) => {
+            schemas::take_effect(state, *boundary, &row, position);
+            return Ok(());
+        }
         Change::Scrub(event) => {
             event.take_effect(state, position);
             return Ok(());
@@ -204,6 +217,7 @@ pub(crate) fn take_effect(
         }
         (CatalogEvent::Imported { removed_to, clock_ms, last_event_id, .. }, Some(mut known)) => {
             known.removed_to = removed_to;
+            known.note_schemas(&schemas::read(&state.overlay, hash)?, position);
             if state.cache.feature_level >= FEATURE_LEVEL_PREVIEWS {
                 let (incarnation, finished_id) = (known.incarnation.get(), position.parts().1.get());
                 timeline::note_import(

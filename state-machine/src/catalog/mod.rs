@@ -21,6 +21,7 @@
 
 mod change;
 mod event;
+pub mod schemas;
 
 use tidemark_storage::BoundaryHash;
 

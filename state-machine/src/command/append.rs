@@ -35,7 +35,7 @@ pub struct AppendBatch {
 pub struct AppendRequest {
     /// The boundary that is written to.
     pub boundary: BoundaryHash,
-    /// The incarnation of the boundary that the request was checked against.
+    /// The [revision](crate::Boundary::revision) of the boundary that the request was checked against.
     pub incarnation: EventId,
     /// The events, in the order of the save.
     pub events: Vec<EventToAppend>,
@@ -151,6 +151,8 @@ impl AppendRequest {
         // All events of a save have its trace, or none.
         if self.events.first().is_some_and(|event| crate::stored_event::is_traced(&event.stored)) {
             super::FEATURE_LEVEL_TRACES
+        } else if self.writes_to_catalog(catalog::schemas::is_about_schemas) {
+            super::FEATURE_LEVEL_SCHEMAS
         } else if self.writes_to_catalog(crate::erasure::is_about_erasure) {
             super::FEATURE_LEVEL_ERASURE
         } else if self.writes_to_catalog(crate::scrub::is_about_scrub) {

@@ -53,7 +53,9 @@ impl ImportRows {
         let has_failure = |(key, value): &(Bytes, Bytes)| {
             key.first() == Some(&tables::POSITIONS) && crate::positions::has_failure(key, value)
         };
-        if self.rows.iter().any(has_failure) {
+        if self.rows.iter().any(|(key, _)| key.first() == Some(&tables::SCHEMAS)) {
+            super::FEATURE_LEVEL_SCHEMAS
+        } else if self.rows.iter().any(has_failure) {
             super::FEATURE_LEVEL_APPLICATIONS
         } else if self.rows.iter().any(has_id_zero) {
             FEATURE_LEVEL_EVENT_ID_ZERO

@@ -108,8 +108,11 @@ pub const FEATURE_LEVEL_PREVIEWS: u32 = 19;
 /// The feature level of fingerprints, the failures of subscribers, and changes of a group's query or backlog.
 pub const FEATURE_LEVEL_APPLICATIONS: u32 = 20;
 
+/// The feature level of schemas.
+pub const FEATURE_LEVEL_SCHEMAS: u32 = 22;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = tidemark_storage::metadata::FEATURE_LEVEL_LARGE_VALUES;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_SCHEMAS;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.

@@ -156,7 +156,7 @@ fn as_save(
     let Some(boundary) = read::boundary(source, key.boundary)? else { return Ok(None) };
     let request = AppendRequest {
         boundary: key.boundary,
-        incarnation: boundary.incarnation,
+        incarnation: boundary.revision(),
         events: vec![EventToAppend { stored: event.stored, due: Due::Now, ttl_ms: None, fire_if: None }],
         idempotency: None,
         context: Some(event.fire_if),

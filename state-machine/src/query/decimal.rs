@@ -81,6 +81,27 @@ impl<'a> Decimal<'a> {
         self.negative
     }
 
+    /// Whether it has no fraction.
+    pub fn is_integer(&self) -> bool {
+        self.last_exponent() >= 0
+    }
+
+    /// Whether dividing it by `divisor` gives an integer. Nothing for a divisor of 0, or of more than 36 significant digits.
+    pub fn is_multiple_of(&self, divisor: &Decimal<'_>) -> Option<bool> {
+        (1..=36).contains(&divisor.digits().count()).then(|| {
+            let push = |number: u128, digit: u8| number * 10 + u128::from(digit - b'0');
+            let (modulus, shift) =
+                (divisor.digits().fold(0, push), self.last_exponent() - divisor.last_exponent());
+            // The modulus has fewer than 128 factors of 2 or 5, so further zeros change nothing.
+            let digits = self.digits().chain(std::iter::repeat_n(b'0', shift.clamp(0, 128) as usize));
+            self.is_zero() || shift >= 0 && digits.fold(0, |rest, digit| push(rest, digit) % modulus) == 0
+        })
+    }
+
+    fn last_exponent(&self) -> i128 {
+        self.exponent + 1 - (self.head.len() + self.tail.len()) as i128
+    }
+
     /// The power of ten of the first significant digit; 0 for zero.
     pub(crate) fn exponent(&self) -> i128 {
         self.exponent

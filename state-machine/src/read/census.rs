@@ -4,11 +4,12 @@
 
 use std::collections::BTreeMap;
 
-use tidemark_storage::{Direction, Position, Read};
+use tidemark_storage::{Direction, EventKey, Position, Read};
 
 use super::{FirstVisiblePositions, PageRequest, RowBudget};
 use crate::{
     boundary::Boundary,
+    conditional::read_pending,
     fault::Fault,
     index::search::step,
     query::{
@@ -126,6 +127,30 @@ impl Census {
         let reached = page.next.map_or(until.min(page.frontier), Position::just_before);
         self.counted_to = self.counted_to.max(reached);
         Ok(())
+    }
+
+    /// Counts up to `rows` scheduled and as many conditional events from `from` on, and returns where to continue. Some events
+    /// count twice, so only the names are exact.
+    pub fn add_scheduled(
+        &mut self,
+        source: &(impl Read + ?Sized),
+        boundary: &Boundary,
+        from: Option<Position>,
+        rows: usize,
+    ) -> Result<Option<Position>, Fault> {
+        let most = (rows, rows * BYTES_PER_ROW);
+        let plain = super::read_scheduled(source, boundary, from, most, &mut RowBudget(rows as u64))?;
+        for (key, value) in plain.events {
+            self.add(&Event::decode(key, value)?);
+        }
+        let pending = read_pending(source, boundary, from, most)?;
+        for (event, _) in pending.events {
+            self.add(&Event {
+                key: EventKey::at(boundary.hash(), event.place(boundary)),
+                stored: event.decode_stored()?,
+            });
+        }
+        Ok(plain.next.into_iter().chain(pending.next).min())
     }
 
     /// Counts the next event.

@@ -178,6 +178,8 @@ mod tests {
             original_hash: None,
             trim: Default::default(),
             erased_id: EventId::ZERO,
+            schema_mode: Default::default(),
+            schemas_id: None,
         }
     }
 

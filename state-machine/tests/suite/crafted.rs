@@ -38,6 +38,8 @@ fn boundary(name: &str, state: BoundaryState) -> Boundary {
         original_hash: None,
         trim: Default::default(),
         erased_id: EventId::ZERO,
+        schema_mode: Default::default(),
+        schemas_id: None,
     }
 }
 

@@ -176,6 +176,8 @@ impl Replica {
             original_hash: None,
             trim: Default::default(),
             erased_id: EventId::ZERO,
+            schema_mode: Default::default(),
+            schemas_id: None,
         };
         let hash = boundary.hash();
         // The index on the event type is complete at once.

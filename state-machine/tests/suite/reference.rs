@@ -64,6 +64,8 @@ impl Reference {
             original_hash: None,
             trim: Default::default(),
             erased_id: EventId::ZERO,
+            schema_mode: Default::default(),
+            schemas_id: None,
         });
     }
 

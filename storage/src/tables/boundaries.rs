@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{BOUNDARIES, COUNTERS, INDEXES, POSITIONS, TRACKING, prefixed};
+use super::{BOUNDARIES, COUNTERS, INDEXES, POSITIONS, SCHEMAS, TRACKING, prefixed};
 use crate::{
     error::{Error, Result},
     key::BoundaryHash,
@@ -32,6 +32,11 @@ pub fn counters_key(boundary: BoundaryHash) -> Bytes {
 /// The row of the definitions of a boundary's indexes.
 pub fn indexes_key(boundary: BoundaryHash) -> Bytes {
     prefixed(INDEXES, &boundary.0.to_be_bytes())
+}
+
+/// The row of a boundary's schemas.
+pub fn schemas_key(boundary: BoundaryHash) -> Bytes {
+    prefixed(SCHEMAS, &boundary.0.to_be_bytes())
 }
 
 /// The physical key of how far `source` has been taken over into `boundary`.

@@ -13,6 +13,7 @@
 //! 'e'  events          | 'e'   | boundary hash | bucket        | event id      |  -> StoredEvent
 //! 'f'  conditional ev. | 'f'   | boundary hash | kind | by kind, below            -> by kind
 //! 'g'  consumer groups | 'g'   | boundary hash | kind | by kind, below            -> by kind
+//! 'h'  schemas         | 'h'   | boundary hash |                                  -> SchemasRow
 //! 'i'  index entries   | 'i'   | index, 9 or 11 bytes | field values, bucket, event id -> empty
 //! 'j'  indexes         | 'j'   | boundary hash |                                  -> definitions of its indexes
 //! 'k'  credentials     | 'k'   | kind | by kind, below                            -> a hash
@@ -132,6 +133,8 @@ pub const EVENTS: u8 = b'e';
 pub const CONDITIONAL_EVENTS: u8 = b'f';
 /// Tag of the consumer groups.
 pub const CONSUMER_GROUPS: u8 = b'g';
+/// Tag of the schemas of event types.
+pub const SCHEMAS: u8 = b'h';
 /// Tag of the index entries.
 pub const INDEX_ENTRIES: u8 = b'i';
 /// Tag of the definitions of indexes.
@@ -156,7 +159,7 @@ pub const WRITE_CONTEXTS: u8 = b'w';
 pub const EXPIRY: u8 = b'x';
 
 /// Every tag with its table's name, in key order.
-pub const TABLES: [(u8, &str); 18] = [
+pub const TABLES: [(u8, &str); 19] = [
     (ACCESS, "access"),
     (BOUNDARIES, "boundaries"),
     (COUNTERS, "counters"),
@@ -164,6 +167,7 @@ pub const TABLES: [(u8, &str); 18] = [
     (EVENTS, "events"),
     (CONDITIONAL_EVENTS, "conditional events"),
     (CONSUMER_GROUPS, "consumer groups"),
+    (SCHEMAS, "schemas"),
     (INDEX_ENTRIES, "index entries"),
     (INDEXES, "indexes"),
     (CREDENTIALS, "credentials"),
@@ -178,12 +182,13 @@ pub const TABLES: [(u8, &str); 18] = [
 ];
 
 /// The tables whose keys begin with a boundary's hash, in key order, except [`BOUNDARIES`] itself.
-pub const TABLES_OF_BOUNDARY: [u8; 9] = [
+pub const TABLES_OF_BOUNDARY: [u8; 10] = [
     COUNTERS,
     IDEMPOTENCY,
     EVENTS,
     CONDITIONAL_EVENTS,
     CONSUMER_GROUPS,
+    SCHEMAS,
     INDEXES,
     POSITIONS,
     TRACKING,

@@ -115,7 +115,7 @@ fn the_layout_is_the_documented_one() {
         (
             Bytes::from(TABLES.map(|(tag, _)| tag).to_vec()),
             // Tags are never reused and never change.
-            b"abcdefgijklmprstwx",
+            b"abcdefghijklmprstwx",
         ),
     ];
     for (found, expected) in golden {

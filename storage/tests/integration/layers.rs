@@ -37,6 +37,7 @@ const PROTO: &str = "tidemark-proto";
 const HTTP: &str = "tidemark-http";
 const CONSOLE: &str = "tidemark-console";
 const ORISUN: &str = "tidemark-orisun";
+const SCHEMA: &str = "tidemark-schema";
 const RAFT: &str = "tidemark-raft";
 const SERVER: &str = "tidemark-server";
 const LOCAL_CLUSTER: &str = "tidemark-local-cluster";
@@ -76,6 +77,14 @@ const LAYERS: &[Layer] = &[
             "fastrand",
             "uuid",
         ],
+        not_named: &[],
+    },
+    // Above the state machine, because apply never validates. A schema loads nothing.
+    Layer {
+        member: SCHEMA,
+        feature_sets: &[""],
+        members: &[STORAGE, STATE_MACHINE, PROTO],
+        out_of_reach: &["tokio", "hyper", "reqwest"],
         not_named: &[],
     },
     Layer {
@@ -124,7 +133,7 @@ const LAYERS: &[Layer] = &[
     Layer {
         member: SERVER,
         feature_sets: &["sqlite", "rocksdb", ENGINES, "console,orisun,sqlite"],
-        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, CONSOLE, ORISUN, RAFT],
+        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, CONSOLE, ORISUN, SCHEMA, RAFT],
         out_of_reach: &["clap"],
         not_named: &["openraft", "rocksdb", "rusqlite"],
     },
@@ -138,7 +147,19 @@ const LAYERS: &[Layer] = &[
     Layer {
         member: CLI,
         feature_sets: &["sqlite", "rocksdb", ENGINES],
-        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, CONSOLE, ORISUN, RAFT, SERVER, CLIENT, LOCAL_CLUSTER],
+        members: &[
+            STORAGE,
+            STATE_MACHINE,
+            PROTO,
+            HTTP,
+            CONSOLE,
+            ORISUN,
+            SCHEMA,
+            RAFT,
+            SERVER,
+            CLIENT,
+            LOCAL_CLUSTER,
+        ],
         out_of_reach: &[],
         not_named: &["openraft", "rocksdb", "rusqlite"],
     },
@@ -152,6 +173,7 @@ const LAYERS: &[Layer] = &[
             HTTP,
             CONSOLE,
             ORISUN,
+            SCHEMA,
             RAFT,
             SERVER,
             CLIENT,
@@ -186,6 +208,7 @@ const LAYERS: &[Layer] = &[
             HTTP,
             CONSOLE,
             ORISUN,
+            SCHEMA,
             RAFT,
             SERVER,
             CLIENT,
@@ -199,7 +222,7 @@ const LAYERS: &[Layer] = &[
     Layer {
         member: "tidemark-example-embedded",
         feature_sets: &[""],
-        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, RAFT, SERVER, CLIENT],
+        members: &[STORAGE, STATE_MACHINE, PROTO, HTTP, SCHEMA, RAFT, SERVER, CLIENT],
         out_of_reach: &["clap", "mimalloc"],
         not_named: &[STORAGE, STATE_MACHINE, PROTO, HTTP, RAFT],
     },

@@ -29,7 +29,7 @@ use crate::{
     workloads::{
         Nodes, catalog, churn::Churn, decisions, erasure::ErasureClient, groups::Groups,
         ledger::LedgerClient, registration::RegistrationClient, retention::RetentionClient,
-        revocations::Revocations, schedules::Scheduler, subscriber::Subscriber,
+        revocations::Revocations, schedules::Scheduler, schemas::SchemaClient, subscriber::Subscriber,
     },
 };
 
@@ -234,6 +234,8 @@ fn start(
                     name.clone(),
                     ErasureClient::new(random.random(), processes, name, until).run(history),
                 );
+                let ((nodes, history), boundary) = (shared(), format!("typed_{round}"));
+                clients.add(boundary.clone(), SchemaClient { nodes, boundary, history, until }.run());
                 let ((processes, history), name) = (shared(), format!("limited_{round}"));
                 clients.add(
                     name.clone(),

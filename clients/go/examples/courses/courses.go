@@ -34,6 +34,9 @@ func (CourseDefined) EventType() string     { return "CourseDefined" }
 func (StudentSubscribed) EventType() string { return "StudentSubscribed" }
 func (ReminderDue) EventType() string       { return "ReminderDue" }
 
+// Types has a value of each event type.
+var Types = []tidemark.DomainEvent{CourseDefined{}, StudentSubscribed{}, ReminderDue{}}
+
 // The reasons for which a command is refused.
 var (
 	ErrTaken          = errors.New("the id or the name is taken")

@@ -11,7 +11,7 @@ import (
 var pottery = CourseDefined{Course: "c1", Name: "Pottery", Capacity: 1, Price: "120.50", Starts: time.Now().AddDate(0, 1, 0)}
 
 func TestTheLastSeatIsGivenOnce(t *testing.T) {
-	school := tidemarktest.New(t).Given(pottery)
+	school := tidemarktest.New(t).Strict(Types...).Given(pottery)
 	school.When(Subscribe("c1", "s1")).ThenSaves(StudentSubscribed{"c1", "s1"})
 	school.When(Subscribe("c1", "s1")).ThenSaves()
 	school.When(Subscribe("c1", "s2")).ThenFails(ErrNoSeat)

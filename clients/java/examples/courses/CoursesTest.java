@@ -25,6 +25,7 @@ class CoursesTest {
   @Test
   void theLastSeatIsGivenOnce(Fixture school) {
     school
+        .strict(TYPES)
         .given(TYPES.encode(pottery("c1")))
         .when(subscribe("c1", "s1"))
         .thenSaves(TYPES.encode(new StudentSubscribed("c1", "s1")));

@@ -19,6 +19,7 @@ final class Enrol {
   public static void main(String[] arguments) {
     try (var client = Client.connect(Options.fromEnvironment())) {
       client.createBoundary("school");
+      client.schemas("school").declare(SchoolEvent.TYPES);
       client
           .indexes("school")
           .ensure(Courses.rival("", ""), Courses.freeSeats(""), Courses.coursesOf(""));

@@ -25,6 +25,9 @@ class ReminderDue:
     course: str
 
 
+EVENTS = CourseDefined, StudentSubscribed, ReminderDue
+
+
 class Refused(Exception):
     pass
 

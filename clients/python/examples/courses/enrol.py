@@ -1,12 +1,13 @@
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
-from courses import CourseDefined, Refused, courses_of, define, free_seats, rival, subscribe
+from courses import EVENTS, CourseDefined, Refused, courses_of, define, free_seats, rival, subscribe
 
 from tidemark_client import Client, Options
 
 with Client(Options.from_environment()) as client:
     client.create_boundary("school")
+    client.declare("school", *EVENTS)
     client.ensure_indexes("school", rival("", ""), free_seats(""), courses_of(""))
 
     starts = datetime.now(UTC) + timedelta(days=1, seconds=2)

@@ -2,7 +2,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from decimal import Decimal
 
-from courses import CourseDefined, Refused, StudentSubscribed, define, subscribe
+from courses import EVENTS, CourseDefined, Refused, StudentSubscribed, define, subscribe
 
 from tidemark_client.testing import Fixture
 
@@ -10,7 +10,7 @@ POTTERY = CourseDefined("c1", "Pottery", 1, Decimal("120.50"), datetime(2099, 3,
 
 
 def test_the_last_seat_is_given_once(tidemark: Fixture) -> None:
-    tidemark.given(POTTERY).when(subscribe("c1", "s1")).then_saves(StudentSubscribed("c1", "s1"))
+    tidemark.strict(*EVENTS).given(POTTERY).when(subscribe("c1", "s1")).then_saves(StudentSubscribed("c1", "s1"))
     tidemark.when(subscribe("c1", "s2")).then_raises(Refused, "no free seat")
 
 

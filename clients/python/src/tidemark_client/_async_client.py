@@ -35,6 +35,8 @@ from tidemark_client._position import START, Position, position_message, positio
 from tidemark_client._query import QueryLike, optional_query_message, tag
 from tidemark_client._reader import AsyncReader
 from tidemark_client._save import Saver, save_messages
+from tidemark_client._schemas import check, declare
+from tidemark_client._selection import Selection
 from tidemark_client._subscription import AsyncSubscription, commit_position
 from tidemark_client._typed import Events
 from tidemark_client._work import CONCURRENCY, GRACE, Group, open_message
@@ -222,6 +224,26 @@ class AsyncClient(AsyncCalls):
         The values in the queries do not matter. Call it at every start: it needs `MANAGE` only if an index is missing.
         """
         return await ensure_indexes(self, boundary, [one.query if isinstance(one, Model) else one for one in models])
+
+    async def declare(self, boundary: str, *classes: type, attributes: Iterable[str] = ()) -> list[v1.DeclaredSchema]:
+        """Declares a schema for each of these event classes, whose events may have these attributes.
+
+        Call it at every start: it needs `MANAGE` only if a schema is new.
+        """
+        return await declare(self, boundary, classes, attributes)
+
+    async def check(self, boundary: str, *models: Model[*tuple[Any, ...]] | QueryLike) -> list[v1.QueryFinding]:
+        """Reports the stored events that lack a field which these models compare, or have it in another JSON type.
+
+        The node may have to read the whole boundary, so call it before a deployment and not at every start.
+        """
+        findings: list[v1.QueryFinding] = []
+        for given in models:
+            one = given.latest() if isinstance(given, Selection) else given
+            query, codecs = (one.query, one._codecs) if isinstance(one, Model) else (one, ())
+            found = await check(self, boundary, query, [codec.cls for named in codecs for codec in named.values()])
+            findings += [finding for finding in found if finding not in findings]
+        return findings
 
     async def create_index(self, boundary: str, name: str, *fields: str, where: QueryLike | None = None) -> v1.Index:
         """Creates an index of the events that match `where`, or of all. Nodes build it in the background."""

@@ -339,6 +339,8 @@ class Client(BlockingCalls):
     count = _blocking(AsyncClient.count)
     tracking = _blocking(AsyncClient.tracking)
     ensure_indexes = _blocking(AsyncClient.ensure_indexes)
+    declare = _blocking(AsyncClient.declare)
+    check = _blocking(AsyncClient.check)
     create_index = _blocking(AsyncClient.create_index)
     indexes = _blocking(AsyncClient.indexes)
     drop_index = _blocking(AsyncClient.drop_index)

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
 from typing import Generic, TypedDict, TypeVar, TypeVarTuple
 
 from tidemark_client._decide import Decision, DecisionContext
 from tidemark_client._events import Tracking
 from tidemark_client._facts import Facts, Found
 from tidemark_client._query import Query
+from tidemark_client._typed import Codec
 
 S = TypeVar("S")
 States = TypeVarTuple("States")
@@ -38,16 +39,17 @@ class Model(Generic[*States]):
     _facts: tuple[Facts, ...]
     # Takes what was found for its own facts from the iterator.
     _fold: Callable[[Iterator[Found]], tuple[*States]]
+    _codecs: tuple[Mapping[str, Codec], ...] = field(default=(), compare=False, repr=False)
 
     def __add__(self, other: Model[S]) -> Model[*States, S]:
         def fold(found: Iterator[Found]) -> tuple[*States, S]:
             return (*self._fold(found), *other._fold(found))
 
-        return Model(self.query | other.query, self._facts + other._facts, fold)
+        return Model(self.query | other.query, self._facts + other._facts, fold, self._codecs + other._codecs)
 
     def map(self, derive: Callable[[*States], S]) -> Model[S]:
         """A model whose state is derived from the states of this one."""
-        return Model(self.query, self._facts, lambda found: (derive(*self._fold(found)),))
+        return Model(self.query, self._facts, lambda found: (derive(*self._fold(found)),), self._codecs)
 
     def decide(self, rules: Callable[[*States], Decision]) -> Command:
         """A command that saves the events that `rules` returns. To refuse, `rules` raises an exception.

@@ -57,12 +57,12 @@ class Selection(Query, Generic[E]):
         """A model whose state begins as a copy of `initial`, and evolves with each event in the order of the log."""
         if cached is not None:
             facts = CachedFacts(self._criteria, cached, initial, lambda state, event: evolve(state, self.decode(event)))
-            return Model(self, (facts,), lambda found: (cast(Folded, next(found)).state,))
+            return Model(self, (facts,), lambda found: (cast(Folded, next(found)).state,), (self._codecs,))
 
         def fold(found: Iterator[Found]) -> tuple[S]:
             return (reduce(evolve, map(self.decode, next(found).events), deepcopy(initial)),)
 
-        return Model(self, (self,), fold)
+        return Model(self, (self,), fold, (self._codecs,))
 
     def latest(self) -> Model[E | None]:
         """A model whose state is the latest event. It reads no history."""
@@ -71,7 +71,7 @@ class Selection(Query, Generic[E]):
             events = next(found).events
             return (self.decode(max(events, key=lambda event: event.position)) if events else None,)
 
-        return Model(self, (Latest(self),), fold)
+        return Model(self, (Latest(self),), fold, (self._codecs,))
 
     def decode(self, event: Event) -> E:
         """The value of a stored event. Raises `DecodeError`."""

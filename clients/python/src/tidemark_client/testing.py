@@ -6,6 +6,7 @@ import subprocess
 import sysconfig
 import tempfile
 import uuid
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Self, TypeVar
 
@@ -89,6 +90,14 @@ class Fixture:
     boundary: str
     address: str
     """For further clients, such as an `AsyncClient`."""
+
+    def strict(self, *classes: type, attributes: Iterable[str] = ()) -> Self:
+        """Declares these event classes and makes the boundary strict, so that a misspelt condition fails the test."""
+        self.client.declare(self.boundary, *classes, attributes=attributes)
+        request = v1.SetSchemaModeRequest(boundary=self.boundary, mode=v1.SchemaMode.SCHEMA_MODE_STRICT)
+        while not self.client.call("EventTypes.SetSchemaMode", request).complete:
+            pass
+        return self
 
     def given(self, *events: NewEvent | Record) -> Self:
         """Saves the history of a scenario."""

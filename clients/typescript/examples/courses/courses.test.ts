@@ -6,7 +6,7 @@ import { define, events, Refused, subscribe } from "./courses.js";
 const pottery = { course: "c1", name: "Pottery", capacity: 1, price: new Decimal("120.50"), starts: new Date("2099") };
 
 test("the last seat is given once", async (t) => {
-  const { given, when } = await fixture(t);
+  const { given, when } = await fixture(t, { strict: events });
   await given(events.create("CourseDefined", pottery))
     .when(subscribe("c1", "s1"))
     .thenSaves(events.create("StudentSubscribed", { course: "c1", student: "s1" }));

@@ -1,8 +1,9 @@
 import { Client, Decimal, fromEnvironment } from "tidemark-client";
-import { coursesOf, define, freeSeats, Refused, rival, subscribe } from "./courses.js";
+import { coursesOf, define, events, freeSeats, Refused, rival, subscribe } from "./courses.js";
 
 await using client = await Client.connect(fromEnvironment());
 await client.createBoundary("school");
+await client.declare("school", events);
 await client.ensureIndexes("school", [rival("", ""), freeSeats(""), coursesOf("")]);
 
 const starts = new Date(Date.now() + 86_400_000 + 2000);

@@ -4,9 +4,11 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
-import type { ReadState } from "./event_store_pb.js";
+import type { SchemaMode } from "./boundaries_pb.js";
+import { file_tidemark_v1_boundaries } from "./boundaries_pb.js";
+import type { EventToSave, ReadState } from "./event_store_pb.js";
 import { file_tidemark_v1_event_store } from "./event_store_pb.js";
-import type { Position, ReadConsistency } from "./types_pb.js";
+import type { Observation, Position, Query, ReadConsistency } from "./types_pb.js";
 import { file_tidemark_v1_types } from "./types_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -14,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/event_types.proto.
  */
 export const file_tidemark_v1_event_types: GenFile = /*@__PURE__*/
-  fileDesc("Ch10aWRlbWFyay92MS9ldmVudF90eXBlcy5wcm90bxILdGlkZW1hcmsudjEijgEKFUxpc3RFdmVudFR5cGVzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRISCgpmcm9tX3Rva2VuGAIgASgJEg0KBWNvdW50GAMgASgNEjEKC2NvbnNpc3RlbmN5GAQgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5Eg0KBWZyZXNoGAUgASgIIrkCChZMaXN0RXZlbnRUeXBlc1Jlc3BvbnNlEiwKBXR5cGVzGAEgAygLMh0udGlkZW1hcmsudjEuRXZlbnRUeXBlU3VtbWFyeRISCgpuZXh0X3Rva2VuGAIgASgJEhAKCGNvbXBsZXRlGAMgASgIEiwKDWNvdW50ZWRfYWZ0ZXIYBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIpCgpjb3VudGVkX3RvGAUgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SFgoOZXZlbnRzX2NvdW50ZWQYBiABKAQSFQoNZXZlbnRzX3N0b3JlZBgHIAEoBBIXCg9ldmVudHNfdW5saXN0ZWQYCCABKAQSKgoKcmVhZF9zdGF0ZRgJIAEoCzIWLnRpZGVtYXJrLnYxLlJlYWRTdGF0ZSLRAQoQRXZlbnRUeXBlU3VtbWFyeRIMCgRuYW1lGAEgASgJEg4KBmV2ZW50cxgCIAEoBBItCg5maXJzdF9wb3NpdGlvbhgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEiwKDWxhc3RfcG9zaXRpb24YBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIpCgZmaWVsZHMYBSADKAsyGS50aWRlbWFyay52MS5GaWVsZFN1bW1hcnkSFwoPaGFzX21vcmVfZmllbGRzGAYgASgIIoMBCgxGaWVsZFN1bW1hcnkSDAoEbmFtZRgBIAEoCRIOCgZldmVudHMYAiABKAQSDwoHc3RyaW5ncxgDIAEoBBIPCgdudW1iZXJzGAQgASgEEhAKCGJvb2xlYW5zGAUgASgEEg0KBW51bGxzGAYgASgEEhIKCmF0dHJpYnV0ZXMYByABKAQyZwoKRXZlbnRUeXBlcxJZCg5MaXN0RXZlbnRUeXBlcxIiLnRpZGVtYXJrLnYxLkxpc3RFdmVudFR5cGVzUmVxdWVzdBojLnRpZGVtYXJrLnYxLkxpc3RFdmVudFR5cGVzUmVzcG9uc2ViBnByb3RvMw", [file_tidemark_v1_event_store, file_tidemark_v1_types]);
+  fileDesc("Ch10aWRlbWFyay92MS9ldmVudF90eXBlcy5wcm90bxILdGlkZW1hcmsudjEijgEKFUxpc3RFdmVudFR5cGVzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRISCgpmcm9tX3Rva2VuGAIgASgJEg0KBWNvdW50GAMgASgNEjEKC2NvbnNpc3RlbmN5GAQgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5Eg0KBWZyZXNoGAUgASgIIrkCChZMaXN0RXZlbnRUeXBlc1Jlc3BvbnNlEiwKBXR5cGVzGAEgAygLMh0udGlkZW1hcmsudjEuRXZlbnRUeXBlU3VtbWFyeRISCgpuZXh0X3Rva2VuGAIgASgJEhAKCGNvbXBsZXRlGAMgASgIEiwKDWNvdW50ZWRfYWZ0ZXIYBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIpCgpjb3VudGVkX3RvGAUgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SFgoOZXZlbnRzX2NvdW50ZWQYBiABKAQSFQoNZXZlbnRzX3N0b3JlZBgHIAEoBBIXCg9ldmVudHNfdW5saXN0ZWQYCCABKAQSKgoKcmVhZF9zdGF0ZRgJIAEoCzIWLnRpZGVtYXJrLnYxLlJlYWRTdGF0ZSLRAQoQRXZlbnRUeXBlU3VtbWFyeRIMCgRuYW1lGAEgASgJEg4KBmV2ZW50cxgCIAEoBBItCg5maXJzdF9wb3NpdGlvbhgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEiwKDWxhc3RfcG9zaXRpb24YBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIpCgZmaWVsZHMYBSADKAsyGS50aWRlbWFyay52MS5GaWVsZFN1bW1hcnkSFwoPaGFzX21vcmVfZmllbGRzGAYgASgIIoMBCgxGaWVsZFN1bW1hcnkSDAoEbmFtZRgBIAEoCRIOCgZldmVudHMYAiABKAQSDwoHc3RyaW5ncxgDIAEoBBIPCgdudW1iZXJzGAQgASgEEhAKCGJvb2xlYW5zGAUgASgEEg0KBW51bGxzGAYgASgEEhIKCmF0dHJpYnV0ZXMYByABKAQiVgoPRXZlbnRUeXBlU2NoZW1hEhIKCmV2ZW50X3R5cGUYASABKAkSDgoGc2NoZW1hGAIgASgJEg4KBm51bWJlchgDIAEoDRIPCgdyZXRpcmVkGAQgASgIImkKFURlY2xhcmVTY2hlbWFzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRItCgdzY2hlbWFzGAIgAygLMhwudGlkZW1hcmsudjEuRXZlbnRUeXBlU2NoZW1hEg8KB2RyeV9ydW4YAyABKAgifwoWRGVjbGFyZVNjaGVtYXNSZXNwb25zZRIsCgdzY2hlbWFzGAEgAygLMhsudGlkZW1hcmsudjEuRGVjbGFyZWRTY2hlbWESJQoEbW9kZRgCIAEoDjIXLnRpZGVtYXJrLnYxLlNjaGVtYU1vZGUSEAoId2FybmluZ3MYAyADKAkiVQoORGVjbGFyZWRTY2hlbWESEgoKZXZlbnRfdHlwZRgBIAEoCRIOCgZudW1iZXIYAiABKA0SDgoGaXNfbmV3GAMgASgIEg8KB3JldGlyZWQYBCABKAgiWQoTUmV0aXJlU2NoZW1hUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRISCgpldmVudF90eXBlGAIgASgJEg4KBm51bWJlchgDIAEoDRIMCgR1bmRvGAQgASgIIigKFFJldGlyZVNjaGVtYVJlc3BvbnNlEhAKCGFjY2VwdGVkGAEgAygNIl0KFFNldFNjaGVtYU1vZGVSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEioKBG1vZGUYAiABKA4yFy50aWRlbWFyay52MS5TY2hlbWFNb2RlSACIAQFCBwoFX21vZGUiKQoVU2V0U2NoZW1hTW9kZVJlc3BvbnNlEhAKCGNvbXBsZXRlGAEgASgIIpABChJMaXN0U2NoZW1hc1JlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSEgoKZXZlbnRfdHlwZRgCIAEoCRISCgpmcm9tX2luZGV4GAMgASgNEg0KBWNvdW50GAQgASgNEjEKC2NvbnNpc3RlbmN5GAUgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5In8KE0xpc3RTY2hlbWFzUmVzcG9uc2USLQoHc2NoZW1hcxgBIAMoCzIcLnRpZGVtYXJrLnYxLkV2ZW50VHlwZVNjaGVtYRISCgpuZXh0X2luZGV4GAIgASgNEiUKBG1vZGUYAyABKA4yFy50aWRlbWFyay52MS5TY2hlbWFNb2RlIoIBChVWYWxpZGF0ZUV2ZW50c1JlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSKAoGZXZlbnRzGAIgAygLMhgudGlkZW1hcmsudjEuRXZlbnRUb1NhdmUSLQoLY29uc2lzdGVuY3kYAyADKAsyGC50aWRlbWFyay52MS5PYnNlcnZhdGlvbiJEChZWYWxpZGF0ZUV2ZW50c1Jlc3BvbnNlEioKB3JlZnVzZWQYASADKAsyGS50aWRlbWFyay52MS5SZWZ1c2VkRXZlbnQiKgoMUmVmdXNlZEV2ZW50Eg0KBWluZGV4GAEgASgNEgsKA3doeRgCIAEoCSJ3ChFDaGVja1F1ZXJ5UmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5Ei0KB3NjaGVtYXMYAyADKAsyHC50aWRlbWFyay52MS5FdmVudFR5cGVTY2hlbWEiUwoSQ2hlY2tRdWVyeVJlc3BvbnNlEhAKCGNvbXBsZXRlGAEgASgIEisKCGZpbmRpbmdzGAIgAygLMhkudGlkZW1hcmsudjEuUXVlcnlGaW5kaW5nImUKDFF1ZXJ5RmluZGluZxISCgpldmVudF90eXBlGAEgASgJEg0KBWZpZWxkGAIgASgJEhEKCWpzb25fdHlwZRgDIAEoCRIOCgZldmVudHMYBCABKAQSDwoHbWVzc2FnZRgFIAEoCTLrBAoKRXZlbnRUeXBlcxJZCg5MaXN0RXZlbnRUeXBlcxIiLnRpZGVtYXJrLnYxLkxpc3RFdmVudFR5cGVzUmVxdWVzdBojLnRpZGVtYXJrLnYxLkxpc3RFdmVudFR5cGVzUmVzcG9uc2USWQoORGVjbGFyZVNjaGVtYXMSIi50aWRlbWFyay52MS5EZWNsYXJlU2NoZW1hc1JlcXVlc3QaIy50aWRlbWFyay52MS5EZWNsYXJlU2NoZW1hc1Jlc3BvbnNlElMKDFJldGlyZVNjaGVtYRIgLnRpZGVtYXJrLnYxLlJldGlyZVNjaGVtYVJlcXVlc3QaIS50aWRlbWFyay52MS5SZXRpcmVTY2hlbWFSZXNwb25zZRJWCg1TZXRTY2hlbWFNb2RlEiEudGlkZW1hcmsudjEuU2V0U2NoZW1hTW9kZVJlcXVlc3QaIi50aWRlbWFyay52MS5TZXRTY2hlbWFNb2RlUmVzcG9uc2USUAoLTGlzdFNjaGVtYXMSHy50aWRlbWFyay52MS5MaXN0U2NoZW1hc1JlcXVlc3QaIC50aWRlbWFyay52MS5MaXN0U2NoZW1hc1Jlc3BvbnNlElkKDlZhbGlkYXRlRXZlbnRzEiIudGlkZW1hcmsudjEuVmFsaWRhdGVFdmVudHNSZXF1ZXN0GiMudGlkZW1hcmsudjEuVmFsaWRhdGVFdmVudHNSZXNwb25zZRJNCgpDaGVja1F1ZXJ5Eh4udGlkZW1hcmsudjEuQ2hlY2tRdWVyeVJlcXVlc3QaHy50aWRlbWFyay52MS5DaGVja1F1ZXJ5UmVzcG9uc2ViBnByb3RvMw", [file_tidemark_v1_boundaries, file_tidemark_v1_event_store, file_tidemark_v1_types]);
 
 /**
  * @generated from message tidemark.v1.ListEventTypesRequest
@@ -78,7 +80,7 @@ export type ListEventTypesResponse = Message<"tidemark.v1.ListEventTypesResponse
   nextToken: string;
 
   /**
-   * The count includes all events that were visible at the first call. Otherwise `types` is provisional.
+   * The count includes all events that were visible at the first call. Otherwise `types` is provisional, and only the first call has it.
    *
    * @generated from field: bool complete = 3;
    */
@@ -236,7 +238,479 @@ export const FieldSummarySchema: GenMessage<FieldSummary> = /*@__PURE__*/
   messageDesc(file_tidemark_v1_event_types, 3);
 
 /**
- * Describes the events of a boundary.
+ * A JSON Schema 2020-12 for the data of one event type.
+ *
+ * @generated from message tidemark.v1.EventTypeSchema
+ */
+export type EventTypeSchema = Message<"tidemark.v1.EventTypeSchema"> & {
+  /**
+   * @generated from field: string event_type = 1;
+   */
+  eventType: string;
+
+  /**
+   * JSON. `x-attributes` lists the attributes of the type, and `x-formerly` the former names of the type or of a property.
+   *
+   * @generated from field: string schema = 2;
+   */
+  schema: string;
+
+  /**
+   * Set by the node: it counts from 1 within the type.
+   *
+   * @generated from field: uint32 number = 3;
+   */
+  number: number;
+
+  /**
+   * Set by the node: it accepts no new events, but conditions may still use its names.
+   *
+   * @generated from field: bool retired = 4;
+   */
+  retired: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.EventTypeSchema.
+ * Use `create(EventTypeSchemaSchema)` to create a new message.
+ */
+export const EventTypeSchemaSchema: GenMessage<EventTypeSchema> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 4);
+
+/**
+ * @generated from message tidemark.v1.DeclareSchemasRequest
+ */
+export type DeclareSchemasRequest = Message<"tidemark.v1.DeclareSchemasRequest"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * @generated from field: repeated tidemark.v1.EventTypeSchema schemas = 2;
+   */
+  schemas: EventTypeSchema[];
+
+  /**
+   * Returns the same response or error, and changes nothing. It needs only the permission of `ListSchemas`.
+   *
+   * @generated from field: bool dry_run = 3;
+   */
+  dryRun: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.DeclareSchemasRequest.
+ * Use `create(DeclareSchemasRequestSchema)` to create a new message.
+ */
+export const DeclareSchemasRequestSchema: GenMessage<DeclareSchemasRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 5);
+
+/**
+ * @generated from message tidemark.v1.DeclareSchemasResponse
+ */
+export type DeclareSchemasResponse = Message<"tidemark.v1.DeclareSchemasResponse"> & {
+  /**
+   * In the order of the request.
+   *
+   * @generated from field: repeated tidemark.v1.DeclaredSchema schemas = 1;
+   */
+  schemas: DeclaredSchema[];
+
+  /**
+   * @generated from field: tidemark.v1.SchemaMode mode = 2;
+   */
+  mode: SchemaMode;
+
+  /**
+   * For the application's log: one for each schema that is retired.
+   *
+   * @generated from field: repeated string warnings = 3;
+   */
+  warnings: string[];
+};
+
+/**
+ * Describes the message tidemark.v1.DeclareSchemasResponse.
+ * Use `create(DeclareSchemasResponseSchema)` to create a new message.
+ */
+export const DeclareSchemasResponseSchema: GenMessage<DeclareSchemasResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 6);
+
+/**
+ * @generated from message tidemark.v1.DeclaredSchema
+ */
+export type DeclaredSchema = Message<"tidemark.v1.DeclaredSchema"> & {
+  /**
+   * @generated from field: string event_type = 1;
+   */
+  eventType: string;
+
+  /**
+   * @generated from field: uint32 number = 2;
+   */
+  number: number;
+
+  /**
+   * The boundary had no equal schema.
+   *
+   * @generated from field: bool is_new = 3;
+   */
+  isNew: boolean;
+
+  /**
+   * Declaring a retired schema does not accept it again.
+   *
+   * @generated from field: bool retired = 4;
+   */
+  retired: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.DeclaredSchema.
+ * Use `create(DeclaredSchemaSchema)` to create a new message.
+ */
+export const DeclaredSchemaSchema: GenMessage<DeclaredSchema> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 7);
+
+/**
+ * @generated from message tidemark.v1.RetireSchemaRequest
+ */
+export type RetireSchemaRequest = Message<"tidemark.v1.RetireSchemaRequest"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * @generated from field: string event_type = 2;
+   */
+  eventType: string;
+
+  /**
+   * @generated from field: uint32 number = 3;
+   */
+  number: number;
+
+  /**
+   * Accepts the schema again.
+   *
+   * @generated from field: bool undo = 4;
+   */
+  undo: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.RetireSchemaRequest.
+ * Use `create(RetireSchemaRequestSchema)` to create a new message.
+ */
+export const RetireSchemaRequestSchema: GenMessage<RetireSchemaRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 8);
+
+/**
+ * @generated from message tidemark.v1.RetireSchemaResponse
+ */
+export type RetireSchemaResponse = Message<"tidemark.v1.RetireSchemaResponse"> & {
+  /**
+   * The numbers of the schemas that the type accepts now.
+   *
+   * @generated from field: repeated uint32 accepted = 1;
+   */
+  accepted: number[];
+};
+
+/**
+ * Describes the message tidemark.v1.RetireSchemaResponse.
+ * Use `create(RetireSchemaResponseSchema)` to create a new message.
+ */
+export const RetireSchemaResponseSchema: GenMessage<RetireSchemaResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 9);
+
+/**
+ * @generated from message tidemark.v1.SetSchemaModeRequest
+ */
+export type SetSchemaModeRequest = Message<"tidemark.v1.SetSchemaModeRequest"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * Required.
+   *
+   * @generated from field: optional tidemark.v1.SchemaMode mode = 2;
+   */
+  mode?: SchemaMode | undefined;
+};
+
+/**
+ * Describes the message tidemark.v1.SetSchemaModeRequest.
+ * Use `create(SetSchemaModeRequestSchema)` to create a new message.
+ */
+export const SetSchemaModeRequestSchema: GenMessage<SetSchemaModeRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 10);
+
+/**
+ * @generated from message tidemark.v1.SetSchemaModeResponse
+ */
+export type SetSchemaModeResponse = Message<"tidemark.v1.SetSchemaModeResponse"> & {
+  /**
+   * False: the node is still counting the stored events for STRICT. Repeat the call.
+   *
+   * @generated from field: bool complete = 1;
+   */
+  complete: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.SetSchemaModeResponse.
+ * Use `create(SetSchemaModeResponseSchema)` to create a new message.
+ */
+export const SetSchemaModeResponseSchema: GenMessage<SetSchemaModeResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 11);
+
+/**
+ * @generated from message tidemark.v1.ListSchemasRequest
+ */
+export type ListSchemasRequest = Message<"tidemark.v1.ListSchemasRequest"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * Empty: all types.
+   *
+   * @generated from field: string event_type = 2;
+   */
+  eventType: string;
+
+  /**
+   * @generated from field: uint32 from_index = 3;
+   */
+  fromIndex: number;
+
+  /**
+   * Maximum number of schemas; a full page ends earlier. 0: a full page.
+   *
+   * @generated from field: uint32 count = 4;
+   */
+  count: number;
+
+  /**
+   * @generated from field: tidemark.v1.ReadConsistency consistency = 5;
+   */
+  consistency?: ReadConsistency | undefined;
+};
+
+/**
+ * Describes the message tidemark.v1.ListSchemasRequest.
+ * Use `create(ListSchemasRequestSchema)` to create a new message.
+ */
+export const ListSchemasRequestSchema: GenMessage<ListSchemasRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 12);
+
+/**
+ * @generated from message tidemark.v1.ListSchemasResponse
+ */
+export type ListSchemasResponse = Message<"tidemark.v1.ListSchemasResponse"> & {
+  /**
+   * In the order of their declaration.
+   *
+   * @generated from field: repeated tidemark.v1.EventTypeSchema schemas = 1;
+   */
+  schemas: EventTypeSchema[];
+
+  /**
+   * Where the next page begins; 0 on the last page.
+   *
+   * @generated from field: uint32 next_index = 2;
+   */
+  nextIndex: number;
+
+  /**
+   * @generated from field: tidemark.v1.SchemaMode mode = 3;
+   */
+  mode: SchemaMode;
+};
+
+/**
+ * Describes the message tidemark.v1.ListSchemasResponse.
+ * Use `create(ListSchemasResponseSchema)` to create a new message.
+ */
+export const ListSchemasResponseSchema: GenMessage<ListSchemasResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 13);
+
+/**
+ * @generated from message tidemark.v1.ValidateEventsRequest
+ */
+export type ValidateEventsRequest = Message<"tidemark.v1.ValidateEventsRequest"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * @generated from field: repeated tidemark.v1.EventToSave events = 2;
+   */
+  events: EventToSave[];
+
+  /**
+   * A mistake in these conditions is the error of the call.
+   *
+   * @generated from field: repeated tidemark.v1.Observation consistency = 3;
+   */
+  consistency: Observation[];
+};
+
+/**
+ * Describes the message tidemark.v1.ValidateEventsRequest.
+ * Use `create(ValidateEventsRequestSchema)` to create a new message.
+ */
+export const ValidateEventsRequestSchema: GenMessage<ValidateEventsRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 14);
+
+/**
+ * @generated from message tidemark.v1.ValidateEventsResponse
+ */
+export type ValidateEventsResponse = Message<"tidemark.v1.ValidateEventsResponse"> & {
+  /**
+   * Ascending by index.
+   *
+   * @generated from field: repeated tidemark.v1.RefusedEvent refused = 1;
+   */
+  refused: RefusedEvent[];
+};
+
+/**
+ * Describes the message tidemark.v1.ValidateEventsResponse.
+ * Use `create(ValidateEventsResponseSchema)` to create a new message.
+ */
+export const ValidateEventsResponseSchema: GenMessage<ValidateEventsResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 15);
+
+/**
+ * @generated from message tidemark.v1.RefusedEvent
+ */
+export type RefusedEvent = Message<"tidemark.v1.RefusedEvent"> & {
+  /**
+   * @generated from field: uint32 index = 1;
+   */
+  index: number;
+
+  /**
+   * @generated from field: string why = 2;
+   */
+  why: string;
+};
+
+/**
+ * Describes the message tidemark.v1.RefusedEvent.
+ * Use `create(RefusedEventSchema)` to create a new message.
+ */
+export const RefusedEventSchema: GenMessage<RefusedEvent> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 16);
+
+/**
+ * @generated from message tidemark.v1.CheckQueryRequest
+ */
+export type CheckQueryRequest = Message<"tidemark.v1.CheckQueryRequest"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * @generated from field: tidemark.v1.Query query = 2;
+   */
+  query?: Query | undefined;
+
+  /**
+   * What the application expects of the selected types; they are not declared. A field that they do not require may be missing.
+   *
+   * @generated from field: repeated tidemark.v1.EventTypeSchema schemas = 3;
+   */
+  schemas: EventTypeSchema[];
+};
+
+/**
+ * Describes the message tidemark.v1.CheckQueryRequest.
+ * Use `create(CheckQueryRequestSchema)` to create a new message.
+ */
+export const CheckQueryRequestSchema: GenMessage<CheckQueryRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 17);
+
+/**
+ * @generated from message tidemark.v1.CheckQueryResponse
+ */
+export type CheckQueryResponse = Message<"tidemark.v1.CheckQueryResponse"> & {
+  /**
+   * False: the node is still counting the stored events. Repeat the call.
+   *
+   * @generated from field: bool complete = 1;
+   */
+  complete: boolean;
+
+  /**
+   * Ascending by type and field; at most a full page.
+   *
+   * @generated from field: repeated tidemark.v1.QueryFinding findings = 2;
+   */
+  findings: QueryFinding[];
+};
+
+/**
+ * Describes the message tidemark.v1.CheckQueryResponse.
+ * Use `create(CheckQueryResponseSchema)` to create a new message.
+ */
+export const CheckQueryResponseSchema: GenMessage<CheckQueryResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 18);
+
+/**
+ * Stored events that a query may miss.
+ *
+ * @generated from message tidemark.v1.QueryFinding
+ */
+export type QueryFinding = Message<"tidemark.v1.QueryFinding"> & {
+  /**
+   * @generated from field: string event_type = 1;
+   */
+  eventType: string;
+
+  /**
+   * @generated from field: string field = 2;
+   */
+  field: string;
+
+  /**
+   * `string`, `number`, `boolean` or `null`: the unexpected type of the field. Empty: the events lack it.
+   *
+   * @generated from field: string json_type = 3;
+   */
+  jsonType: string;
+
+  /**
+   * @generated from field: uint64 events = 4;
+   */
+  events: bigint;
+
+  /**
+   * All of this as a sentence.
+   *
+   * @generated from field: string message = 5;
+   */
+  message: string;
+};
+
+/**
+ * Describes the message tidemark.v1.QueryFinding.
+ * Use `create(QueryFindingSchema)` to create a new message.
+ */
+export const QueryFindingSchema: GenMessage<QueryFinding> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 19);
+
+/**
+ * Describes the events of a boundary, and manages their schemas. All calls are safe to repeat.
  *
  * @generated from service tidemark.v1.EventTypes
  */
@@ -252,6 +726,67 @@ export const EventTypes: GenService<{
     methodKind: "unary";
     input: typeof ListEventTypesRequestSchema;
     output: typeof ListEventTypesResponseSchema;
+  },
+  /**
+   * Adds each schema to those that its type accepts, unless an equal one is there. If one is invalid, none is added.
+   *
+   * @generated from rpc tidemark.v1.EventTypes.DeclareSchemas
+   */
+  declareSchemas: {
+    methodKind: "unary";
+    input: typeof DeclareSchemasRequestSchema;
+    output: typeof DeclareSchemasResponseSchema;
+  },
+  /**
+   * Stops accepting a schema.
+   *
+   * @generated from rpc tidemark.v1.EventTypes.RetireSchema
+   */
+  retireSchema: {
+    methodKind: "unary";
+    input: typeof RetireSchemaRequestSchema;
+    output: typeof RetireSchemaResponseSchema;
+  },
+  /**
+   * Sets what the schemas do. STRICT needs each stored type and name to be in a schema.
+   *
+   * @generated from rpc tidemark.v1.EventTypes.SetSchemaMode
+   */
+  setSchemaMode: {
+    methodKind: "unary";
+    input: typeof SetSchemaModeRequestSchema;
+    output: typeof SetSchemaModeResponseSchema;
+  },
+  /**
+   * Returns the accepted and the retired schemas.
+   *
+   * @generated from rpc tidemark.v1.EventTypes.ListSchemas
+   */
+  listSchemas: {
+    methodKind: "unary";
+    input: typeof ListSchemasRequestSchema;
+    output: typeof ListSchemasResponseSchema;
+  },
+  /**
+   * Returns the events that an append would be refused for, and writes nothing.
+   *
+   * @generated from rpc tidemark.v1.EventTypes.ValidateEvents
+   */
+  validateEvents: {
+    methodKind: "unary";
+    input: typeof ValidateEventsRequestSchema;
+    output: typeof ValidateEventsResponseSchema;
+  },
+  /**
+   * Reports the stored events that lack a field which a query compares, or have it in another JSON type. It counts as
+   * `ListEventTypes` does.
+   *
+   * @generated from rpc tidemark.v1.EventTypes.CheckQuery
+   */
+  checkQuery: {
+    methodKind: "unary";
+    input: typeof CheckQueryRequestSchema;
+    output: typeof CheckQueryResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_tidemark_v1_event_types, 0);

@@ -291,3 +291,18 @@ async fn a_condition_matches_what_it_matches_in_orisun_or_is_refused() {
     }
     program.save_v2(&[(query("seat", "[front]"), NO_MATCH)], "{}").await.expect("it is no array");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_strict_boundary_refuses_each_slip() {
+    use crate::event_types::strict::{SLIPS, make_strict};
+
+    let (_cluster, program, client) = start(1, |_| {}).await;
+    make_strict(&client, ORDERS).await;
+    for (text, why) in SLIPS.into_iter().chain([("account.id=a", "which a key does not enter")]) {
+        let text = text.replace("@type", "__eventType");
+        let pairs = text.split(" and ").filter_map(|pair| pair.split_once('='));
+        let tags = pairs.flat_map(|(key, value)| criterion(key, value).tags).collect();
+        let condition = expecting(None, Some(pb::Query { criteria: vec![pb::Criterion { tags }] }));
+        refused(program.save_if(condition, vec![event("Spent", "{}")]).await, Code::InvalidArgument, why);
+    }
+}

@@ -1037,6 +1037,9 @@ pub struct ExplainQueryResponse {
     /// For each of them the most similar type among those events; an empty string if none is similar.
     #[prost(string, repeated, tag = "11")]
     pub nearest_types: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Why a strict boundary would refuse the query as a condition. There this replaces the unseen names and types.
+    #[prost(string, tag = "12")]
+    pub schema_warning: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CriterionPlan {
@@ -2467,6 +2470,8 @@ pub struct Boundary {
     /// Retention paused itself, because the age limit would have removed restored or imported events at once.
     #[prost(bool, tag = "10")]
     pub paused_by_restore: bool,
+    #[prost(enumeration = "SchemaMode", tag = "11")]
+    pub schema_mode: i32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateBoundaryRequest {
@@ -2716,6 +2721,43 @@ impl BoundaryState {
             "BOUNDARY_STATE_FAILED" => Some(Self::Failed),
             "BOUNDARY_STATE_INACTIVE" => Some(Self::Inactive),
             "BOUNDARY_STATE_IMPORTING" => Some(Self::Importing),
+            _ => None,
+        }
+    }
+}
+/// What the schemas of a boundary do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum SchemaMode {
+    /// Nothing is validated.
+    Off = 0,
+    /// An event that fits no schema of its type is stored and counted.
+    Report = 1,
+    /// Such an event refuses its whole append.
+    Enforce = 2,
+    /// So does an event of an undeclared type, and a condition with a type, name or value that no schema has.
+    Strict = 3,
+}
+impl SchemaMode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Off => "SCHEMA_MODE_OFF",
+            Self::Report => "SCHEMA_MODE_REPORT",
+            Self::Enforce => "SCHEMA_MODE_ENFORCE",
+            Self::Strict => "SCHEMA_MODE_STRICT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SCHEMA_MODE_OFF" => Some(Self::Off),
+            "SCHEMA_MODE_REPORT" => Some(Self::Report),
+            "SCHEMA_MODE_ENFORCE" => Some(Self::Enforce),
+            "SCHEMA_MODE_STRICT" => Some(Self::Strict),
             _ => None,
         }
     }
@@ -12826,7 +12868,7 @@ pub struct ListEventTypesResponse {
     /// Continues the count or, once that is complete, names the next page. Empty on the last page.
     #[prost(string, tag = "2")]
     pub next_token: ::prost::alloc::string::String,
-    /// The count includes all events that were visible at the first call. Otherwise `types` is provisional.
+    /// The count includes all events that were visible at the first call. Otherwise `types` is provisional, and only the first call has it.
     #[prost(bool, tag = "3")]
     pub complete: bool,
     /// The count covers the positions after this one: the cut when it began. Absent: there was none.
@@ -12886,6 +12928,171 @@ pub struct FieldSummary {
     #[prost(uint64, tag = "7")]
     pub attributes: u64,
 }
+/// A JSON Schema 2020-12 for the data of one event type.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EventTypeSchema {
+    #[prost(string, tag = "1")]
+    pub event_type: ::prost::alloc::string::String,
+    /// JSON. `x-attributes` lists the attributes of the type, and `x-formerly` the former names of the type or of a property.
+    #[prost(string, tag = "2")]
+    pub schema: ::prost::alloc::string::String,
+    /// Set by the node: it counts from 1 within the type.
+    #[prost(uint32, tag = "3")]
+    pub number: u32,
+    /// Set by the node: it accepts no new events, but conditions may still use its names.
+    #[prost(bool, tag = "4")]
+    pub retired: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeclareSchemasRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub schemas: ::prost::alloc::vec::Vec<EventTypeSchema>,
+    /// Returns the same response or error, and changes nothing. It needs only the permission of `ListSchemas`.
+    #[prost(bool, tag = "3")]
+    pub dry_run: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeclareSchemasResponse {
+    /// In the order of the request.
+    #[prost(message, repeated, tag = "1")]
+    pub schemas: ::prost::alloc::vec::Vec<DeclaredSchema>,
+    #[prost(enumeration = "SchemaMode", tag = "2")]
+    pub mode: i32,
+    /// For the application's log: one for each schema that is retired.
+    #[prost(string, repeated, tag = "3")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeclaredSchema {
+    #[prost(string, tag = "1")]
+    pub event_type: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub number: u32,
+    /// The boundary had no equal schema.
+    #[prost(bool, tag = "3")]
+    pub is_new: bool,
+    /// Declaring a retired schema does not accept it again.
+    #[prost(bool, tag = "4")]
+    pub retired: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetireSchemaRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub event_type: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub number: u32,
+    /// Accepts the schema again.
+    #[prost(bool, tag = "4")]
+    pub undo: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetireSchemaResponse {
+    /// The numbers of the schemas that the type accepts now.
+    #[prost(uint32, repeated, tag = "1")]
+    pub accepted: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetSchemaModeRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    /// Required.
+    #[prost(enumeration = "SchemaMode", optional, tag = "2")]
+    pub mode: ::core::option::Option<i32>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetSchemaModeResponse {
+    /// False: the node is still counting the stored events for STRICT. Repeat the call.
+    #[prost(bool, tag = "1")]
+    pub complete: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListSchemasRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    /// Empty: all types.
+    #[prost(string, tag = "2")]
+    pub event_type: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub from_index: u32,
+    /// Maximum number of schemas; a full page ends earlier. 0: a full page.
+    #[prost(uint32, tag = "4")]
+    pub count: u32,
+    #[prost(message, optional, tag = "5")]
+    pub consistency: ::core::option::Option<ReadConsistency>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListSchemasResponse {
+    /// In the order of their declaration.
+    #[prost(message, repeated, tag = "1")]
+    pub schemas: ::prost::alloc::vec::Vec<EventTypeSchema>,
+    /// Where the next page begins; 0 on the last page.
+    #[prost(uint32, tag = "2")]
+    pub next_index: u32,
+    #[prost(enumeration = "SchemaMode", tag = "3")]
+    pub mode: i32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValidateEventsRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub events: ::prost::alloc::vec::Vec<EventToSave>,
+    /// A mistake in these conditions is the error of the call.
+    #[prost(message, repeated, tag = "3")]
+    pub consistency: ::prost::alloc::vec::Vec<Observation>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValidateEventsResponse {
+    /// Ascending by index.
+    #[prost(message, repeated, tag = "1")]
+    pub refused: ::prost::alloc::vec::Vec<RefusedEvent>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RefusedEvent {
+    #[prost(uint32, tag = "1")]
+    pub index: u32,
+    #[prost(string, tag = "2")]
+    pub why: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckQueryRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub query: ::core::option::Option<Query>,
+    /// What the application expects of the selected types; they are not declared. A field that they do not require may be missing.
+    #[prost(message, repeated, tag = "3")]
+    pub schemas: ::prost::alloc::vec::Vec<EventTypeSchema>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckQueryResponse {
+    /// False: the node is still counting the stored events. Repeat the call.
+    #[prost(bool, tag = "1")]
+    pub complete: bool,
+    /// Ascending by type and field; at most a full page.
+    #[prost(message, repeated, tag = "2")]
+    pub findings: ::prost::alloc::vec::Vec<QueryFinding>,
+}
+/// Stored events that a query may miss.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QueryFinding {
+    #[prost(string, tag = "1")]
+    pub event_type: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub field: ::prost::alloc::string::String,
+    /// `string`, `number`, `boolean` or `null`: the unexpected type of the field. Empty: the events lack it.
+    #[prost(string, tag = "3")]
+    pub json_type: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub events: u64,
+    /// All of this as a sentence.
+    #[prost(string, tag = "5")]
+    pub message: ::prost::alloc::string::String,
+}
 /// Generated client implementations.
 pub mod event_types_client {
     #![allow(
@@ -12897,7 +13104,7 @@ pub mod event_types_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Describes the events of a boundary.
+    /// Describes the events of a boundary, and manages their schemas. All calls are safe to repeat.
     #[derive(Debug, Clone)]
     pub struct EventTypesClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -13005,6 +13212,157 @@ pub mod event_types_client {
                 .insert(GrpcMethod::new("tidemark.v1.EventTypes", "ListEventTypes"));
             self.inner.unary(req, path, codec).await
         }
+        /// Adds each schema to those that its type accepts, unless an equal one is there. If one is invalid, none is added.
+        pub async fn declare_schemas(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeclareSchemasRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeclareSchemasResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.EventTypes/DeclareSchemas",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.EventTypes", "DeclareSchemas"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stops accepting a schema.
+        pub async fn retire_schema(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RetireSchemaRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RetireSchemaResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.EventTypes/RetireSchema",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.EventTypes", "RetireSchema"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets what the schemas do. STRICT needs each stored type and name to be in a schema.
+        pub async fn set_schema_mode(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetSchemaModeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetSchemaModeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.EventTypes/SetSchemaMode",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.EventTypes", "SetSchemaMode"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the accepted and the retired schemas.
+        pub async fn list_schemas(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListSchemasRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSchemasResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.EventTypes/ListSchemas",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.EventTypes", "ListSchemas"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the events that an append would be refused for, and writes nothing.
+        pub async fn validate_events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ValidateEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ValidateEventsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.EventTypes/ValidateEvents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.EventTypes", "ValidateEvents"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Reports the stored events that lack a field which a query compares, or have it in another JSON type. It counts as
+        /// `ListEventTypes` does.
+        pub async fn check_query(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckQueryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckQueryResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.EventTypes/CheckQuery",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.EventTypes", "CheckQuery"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -13030,8 +13388,57 @@ pub mod event_types_server {
             tonic::Response<super::ListEventTypesResponse>,
             tonic::Status,
         >;
+        /// Adds each schema to those that its type accepts, unless an equal one is there. If one is invalid, none is added.
+        async fn declare_schemas(
+            &self,
+            request: tonic::Request<super::DeclareSchemasRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeclareSchemasResponse>,
+            tonic::Status,
+        >;
+        /// Stops accepting a schema.
+        async fn retire_schema(
+            &self,
+            request: tonic::Request<super::RetireSchemaRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RetireSchemaResponse>,
+            tonic::Status,
+        >;
+        /// Sets what the schemas do. STRICT needs each stored type and name to be in a schema.
+        async fn set_schema_mode(
+            &self,
+            request: tonic::Request<super::SetSchemaModeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetSchemaModeResponse>,
+            tonic::Status,
+        >;
+        /// Returns the accepted and the retired schemas.
+        async fn list_schemas(
+            &self,
+            request: tonic::Request<super::ListSchemasRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSchemasResponse>,
+            tonic::Status,
+        >;
+        /// Returns the events that an append would be refused for, and writes nothing.
+        async fn validate_events(
+            &self,
+            request: tonic::Request<super::ValidateEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ValidateEventsResponse>,
+            tonic::Status,
+        >;
+        /// Reports the stored events that lack a field which a query compares, or have it in another JSON type. It counts as
+        /// `ListEventTypes` does.
+        async fn check_query(
+            &self,
+            request: tonic::Request<super::CheckQueryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckQueryResponse>,
+            tonic::Status,
+        >;
     }
-    /// Describes the events of a boundary.
+    /// Describes the events of a boundary, and manages their schemas. All calls are safe to repeat.
     #[derive(Debug)]
     pub struct EventTypesServer<T> {
         inner: Arc<T>,
@@ -13138,6 +13545,276 @@ pub mod event_types_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListEventTypesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.EventTypes/DeclareSchemas" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeclareSchemasSvc<T: EventTypes>(pub Arc<T>);
+                    impl<
+                        T: EventTypes,
+                    > tonic::server::UnaryService<super::DeclareSchemasRequest>
+                    for DeclareSchemasSvc<T> {
+                        type Response = super::DeclareSchemasResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeclareSchemasRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as EventTypes>::declare_schemas(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeclareSchemasSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.EventTypes/RetireSchema" => {
+                    #[allow(non_camel_case_types)]
+                    struct RetireSchemaSvc<T: EventTypes>(pub Arc<T>);
+                    impl<
+                        T: EventTypes,
+                    > tonic::server::UnaryService<super::RetireSchemaRequest>
+                    for RetireSchemaSvc<T> {
+                        type Response = super::RetireSchemaResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RetireSchemaRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as EventTypes>::retire_schema(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RetireSchemaSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.EventTypes/SetSchemaMode" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetSchemaModeSvc<T: EventTypes>(pub Arc<T>);
+                    impl<
+                        T: EventTypes,
+                    > tonic::server::UnaryService<super::SetSchemaModeRequest>
+                    for SetSchemaModeSvc<T> {
+                        type Response = super::SetSchemaModeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetSchemaModeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as EventTypes>::set_schema_mode(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetSchemaModeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.EventTypes/ListSchemas" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSchemasSvc<T: EventTypes>(pub Arc<T>);
+                    impl<
+                        T: EventTypes,
+                    > tonic::server::UnaryService<super::ListSchemasRequest>
+                    for ListSchemasSvc<T> {
+                        type Response = super::ListSchemasResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListSchemasRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as EventTypes>::list_schemas(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSchemasSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.EventTypes/ValidateEvents" => {
+                    #[allow(non_camel_case_types)]
+                    struct ValidateEventsSvc<T: EventTypes>(pub Arc<T>);
+                    impl<
+                        T: EventTypes,
+                    > tonic::server::UnaryService<super::ValidateEventsRequest>
+                    for ValidateEventsSvc<T> {
+                        type Response = super::ValidateEventsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ValidateEventsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as EventTypes>::validate_events(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ValidateEventsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.EventTypes/CheckQuery" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckQuerySvc<T: EventTypes>(pub Arc<T>);
+                    impl<
+                        T: EventTypes,
+                    > tonic::server::UnaryService<super::CheckQueryRequest>
+                    for CheckQuerySvc<T> {
+                        type Response = super::CheckQueryResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckQueryRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as EventTypes>::check_query(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckQuerySvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

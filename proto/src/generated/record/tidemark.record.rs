@@ -183,6 +183,7 @@ pub struct AppendBatch {
 pub struct AppendRequest {
     #[prost(fixed64, tag = "1")]
     pub boundary_hash: u64,
+    /// The boundary's `schemas_id` instead, while it has one.
     #[prost(fixed64, tag = "2")]
     pub incarnation: u64,
     #[prost(message, repeated, tag = "3")]
@@ -1212,6 +1213,12 @@ pub struct BoundaryRow {
     /// The event id of the latest step of an erasure that changed events.
     #[prost(fixed64, tag = "18")]
     pub erased_id: u64,
+    /// As in its `SchemasRow`.
+    #[prost(enumeration = "SchemaMode", tag = "19")]
+    pub schema_mode: i32,
+    /// The event id of the latest change of its schemas or their mode; absent while the mode is off.
+    #[prost(fixed64, optional, tag = "20")]
+    pub schemas_id: ::core::option::Option<u64>,
     /// The progress of removing an inactive boundary's data.
     #[prost(oneof = "boundary_row::Erasure", tags = "11, 12")]
     pub erasure: ::core::option::Option<boundary_row::Erasure>,
@@ -1799,6 +1806,28 @@ pub struct ErasureRow {
     #[cfg_attr(feature = "json", serde(skip))]
     pub finished_at: ::core::option::Option<Position>,
 }
+/// The replicated row of one boundary's schemas. Feature level 22.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SchemasRow {
+    #[prost(enumeration = "SchemaMode", tag = "1")]
+    pub mode: i32,
+    /// In the order of their declaration.
+    #[prost(message, repeated, tag = "2")]
+    pub schemas: ::prost::alloc::vec::Vec<SchemaRow>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SchemaRow {
+    #[prost(string, tag = "1")]
+    pub event_type: ::prost::alloc::string::String,
+    /// From 1 within the type.
+    #[prost(uint32, tag = "2")]
+    pub number: u32,
+    /// JSON with sorted keys and without white space.
+    #[prost(string, tag = "3")]
+    pub schema: ::prost::alloc::string::String,
+    #[prost(bool, tag = "4")]
+    pub retired: bool,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Operator {
@@ -1954,6 +1983,44 @@ impl AuditLevel {
             "AUDIT_LEVEL_CATALOG" => Some(Self::Catalog),
             "AUDIT_LEVEL_CHANGES" => Some(Self::Changes),
             "AUDIT_LEVEL_USE" => Some(Self::Use),
+            _ => None,
+        }
+    }
+}
+/// As `tidemark.v1.SchemaMode`.
+#[cfg_attr(
+    feature = "json",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(rename_all = "lowercase")
+)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum SchemaMode {
+    Off = 0,
+    Report = 1,
+    Enforce = 2,
+    Strict = 3,
+}
+impl SchemaMode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Off => "SCHEMA_MODE_OFF",
+            Self::Report => "SCHEMA_MODE_REPORT",
+            Self::Enforce => "SCHEMA_MODE_ENFORCE",
+            Self::Strict => "SCHEMA_MODE_STRICT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SCHEMA_MODE_OFF" => Some(Self::Off),
+            "SCHEMA_MODE_REPORT" => Some(Self::Report),
+            "SCHEMA_MODE_ENFORCE" => Some(Self::Enforce),
+            "SCHEMA_MODE_STRICT" => Some(Self::Strict),
             _ => None,
         }
     }

@@ -108,10 +108,13 @@ impl Api {
                 }
                 // The start is fixed here, or events that are saved after the preview would be removed undelivered.
                 let start = after.unwrap_or(read::head(snapshot, boundary)?);
-                Ok(Ok((boundary.definition.retention == Retention::UntilSettled).then_some(start)))
+                Ok(Ok(Some((boundary.definition.retention == Retention::UntilSettled).then_some(start))))
             },
         );
         let Some(start) = found.await?.0? else { return Ok((after, None)) };
+        self.refuse_slip(&wanted.boundary, "definition.query", wanted.definition.query.as_ref(), deadline)
+            .await?;
+        let Some(start) = start else { return Ok((after, None)) };
         let release = Release::NewGroup { query: wanted.definition.query.clone(), start };
         Ok((Some(start), self.announce(&wanted.boundary, release, is_confirmed, deadline).await?))
     }

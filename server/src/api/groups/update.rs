@@ -104,6 +104,7 @@ impl Api {
         is_confirmed: bool,
         deadline: Instant,
     ) -> Result<(Group, Counted, Counted), ApiError> {
+        self.refuse_slip(boundary, "query", query.as_ref(), deadline).await?;
         let (budgets, what) = (self.reads.read_budgets(), format!("the group {name} of {boundary}"));
         let plan = move |snapshot: &dyn Snapshot,
                          known: &Boundary,

@@ -62,7 +62,8 @@ impl RequestBounds {
             for method in &service.method {
                 let bounds = Bounds {
                     limits,
-                    takes_events: matches!(service.name(), "EventStore" | "Backups"),
+                    takes_events: matches!(service.name(), "EventStore" | "Backups")
+                        || method.name() == "ValidateEvents",
                     is_save_stream: method.name() == "SaveEventsStream",
                     takes_one_message: !method.client_streaming(),
                     fields: fields_of(&files, method.input_type()),

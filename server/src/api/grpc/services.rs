@@ -156,6 +156,12 @@ service! {
 service! {
     EventTypes [api, request, pass, deadline] {
         list_event_types(ListEventTypesRequest) -> ListEventTypesResponse = api.list_event_types(request, deadline);
+        declare_schemas(DeclareSchemasRequest) -> DeclareSchemasResponse = api.declare_schemas(request, deadline);
+        retire_schema(RetireSchemaRequest) -> RetireSchemaResponse = api.retire_schema(request, deadline);
+        set_schema_mode(SetSchemaModeRequest) -> SetSchemaModeResponse = api.set_schema_mode(request, deadline);
+        list_schemas(ListSchemasRequest) -> ListSchemasResponse = api.list_schemas(request, deadline);
+        validate_events(ValidateEventsRequest) -> ValidateEventsResponse = api.validate_events(request, deadline);
+        check_query(CheckQueryRequest) -> CheckQueryResponse = api.check_query(request, deadline);
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
+    catalog::schemas::SchemaMode,
     query::Tag,
     read::{
         self, AccessPath, CriterionExplanation, Latest, PreparedQuery, UnseenNames, explain_with_filters,
@@ -15,8 +16,8 @@ use tokio::time::Instant;
 
 use crate::{
     api::{Api, validate},
-    config::most_similar,
     convert::{criterion_to_message, position_to_message, tag_to_message},
+    schemas::wording::{STORE_NAMES, nearest},
 };
 
 /// Bounds the advice, which could otherwise fill the answer to a query with many fields.
@@ -24,14 +25,6 @@ const ADVISED_FIELDS_MAX: usize = 1_000;
 
 /// Bounds the hints, each of which is compared with every known name.
 const UNSEEN_FIELDS_MAX: usize = 16;
-
-/// What people call the fields of the store, in lower case and without `_`.
-const STORE_NAMES: [(&[&str], &str); 4] = [
-    (&["type", "eventtype"], "__eventType"),
-    (&["id", "eventid"], "__eventId"),
-    (&["writeid"], "__writeId"),
-    (&["time", "date", "timestamp", "datecreated"], "__dateCreated"),
-];
 
 impl Api {
     /// Which indexes a query uses, and how many keys the search for its latest match looks at.
@@ -52,9 +45,17 @@ impl Api {
             let clock_ms = read::clock_ms(snapshot)?;
             let plans = explain_with_filters(snapshot, boundary, asked.query())?;
             let latest = latest_match(snapshot, boundary, &asked, Position::NONE, clock_ms, &mut budget)?;
-            Ok((plans, latest, budget.keys(), hints(&unseen_names(snapshot, boundary, asked.query())?)))
+            let unseen = (boundary.schema_mode != SchemaMode::Strict)
+                .then(|| unseen_names(snapshot, boundary, asked.query()));
+            Ok((
+                plans,
+                latest,
+                budget.keys(),
+                hints(&unseen.transpose()?.unwrap_or_default()),
+                boundary.clone(),
+            ))
         });
-        let ((plans, latest, keys_examined, hints), state) = explained.await?;
+        let ((plans, latest, keys_examined, hints, boundary), state) = explained.await?;
         let needs_scan = plans.iter().any(|(plan, _)| plan.way == AccessPath::Scan);
         let mut advised_fields = if needs_scan { fields_to_index(&query) } else { Vec::new() };
         advised_fields.truncate(ADVISED_FIELDS_MAX);
@@ -68,6 +69,7 @@ impl Api {
             latest_position: Some(position_to_message(latest.position().unwrap_or(Position::NONE))),
             advised_fields,
             read_state: Some(state),
+            schema_warning: self.slip(&boundary, query, deadline).await?.unwrap_or_default(),
             ..hints
         })
     }
@@ -91,17 +93,8 @@ fn with_nearest<'n>(
     known: &BTreeSet<String>,
     store_names: &[(&[&str], &str)],
 ) -> (Vec<String>, Vec<String>) {
-    let plain = |name: &str| name.to_lowercase().replace('_', "");
-    let nearest = |name: &String| {
-        let (plain_name, ending) = (plain(name), format!(".{name}"));
-        let of_store = store_names.iter().find(|(habits, _)| habits.contains(&plain_name.as_str()));
-        let same = known.iter().find(|known| plain(known) == plain_name).cloned();
-        same.or_else(|| of_store.map(|(_, key)| (*key).to_owned()))
-            .or_else(|| known.iter().find(|known| known.ends_with(&ending)).cloned())
-            .or_else(|| most_similar(name, known.iter().filter(|known| *known != name).cloned()))
-    };
     let named = unseen.into_iter().take(UNSEEN_FIELDS_MAX);
-    named.map(|name| (name.clone(), nearest(name).unwrap_or_default())).unzip()
+    named.map(|name| (name.clone(), nearest(name, known, store_names).unwrap_or_default())).unzip()
 }
 
 fn plan_message((plan, filters): (CriterionExplanation, Vec<Tag>)) -> v1::CriterionPlan {

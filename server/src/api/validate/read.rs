@@ -142,10 +142,19 @@ pub fn explain_query(
     request: &v1::ExplainQueryRequest,
     limits: &Limits,
 ) -> Result<(Query, ReadLevel), ApiError> {
-    boundary_name(&request.boundary, limits)?;
-    let query = query(request.query.as_ref(), limits)?;
-    let query = query.ok_or_else(|| Field::Request("query").invalid("is missing"))?;
-    Ok((query, level(request.consistency.as_ref())?))
+    Ok((
+        checked_query(&request.boundary, request.query.as_ref(), limits)?,
+        level(request.consistency.as_ref())?,
+    ))
+}
+
+pub(crate) fn checked_query(
+    boundary: &str,
+    given: Option<&v1::Query>,
+    limits: &Limits,
+) -> Result<Query, ApiError> {
+    boundary_name(boundary, limits)?;
+    query(given, limits)?.ok_or_else(|| Field::Request("query").invalid("is missing"))
 }
 
 /// Checks `request` and gives the write id.

@@ -56,6 +56,8 @@ impl Replica {
             original_hash: None,
             trim: Default::default(),
             erased_id: EventId::ZERO,
+            schema_mode: Default::default(),
+            schemas_id: None,
         };
         let mut batch = Batch::new();
         batch.put(tables::boundary_key(boundary.hash()), boundary.encode());

@@ -111,7 +111,7 @@ impl CostlyConditions {
 fn lacking_fields(view: &(impl Read + ?Sized), request: &AppendRequest) -> Option<(String, Vec<String>)> {
     let boundary = read::boundary(view, request.boundary)
         .ok()?
-        .filter(|known| known.incarnation == request.incarnation && known.state == BoundaryState::Active)?;
+        .filter(|known| known.incarnation <= request.incarnation && known.state == BoundaryState::Active)?;
     let mut fields = BTreeSet::new();
     for observation in request.context.as_ref()?.observations() {
         for (plan, filters) in read::explain_with_filters(view, &boundary, &observation.query).ok()? {

@@ -1,5 +1,6 @@
 //! Erasing a deleted boundary removes all of its rows and none of its neighbours'.
 
+use tidemark_state_machine::catalog::schemas::{SchemaChange, SchemaEvent};
 use tidemark_state_machine::{
     AppendOutcome, ChangeScheduledOutcome, CheckedHistory, CreateGroupOutcome, CreateIndexOutcome,
     GroupDefinition, GroupSettled, IndexDefinition, IndexField, PositionOutcome, PositionReader,
@@ -118,6 +119,11 @@ fn fill(run: &mut Run, lives: &[&BoundaryLife]) {
     }
     lives.iter().for_each(|life| consume(run, life));
     lives.iter().for_each(|life| wait_for_facts(run, life));
+    for life in lives {
+        let change = SchemaChange::Declared(vec![("Placed".to_owned(), "{}".to_owned())]);
+        let event = SchemaEvent { name: life.name.clone(), incarnation: life.incarnation.get(), change };
+        run.write(vec![event.to_event(String::new(), Bytes::new())]).expect("declared");
+    }
     while run.replica.fill(1_000) {}
 }
 
@@ -289,7 +295,7 @@ fn nothing_is_left_of_an_erased_boundary_and_neighbours_keep_everything() {
     let before = counts(&full.run, &full.orders);
     // A pending event and its place in time, what is known of another one; a group, its progress, two settled events, one of
     // them parked, and a retry.
-    assert_eq!(before, [1, 160, 980, 3, 6, 1, 30, 20, 4]);
+    assert_eq!(before, [1, 160, 980, 3, 6, 1, 1, 30, 20, 4]);
     let neighbours =
         full.neighbours.clone().map(|life| (rows_of(&full.run, &life), listed(&full.run, &life)));
     assert!(neighbours.iter().all(|(_, listed)| listed.len() == 160));
@@ -309,7 +315,7 @@ fn nothing_is_left_of_an_erased_boundary_and_neighbours_keep_everything() {
     }
     assert!(steps > 3, "{steps} steps");
     assert_eq!(waiting_for_time(&full.run, &full.orders), 0);
-    assert_eq!(counts(&full.run, &full.orders), [0; 9]);
+    assert_eq!(counts(&full.run, &full.orders), [0; 10]);
     assert_eq!(listed(&full.run, &full.orders), []);
     for (life, before) in full.neighbours.iter().zip(neighbours) {
         assert_eq!((rows_of(&full.run, life), listed(&full.run, life)), before);
@@ -339,7 +345,8 @@ fn entries_of_indexes_go_in_the_background() {
     // On the event type and on the field.
     let (all, own) = (full.run.replica.index_entries().len(), 2 * 980);
     full.run.delete(&full.orders, &full.duty);
-    let catalog = full.run.catalog().len();
+    let catalog_events = |run: &Run| stored_counters(run, &run.admin()).events as usize;
+    let catalog = catalog_events(&full.run);
     let with_catalog = all + 2 * 2;
     assert_eq!(full.run.replica.index_entries().len(), with_catalog, "those of the catalog's two new events");
     let mut most = full.run.replica.index_rows().len();
@@ -359,7 +366,7 @@ fn entries_of_indexes_go_in_the_background() {
     let second = full.run.open(definition("orders"));
     full.run.assert_takes_events(&second);
     while full.run.replica.fill(300) {}
-    assert_eq!(full.run.replica.index_entries().len(), 2 * own + 2 * full.run.catalog().len() + 1);
+    assert_eq!(full.run.replica.index_entries().len(), 2 * own + 2 * catalog_events(&full.run) + 1);
 }
 
 /// Each step of an erasure woke the index backfill, which then went through all boundaries while apply waited.
@@ -392,7 +399,7 @@ fn a_crash_at_any_step_loses_nothing() {
             }
         }
         assert_eq!(shaken.run.replica.digest(), steady.run.replica.digest(), "crash at {crash_at}");
-        assert_eq!(counts(&shaken.run, &shaken.orders), [0; 9]);
+        assert_eq!(counts(&shaken.run, &shaken.orders), [0; 10]);
     }
 }
 
@@ -543,5 +550,5 @@ fn an_entry_may_fill_deactivate_and_erase() {
     run.log.push(Entry::command(&Command::EraseBoundary(erase)));
     let outcomes = run.catch_up(2);
     assert_eq!(outcomes[1], Some(Outcome::EraseBoundary(EraseOutcome::Erased { more: false })));
-    assert_eq!(counts(&run, &orders), [0; 9]);
+    assert_eq!(counts(&run, &orders), [0; 10]);
 }

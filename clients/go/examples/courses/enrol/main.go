@@ -27,6 +27,9 @@ func run(ctx context.Context) error {
 	if _, err := client.CreateBoundary(ctx, "school"); err != nil {
 		return err
 	}
+	if _, err := client.Declare(ctx, "school", courses.Types...); err != nil {
+		return err
+	}
 	_, err = client.EnsureIndexes(ctx, "school", courses.Rival("", "").Query(), courses.Subscribe("", "").Query())
 	if err != nil {
 		return err

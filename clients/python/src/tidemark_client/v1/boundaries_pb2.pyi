@@ -20,6 +20,13 @@ class BoundaryState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     BOUNDARY_STATE_INACTIVE: _ClassVar[BoundaryState]
     BOUNDARY_STATE_IMPORTING: _ClassVar[BoundaryState]
 
+class SchemaMode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    SCHEMA_MODE_OFF: _ClassVar[SchemaMode]
+    SCHEMA_MODE_REPORT: _ClassVar[SchemaMode]
+    SCHEMA_MODE_ENFORCE: _ClassVar[SchemaMode]
+    SCHEMA_MODE_STRICT: _ClassVar[SchemaMode]
+
 class HoldKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     HOLD_KIND_UNSPECIFIED: _ClassVar[HoldKind]
@@ -34,6 +41,10 @@ BOUNDARY_STATE_ACTIVE: BoundaryState
 BOUNDARY_STATE_FAILED: BoundaryState
 BOUNDARY_STATE_INACTIVE: BoundaryState
 BOUNDARY_STATE_IMPORTING: BoundaryState
+SCHEMA_MODE_OFF: SchemaMode
+SCHEMA_MODE_REPORT: SchemaMode
+SCHEMA_MODE_ENFORCE: SchemaMode
+SCHEMA_MODE_STRICT: SchemaMode
 HOLD_KIND_UNSPECIFIED: HoldKind
 HOLD_KIND_GROUP: HoldKind
 HOLD_KIND_PARKED: HoldKind
@@ -80,7 +91,7 @@ class BoundaryDefinition(_message.Message):
     def __init__(self, name: _Optional[str] = ..., description: _Optional[str] = ..., placement: _Optional[_Union[Placement, _Mapping]] = ..., time_bucket_ms: _Optional[int] = ..., retention: _Optional[_Union[Retention, _Mapping]] = ..., idempotency_retention_ms: _Optional[int] = ...) -> None: ...
 
 class Boundary(_message.Message):
-    __slots__ = ("definition", "state", "incarnation", "created_at", "failure", "quota", "removed_to", "held_since", "paused_by_clock", "paused_by_restore")
+    __slots__ = ("definition", "state", "incarnation", "created_at", "failure", "quota", "removed_to", "held_since", "paused_by_clock", "paused_by_restore", "schema_mode")
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
@@ -91,6 +102,7 @@ class Boundary(_message.Message):
     HELD_SINCE_FIELD_NUMBER: _ClassVar[int]
     PAUSED_BY_CLOCK_FIELD_NUMBER: _ClassVar[int]
     PAUSED_BY_RESTORE_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_MODE_FIELD_NUMBER: _ClassVar[int]
     definition: BoundaryDefinition
     state: BoundaryState
     incarnation: int
@@ -101,7 +113,8 @@ class Boundary(_message.Message):
     held_since: _timestamp_pb2.Timestamp
     paused_by_clock: bool
     paused_by_restore: bool
-    def __init__(self, definition: _Optional[_Union[BoundaryDefinition, _Mapping]] = ..., state: _Optional[_Union[BoundaryState, str]] = ..., incarnation: _Optional[int] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., failure: _Optional[str] = ..., quota: _Optional[_Union[Quota, _Mapping]] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., held_since: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., paused_by_clock: bool = ..., paused_by_restore: bool = ...) -> None: ...
+    schema_mode: SchemaMode
+    def __init__(self, definition: _Optional[_Union[BoundaryDefinition, _Mapping]] = ..., state: _Optional[_Union[BoundaryState, str]] = ..., incarnation: _Optional[int] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., failure: _Optional[str] = ..., quota: _Optional[_Union[Quota, _Mapping]] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., held_since: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., paused_by_clock: bool = ..., paused_by_restore: bool = ..., schema_mode: _Optional[_Union[SchemaMode, str]] = ...) -> None: ...
 
 class CreateBoundaryRequest(_message.Message):
     __slots__ = ("definition", "wait_ms")

@@ -377,7 +377,7 @@ class ExplainQueryRequest(_message.Message):
     def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., from_index: _Optional[int] = ..., count: _Optional[int] = ...) -> None: ...
 
 class ExplainQueryResponse(_message.Message):
-    __slots__ = ("plans", "keys_examined", "budget_exceeded", "latest_position", "advised_fields", "read_state", "next_index", "unseen_fields", "nearest_fields", "unseen_types", "nearest_types")
+    __slots__ = ("plans", "keys_examined", "budget_exceeded", "latest_position", "advised_fields", "read_state", "next_index", "unseen_fields", "nearest_fields", "unseen_types", "nearest_types", "schema_warning")
     PLANS_FIELD_NUMBER: _ClassVar[int]
     KEYS_EXAMINED_FIELD_NUMBER: _ClassVar[int]
     BUDGET_EXCEEDED_FIELD_NUMBER: _ClassVar[int]
@@ -389,6 +389,7 @@ class ExplainQueryResponse(_message.Message):
     NEAREST_FIELDS_FIELD_NUMBER: _ClassVar[int]
     UNSEEN_TYPES_FIELD_NUMBER: _ClassVar[int]
     NEAREST_TYPES_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_WARNING_FIELD_NUMBER: _ClassVar[int]
     plans: _containers.RepeatedCompositeFieldContainer[CriterionPlan]
     keys_examined: int
     budget_exceeded: bool
@@ -400,7 +401,8 @@ class ExplainQueryResponse(_message.Message):
     nearest_fields: _containers.RepeatedScalarFieldContainer[str]
     unseen_types: _containers.RepeatedScalarFieldContainer[str]
     nearest_types: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, plans: _Optional[_Iterable[_Union[CriterionPlan, _Mapping]]] = ..., keys_examined: _Optional[int] = ..., budget_exceeded: bool = ..., latest_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., advised_fields: _Optional[_Iterable[str]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., next_index: _Optional[int] = ..., unseen_fields: _Optional[_Iterable[str]] = ..., nearest_fields: _Optional[_Iterable[str]] = ..., unseen_types: _Optional[_Iterable[str]] = ..., nearest_types: _Optional[_Iterable[str]] = ...) -> None: ...
+    schema_warning: str
+    def __init__(self, plans: _Optional[_Iterable[_Union[CriterionPlan, _Mapping]]] = ..., keys_examined: _Optional[int] = ..., budget_exceeded: bool = ..., latest_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., advised_fields: _Optional[_Iterable[str]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., next_index: _Optional[int] = ..., unseen_fields: _Optional[_Iterable[str]] = ..., nearest_fields: _Optional[_Iterable[str]] = ..., unseen_types: _Optional[_Iterable[str]] = ..., nearest_types: _Optional[_Iterable[str]] = ..., schema_warning: _Optional[str] = ...) -> None: ...
 
 class CriterionPlan(_message.Message):
     __slots__ = ("criterion", "indexes", "description", "filters")

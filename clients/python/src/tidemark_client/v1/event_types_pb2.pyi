@@ -1,3 +1,4 @@
+from tidemark_client.v1 import boundaries_pb2 as _boundaries_pb2
 from tidemark_client.v1 import event_store_pb2 as _event_store_pb2
 from tidemark_client.v1 import types_pb2 as _types_pb2
 from google.protobuf.internal import containers as _containers
@@ -77,3 +78,159 @@ class FieldSummary(_message.Message):
     nulls: int
     attributes: int
     def __init__(self, name: _Optional[str] = ..., events: _Optional[int] = ..., strings: _Optional[int] = ..., numbers: _Optional[int] = ..., booleans: _Optional[int] = ..., nulls: _Optional[int] = ..., attributes: _Optional[int] = ...) -> None: ...
+
+class EventTypeSchema(_message.Message):
+    __slots__ = ("event_type", "schema", "number", "retired")
+    EVENT_TYPE_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    RETIRED_FIELD_NUMBER: _ClassVar[int]
+    event_type: str
+    schema: str
+    number: int
+    retired: bool
+    def __init__(self, event_type: _Optional[str] = ..., schema: _Optional[str] = ..., number: _Optional[int] = ..., retired: bool = ...) -> None: ...
+
+class DeclareSchemasRequest(_message.Message):
+    __slots__ = ("boundary", "schemas", "dry_run")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    SCHEMAS_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    schemas: _containers.RepeatedCompositeFieldContainer[EventTypeSchema]
+    dry_run: bool
+    def __init__(self, boundary: _Optional[str] = ..., schemas: _Optional[_Iterable[_Union[EventTypeSchema, _Mapping]]] = ..., dry_run: bool = ...) -> None: ...
+
+class DeclareSchemasResponse(_message.Message):
+    __slots__ = ("schemas", "mode", "warnings")
+    SCHEMAS_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    schemas: _containers.RepeatedCompositeFieldContainer[DeclaredSchema]
+    mode: _boundaries_pb2.SchemaMode
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, schemas: _Optional[_Iterable[_Union[DeclaredSchema, _Mapping]]] = ..., mode: _Optional[_Union[_boundaries_pb2.SchemaMode, str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class DeclaredSchema(_message.Message):
+    __slots__ = ("event_type", "number", "is_new", "retired")
+    EVENT_TYPE_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    IS_NEW_FIELD_NUMBER: _ClassVar[int]
+    RETIRED_FIELD_NUMBER: _ClassVar[int]
+    event_type: str
+    number: int
+    is_new: bool
+    retired: bool
+    def __init__(self, event_type: _Optional[str] = ..., number: _Optional[int] = ..., is_new: bool = ..., retired: bool = ...) -> None: ...
+
+class RetireSchemaRequest(_message.Message):
+    __slots__ = ("boundary", "event_type", "number", "undo")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    EVENT_TYPE_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    UNDO_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    event_type: str
+    number: int
+    undo: bool
+    def __init__(self, boundary: _Optional[str] = ..., event_type: _Optional[str] = ..., number: _Optional[int] = ..., undo: bool = ...) -> None: ...
+
+class RetireSchemaResponse(_message.Message):
+    __slots__ = ("accepted",)
+    ACCEPTED_FIELD_NUMBER: _ClassVar[int]
+    accepted: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, accepted: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class SetSchemaModeRequest(_message.Message):
+    __slots__ = ("boundary", "mode")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    mode: _boundaries_pb2.SchemaMode
+    def __init__(self, boundary: _Optional[str] = ..., mode: _Optional[_Union[_boundaries_pb2.SchemaMode, str]] = ...) -> None: ...
+
+class SetSchemaModeResponse(_message.Message):
+    __slots__ = ("complete",)
+    COMPLETE_FIELD_NUMBER: _ClassVar[int]
+    complete: bool
+    def __init__(self, complete: bool = ...) -> None: ...
+
+class ListSchemasRequest(_message.Message):
+    __slots__ = ("boundary", "event_type", "from_index", "count", "consistency")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    EVENT_TYPE_FIELD_NUMBER: _ClassVar[int]
+    FROM_INDEX_FIELD_NUMBER: _ClassVar[int]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    event_type: str
+    from_index: int
+    count: int
+    consistency: _types_pb2.ReadConsistency
+    def __init__(self, boundary: _Optional[str] = ..., event_type: _Optional[str] = ..., from_index: _Optional[int] = ..., count: _Optional[int] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ...) -> None: ...
+
+class ListSchemasResponse(_message.Message):
+    __slots__ = ("schemas", "next_index", "mode")
+    SCHEMAS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_INDEX_FIELD_NUMBER: _ClassVar[int]
+    MODE_FIELD_NUMBER: _ClassVar[int]
+    schemas: _containers.RepeatedCompositeFieldContainer[EventTypeSchema]
+    next_index: int
+    mode: _boundaries_pb2.SchemaMode
+    def __init__(self, schemas: _Optional[_Iterable[_Union[EventTypeSchema, _Mapping]]] = ..., next_index: _Optional[int] = ..., mode: _Optional[_Union[_boundaries_pb2.SchemaMode, str]] = ...) -> None: ...
+
+class ValidateEventsRequest(_message.Message):
+    __slots__ = ("boundary", "events", "consistency")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    EVENTS_FIELD_NUMBER: _ClassVar[int]
+    CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    events: _containers.RepeatedCompositeFieldContainer[_event_store_pb2.EventToSave]
+    consistency: _containers.RepeatedCompositeFieldContainer[_types_pb2.Observation]
+    def __init__(self, boundary: _Optional[str] = ..., events: _Optional[_Iterable[_Union[_event_store_pb2.EventToSave, _Mapping]]] = ..., consistency: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ...) -> None: ...
+
+class ValidateEventsResponse(_message.Message):
+    __slots__ = ("refused",)
+    REFUSED_FIELD_NUMBER: _ClassVar[int]
+    refused: _containers.RepeatedCompositeFieldContainer[RefusedEvent]
+    def __init__(self, refused: _Optional[_Iterable[_Union[RefusedEvent, _Mapping]]] = ...) -> None: ...
+
+class RefusedEvent(_message.Message):
+    __slots__ = ("index", "why")
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    WHY_FIELD_NUMBER: _ClassVar[int]
+    index: int
+    why: str
+    def __init__(self, index: _Optional[int] = ..., why: _Optional[str] = ...) -> None: ...
+
+class CheckQueryRequest(_message.Message):
+    __slots__ = ("boundary", "query", "schemas")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    QUERY_FIELD_NUMBER: _ClassVar[int]
+    SCHEMAS_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    query: _types_pb2.Query
+    schemas: _containers.RepeatedCompositeFieldContainer[EventTypeSchema]
+    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., schemas: _Optional[_Iterable[_Union[EventTypeSchema, _Mapping]]] = ...) -> None: ...
+
+class CheckQueryResponse(_message.Message):
+    __slots__ = ("complete", "findings")
+    COMPLETE_FIELD_NUMBER: _ClassVar[int]
+    FINDINGS_FIELD_NUMBER: _ClassVar[int]
+    complete: bool
+    findings: _containers.RepeatedCompositeFieldContainer[QueryFinding]
+    def __init__(self, complete: bool = ..., findings: _Optional[_Iterable[_Union[QueryFinding, _Mapping]]] = ...) -> None: ...
+
+class QueryFinding(_message.Message):
+    __slots__ = ("event_type", "field", "json_type", "events", "message")
+    EVENT_TYPE_FIELD_NUMBER: _ClassVar[int]
+    FIELD_FIELD_NUMBER: _ClassVar[int]
+    JSON_TYPE_FIELD_NUMBER: _ClassVar[int]
+    EVENTS_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    event_type: str
+    field: str
+    json_type: str
+    events: int
+    message: str
+    def __init__(self, event_type: _Optional[str] = ..., field: _Optional[str] = ..., json_type: _Optional[str] = ..., events: _Optional[int] = ..., message: _Optional[str] = ...) -> None: ...

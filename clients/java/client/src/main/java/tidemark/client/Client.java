@@ -300,6 +300,11 @@ public final class Client implements AutoCloseable {
             erasure.request.setBoundary(boundary).setQuery(query.toMessage()).build());
   }
 
+  /** Declares the event types of a boundary, and checks models against its events. */
+  public Schemas schemas(String boundary) {
+    return new Schemas(calls, boundary);
+  }
+
   /** Manages the indexes of a boundary. */
   public Indexes indexes(String boundary) {
     return new Indexes(calls, boundary);

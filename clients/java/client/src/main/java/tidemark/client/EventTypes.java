@@ -13,7 +13,9 @@ import java.util.TreeSet;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
 import java.util.function.Function;
+import java.util.function.Predicate;
 import java.util.stream.Stream;
+import tidemark.v1.EventTypeSchema;
 
 /**
  * The event types of an application: the records of a sealed interface. It is immutable, and needs
@@ -168,6 +170,14 @@ public final class EventTypes<E> {
     return new Key(
         path,
         new Comparison(path, each -> pathOf(type, each), matchesDefaults, expected)::criteria);
+  }
+
+  /** Of the classes whose current stored type is wanted. */
+  List<EventTypeSchema> schemas(Predicate<String> isWanted, List<String> attributes) {
+    return names.entrySet().stream()
+        .filter(type -> isWanted.test(type.getValue().get(0)))
+        .map(type -> StoredSchema.of(json.mapper, type.getKey(), type.getValue(), attributes))
+        .toList();
   }
 
   private FieldPath pathOf(Class<?> type, String path) {

@@ -173,6 +173,16 @@ final class Property {
         || (type.isAbstract() && !type.isEnumType() && !type.isPrimitive() && !type.isArrayType());
   }
 
+  /** Its class alone says how its values are stored. */
+  boolean isStandard() {
+    return !isOpen()
+        && !hasOwnSerializer
+        && !hasOwnContentSerializer()
+        && writer.getTypeSerializer() == null
+        && annotations().findNullSerializer(writer.getMember()) == null
+        && formatOf().getFeatures().equals(JsonFormat.Features.empty());
+  }
+
   /** Its values may be anything. */
   boolean isUntyped() {
     return !hasOwnSerializer && (type.isJavaLangObject() || type.isTypeOrSubTypeOf(JsonNode.class));

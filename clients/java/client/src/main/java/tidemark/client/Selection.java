@@ -13,6 +13,7 @@ import java.util.function.Function;
 import java.util.function.Supplier;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import tidemark.v1.EventTypeSchema;
 
 /**
  * A query that knows the classes of its events; {@link EventTypes#select(Class)} makes one. Every
@@ -187,6 +188,10 @@ public final class Selection<E> extends Query {
     var conditions = new HashMap<String, Criteria>();
     decoders.keySet().forEach(type -> conditions.put(type, conditionOf.apply(type)));
     return alternatives.andEach(alternative -> conditions.get(alternative.getTags(0).getValue()));
+  }
+
+  List<EventTypeSchema> schemas() {
+    return owner.schemas(decoders::containsKey, List.of());
   }
 
   private static <T> Map<String, Set<T>> union(Map<String, Set<T>> one, Map<String, Set<T>> other) {

@@ -15,9 +15,11 @@ import java.util.UUID;
 import java.util.stream.Stream;
 import tidemark.client.Client;
 import tidemark.client.Command;
+import tidemark.client.EventTypes;
 import tidemark.client.NewEvent;
 import tidemark.client.Options;
 import tidemark.v1.EventToSave;
+import tidemark.v1.SchemaMode;
 
 /**
  * An empty boundary for one test, on a node with the in-memory engine. {@link TidemarkExtension}
@@ -61,6 +63,16 @@ public final class Fixture implements AutoCloseable {
   /** The address of the node, for further clients. */
   public String address() {
     return TestServer.address();
+  }
+
+  /**
+   * Declares these types and makes the boundary strict, so that a misspelt condition fails the
+   * test.
+   */
+  public Fixture strict(EventTypes<?> types, String... attributes) {
+    client.schemas(boundary).declare(types, attributes);
+    client.schemas(boundary).setMode(SchemaMode.SCHEMA_MODE_STRICT);
+    return this;
   }
 
   /** Saves the history of a scenario. */

@@ -5,13 +5,17 @@ use std::{ops::Bound, time::Duration};
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     counters::counters,
-    read::{self, FieldCounts, TypeCounts},
+    read::{self, Census, FieldCounts, TypeCounts},
 };
 use tidemark_storage::Position;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Api, validate};
-use crate::{census::Wanted, convert::position_to_message};
+use crate::{
+    api::{Api, validate},
+    census::Wanted,
+    convert::position_to_message,
+    reads::ReadLevel,
+};
 
 /// How long a call waits for the count before it reports progress.
 const WAIT: Duration = Duration::from_secs(1);
@@ -65,25 +69,51 @@ impl Api {
         // Without a barrier, this node may be behind the one that issued the token.
         let (until, since_index) = (token.until.min(head), token.since_index.min(applied_index));
         let (wanted, size) = (Wanted { until, since_index, applied_index }, self.full_page(request.count));
-        let wait_until = Instant::now() + WAIT.min((deadline - Instant::now()) / 2);
-        let described = self.censuses.describe(&boundary, wanted, wait_until, move |census, cut| {
-            let rest = census.types.range::<str, _>((Bound::Included(&*token.from_name), Bound::Unbounded));
-            let ((types, next), complete) = (size.take(rest.map(type_message)), census.counted_to >= until);
-            let next_name = if complete { next.map(|next| next.name) } else { Some(token.from_name.clone()) };
-            v1::ListEventTypesResponse {
-                types,
-                next_token: next_name.map(|name| token.text(&name)).unwrap_or_default(),
-                complete,
-                counted_after: cut.map(position_to_message),
-                counted_to: Some(position_to_message(census.counted_to)),
-                events_counted: census.events,
-                events_stored: stored.events.saturating_sub(stored.scheduled),
-                events_unlisted: census.unlisted,
-                read_state: Some(state),
-            }
+        let is_first = request.from_token.is_empty();
+        let described =
+            self.censuses.describe(&boundary, wanted, wait_until(deadline), move |census, cut| {
+                let rest =
+                    census.types.range::<str, _>((Bound::Included(&*token.from_name), Bound::Unbounded));
+                let complete = census.counted_to >= until;
+                let (types, next) = size.take(rest.take_while(|_| complete || is_first).map(type_message));
+                let next_name =
+                    if complete { next.map(|next| next.name) } else { Some(token.from_name.clone()) };
+                v1::ListEventTypesResponse {
+                    types,
+                    next_token: next_name.map(|name| token.text(&name)).unwrap_or_default(),
+                    complete,
+                    counted_after: cut.map(position_to_message),
+                    counted_to: Some(position_to_message(census.counted_to)),
+                    events_counted: census.events,
+                    events_stored: stored.events.saturating_sub(stored.scheduled),
+                    events_unlisted: census.unlisted,
+                    read_state: Some(state),
+                }
+            });
+        timeout_at(deadline, described).await.map_err(|_| ApiError::DeadlineExceeded)?
+    }
+
+    /// Shows the count of all visible events to `describe`, if it is complete within a second.
+    pub(super) async fn with_census<T: Send + 'static>(
+        &self,
+        name: &str,
+        deadline: Instant,
+        describe: impl FnOnce(&Census) -> T + Send + 'static,
+    ) -> Result<Option<T>, ApiError> {
+        let view = self.reads.read(name, ReadLevel::Linearizable, deadline, |snapshot, boundary| {
+            Ok((boundary.clone(), read::head(snapshot, boundary)?))
+        });
+        let ((boundary, until), state) = view.await?;
+        let wanted = Wanted { until, since_index: 0, applied_index: state.applied_index };
+        let described = self.censuses.describe(&boundary, wanted, wait_until(deadline), move |census, _| {
+            (census.counted_to >= until).then(|| describe(census))
         });
         timeout_at(deadline, described).await.map_err(|_| ApiError::DeadlineExceeded)?
     }
+}
+
+fn wait_until(deadline: Instant) -> Instant {
+    Instant::now() + WAIT.min((deadline - Instant::now()) / 2)
 }
 
 fn type_message((name, counts): (&String, &TypeCounts)) -> v1::EventTypeSummary {

@@ -1,0 +1,23 @@
+//! JSON Schema 2020-12 for the data of events, and what schemas say about queries. ADR 050 says why this is not a library.
+//!
+//! **Invariant**: nothing here opens a file or a connection, recursion is bounded, and every check ends with its [`Budget`].
+
+mod budget;
+mod compile;
+mod gaps;
+mod infer;
+mod json;
+mod misfit;
+mod model;
+mod names;
+mod pattern;
+mod set;
+mod slips;
+mod validate;
+
+pub use budget::{Budget, OverBudget};
+pub use compile::{InvalidSchema, canonical};
+pub use gaps::Gap;
+pub use infer::Inference;
+pub use set::{Schemas, Verdict};
+pub use slips::{Slip, SlipKind};

@@ -1,0 +1,200 @@
+//! Declares, retires and lists schemas.
+
+use std::collections::BTreeMap;
+
+use prost::Message;
+use tidemark_proto::{ApiError, v1};
+use tidemark_state_machine::{
+    Boundary,
+    catalog::{
+        ADMIN_BOUNDARY,
+        schemas::{self, Excess, SchemaChange, SchemaEvent, SchemaRow, SchemasRow},
+    },
+    command::FEATURE_LEVEL_SCHEMAS,
+};
+use tokio::time::Instant;
+
+use crate::{
+    access::author,
+    api::{Api, validate},
+    catalog::{catalog_request, change},
+    reads::ReadLevel,
+    schemas::{compile, wording},
+};
+
+fn too_large((limit, maximum, actual): Excess) -> ApiError {
+    ApiError::too_large(limit, maximum as u64, actual as u64)
+}
+
+/// `row` with `declared`, and the place of each of them in it.
+pub(super) fn with_declared(
+    row: SchemasRow,
+    declared: &[v1::EventTypeSchema],
+) -> Result<(SchemasRow, Vec<usize>), ApiError> {
+    let canonical = declared.iter().map(|v1::EventTypeSchema { event_type, schema, .. }| {
+        let schema =
+            tidemark_schema::canonical(schema).map_err(|why| wording::invalid_schema(event_type, &why))?;
+        Ok((event_type.clone(), schema))
+    });
+    let canonical = canonical.collect::<Result<Vec<_>, ApiError>>()?;
+    let row = SchemaChange::Declared(canonical.clone()).applied_to(row).map_err(too_large)?;
+    let places =
+        BTreeMap::from_iter(row.schemas.iter().map(|known| (&known.event_type, &known.schema)).zip(0..));
+    let places = canonical.iter().map(|(event_type, schema)| places[&(event_type, schema)]).collect();
+    Ok((row, places))
+}
+
+impl Api {
+    /// Adds schemas to those that their types accept, unless equal ones are there.
+    ///
+    /// # Errors
+    ///
+    /// [`ApiError`]. A repeated request does no harm.
+    pub async fn declare_schemas(
+        &self,
+        request: v1::DeclareSchemasRequest,
+        deadline: Instant,
+    ) -> Result<v1::DeclareSchemasResponse, ApiError> {
+        validate::event_schemas(&request.schemas, &self.limits)?;
+        'again: loop {
+            let (mut boundary, before) = self.changeable_schemas(&request.boundary, deadline).await?;
+            let (known, declared) = (before.schemas.len(), request.schemas.clone());
+            let checked = self.validator.in_turn(boundary.hash(), deadline, move |_| {
+                let (row, places) = with_declared(before, &declared)?;
+                (row.schemas.len() > known).then(|| compile(&row)).transpose()?;
+                Ok((row, places))
+            });
+            let (row, places) = checked.await?;
+            let mut new = if request.dry_run { &[] } else { &row.schemas[known..] };
+            while !new.is_empty() {
+                // Escaping can double a schema, and readers of the catalog expect no event above the limit.
+                let (mut size, pair) =
+                    (self.page_size(0), |new: &SchemaRow| (new.event_type.clone(), new.schema.clone()));
+                size.bytes = usize::try_from(self.limits.max_event_bytes / 3).unwrap_or(usize::MAX);
+                let (part, _) = size.take_by(new, |schema| schema.encoded_len());
+                new = &new[part.len()..];
+                let change = SchemaChange::Declared(part.into_iter().map(pair).collect());
+                if !self.change_schemas(&mut boundary, change, deadline).await? {
+                    continue 'again;
+                }
+            }
+            let schemas = Vec::from_iter(places.into_iter().map(|at| {
+                let SchemaRow { ref event_type, number, retired, .. } = row.schemas[at];
+                v1::DeclaredSchema { event_type: event_type.clone(), number, is_new: at >= known, retired }
+            }));
+            let warnings = schemas.iter().filter(|schema| schema.retired).map(|v1::DeclaredSchema { event_type, number, .. }| {
+                let boundary = &request.boundary;
+                format!("schema {number} of {event_type} in {boundary} is retired; `tidemark type retire --undo` accepts it again")
+            });
+            return Ok(v1::DeclareSchemasResponse { warnings: warnings.collect(), schemas, mode: row.mode });
+        }
+    }
+
+    /// Stops accepting a schema, or accepts it again.
+    ///
+    /// # Errors
+    ///
+    /// [`ApiError`]. A repeated request does no harm.
+    pub async fn retire_schema(
+        &self,
+        request: v1::RetireSchemaRequest,
+        deadline: Instant,
+    ) -> Result<v1::RetireSchemaResponse, ApiError> {
+        let v1::RetireSchemaRequest { boundary: name, event_type, number, undo } = request;
+        let change =
+            if undo { SchemaChange::Reinstated } else { SchemaChange::Retired }(event_type.clone(), number);
+        let is_of_type = |schema: &&SchemaRow| schema.event_type == event_type;
+        loop {
+            let (mut boundary, row) = self.changeable_schemas(&name, deadline).await?;
+            let Some(found) = row.schemas.iter().filter(is_of_type).find(|schema| schema.number == number)
+            else {
+                let types = row.schemas.iter().map(|schema| schema.event_type.clone()).collect();
+                return Err(match row.schemas.iter().filter(is_of_type).count() {
+                    0 => ApiError::invalid("event_type", wording::unknown_type(&name, &event_type, &types)),
+                    last => ApiError::invalid(
+                        "number",
+                        format!("{event_type} has no schema {number}; its latest is {last}"),
+                    ),
+                });
+            };
+            let is_done = found.retired != undo;
+            let row = change.applied_to(row).map_err(too_large)?;
+            if is_done || self.change_schemas(&mut boundary, change.clone(), deadline).await? {
+                let accepted = row.schemas.iter().filter(is_of_type).filter(|schema| !schema.retired);
+                return Ok(v1::RetireSchemaResponse {
+                    accepted: accepted.map(|schema| schema.number).collect(),
+                });
+            }
+        }
+    }
+
+    /// A page of the schemas of a boundary.
+    ///
+    /// # Errors
+    ///
+    /// [`ApiError`].
+    pub async fn list_schemas(
+        &self,
+        request: v1::ListSchemasRequest,
+        deadline: Instant,
+    ) -> Result<v1::ListSchemasResponse, ApiError> {
+        validate::boundary_of(&request.boundary, &self.limits)?;
+        let (_, row) =
+            self.schemas(&request.boundary, validate::level(request.consistency.as_ref())?, deadline).await?;
+        let wanted =
+            row.schemas.into_iter().filter(|schema| ["", &schema.event_type].contains(&&*request.event_type));
+        let wanted = wanted.map(|SchemaRow { event_type, number, schema, retired }| v1::EventTypeSchema {
+            event_type,
+            schema,
+            number,
+            retired,
+        });
+        let (schemas, next_index) = self.full_page(request.count).take_from(request.from_index, wanted);
+        Ok(v1::ListSchemasResponse { schemas, next_index, mode: row.mode })
+    }
+
+    async fn schemas(
+        &self,
+        name: &str,
+        level: ReadLevel,
+        deadline: Instant,
+    ) -> Result<(Boundary, SchemasRow), ApiError> {
+        let found = self.reads.read(name, level, deadline, |snapshot, boundary| {
+            Ok((boundary.clone(), schemas::read(snapshot, boundary.hash())?))
+        });
+        Ok(found.await?.0)
+    }
+
+    pub(super) async fn changeable_schemas(
+        &self,
+        name: &str,
+        deadline: Instant,
+    ) -> Result<(Boundary, SchemasRow), ApiError> {
+        self.check_changeable(name, deadline).await?;
+        let found = self.schemas(name, ReadLevel::Linearizable, deadline).await?;
+        self.router.await_level(FEATURE_LEVEL_SCHEMAS, deadline).await.map(|()| found)
+    }
+
+    /// Writes the change, unless the catalog has another one since `boundary` was read.
+    pub(super) async fn change_schemas(
+        &self,
+        boundary: &mut Boundary,
+        change: SchemaChange,
+        deadline: Instant,
+    ) -> Result<bool, ApiError> {
+        let (name, admin) =
+            (&boundary.definition.name, self.catalog.get(ADMIN_BOUNDARY).ok_or(ApiError::Recovering)?);
+        let event = SchemaEvent { name: name.clone(), incarnation: boundary.incarnation.get(), change };
+        let request = catalog_request(
+            admin.incarnation,
+            event.to_event(self.new_event_id(), author()),
+            name,
+            boundary.changed_at,
+        );
+        match change::write(&self.router, request, name, deadline).await {
+            Err(ApiError::ContextConflict { .. }) => return Ok(false),
+            written => boundary.changed_at = written?,
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,105 @@
+//! The sentences about schemas. They quote names and the constants of schemas, but no value of an event or a condition.
+
+use std::{collections::BTreeSet, fmt::Display};
+
+use tidemark_proto::{ApiError, query_text::name_text, text::figures::grouped, v1};
+use tidemark_schema::{Gap, InvalidSchema, Slip, SlipKind};
+
+use crate::config::most_similar;
+
+/// Comparing two names takes the product of their lengths.
+const COMPARED_BYTES_MAX: usize = 256;
+
+const LISTED_MAX: usize = 8;
+
+/// What people call the fields of the store, in lower case and without `_`.
+pub(crate) const STORE_NAMES: [(&[&str], &str); 4] = [
+    (&["type", "eventtype"], "__eventType"),
+    (&["id", "eventid"], "__eventId"),
+    (&["writeid"], "__writeId"),
+    (&["time", "date", "timestamp", "datecreated"], "__dateCreated"),
+];
+
+/// The name that `name` may be a misspelling of.
+pub(crate) fn nearest(
+    name: &str,
+    known: &BTreeSet<String>,
+    store_names: &[(&[&str], &str)],
+) -> Option<String> {
+    let plain = |name: &str| name.to_lowercase().replace('_', "");
+    let (plain_name, ending) = (plain(name), format!(".{name}"));
+    let others =
+        || known.iter().filter(|known| *known != name && known.len().max(name.len()) <= COMPARED_BYTES_MAX);
+    let of_store = store_names.iter().find(|(habits, _)| habits.contains(&plain_name.as_str()));
+    let same = others().find(|known| plain(known) == plain_name).cloned();
+    same.or_else(|| of_store.map(|(_, key)| (*key).to_owned()))
+        .or_else(|| others().find(|known| known.ends_with(&ending)).cloned())
+        .or_else(|| most_similar(name, others().cloned()))
+}
+
+pub(crate) fn listed(names: impl ExactSizeIterator<Item = impl Display>) -> String {
+    let more = names.len().saturating_sub(LISTED_MAX);
+    let first = Vec::from_iter(names.take(LISTED_MAX).map(|name| format!("{name:.60}"))).join(", ");
+    if more == 0 { first } else { format!("{first} and {more} more") }
+}
+
+/// Ends a sentence with the nearest name, or else with the right ones.
+fn advice(nearest: Option<String>, what: &str, known: &BTreeSet<String>) -> String {
+    match nearest {
+        Some(nearest) => format!("; did you mean {nearest}?"),
+        None if known.is_empty() => ".".to_owned(),
+        None => format!("; the declared {what} are {}.", listed(known.iter())),
+    }
+}
+
+pub(crate) fn unknown_type(boundary: &str, name: &str, known: &BTreeSet<String>) -> String {
+    format!("{boundary} has no type {name:.100}{}", advice(nearest(name, known, &[]), "types", known))
+}
+
+pub(super) fn slip(boundary: &str, Slip { tag, kind, types, known, .. }: &Slip<'_>) -> String {
+    let name = format!("{:.100}", name_text(&tag.key));
+    let shown = |name: String| if tag.operator.predicate().by_name { name_text(&name) } else { name };
+    match kind {
+        SlipKind::UnknownType => unknown_type(boundary, &tag.value, known),
+        SlipKind::UnknownName(others) => {
+            let have = |types: &[String]| {
+                format!("{} {}", listed(types.iter()), if types.len() == 1 { "has" } else { "have" })
+            };
+            let elsewhere = if others.is_empty() { String::new() } else { format!(" ({})", have(others)) };
+            let advice = advice(nearest(&tag.key, known, &STORE_NAMES).map(shown), "fields", known);
+            format!("{} no field {name}{elsewhere}{advice}", have(types))
+        }
+        SlipKind::Object => {
+            let likely = known.get(&format!("{}.id", tag.key)).or(known.first().filter(|_| known.len() == 1));
+            format!(
+                "{name} is an object, which equals no value{}",
+                advice(likely.cloned().map(shown), "fields", known)
+            )
+        }
+        SlipKind::Nested => {
+            format!("{name} is in an object or an array, which a key does not enter; compare it as a field.")
+        }
+        SlipKind::Value(types) if known.is_empty() && !types.is_empty() => {
+            format!("{name} is {types}, so this comparison matches no value of it.")
+        }
+        SlipKind::Value(_) => format!(
+            "{name} cannot have this value{}",
+            advice(nearest(&tag.value, known, &[]), "values", known)
+        ),
+    }
+}
+
+pub(crate) fn invalid_schema(event_type: &str, why: &InvalidSchema) -> ApiError {
+    ApiError::invalid("schemas", format!("{event_type}: {why}"))
+}
+
+pub(crate) fn finding(Gap { event_type, field, json_type, events, .. }: Gap) -> v1::QueryFinding {
+    let (name, (lack, have)) =
+        (name_text(&field), if events == 1 { ("lacks", "has") } else { ("lack", "have") });
+    let problem = match json_type {
+        "" => format!("{lack} {name}, which the query compares"),
+        _ => format!("{have} {name} as a {json_type}, which the query does not expect"),
+    };
+    let message = format!("{} {event_type} {problem}", grouped(events));
+    v1::QueryFinding { event_type, field, json_type: json_type.to_owned(), events, message }
+}
