@@ -79,7 +79,8 @@ pub async fn run(client: &Client, mut args: SubscribeArgs, output: Output) -> Re
         );
     }
     let query = args.times.narrow(args.query.take())?;
-    note_slip(client, &args.boundary, query.as_ref()).await;
+    // A named subscriber may lack the permission to ask, and the audit log would record its refusal.
+    note_slip(client, &args.boundary, query.as_ref().filter(|_| args.name.is_none())).await;
     let subscription = client.subscribe(CatchUpSubscribeToEventsRequest {
         boundary: args.boundary,
         query,

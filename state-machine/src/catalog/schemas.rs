@@ -78,9 +78,9 @@ fn check_limits(row: &SchemasRow) -> Result<(), Excess> {
     let (fullest, most) =
         accepted.iter().max_by_key(|(_, count)| **count).map_or(("", 0), |(name, count)| (name, *count));
     let limits = [
-        ("the limit for the event types of a boundary".to_owned(), TYPES_MAX, accepted.len()),
-        (format!("the limit for the schemas of {fullest} that are not retired"), ACCEPTED_MAX, most),
-        ("the limit for the bytes of a boundary's schemas".to_owned(), BYTES_MAX, bytes),
+        ("the limit on the event types of a boundary".to_owned(), TYPES_MAX, accepted.len()),
+        (format!("the limit on the schemas of {fullest} that are not retired"), ACCEPTED_MAX, most),
+        ("the limit on the bytes of a boundary's schemas".to_owned(), BYTES_MAX, bytes),
     ];
     limits.into_iter().find(|(_, maximum, actual)| actual > maximum).map_or(Ok(()), Err)
 }

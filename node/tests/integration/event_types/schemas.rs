@@ -157,7 +157,7 @@ async fn a_declaration_beyond_a_limit_adds_nothing() {
             .await;
         declared.err().map(|error| error.to_string()).unwrap_or_default()
     };
-    assert!(declare(0..1_001, 1, 1).await.contains("event types of a boundary"));
+    assert!(declare(0..1_001, 1, 1).await.contains("a boundary is 1000, and 1001"));
     assert!(declare(0..1, 33, 1).await.contains("schemas of 0 that are not retired"));
     assert_eq!(declare(0..1, 32, 20_000).await, "");
     assert!(declare(1..60, 1, 65_000).await.contains("bytes of a boundary's schemas"));

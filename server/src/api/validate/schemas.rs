@@ -9,7 +9,7 @@ use crate::config::limits::Limits;
 const SCHEMAS_MAX: u64 = 32_000;
 
 pub(crate) fn event_schemas(schemas: &[v1::EventTypeSchema], limits: &Limits) -> Result<(), ApiError> {
-    size("the limit for the schemas of one request", schemas.len() as u64, SCHEMAS_MAX)?;
+    size("the limit on the schemas of one request", schemas.len() as u64, SCHEMAS_MAX)?;
     let field = Field::Request("schemas.event_type");
     schemas.iter().try_for_each(|schema| {
         field.required(&schema.event_type).and_then(|()| field.label(&schema.event_type, limits))
