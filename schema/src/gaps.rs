@@ -93,8 +93,8 @@ impl Schemas {
         let stored = |name: &str| counts.fields.get(name).copied().unwrap_or_default();
         let mut reach =
             |types| Search::new(Probe::of_types(types), budget).among(self.of_types([event_type]), name);
-        let (field, as_array, mut gaps) = (stored(name), reach(Types::ARRAY)?, Vec::new());
-        let is_described = as_array > Reach::NoField;
+        let (field, is_described, mut gaps) =
+            (stored(name), reach(Types::STRING)? > Reach::NoField, Vec::new());
         for (json_type, types, events) in [
             ("string", Types::STRING, field.strings),
             ("number", Types::NUMERIC, field.numbers),
@@ -106,8 +106,6 @@ impl Schemas {
             gaps.extend((!is_expected).then_some((json_type, events)));
         }
         let names = match self.of_types([event_type]).next().filter(|_| is_described) {
-            // The counts cannot tell an empty array from a missing one.
-            Some(_) if as_array == Reach::Match => Vec::new(),
             Some(schema) => schema.names_if_required(ROOT, name, budget)?,
             None => vec![name.to_owned()],
         };
@@ -120,6 +118,14 @@ impl Schemas {
 }
 
 impl Schema {
+    /// Whether a `type` of the subschema, or of one of its parts, has `wanted`.
+    fn names_type(&self, id: Id, wanted: Types, budget: &mut Budget) -> Result<bool, OverBudget> {
+        budget.spend(1 + self.nodes[id].len())?;
+        let is_own = matches!(*self.nodes[id], [Keyword::Type(types), ..] if types.has(wanted));
+        let mut parts = self.nodes[id].iter().flat_map(Keyword::in_place);
+        parts.try_fold(is_own, |found, part| Ok(found || self.names_type(part, wanted, budget)?))
+    }
+
     /// The current and the former names of a field that every event must have, and those of its parents that may be null. None for
     /// another field.
     fn names_if_required(&self, id: Id, name: &str, budget: &mut Budget) -> Result<Vec<String>, OverBudget> {
@@ -144,11 +150,15 @@ impl Schema {
                         let endings = match rest.strip_prefix('.') {
                             Some(rest) => {
                                 let below = self.names_if_required(*id, rest, budget)?;
-                                let is_nullable = matches!(*self.nodes[*id], [Keyword::Type(types), ..] if types.has(Types::NULL));
+                                let is_nullable = self.names_type(*id, Types::NULL, budget)?;
                                 let parent = (is_nullable && !below.is_empty()).then(String::new);
                                 below.iter().map(|name| format!(".{name}")).chain(parent).collect()
                             }
-                            None => Vec::from_iter(rest.is_empty().then(String::new)),
+                            // The counts cannot tell an empty array from a missing one.
+                            None if rest.is_empty() && !self.names_type(*id, Types::ARRAY, budget)? => {
+                                vec![String::new()]
+                            }
+                            None => Vec::new(),
                         };
                         let former =
                             properties.former.iter().filter(|(_, of)| *of == index).map(|(former, _)| former);

@@ -11,7 +11,7 @@ use clap::{
     Args,
     builder::{PossibleValuesParser, TypedValueParser},
 };
-use serde::{Serialize, de::IgnoredAny};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::{json, value::RawValue};
 use tidemark_client::Client;
 use tidemark_proto::{
@@ -71,6 +71,11 @@ pub struct RetireArgs {
 
 /// The schemas of a file, in their canonical form.
 pub fn read_file(path: &Path) -> Result<Vec<EventTypeSchema>, CliError> {
+    #[derive(Deserialize)]
+    struct Typed {
+        #[serde(rename = "type")]
+        _name: String,
+    }
     let (source, mut text) = (Source::new(path), String::new());
     let refused = |why: &dyn Display| {
         CliError::Refused(printable(&format!("{}: {why:.300}", source.label(), why = why.to_string())))
@@ -91,7 +96,8 @@ pub fn read_file(path: &Path) -> Result<Vec<EventTypeSchema>, CliError> {
         }
         for schema in serde_json::from_str(value.get()).unwrap_or_else(|_| vec![value]) {
             // A schema alone would declare its keywords as types, and declarations cannot be deleted.
-            if event_type == "properties" || !schema.get().starts_with(['{', 't', 'f']) {
+            let has_type = || serde_json::from_str::<Typed>(schema.get()).is_ok();
+            if event_type == "properties" && !has_type() || !schema.get().starts_with(['{', 't', 'f']) {
                 return Err(refused(&format!("{event_type} is not an event type with a schema")).advise(FORM));
             }
             let schema = tidemark_schema::canonical(schema.get())
@@ -193,4 +199,23 @@ pub async fn set_mode(client: &Client, name: &str, mode: SchemaMode, output: Out
     let mut json = boundary::as_json(&client.get_boundary(name).await?.boundary.unwrap_or_default());
     json["applied"] = true.into();
     output.result(&json, format!("the schema mode of {name} is {}", mode_text(mode)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_schema_without_its_event_type_is_refused() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (text, schemas) in [
+            (r#"{"type": "object"}"#, None),
+            (r#"{"properties": {"type": {"type": "string"}}}"#, None),
+            (r#"{"properties": {"type": "object"}}"#, Some(1)),
+            ("\u{feff}{\"A\": [{}, true]}\r\n", Some(2)),
+        ] {
+            std::fs::write(&file, text).unwrap();
+            assert_eq!(read_file(file.path()).ok().map(|all| all.len()), schemas, "{text}");
+        }
+    }
 }

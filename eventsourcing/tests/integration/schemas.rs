@@ -122,3 +122,15 @@ async fn what_is_stored_fits_and_aliases_of_variants_are_known() {
     );
     assert!(decide(&test, events().matching(tag("status").eq("Payed"))).await.contains("did you mean Paid?"));
 }
+
+#[tokio::test]
+async fn a_missing_field_of_any_type_is_reported_but_no_array() {
+    let test = Fixture::start().await;
+    let event = EventToSave::new("Mixed", r#"{"line":{},"at":null}"#);
+    test.client.save(SaveRequest::new(test.boundary).events([event])).await.unwrap();
+    let names = ["at", "free", "line.parts.sku", "line.sku", "pair", "status", "tenant"];
+    let queries = names.map(|name| Wallet::select(["Mixed"]).matching(tag(name).eq("a")));
+    let findings = check::<Wallet>(&test.client, test.boundary, queries).await.unwrap();
+    let found = Vec::from_iter(findings.iter().map(|finding| (&*finding.field, &*finding.json_type)));
+    assert_eq!(found, [("at", "null"), ("free", ""), ("line.sku", ""), ("tenant", "")]);
+}
