@@ -32,6 +32,10 @@ groups:
         for: 1m
         annotations:
           summary: Scheduled events should have happened and have not.
+      - alert: TidemarkArchiveBehind
+        expr: min without (instance) (tidemark_archive_lag_seconds) > 300
+        annotations:
+          summary: The archive lacks more than five minutes of appends. `tidemark archive status` says why.
   - name: tidemark-ticket
     rules:
       - alert: TidemarkEventsUndecided
@@ -128,6 +132,25 @@ groups:
         expr: tidemark_scrub_pending_seconds > 86400
         annotations:
           summary: A scrub has not finished within a day. `tidemark cluster status` shows what it waits for.
+      - alert: TidemarkArchiveFailing
+        expr: tidemark_archive_failing == 1
+        for: 5m
+        annotations:
+          summary: The node cannot use the archive, or an object is missing. `tidemark archive status` shows the error.
+      - alert: TidemarkArchiveGap
+        expr: max without (instance) (delta(tidemark_archive_gaps[1h])) > 0
+        annotations:
+          summary: A period cannot be restored, because the members have purged entries that the archive lacked.
+      - alert: TidemarkArchiveBaseOverdue
+        expr: min without (instance) (tidemark_archive_base_age_seconds / tidemark_archive_base_interval_seconds) > 1.5
+        for: 30m
+        annotations:
+          summary: A base is overdue, so restores take longer and old objects expire late. Check `tidemark archive status`.
+      - alert: TidemarkArchiveNotStarted
+        expr: max without (instance) (tidemark_archive_configured) > max without (instance) (tidemark_archive_started)
+        for: 15m
+        annotations:
+          summary: An archive is configured, but nothing is written to it. Run `tidemark archive start`.
       - alert: TidemarkNatsUnreachable
         expr: tidemark_nats_unreachable == 1
         for: 5m

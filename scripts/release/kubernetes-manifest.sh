@@ -12,4 +12,4 @@ config_map() {
 
 kubectl kustomize deploy/kubernetes
 config_map tidemark-dashboard --from-file deploy/grafana/tidemark.json
-config_map tidemark-alerts --from-file=deploy/grafana/{,kubernetes-}alerts.yaml
+config_map tidemark-alerts --from-file=deploy/grafana/{,kubernetes-,standby-}alerts.yaml

@@ -7,6 +7,7 @@ use crate::support::shell::Shell;
 const NODES: &str = include_str!("../../../deploy/grafana/alerts.yaml");
 const BACKUPS: &str = include_str!("../../../deploy/grafana/backup-alerts.yaml");
 const JOBS: &str = include_str!("../../../deploy/grafana/kubernetes-alerts.yaml");
+const STANDBYS: &str = include_str!("../../../deploy/grafana/standby-alerts.yaml");
 
 /// The alert, a series, and its value per minute on the healthy and on the sick node: a constant, a start and a step, or `_` for none.
 const CASES: &str = r#"
@@ -42,6 +43,15 @@ RetentionHeld       tidemark_retention_held_seconds{}                       0+60
 EventsFitNoSchema   tidemark_schema_misfits_total{}                         7          0+1
 ErasureInterrupted  tidemark_erasures{state="interrupted",}                 0          1
 ScrubStalled        tidemark_scrub_pending_seconds{}                        0+60       86000+60
+ArchiveBehind       tidemark_archive_lag_seconds{}                          290        310
+ArchiveFailing      tidemark_archive_failing{}                              0          1
+ArchiveGap          tidemark_archive_gaps{}                                 1          0+1
+ArchiveBaseOverdue  tidemark_archive_base_age_seconds{}                     86400+60   130000+60
+ArchiveBaseOverdue  tidemark_archive_base_interval_seconds{}                86400      86400
+ArchiveNotStarted   tidemark_archive_configured{}                           1          1
+ArchiveNotStarted   tidemark_archive_started{}                              1          0
+StandbyFailing      tidemark_standby_failing{}                              0          1
+StandbyBehind       tidemark_standby_lag_seconds{}                          60         0+60
 NatsUnreachable     tidemark_nats_unreachable{}                             0          1
 LogDropped          tidemark_dropped_log_lines_total{}                      7          0+1
 CertificateExpires  tidemark_tls_expiry_time_seconds{}                      2700000    2500000
@@ -78,15 +88,16 @@ fn scenario(alert: &str, fires: bool) -> Value {
 #[tokio::test]
 async fn each_rule_fires_for_its_problem_and_is_silent_without_it() {
     let shell = Shell::new();
-    let rules = [NODES, BACKUPS, JOBS].concat();
+    let files = [("nodes", NODES), ("backups", BACKUPS), ("jobs", JOBS), ("standbys", STANDBYS)];
+    let rules = files.map(|(_, rules)| rules).concat();
     let alerts = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: Tidemark"));
     let tests = Vec::from_iter(alerts.flat_map(|alert| [scenario(alert, false), scenario(alert, true)]));
     assert_eq!(tests.len(), 2 * rules.matches("expr:").count());
     let file =
-        json!({"rule_files": ["nodes", "backups", "jobs"], "evaluation_interval": "30s", "tests": tests});
-    std::fs::write(shell.dir.path().join("nodes"), NODES).unwrap();
-    std::fs::write(shell.dir.path().join("backups"), BACKUPS).unwrap();
-    std::fs::write(shell.dir.path().join("jobs"), JOBS).unwrap();
+        json!({"rule_files": files.map(|(name, _)| name), "evaluation_interval": "30s", "tests": tests});
+    for (name, rules) in files {
+        std::fs::write(shell.dir.path().join(name), rules).unwrap();
+    }
     std::fs::write(shell.dir.path().join("tests"), file.to_string()).unwrap();
     shell.ok("promtool test rules tests").await;
 }
