@@ -18,7 +18,8 @@ use crate::{
 
 /// Types of a boundary.
 pub const TYPES_MAX: usize = 1_000;
-const ACCEPTED_MAX: usize = 32;
+/// Schemas of one type that are not retired.
+pub const ACCEPTED_MAX: usize = 32;
 const BYTES_MAX: usize = 4 << 20;
 
 const EVENT_TYPES: [&str; 4] = ["SchemasDeclared", "SchemaRetired", "SchemaReinstated", "SchemaModeChanged"];

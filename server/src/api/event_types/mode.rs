@@ -36,10 +36,8 @@ impl Api {
         loop {
             let (mut boundary, row) = self.changeable_schemas(name, deadline).await?;
             let before = row.mode();
-            if before == mode {
-                break;
-            }
             let mut strict = None;
+            // Also if it is strict already: an earlier attempt may have ended before its second check.
             if mode == SchemaMode::Strict {
                 let schemas =
                     self.validator.in_turn(boundary.hash(), deadline, move |_| compile(&row)).await?;
@@ -47,24 +45,18 @@ impl Api {
                     return Ok(v1::SetSchemaModeResponse { complete: false });
                 }
             }
-            if !self.change_schemas(&mut boundary, SchemaChange::Mode(mode), deadline).await? {
+            if before == mode {
+                break;
+            } else if !self.change_schemas(&mut boundary, SchemaChange::Mode(mode), deadline).await? {
                 continue;
             }
             // Appends went on between the check and the change.
-            while let Some(schemas) = strict.as_ref().filter(|_| Instant::now() < deadline) {
-                match self.check_stored(name, schemas, deadline).await {
-                    Ok(false) => {}
-                    Err(refusal @ ApiError::InvalidRequest { .. })
-                        if self
-                            .change_schemas(&mut boundary, SchemaChange::Mode(before), deadline)
-                            .await? =>
-                    {
-                        return Err(refusal);
-                    }
-                    _ => break,
-                }
+            let Some(schemas) = strict else { break };
+            let checked = self.check_stored(name, &schemas, deadline).await;
+            if !matches!(checked, Ok(true)) {
+                self.change_schemas(&mut boundary, SchemaChange::Mode(before), self.deadline(None)).await?;
             }
-            break;
+            return checked.map(|complete| v1::SetSchemaModeResponse { complete });
         }
         Ok(v1::SetSchemaModeResponse { complete: true })
     }
