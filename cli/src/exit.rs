@@ -152,6 +152,9 @@ pub enum CliError {
     /// A backup was not restored.
     #[error(transparent)]
     Restore(Box<RestoreError>),
+    /// The archive cannot be used.
+    #[error(transparent)]
+    Archive(#[from] tidemark_raft::archive::Error),
     /// The boundary has no such consumer group.
     #[error("there is no group {group:?} in {boundary}: tidemark group create --boundary {boundary} {group}")]
     NoGroup {
@@ -241,6 +244,7 @@ impl CliError {
                 return Self::Refused("the node takes TLS only: give the authority of its certificate with --ca, or put https:// before its address".to_owned());
             }
             (ApiError::InvalidRequest { field, why }, _) if field == "confirm" => return Self::Refused(format!("{why} with --yes")),
+            (ApiError::InvalidRequest { field, why }, _) if field == "archive" => return Self::Refused(why.clone()),
             (ApiError::Unauthenticated { why }, _) if !why.contains("token file") => {
                 "give --token-file (a node's admin.token is in its data directory), or run: tidemark login USER".to_owned()
             }
@@ -289,6 +293,7 @@ impl CliError {
             | Self::Export { .. }
             | Self::ExportLine { .. }
             | Self::Restore(_)
+            | Self::Archive(_)
             | Self::NoGroup { .. }
             | Self::Refused(_)
             | Self::CheckFailed(_)

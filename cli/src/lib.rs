@@ -7,6 +7,7 @@
 mod access;
 mod api;
 mod append;
+mod archive;
 mod arguments;
 mod backup;
 pub mod bench;
@@ -211,6 +212,12 @@ enum Command {
         #[command(flatten)]
         args: console::ConsoleArgs,
     },
+    Archive {
+        #[command(flatten)]
+        connection: Connection,
+        #[command(subcommand)]
+        command: archive::ArchiveCommand,
+    },
     Backup {
         #[command(flatten)]
         connection: Connection,
@@ -293,7 +300,6 @@ fn run(command: Command, invocation: &Invocation, output: Output) -> Result<(), 
         Command::Completions(args) => completions::run(&args),
         Command::Cert(args) => cert::run(&args, output),
         Command::Verify(args) => verify::run(&args, output),
-        Command::Restore(args) if args.boundary().is_none() => restore::run(*args, output),
         Command::Doctor(args) => doctor::run(&args, output),
         other => {
             let runtime = tokio::runtime::Runtime::new()
@@ -374,6 +380,7 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
         Command::Debug { connection, command } => {
             debug::run(&connection.client().await?, command, output).await
         }
+        Command::Archive { connection, command } => archive::run(&connection, command, output).await,
         Command::Backup { connection, args } => backup::run(&connection, args, output).await,
         Command::Export { connection, args } => {
             transfer::export::run(&connection.client_of_these().await?, args, output).await
@@ -385,7 +392,7 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
         Command::ImportOrisun { connection, args } => {
             transfer::orisun::run(&connection.client().await?, args, output).await
         }
-        Command::Restore(args) => restore::one_boundary(*args, output).await,
+        Command::Restore(args) => restore::run(*args, output).await,
         Command::Bench { connection, args } => bench::run(&connection, args, output).await,
         Command::Access(command) => access::run(command, output).await,
         Command::Health(args) => health::run(args, output).await,

@@ -110,6 +110,15 @@ pub enum StartError {
     /// openraft stopped while it started.
     #[error("start consensus: {0}")]
     Consensus(String),
+    /// The data directory is that of a standby.
+    #[error("{} belongs to a standby: start the node with --standby; `tidemark archive promote` makes it a member", dir.display())]
+    Standby {
+        /// The data directory.
+        dir: PathBuf,
+    },
+    /// The archive cannot be used.
+    #[error(transparent)]
+    Archive(Box<crate::archive::Error>),
 }
 
 impl StartError {

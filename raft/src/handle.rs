@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::FutureExt;
 use tidemark_state_machine::{Outcome, command::ProposedBatch};
-use tidemark_storage::{BoundaryHash, contract::Db};
+use tidemark_storage::{BoundaryHash, Snapshot, contract::Db};
 use tokio::{sync::watch, time::Instant};
 
 use crate::{
@@ -289,8 +289,15 @@ impl Handle {
     ///
     /// When the database cannot be read.
     pub fn backup(&self, boundary: Option<&str>) -> Result<Encoder, tidemark_state_machine::Fault> {
+        self.backup_of(self.database().snapshot()?, boundary)
+    }
+
+    pub(crate) fn backup_of(
+        &self,
+        view: Arc<dyn Snapshot>,
+        boundary: Option<&str>,
+    ) -> Result<Encoder, tidemark_state_machine::Fault> {
         let Inner { identity, group_id, replica, snapshot, .. } = &*self.inner;
-        let view = replica.databases.current().snapshot()?;
         let taken_at_ms = replica.environment.clock.wall_ms();
         Encoder::new(view, boundary, identity, *group_id, taken_at_ms, snapshot.block_bytes)
     }

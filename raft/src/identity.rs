@@ -22,6 +22,7 @@ const JOINING: &str = "joining";
 const ORIGIN: &str = "origin";
 const FORMAT: &str = "1";
 const RESTORING: &str = "a restore into this directory is not finished\n";
+const STANDBY: &str = "this directory belongs to a standby\n";
 
 /// The identity of one member's store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +68,12 @@ fn restored_cluster_id(cluster: [u8; 16], state: [u8; 16]) -> [u8; 16] {
 pub(crate) fn begin_restore(vfs: &dyn Vfs, dir: &Path) -> Result<(), StartError> {
     files::create_directory(vfs, dir)?;
     files::replace(vfs, &dir.join(FILE), RESTORING.as_bytes())
+}
+
+/// Says that `dir` follows an archive.
+pub(crate) fn begin_standby(vfs: &dyn Vfs, dir: &Path) -> Result<(), StartError> {
+    files::create_directory(vfs, dir)?;
+    files::replace(vfs, &dir.join(FILE), STANDBY.as_bytes())
 }
 
 /// Takes back what [`begin_restore`] has written, when nothing else is left of the restore.
@@ -240,6 +247,9 @@ impl Content {
         let Some(content) = files::read(vfs, &path)? else { return Ok(None) };
         if content == RESTORING.as_bytes() {
             return Err(StartError::RestoreUnfinished { dir: dir.to_owned() });
+        }
+        if content == STANDBY.as_bytes() {
+            return Err(StartError::Standby { dir: dir.to_owned() });
         }
         let found = Self::parse(&content).map_err(|why| StartError::Damaged { path, why: why.to_owned() })?;
         Ok(Some(found))

@@ -5,6 +5,7 @@
 //! **Invariant**: the segment log is the only write-ahead log. State is committed to the database without a sync
 //! and replayed from the log after a crash.
 
+pub mod archive;
 pub mod backup;
 mod barrier;
 mod catch_up;

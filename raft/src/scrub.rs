@@ -94,9 +94,17 @@ impl Handle {
         drop(turn);
         let (id, segment) = replaced?;
 
-        report("purges its old log");
         while let Some(upto) = self.log().purge_before(segment).filter(|_| !seeded!(ScrubKeepsSegment)) {
-            if upto <= self.applied_index() && self.inner.replica.catch_ups.lagging(upto).is_none() {
+            let is_archived = self.inner.replica.archived_index().is_none_or(|archived| upto <= archived);
+            report(if is_archived {
+                "purges its old log"
+            } else {
+                "waits until the archive has its old log; `tidemark archive stop` ends the wait"
+            });
+            if is_archived
+                && upto <= self.applied_index()
+                && self.inner.replica.catch_ups.lagging(upto).is_none()
+            {
                 self.inner.consensus.purge_log(upto).await;
             }
             sleep(POLL_INTERVAL).await;

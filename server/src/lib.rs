@@ -32,6 +32,12 @@ mod scrub;
 // One view of a boundary, as fresh as the caller asks.
 pub mod reads;
 
+// Room for the views that backups hold.
+mod backup_views;
+
+// When this node writes the archive, and what it knows of it.
+mod archive;
+
 // The event types and fields of boundaries, counted on request.
 mod census;
 mod schemas;

@@ -1,6 +1,8 @@
 //! Starts the parts of a node, connects them, and stops them in order. Only this file chooses their concrete types.
 
 mod addresses;
+#[doc(hidden)]
+pub mod archive;
 mod certificate_files;
 mod clean_backup;
 mod descriptors;
@@ -174,6 +176,7 @@ impl Node {
         let data_dir = memory_dir.clone().unwrap_or_else(|| config.data_dir.clone());
         disk::check_space(&config, &data_dir)?;
         security::warn_if_shared(&data_dir);
+        let archive = archive::prepare(&config).await?;
         let engine = engine(&config)?;
         let descriptors = Descriptors::of(&config);
         let connections = descriptors.clients.connections;
@@ -220,16 +223,9 @@ impl Node {
         let (dialer, in_process) = Dialer::listen(&addresses::in_process_name(&data_dir));
         let removed = CancellationToken::new();
         let silence = Duration::from_millis(config.raft.election_min_ms);
-        executor.spawn(Box::pin({
-            let removal =
-                removal::removed(raft.clone(), join::contacts(&config), grpc.certificates.clone(), silence);
-            let (supervisor, removed) = (supervisor.clone(), removed.clone());
-            async move {
-                let why = removal.await;
-                removed.cancel();
-                supervisor.fail(why);
-            }
-        }));
+        let removal =
+            removal::removed(raft.clone(), join::contacts(&config), grpc.certificates.clone(), silence);
+        executor.spawn(removal::exit_after(removal, &supervisor, &removed));
         if let Some(certificates) = grpc.certificates.clone() {
             certificate_files::follow_for_members(&config, certificates, raft.clone(), &environment);
         }
@@ -282,6 +278,8 @@ impl Node {
             security::access_options(&config, (certificate.clone(), grpc.certificates.clone()), admin_token),
         ));
         api.scrubber().scrub_after(config.storage.scrub_after);
+        let (superseded, may_serve) = archive::attach(archive, &config, &api);
+        client_tasks.spawn(removal::exit_after(superseded, &supervisor, &removed));
         raft.set_peer_handler(Arc::new(NodePeerHandler::new(&api)));
         client_tasks.spawn(Box::pin({
             let api = Arc::clone(&api);
@@ -359,7 +357,13 @@ impl Node {
         } else {
             tokio::spawn(serving)
         };
-        client_tasks.spawn(Box::pin(recover(raft.clone(), catalog, Arc::downgrade(&api), readiness.clone())));
+        client_tasks.spawn(Box::pin(recover(
+            raft.clone(),
+            catalog,
+            Arc::downgrade(&api),
+            may_serve,
+            readiness.clone(),
+        )));
         Ok(Self {
             raft,
             api,
@@ -439,7 +443,7 @@ impl Node {
         }
     }
 
-    /// Whether the node has learned that its cluster has removed it.
+    /// Whether the node has learned that its cluster has removed it, or is superseded.
     pub fn is_removed(&self) -> bool {
         self.removed.is_cancelled()
     }
@@ -550,7 +554,13 @@ fn memory_dir(config: &Config) -> Result<Option<PathBuf>, StartError> {
         .map_err(|source| StartError::MemoryDirectory { path, source })
 }
 
-async fn recover(raft: Handle, catalog: Arc<Catalog>, api: Weak<Api>, readiness: watch::Sender<Readiness>) {
+async fn recover(
+    raft: Handle,
+    catalog: Arc<Catalog>,
+    api: Weak<Api>,
+    may_serve: impl Future,
+    readiness: watch::Sender<Readiness>,
+) {
     raft.wait_for_recovery().await;
     // Requests meet a catalog that is as old as the node's state.
     if let Err(fault) = catalog.refresh().await {
@@ -564,6 +574,7 @@ async fn recover(raft: Handle, catalog: Arc<Catalog>, api: Weak<Api>, readiness:
             "access is not enforced: whoever reaches this node may read and write everything; see docs/operations/security.md"
         );
     }
+    may_serve.await;
     readiness.send_if_modified(|readiness| {
         let recovering = *readiness == Readiness::Recovering;
         if recovering {

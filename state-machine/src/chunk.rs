@@ -98,7 +98,7 @@ impl ChunkBuilder<'_> {
         state.store_counters();
         state.overlay.put(tables::raft_applied_key(), applied.clone());
         state.cache.applied = Some(applied);
-        let State { overlay, mut cache, appended, touched, all_touched, .. } = state;
+        let State { overlay, mut cache, appended, touched, all_touched, archive_changed, .. } = state;
         let indexes_changed = std::mem::take(&mut cache.indexes_changed);
         if indexes_changed {
             cache.recent_values.note_new_fields(cache.last_id);
@@ -116,6 +116,7 @@ impl ChunkBuilder<'_> {
             indexes_changed,
             leases_changed,
             catalog_changed,
+            archive_changed,
             touched: touched.union(&appended).copied().collect(),
             changed: touched.into_iter().collect(),
             values,
@@ -143,6 +144,8 @@ pub struct Chunk {
     pub leases_changed: bool,
     /// Whether a boundary was created or changed its state.
     pub catalog_changed: bool,
+    /// Whether the row of the archive was written.
+    pub archive_changed: bool,
     /// Boundaries that events were written to, or that changed themselves: their readers must be woken.
     pub touched: Vec<BoundaryHash>,
     /// Those of them that have more than new events: their row, their indexes or their groups changed, or events came due. Sorted.

@@ -154,7 +154,8 @@ pub struct Fence {
 }
 
 impl Fence {
-    pub(crate) fn to_record(&self) -> record::Fence {
+    /// The fence as it is logged.
+    pub fn to_record(&self) -> record::Fence {
         record::Fence { lease: Some(self.lease.to_record()), epoch: self.epoch.get() }
     }
 

@@ -214,11 +214,23 @@ mod planted {
         AnySchemasCount,
         /// An append is refused for its schemas without a look at its idempotency key.
         SchemasBeforeKey,
+        /// The archive gets entries that are not applied.
+        ShipsUnapplied,
+        /// A writer replaces the record of a rival.
+        OverwritesRecord,
+        /// A writer takes a rival's record for its own.
+        CollisionIsSuccess,
+        /// A writer deletes records that its manifest has not retired.
+        DeletesUnretired,
+        /// A member purges entries that the archive lacks.
+        PurgesUnshipped,
+        /// A restore skips a record that it cannot read.
+        SkipsRecord,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 89] = [
+        pub const ALL: [(&'static str, Self); 95] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -308,6 +320,12 @@ mod planted {
             ("apply-validates", Self::ApplyValidates),
             ("any-schemas-count", Self::AnySchemasCount),
             ("schemas-before-key", Self::SchemasBeforeKey),
+            ("ships-unapplied", Self::ShipsUnapplied),
+            ("overwrites-record", Self::OverwritesRecord),
+            ("collision-is-success", Self::CollisionIsSuccess),
+            ("deletes-unretired", Self::DeletesUnretired),
+            ("purges-unshipped", Self::PurgesUnshipped),
+            ("skips-record", Self::SkipsRecord),
         ];
 
         /// The fault of this name.

@@ -127,6 +127,7 @@ pub(crate) struct State<'a> {
     pub(crate) touched: BTreeSet<BoundaryHash>,
     /// Whether the readers of all boundaries may see something new.
     pub(crate) all_touched: bool,
+    pub(crate) archive_changed: bool,
     /// The event that was indexed last. The next one reuses its allocations.
     pub(crate) spare_event: tidemark_proto::record::StoredEvent,
     /// The events that the current command has removed for good.
@@ -152,6 +153,7 @@ impl<'a> State<'a> {
             appended: BTreeSet::new(),
             touched: BTreeSet::new(),
             all_touched: false,
+            archive_changed: false,
             spare_event: Default::default(),
             gone: GoneEvents::default(),
         })

@@ -118,6 +118,16 @@ pub fn lost_from(
 /// Adds to `batch` what makes the state of the cluster `cluster_id` the beginning of a new one, and returns the new last event id. It
 /// adds nothing if the state is that already.
 pub fn branch(source: &(impl Read + ?Sized), cluster_id: &[u8], batch: &mut Batch) -> Result<EventId, Fault> {
+    branch_above(source, cluster_id, EventId::ZERO, batch)
+}
+
+/// As [`branch`], if the old cluster is known to have assigned ids up to `highest`.
+pub fn branch_above(
+    source: &(impl Read + ?Sized),
+    cluster_id: &[u8],
+    highest: EventId,
+    batch: &mut Batch,
+) -> Result<EventId, Fault> {
     let (Timeline(mut row), last_id) = (Timeline::read(source)?, read::last_event_id(source)?);
     if row
         .ancestors
@@ -126,7 +136,7 @@ pub fn branch(source: &(impl Read + ?Sized), cluster_id: &[u8], batch: &mut Batc
     {
         return Ok(last_id);
     }
-    let skipped_to = last_id.checked_add(SKIPPED_EVENT_IDS).unwrap_or(last_id);
+    let skipped_to = last_id.max(highest).checked_add(SKIPPED_EVENT_IDS).unwrap_or(last_id);
     row.ancestors.push(Ancestor {
         cluster_id: cluster_id.to_vec().into(),
         nonce: read::cluster_nonce(source)?,
@@ -135,6 +145,7 @@ pub fn branch(source: &(impl Read + ?Sized), cluster_id: &[u8], batch: &mut Batc
         skipped_to: skipped_to.get(),
         ..Ancestor::default()
     });
+    batch.delete(tables::archive_key());
     batch.put(tables::timeline_key(), row.encode_to_vec());
     batch.put(tables::last_id_key(), metadata::encode_last_id(skipped_to));
     Ok(skipped_to)

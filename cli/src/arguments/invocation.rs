@@ -80,6 +80,8 @@ impl Invocation {
     fn unused(&self) -> Vec<(bool, &'static [&'static str], &'static str)> {
         let begins = |id, start| self.value(id).is_some_and(|value| value.starts_with(start));
         match &*self.path {
+            "archive key" | "archive verify" | "archive promote" => vec![(true, &[CONNECTION_HEADING], "this command needs no cluster")],
+            "archive status" => vec![(self.has("--config") || self.has("--archive-url"), &[CONNECTION_HEADING], "the archive is read directly")],
             "bench" => vec![
                 (true, &["--timeout"], "a benchmark has the timeout of the client libraries"),
                 (self.benches_running_cluster(), &["--engine", "--secure"], "it is for nodes that the benchmark starts"),

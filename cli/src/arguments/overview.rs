@@ -7,7 +7,7 @@ const TOPICS: [(&str, &[&str]); 7] = [
     ("Delivery", &["subscribe", "subscription", "consume", "group"]),
     ("Boundaries and indexes", &["boundary", "type", "index", "explain"]),
     ("Cluster", &["server", "cluster", "health", "connections", "lease"]),
-    ("Backup and transfer", &["backup", "verify", "restore", "export", "import", "import-orisun"]),
+    ("Backup and transfer", &["archive", "backup", "verify", "restore", "export", "import", "import-orisun"]),
     ("Security", &["access", "user", "role", "token", "cert", "audit", "login", "whoami", "profile"]),
     ("Tools", &["demo", "console", "bench", "doctor", "debug", "completions", "help"]),
 ];

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use prost_types::Timestamp;
+pub use tidemark_proto::text::times::moment;
 pub use tidemark_proto::text::times::timestamp;
 
 /// The text is not a duration.
@@ -37,13 +38,6 @@ pub fn parse_moment(text: &str) -> Result<i64, MomentError> {
     let moment: Timestamp = text.parse().map_err(|_| MomentError)?;
     let ms = moment.seconds.checked_mul(1_000).ok_or(MomentError)?;
     Ok(ms + i64::from(moment.nanos / 1_000_000))
-}
-
-/// As [`timestamp`], of milliseconds since 1970.
-pub fn moment(ms: u64) -> String {
-    let ms = i64::try_from(ms).unwrap_or(i64::MAX);
-    // Less than a second in nanoseconds.
-    timestamp(&Timestamp { seconds: ms / 1_000, nanos: (ms % 1_000) as i32 * 1_000_000 })
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ pub struct TimeSpan {
 }
 
 /// Milliseconds since 1970.
-pub(super) fn parse_bound(text: &str) -> Result<u64, &'static str> {
+pub fn parse_bound(text: &str) -> Result<u64, &'static str> {
     let ms = match parse_duration(text) {
         Ok(back) => SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().saturating_sub(back).as_millis().try_into().unwrap_or(i64::MAX),
         Err(_) => parse_moment(text).map_err(|_| {

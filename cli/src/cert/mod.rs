@@ -1,7 +1,7 @@
 //! `tidemark cert`: creates a certificate authority and certificates for the nodes of a cluster and for its clients.
 
 mod authority;
-mod files;
+pub mod files;
 mod renew;
 
 use std::{

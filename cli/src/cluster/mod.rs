@@ -20,6 +20,7 @@ use tidemark_proto::v1::{
 };
 
 use crate::{
+    archive,
     exit::CliError,
     index::create_command,
     output::{Form, Output, Table, Tone, bytes, duration_ms, grouped},
@@ -118,12 +119,16 @@ async fn status(client: &Client, output: Output) -> Result<(), CliError> {
             let mut json = status_json(info, &verdict);
             json["retention_problems"] = problems.into();
             json["subscriber_problems"] = failures.into_iter().map(|failure| failure.what).collect();
+            json["archive"] = archive::status::json(info);
             json["scrub"] = json!({"wanted": info.scrub_wanted, "finished": info.scrub_finished, "progress": progress(info)});
             output.json(&json)?;
         }
         Form::Human => {
             status_table(info).print(&output)?;
             output.line(format!("cluster identity: {}", identity(info)))?;
+            archive::status::lines(info)
+                .iter()
+                .try_for_each(|line| output.line(format!("archive: {line}")))?;
             let found = verdict::problems(info);
             for problem in found.iter().chain(&failures) {
                 let tone = if problem.severity == Severity::Outage { Tone::Bad } else { Tone::Warning };

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use tidemark_client::Client;
 use tidemark_proto::{
-    text::{erasure, scrub},
+    text::{archive, erasure, scrub},
     v1::ErasureState,
 };
 
@@ -33,7 +33,13 @@ pub async fn list(
 ) -> Result<(), CliError> {
     let erasures = client.list_erasures(boundary.unwrap_or_default()).await?;
     if output.form() == Form::Json {
-        return output.json(&Vec::from_iter(erasures.iter().map(report::json)));
+        let listed = erasures.iter().map(|one| {
+            let mut json = report::json(one);
+            json["archived"] = one.archived.into();
+            json["archived_until"] = one.archived_until.as_ref().map(timestamp).into();
+            json
+        });
+        return output.json(&Vec::from_iter(listed));
     } else if erasures.is_empty() {
         note("there are no erasures");
         return Ok(());
@@ -53,6 +59,9 @@ pub async fn list(
         ]);
     }
     table.print(&output)?;
+    for (one, until) in erasures.iter().filter_map(|one| Some((one, archive::erasure(one)?))) {
+        output.line(format!("the archive keeps the values of {} {until}", one.id))?;
+    }
     let has = |state| erasures.iter().any(|one| one.state() == state);
     if has(ErasureState::Interrupted) {
         output.line("to finish an interrupted erasure, repeat its command with --id, or run: tidemark erase --replay FILE --yes")?;

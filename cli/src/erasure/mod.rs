@@ -1,7 +1,7 @@
 //! `tidemark erase`: removes fields from stored events.
 
 mod list;
-mod record;
+pub mod record;
 mod replay;
 mod report;
 

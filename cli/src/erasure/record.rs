@@ -63,7 +63,7 @@ pub(super) fn append(path: &Path, request: &EraseRequest) -> Result<(), CliError
 }
 
 /// The recorded requests in their order. They release all names, and are not confirmed.
-pub(super) fn read(path: &Path) -> Result<Vec<EraseRequest>, CliError> {
+pub fn read(path: &Path) -> Result<Vec<EraseRequest>, CliError> {
     let requests = parse(path, &fs::read_to_string(path).map_err(file_error("read", path))?)?;
     if requests.is_empty() {
         return Err(CliError::Refused(format!(

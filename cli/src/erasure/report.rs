@@ -12,7 +12,7 @@ use crate::{
 
 pub(super) const NEEDS_YES: &str = "nothing was changed; add --yes to erase";
 pub(super) const NEEDS_SCRUB: &str = "the members' files have the values until a scrub, which begins after storage.scrub_after, or now with: tidemark cluster scrub --wait";
-const OUT_OF_REACH: &str = "not covered: other boundaries, NATS, projections, exports, the disks of removed members, and all backups that begin before the scrub has finished";
+const OUT_OF_REACH: &str = "not covered: other boundaries, NATS, projections, exports, the disks of removed members, and all backups that begin before the scrub has finished. An archive keeps the values until they expire, or until: tidemark cluster scrub --archive";
 
 pub(super) fn print(response: EraseResponse, output: Output) -> Result<(), CliError> {
     let (erasure, report) = (response.erasure.unwrap_or_default(), response.report.unwrap_or_default());

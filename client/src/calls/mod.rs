@@ -1,6 +1,7 @@
 //! The calls of a [`Client`](crate::Client), one file per subject. Saves and cluster calls are in `client.rs`.
 
 mod access;
+mod archive;
 mod backups;
 mod boundaries;
 mod erasures;

@@ -135,6 +135,60 @@ func (Role) EnumDescriptor() ([]byte, []int) {
 	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{1}
 }
 
+type ArchiveState int32
+
+const (
+	// The status was read from the archive, which does not know.
+	ArchiveState_ARCHIVE_STATE_UNSPECIFIED ArchiveState = 0
+	ArchiveState_ARCHIVE_STATE_STARTED     ArchiveState = 1
+	ArchiveState_ARCHIVE_STATE_STOPPED     ArchiveState = 2
+	// Another cluster was promoted, or has taken the archive over.
+	ArchiveState_ARCHIVE_STATE_SUPERSEDED ArchiveState = 3
+)
+
+// Enum value maps for ArchiveState.
+var (
+	ArchiveState_name = map[int32]string{
+		0: "ARCHIVE_STATE_UNSPECIFIED",
+		1: "ARCHIVE_STATE_STARTED",
+		2: "ARCHIVE_STATE_STOPPED",
+		3: "ARCHIVE_STATE_SUPERSEDED",
+	}
+	ArchiveState_value = map[string]int32{
+		"ARCHIVE_STATE_UNSPECIFIED": 0,
+		"ARCHIVE_STATE_STARTED":     1,
+		"ARCHIVE_STATE_STOPPED":     2,
+		"ARCHIVE_STATE_SUPERSEDED":  3,
+	}
+)
+
+func (x ArchiveState) Enum() *ArchiveState {
+	p := new(ArchiveState)
+	*p = x
+	return p
+}
+
+func (x ArchiveState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ArchiveState) Descriptor() protoreflect.EnumDescriptor {
+	return file_tidemark_v1_cluster_proto_enumTypes[2].Descriptor()
+}
+
+func (ArchiveState) Type() protoreflect.EnumType {
+	return &file_tidemark_v1_cluster_proto_enumTypes[2]
+}
+
+func (x ArchiveState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ArchiveState.Descriptor instead.
+func (ArchiveState) EnumDescriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{2}
+}
+
 type ScrubRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -709,6 +763,8 @@ type GetClusterInfoResponse struct {
 	// The ids of the latest scrub that was requested, and of the latest that all members have finished. 0: none.
 	ScrubWanted   uint64 `protobuf:"varint,10,opt,name=scrub_wanted,json=scrubWanted,proto3" json:"scrub_wanted,omitempty"`
 	ScrubFinished uint64 `protobuf:"varint,11,opt,name=scrub_finished,json=scrubFinished,proto3" json:"scrub_finished,omitempty"`
+	// Absent: this cluster has never started an archive.
+	Archive       *ArchiveStatus `protobuf:"bytes,12,opt,name=archive,proto3" json:"archive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -818,6 +874,13 @@ func (x *GetClusterInfoResponse) GetScrubFinished() uint64 {
 		return x.ScrubFinished
 	}
 	return 0
+}
+
+func (x *GetClusterInfoResponse) GetArchive() *ArchiveStatus {
+	if x != nil {
+		return x.Archive
+	}
+	return nil
 }
 
 type GetNodeStateRequest struct {
@@ -1007,8 +1070,14 @@ type MemberInfo struct {
 	Draining bool `protobuf:"varint,39,opt,name=draining,proto3" json:"draining,omitempty"`
 	// The member leads with a time that nothing has confirmed, so it removes nothing by age.
 	RemovalWaitsForClock bool `protobuf:"varint,40,opt,name=removal_waits_for_clock,json=removalWaitsForClock,proto3" json:"removal_waits_for_clock,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// The member has an `archive.url`.
+	ArchiveConfigured bool `protobuf:"varint,41,opt,name=archive_configured,json=archiveConfigured,proto3" json:"archive_configured,omitempty"`
+	// The member's latest error with the archive; empty once it has succeeded again.
+	ArchiveProblem string `protobuf:"bytes,42,opt,name=archive_problem,json=archiveProblem,proto3" json:"archive_problem,omitempty"`
+	// The part of its log that it keeps until the archive has it.
+	ArchiveHeldBytes uint64 `protobuf:"varint,43,opt,name=archive_held_bytes,json=archiveHeldBytes,proto3" json:"archive_held_bytes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *MemberInfo) Reset() {
@@ -1319,6 +1388,27 @@ func (x *MemberInfo) GetRemovalWaitsForClock() bool {
 		return x.RemovalWaitsForClock
 	}
 	return false
+}
+
+func (x *MemberInfo) GetArchiveConfigured() bool {
+	if x != nil {
+		return x.ArchiveConfigured
+	}
+	return false
+}
+
+func (x *MemberInfo) GetArchiveProblem() string {
+	if x != nil {
+		return x.ArchiveProblem
+	}
+	return ""
+}
+
+func (x *MemberInfo) GetArchiveHeldBytes() uint64 {
+	if x != nil {
+		return x.ArchiveHeldBytes
+	}
+	return 0
 }
 
 // Checks of one boundary's conditions that used more than a tenth of the scan budget. As the boundary grows, such
@@ -2257,6 +2347,610 @@ func (x *GetDiagnosticsResponse) GetThreads() string {
 	return ""
 }
 
+// All times of the archive are milliseconds since 1970.
+type ArchiveStatus struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	State       ArchiveState           `protobuf:"varint,1,opt,name=state,proto3,enum=tidemark.v1.ArchiveState" json:"state,omitempty"`
+	Timeline    uint64                 `protobuf:"varint,2,opt,name=timeline,proto3" json:"timeline,omitempty"`
+	KeepMs      uint64                 `protobuf:"varint,3,opt,name=keep_ms,json=keepMs,proto3" json:"keep_ms,omitempty"`
+	BaseEveryMs uint64                 `protobuf:"varint,4,opt,name=base_every_ms,json=baseEveryMs,proto3" json:"base_every_ms,omitempty"`
+	// The member that wrote last. 0: none has yet.
+	WriterId uint64 `protobuf:"varint,5,opt,name=writer_id,json=writerId,proto3" json:"writer_id,omitempty"`
+	// Everything that was acknowledged longer ago than this is in the archive.
+	LagMs uint64 `protobuf:"varint,6,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
+	// What can be restored, oldest first. There is a gap between two windows of one timeline. A cluster reports the latest 32.
+	Windows []*ArchiveWindow `protobuf:"bytes,7,rep,name=windows,proto3" json:"windows,omitempty"`
+	// The time of the timeline's newest base. 0: it has none.
+	BaseAtMs uint64 `protobuf:"varint,8,opt,name=base_at_ms,json=baseAtMs,proto3" json:"base_at_ms,omitempty"`
+	// New appends cannot be restored until a base is complete: the first of the timeline, or the first after a gap.
+	NeedsBase bool `protobuf:"varint,9,opt,name=needs_base,json=needsBase,proto3" json:"needs_base,omitempty"`
+	// The gaps of this timeline that have not expired.
+	Gaps uint64 `protobuf:"varint,10,opt,name=gaps,proto3" json:"gaps,omitempty"`
+	// `ScrubArchive` was called, and older objects remain.
+	Scrubbing     bool `protobuf:"varint,11,opt,name=scrubbing,proto3" json:"scrubbing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ArchiveStatus) Reset() {
+	*x = ArchiveStatus{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ArchiveStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ArchiveStatus) ProtoMessage() {}
+
+func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
+func (*ArchiveStatus) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *ArchiveStatus) GetState() ArchiveState {
+	if x != nil {
+		return x.State
+	}
+	return ArchiveState_ARCHIVE_STATE_UNSPECIFIED
+}
+
+func (x *ArchiveStatus) GetTimeline() uint64 {
+	if x != nil {
+		return x.Timeline
+	}
+	return 0
+}
+
+func (x *ArchiveStatus) GetKeepMs() uint64 {
+	if x != nil {
+		return x.KeepMs
+	}
+	return 0
+}
+
+func (x *ArchiveStatus) GetBaseEveryMs() uint64 {
+	if x != nil {
+		return x.BaseEveryMs
+	}
+	return 0
+}
+
+func (x *ArchiveStatus) GetWriterId() uint64 {
+	if x != nil {
+		return x.WriterId
+	}
+	return 0
+}
+
+func (x *ArchiveStatus) GetLagMs() uint64 {
+	if x != nil {
+		return x.LagMs
+	}
+	return 0
+}
+
+func (x *ArchiveStatus) GetWindows() []*ArchiveWindow {
+	if x != nil {
+		return x.Windows
+	}
+	return nil
+}
+
+func (x *ArchiveStatus) GetBaseAtMs() uint64 {
+	if x != nil {
+		return x.BaseAtMs
+	}
+	return 0
+}
+
+func (x *ArchiveStatus) GetNeedsBase() bool {
+	if x != nil {
+		return x.NeedsBase
+	}
+	return false
+}
+
+func (x *ArchiveStatus) GetGaps() uint64 {
+	if x != nil {
+		return x.Gaps
+	}
+	return 0
+}
+
+func (x *ArchiveStatus) GetScrubbing() bool {
+	if x != nil {
+		return x.Scrubbing
+	}
+	return false
+}
+
+// Every point between these times can be restored.
+type ArchiveWindow struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Timeline      uint64                 `protobuf:"varint,1,opt,name=timeline,proto3" json:"timeline,omitempty"`
+	FromMs        uint64                 `protobuf:"varint,2,opt,name=from_ms,json=fromMs,proto3" json:"from_ms,omitempty"`
+	ToMs          uint64                 `protobuf:"varint,3,opt,name=to_ms,json=toMs,proto3" json:"to_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ArchiveWindow) Reset() {
+	*x = ArchiveWindow{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ArchiveWindow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ArchiveWindow) ProtoMessage() {}
+
+func (x *ArchiveWindow) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ArchiveWindow.ProtoReflect.Descriptor instead.
+func (*ArchiveWindow) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *ArchiveWindow) GetTimeline() uint64 {
+	if x != nil {
+		return x.Timeline
+	}
+	return 0
+}
+
+func (x *ArchiveWindow) GetFromMs() uint64 {
+	if x != nil {
+		return x.FromMs
+	}
+	return 0
+}
+
+func (x *ArchiveWindow) GetToMs() uint64 {
+	if x != nil {
+		return x.ToMs
+	}
+	return 0
+}
+
+type StartArchiveRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How far back restores can reach. 0: as before, or 7 days.
+	KeepMs uint64 `protobuf:"varint,1,opt,name=keep_ms,json=keepMs,proto3" json:"keep_ms,omitempty"`
+	// The interval between bases. 0: as before, or a day.
+	BaseEveryMs uint64 `protobuf:"varint,2,opt,name=base_every_ms,json=baseEveryMs,proto3" json:"base_every_ms,omitempty"`
+	// Begins a new timeline in an archive that has one. The nodes of the cluster that wrote it exit.
+	TakeOver bool `protobuf:"varint,3,opt,name=take_over,json=takeOver,proto3" json:"take_over,omitempty"`
+	// Without it, a request that would end a timeline or delete restore points only reports that.
+	Confirm       bool `protobuf:"varint,4,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartArchiveRequest) Reset() {
+	*x = StartArchiveRequest{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartArchiveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartArchiveRequest) ProtoMessage() {}
+
+func (x *StartArchiveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartArchiveRequest.ProtoReflect.Descriptor instead.
+func (*StartArchiveRequest) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *StartArchiveRequest) GetKeepMs() uint64 {
+	if x != nil {
+		return x.KeepMs
+	}
+	return 0
+}
+
+func (x *StartArchiveRequest) GetBaseEveryMs() uint64 {
+	if x != nil {
+		return x.BaseEveryMs
+	}
+	return 0
+}
+
+func (x *StartArchiveRequest) GetTakeOver() bool {
+	if x != nil {
+		return x.TakeOver
+	}
+	return false
+}
+
+func (x *StartArchiveRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
+type StartArchiveResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// False: nothing has changed, because the request needs `confirm`.
+	Started     bool   `protobuf:"varint,1,opt,name=started,proto3" json:"started,omitempty"`
+	Timeline    uint64 `protobuf:"varint,2,opt,name=timeline,proto3" json:"timeline,omitempty"`
+	KeepMs      uint64 `protobuf:"varint,3,opt,name=keep_ms,json=keepMs,proto3" json:"keep_ms,omitempty"`
+	BaseEveryMs uint64 `protobuf:"varint,4,opt,name=base_every_ms,json=baseEveryMs,proto3" json:"base_every_ms,omitempty"`
+	// When the timeline that ends was last written. 0: none ends.
+	EndedWrittenAtMs uint64 `protobuf:"varint,5,opt,name=ended_written_at_ms,json=endedWrittenAtMs,proto3" json:"ended_written_at_ms,omitempty"`
+	// The restore points that `keep_ms` lets expire at once.
+	Lost          []*ArchiveWindow `protobuf:"bytes,6,rep,name=lost,proto3" json:"lost,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartArchiveResponse) Reset() {
+	*x = StartArchiveResponse{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartArchiveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartArchiveResponse) ProtoMessage() {}
+
+func (x *StartArchiveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartArchiveResponse.ProtoReflect.Descriptor instead.
+func (*StartArchiveResponse) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *StartArchiveResponse) GetStarted() bool {
+	if x != nil {
+		return x.Started
+	}
+	return false
+}
+
+func (x *StartArchiveResponse) GetTimeline() uint64 {
+	if x != nil {
+		return x.Timeline
+	}
+	return 0
+}
+
+func (x *StartArchiveResponse) GetKeepMs() uint64 {
+	if x != nil {
+		return x.KeepMs
+	}
+	return 0
+}
+
+func (x *StartArchiveResponse) GetBaseEveryMs() uint64 {
+	if x != nil {
+		return x.BaseEveryMs
+	}
+	return 0
+}
+
+func (x *StartArchiveResponse) GetEndedWrittenAtMs() uint64 {
+	if x != nil {
+		return x.EndedWrittenAtMs
+	}
+	return 0
+}
+
+func (x *StartArchiveResponse) GetLost() []*ArchiveWindow {
+	if x != nil {
+		return x.Lost
+	}
+	return nil
+}
+
+type StopArchiveRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StopArchiveRequest) Reset() {
+	*x = StopArchiveRequest{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StopArchiveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StopArchiveRequest) ProtoMessage() {}
+
+func (x *StopArchiveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StopArchiveRequest.ProtoReflect.Descriptor instead.
+func (*StopArchiveRequest) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{33}
+}
+
+type StopArchiveResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StopArchiveResponse) Reset() {
+	*x = StopArchiveResponse{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StopArchiveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StopArchiveResponse) ProtoMessage() {}
+
+func (x *StopArchiveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StopArchiveResponse.ProtoReflect.Descriptor instead.
+func (*StopArchiveResponse) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{34}
+}
+
+type FlushArchiveRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlushArchiveRequest) Reset() {
+	*x = FlushArchiveRequest{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlushArchiveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlushArchiveRequest) ProtoMessage() {}
+
+func (x *FlushArchiveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlushArchiveRequest.ProtoReflect.Descriptor instead.
+func (*FlushArchiveRequest) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{35}
+}
+
+type FlushArchiveResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The latest time that can be restored.
+	RestorableToMs uint64 `protobuf:"varint,1,opt,name=restorable_to_ms,json=restorableToMs,proto3" json:"restorable_to_ms,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *FlushArchiveResponse) Reset() {
+	*x = FlushArchiveResponse{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlushArchiveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlushArchiveResponse) ProtoMessage() {}
+
+func (x *FlushArchiveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlushArchiveResponse.ProtoReflect.Descriptor instead.
+func (*FlushArchiveResponse) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *FlushArchiveResponse) GetRestorableToMs() uint64 {
+	if x != nil {
+		return x.RestorableToMs
+	}
+	return 0
+}
+
+type ScrubArchiveRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Without it, the response only reports what would be lost.
+	Confirm       bool `protobuf:"varint,1,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScrubArchiveRequest) Reset() {
+	*x = ScrubArchiveRequest{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScrubArchiveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScrubArchiveRequest) ProtoMessage() {}
+
+func (x *ScrubArchiveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScrubArchiveRequest.ProtoReflect.Descriptor instead.
+func (*ScrubArchiveRequest) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *ScrubArchiveRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
+type ScrubArchiveResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in `ScrubResponse`; 0 without `confirm`.
+	ScrubId uint64 `protobuf:"varint,1,opt,name=scrub_id,json=scrubId,proto3" json:"scrub_id,omitempty"`
+	// The restore points that are deleted.
+	Lost          []*ArchiveWindow `protobuf:"bytes,2,rep,name=lost,proto3" json:"lost,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScrubArchiveResponse) Reset() {
+	*x = ScrubArchiveResponse{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScrubArchiveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScrubArchiveResponse) ProtoMessage() {}
+
+func (x *ScrubArchiveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScrubArchiveResponse.ProtoReflect.Descriptor instead.
+func (*ScrubArchiveResponse) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *ScrubArchiveResponse) GetScrubId() uint64 {
+	if x != nil {
+		return x.ScrubId
+	}
+	return 0
+}
+
+func (x *ScrubArchiveResponse) GetLost() []*ArchiveWindow {
+	if x != nil {
+		return x.Lost
+	}
+	return nil
+}
+
 var File_tidemark_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_tidemark_v1_cluster_proto_rawDesc = "" +
@@ -2288,7 +2982,7 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\fsuccessor_id\x18\x02 \x01(\x04R\vsuccessorId\"-\n" +
 	"\x12TransferLeadership\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\"\x17\n" +
-	"\x15GetClusterInfoRequest\"\x98\x03\n" +
+	"\x15GetClusterInfoRequest\"\xce\x03\n" +
 	"\x16GetClusterInfoResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\fR\tclusterId\x12\x19\n" +
@@ -2302,7 +2996,8 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x10cluster_identity\x18\t \x01(\tR\x0fclusterIdentity\x12!\n" +
 	"\fscrub_wanted\x18\n" +
 	" \x01(\x04R\vscrubWanted\x12%\n" +
-	"\x0escrub_finished\x18\v \x01(\x04R\rscrubFinished\"<\n" +
+	"\x0escrub_finished\x18\v \x01(\x04R\rscrubFinished\x124\n" +
+	"\aarchive\x18\f \x01(\v2\x1a.tidemark.v1.ArchiveStatusR\aarchive\"<\n" +
 	"\x13GetNodeStateRequest\x12%\n" +
 	"\x0echeck_schedule\x18\x01 \x01(\bR\rcheckSchedule\"\xeb\x01\n" +
 	"\x14GetNodeStateResponse\x12\x17\n" +
@@ -2311,7 +3006,7 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x11quorum_contact_ms\x18\x03 \x01(\x04H\x00R\x0fquorumContactMs\x88\x01\x01\x12\"\n" +
 	"\rwall_clock_ms\x18\x04 \x01(\x04R\vwallClockMs\x12!\n" +
 	"\fundecided_ms\x18\x05 \x01(\x04R\vundecidedMsB\x14\n" +
-	"\x12_quorum_contact_ms\"\xcf\f\n" +
+	"\x12_quorum_contact_ms\"\xd5\r\n" +
 	"\n" +
 	"MemberInfo\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12!\n" +
@@ -2359,7 +3054,10 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\bscrubbed\x18% \x01(\x04R\bscrubbed\x12%\n" +
 	"\x0escrub_activity\x18& \x01(\tR\rscrubActivity\x12\x1a\n" +
 	"\bdraining\x18' \x01(\bR\bdraining\x125\n" +
-	"\x17removal_waits_for_clock\x18( \x01(\bR\x14removalWaitsForClockB\x12\n" +
+	"\x17removal_waits_for_clock\x18( \x01(\bR\x14removalWaitsForClock\x12-\n" +
+	"\x12archive_configured\x18) \x01(\bR\x11archiveConfigured\x12'\n" +
+	"\x0farchive_problem\x18* \x01(\tR\x0earchiveProblem\x12,\n" +
+	"\x12archive_held_bytes\x18+ \x01(\x04R\x10archiveHeldBytesB\x12\n" +
 	"\x10_clock_offset_msB\x12\n" +
 	"\x10_stamp_offset_msB\r\n" +
 	"\v_free_bytesB\x1c\n" +
@@ -2429,7 +3127,48 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\rconfiguration\x18\x01 \x01(\tR\rconfiguration\x12\x18\n" +
 	"\ametrics\x18\x02 \x01(\tR\ametrics\x12\x10\n" +
 	"\x03log\x18\x03 \x01(\tR\x03log\x12\x18\n" +
-	"\athreads\x18\x04 \x01(\tR\athreads*\x8d\x01\n" +
+	"\athreads\x18\x04 \x01(\tR\athreads\"\xf2\x02\n" +
+	"\rArchiveStatus\x12/\n" +
+	"\x05state\x18\x01 \x01(\x0e2\x19.tidemark.v1.ArchiveStateR\x05state\x12\x1a\n" +
+	"\btimeline\x18\x02 \x01(\x04R\btimeline\x12\x17\n" +
+	"\akeep_ms\x18\x03 \x01(\x04R\x06keepMs\x12\"\n" +
+	"\rbase_every_ms\x18\x04 \x01(\x04R\vbaseEveryMs\x12\x1b\n" +
+	"\twriter_id\x18\x05 \x01(\x04R\bwriterId\x12\x15\n" +
+	"\x06lag_ms\x18\x06 \x01(\x04R\x05lagMs\x124\n" +
+	"\awindows\x18\a \x03(\v2\x1a.tidemark.v1.ArchiveWindowR\awindows\x12\x1c\n" +
+	"\n" +
+	"base_at_ms\x18\b \x01(\x04R\bbaseAtMs\x12\x1d\n" +
+	"\n" +
+	"needs_base\x18\t \x01(\bR\tneedsBase\x12\x12\n" +
+	"\x04gaps\x18\n" +
+	" \x01(\x04R\x04gaps\x12\x1c\n" +
+	"\tscrubbing\x18\v \x01(\bR\tscrubbing\"Y\n" +
+	"\rArchiveWindow\x12\x1a\n" +
+	"\btimeline\x18\x01 \x01(\x04R\btimeline\x12\x17\n" +
+	"\afrom_ms\x18\x02 \x01(\x04R\x06fromMs\x12\x13\n" +
+	"\x05to_ms\x18\x03 \x01(\x04R\x04toMs\"\x89\x01\n" +
+	"\x13StartArchiveRequest\x12\x17\n" +
+	"\akeep_ms\x18\x01 \x01(\x04R\x06keepMs\x12\"\n" +
+	"\rbase_every_ms\x18\x02 \x01(\x04R\vbaseEveryMs\x12\x1b\n" +
+	"\ttake_over\x18\x03 \x01(\bR\btakeOver\x12\x18\n" +
+	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"\xe8\x01\n" +
+	"\x14StartArchiveResponse\x12\x18\n" +
+	"\astarted\x18\x01 \x01(\bR\astarted\x12\x1a\n" +
+	"\btimeline\x18\x02 \x01(\x04R\btimeline\x12\x17\n" +
+	"\akeep_ms\x18\x03 \x01(\x04R\x06keepMs\x12\"\n" +
+	"\rbase_every_ms\x18\x04 \x01(\x04R\vbaseEveryMs\x12-\n" +
+	"\x13ended_written_at_ms\x18\x05 \x01(\x04R\x10endedWrittenAtMs\x12.\n" +
+	"\x04lost\x18\x06 \x03(\v2\x1a.tidemark.v1.ArchiveWindowR\x04lost\"\x14\n" +
+	"\x12StopArchiveRequest\"\x15\n" +
+	"\x13StopArchiveResponse\"\x15\n" +
+	"\x13FlushArchiveRequest\"@\n" +
+	"\x14FlushArchiveResponse\x12(\n" +
+	"\x10restorable_to_ms\x18\x01 \x01(\x04R\x0erestorableToMs\"/\n" +
+	"\x13ScrubArchiveRequest\x12\x18\n" +
+	"\aconfirm\x18\x01 \x01(\bR\aconfirm\"a\n" +
+	"\x14ScrubArchiveResponse\x12\x19\n" +
+	"\bscrub_id\x18\x01 \x01(\x04R\ascrubId\x12.\n" +
+	"\x04lost\x18\x02 \x03(\v2\x1a.tidemark.v1.ArchiveWindowR\x04lost*\x8d\x01\n" +
 	"\tNodeState\x12\x1a\n" +
 	"\x16NODE_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12NODE_STATE_SERVING\x10\x01\x12\x18\n" +
@@ -2441,7 +3180,12 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\vROLE_LEADER\x10\x01\x12\x11\n" +
 	"\rROLE_FOLLOWER\x10\x02\x12\x12\n" +
 	"\x0eROLE_CANDIDATE\x10\x03\x12\x10\n" +
-	"\fROLE_LEARNER\x10\x042\xfa\x05\n" +
+	"\fROLE_LEARNER\x10\x04*\x81\x01\n" +
+	"\fArchiveState\x12\x1d\n" +
+	"\x19ARCHIVE_STATE_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15ARCHIVE_STATE_STARTED\x10\x01\x12\x19\n" +
+	"\x15ARCHIVE_STATE_STOPPED\x10\x02\x12\x1c\n" +
+	"\x18ARCHIVE_STATE_SUPERSEDED\x10\x032\xcb\b\n" +
 	"\aCluster\x12Y\n" +
 	"\x0eGetClusterInfo\x12\".tidemark.v1.GetClusterInfoRequest\x1a#.tidemark.v1.GetClusterInfoResponse\x12S\n" +
 	"\fGetNodeState\x12 .tidemark.v1.GetNodeStateRequest\x1a!.tidemark.v1.GetNodeStateResponse\x12P\n" +
@@ -2451,7 +3195,11 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x05Scrub\x12\x19.tidemark.v1.ScrubRequest\x1a\x1a.tidemark.v1.ScrubResponse\x12>\n" +
 	"\x05Drain\x12\x19.tidemark.v1.DrainRequest\x1a\x1a.tidemark.v1.DrainResponse\x12\\\n" +
 	"\x0fListConnections\x12#.tidemark.v1.ListConnectionsRequest\x1a$.tidemark.v1.ListConnectionsResponse\x12Y\n" +
-	"\x0eGetDiagnostics\x12\".tidemark.v1.GetDiagnosticsRequest\x1a#.tidemark.v1.GetDiagnosticsResponseb\x06proto3"
+	"\x0eGetDiagnostics\x12\".tidemark.v1.GetDiagnosticsRequest\x1a#.tidemark.v1.GetDiagnosticsResponse\x12S\n" +
+	"\fStartArchive\x12 .tidemark.v1.StartArchiveRequest\x1a!.tidemark.v1.StartArchiveResponse\x12P\n" +
+	"\vStopArchive\x12\x1f.tidemark.v1.StopArchiveRequest\x1a .tidemark.v1.StopArchiveResponse\x12S\n" +
+	"\fFlushArchive\x12 .tidemark.v1.FlushArchiveRequest\x1a!.tidemark.v1.FlushArchiveResponse\x12S\n" +
+	"\fScrubArchive\x12 .tidemark.v1.ScrubArchiveRequest\x1a!.tidemark.v1.ScrubArchiveResponseb\x06proto3"
 
 var (
 	file_tidemark_v1_cluster_proto_rawDescOnce sync.Once
@@ -2465,78 +3213,102 @@ func file_tidemark_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_tidemark_v1_cluster_proto_rawDescData
 }
 
-var file_tidemark_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tidemark_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_tidemark_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_tidemark_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_tidemark_v1_cluster_proto_goTypes = []any{
 	(NodeState)(0),                  // 0: tidemark.v1.NodeState
 	(Role)(0),                       // 1: tidemark.v1.Role
-	(*ScrubRequest)(nil),            // 2: tidemark.v1.ScrubRequest
-	(*ScrubResponse)(nil),           // 3: tidemark.v1.ScrubResponse
-	(*ChangeMembersRequest)(nil),    // 4: tidemark.v1.ChangeMembersRequest
-	(*ChangeMembersResponse)(nil),   // 5: tidemark.v1.ChangeMembersResponse
-	(*AddMember)(nil),               // 6: tidemark.v1.AddMember
-	(*PromoteMember)(nil),           // 7: tidemark.v1.PromoteMember
-	(*RemoveMember)(nil),            // 8: tidemark.v1.RemoveMember
-	(*ReplaceMember)(nil),           // 9: tidemark.v1.ReplaceMember
-	(*TransferLeadership)(nil),      // 10: tidemark.v1.TransferLeadership
-	(*GetClusterInfoRequest)(nil),   // 11: tidemark.v1.GetClusterInfoRequest
-	(*GetClusterInfoResponse)(nil),  // 12: tidemark.v1.GetClusterInfoResponse
-	(*GetNodeStateRequest)(nil),     // 13: tidemark.v1.GetNodeStateRequest
-	(*GetNodeStateResponse)(nil),    // 14: tidemark.v1.GetNodeStateResponse
-	(*MemberInfo)(nil),              // 15: tidemark.v1.MemberInfo
-	(*CostlyCondition)(nil),         // 16: tidemark.v1.CostlyCondition
-	(*CompareReplicasRequest)(nil),  // 17: tidemark.v1.CompareReplicasRequest
-	(*CompareReplicasResponse)(nil), // 18: tidemark.v1.CompareReplicasResponse
-	(*ReplicaDigest)(nil),           // 19: tidemark.v1.ReplicaDigest
-	(*GetActivityRequest)(nil),      // 20: tidemark.v1.GetActivityRequest
-	(*GetActivityResponse)(nil),     // 21: tidemark.v1.GetActivityResponse
-	(*ActivityMinute)(nil),          // 22: tidemark.v1.ActivityMinute
-	(*DrainRequest)(nil),            // 23: tidemark.v1.DrainRequest
-	(*DrainResponse)(nil),           // 24: tidemark.v1.DrainResponse
-	(*ListConnectionsRequest)(nil),  // 25: tidemark.v1.ListConnectionsRequest
-	(*ListConnectionsResponse)(nil), // 26: tidemark.v1.ListConnectionsResponse
-	(*ClientConnection)(nil),        // 27: tidemark.v1.ClientConnection
-	(*ConnectedReader)(nil),         // 28: tidemark.v1.ConnectedReader
-	(*GetDiagnosticsRequest)(nil),   // 29: tidemark.v1.GetDiagnosticsRequest
-	(*GetDiagnosticsResponse)(nil),  // 30: tidemark.v1.GetDiagnosticsResponse
+	(ArchiveState)(0),               // 2: tidemark.v1.ArchiveState
+	(*ScrubRequest)(nil),            // 3: tidemark.v1.ScrubRequest
+	(*ScrubResponse)(nil),           // 4: tidemark.v1.ScrubResponse
+	(*ChangeMembersRequest)(nil),    // 5: tidemark.v1.ChangeMembersRequest
+	(*ChangeMembersResponse)(nil),   // 6: tidemark.v1.ChangeMembersResponse
+	(*AddMember)(nil),               // 7: tidemark.v1.AddMember
+	(*PromoteMember)(nil),           // 8: tidemark.v1.PromoteMember
+	(*RemoveMember)(nil),            // 9: tidemark.v1.RemoveMember
+	(*ReplaceMember)(nil),           // 10: tidemark.v1.ReplaceMember
+	(*TransferLeadership)(nil),      // 11: tidemark.v1.TransferLeadership
+	(*GetClusterInfoRequest)(nil),   // 12: tidemark.v1.GetClusterInfoRequest
+	(*GetClusterInfoResponse)(nil),  // 13: tidemark.v1.GetClusterInfoResponse
+	(*GetNodeStateRequest)(nil),     // 14: tidemark.v1.GetNodeStateRequest
+	(*GetNodeStateResponse)(nil),    // 15: tidemark.v1.GetNodeStateResponse
+	(*MemberInfo)(nil),              // 16: tidemark.v1.MemberInfo
+	(*CostlyCondition)(nil),         // 17: tidemark.v1.CostlyCondition
+	(*CompareReplicasRequest)(nil),  // 18: tidemark.v1.CompareReplicasRequest
+	(*CompareReplicasResponse)(nil), // 19: tidemark.v1.CompareReplicasResponse
+	(*ReplicaDigest)(nil),           // 20: tidemark.v1.ReplicaDigest
+	(*GetActivityRequest)(nil),      // 21: tidemark.v1.GetActivityRequest
+	(*GetActivityResponse)(nil),     // 22: tidemark.v1.GetActivityResponse
+	(*ActivityMinute)(nil),          // 23: tidemark.v1.ActivityMinute
+	(*DrainRequest)(nil),            // 24: tidemark.v1.DrainRequest
+	(*DrainResponse)(nil),           // 25: tidemark.v1.DrainResponse
+	(*ListConnectionsRequest)(nil),  // 26: tidemark.v1.ListConnectionsRequest
+	(*ListConnectionsResponse)(nil), // 27: tidemark.v1.ListConnectionsResponse
+	(*ClientConnection)(nil),        // 28: tidemark.v1.ClientConnection
+	(*ConnectedReader)(nil),         // 29: tidemark.v1.ConnectedReader
+	(*GetDiagnosticsRequest)(nil),   // 30: tidemark.v1.GetDiagnosticsRequest
+	(*GetDiagnosticsResponse)(nil),  // 31: tidemark.v1.GetDiagnosticsResponse
+	(*ArchiveStatus)(nil),           // 32: tidemark.v1.ArchiveStatus
+	(*ArchiveWindow)(nil),           // 33: tidemark.v1.ArchiveWindow
+	(*StartArchiveRequest)(nil),     // 34: tidemark.v1.StartArchiveRequest
+	(*StartArchiveResponse)(nil),    // 35: tidemark.v1.StartArchiveResponse
+	(*StopArchiveRequest)(nil),      // 36: tidemark.v1.StopArchiveRequest
+	(*StopArchiveResponse)(nil),     // 37: tidemark.v1.StopArchiveResponse
+	(*FlushArchiveRequest)(nil),     // 38: tidemark.v1.FlushArchiveRequest
+	(*FlushArchiveResponse)(nil),    // 39: tidemark.v1.FlushArchiveResponse
+	(*ScrubArchiveRequest)(nil),     // 40: tidemark.v1.ScrubArchiveRequest
+	(*ScrubArchiveResponse)(nil),    // 41: tidemark.v1.ScrubArchiveResponse
 }
 var file_tidemark_v1_cluster_proto_depIdxs = []int32{
-	6,  // 0: tidemark.v1.ChangeMembersRequest.add:type_name -> tidemark.v1.AddMember
-	7,  // 1: tidemark.v1.ChangeMembersRequest.promote:type_name -> tidemark.v1.PromoteMember
-	8,  // 2: tidemark.v1.ChangeMembersRequest.remove:type_name -> tidemark.v1.RemoveMember
-	9,  // 3: tidemark.v1.ChangeMembersRequest.replace:type_name -> tidemark.v1.ReplaceMember
-	10, // 4: tidemark.v1.ChangeMembersRequest.transfer:type_name -> tidemark.v1.TransferLeadership
-	15, // 5: tidemark.v1.GetClusterInfoResponse.members:type_name -> tidemark.v1.MemberInfo
-	0,  // 6: tidemark.v1.GetNodeStateResponse.state:type_name -> tidemark.v1.NodeState
-	1,  // 7: tidemark.v1.MemberInfo.role:type_name -> tidemark.v1.Role
-	16, // 8: tidemark.v1.MemberInfo.costly_conditions:type_name -> tidemark.v1.CostlyCondition
-	19, // 9: tidemark.v1.CompareReplicasResponse.replicas:type_name -> tidemark.v1.ReplicaDigest
-	22, // 10: tidemark.v1.GetActivityResponse.minutes:type_name -> tidemark.v1.ActivityMinute
-	27, // 11: tidemark.v1.ListConnectionsResponse.connections:type_name -> tidemark.v1.ClientConnection
-	28, // 12: tidemark.v1.ClientConnection.readers:type_name -> tidemark.v1.ConnectedReader
-	11, // 13: tidemark.v1.Cluster.GetClusterInfo:input_type -> tidemark.v1.GetClusterInfoRequest
-	13, // 14: tidemark.v1.Cluster.GetNodeState:input_type -> tidemark.v1.GetNodeStateRequest
-	20, // 15: tidemark.v1.Cluster.GetActivity:input_type -> tidemark.v1.GetActivityRequest
-	17, // 16: tidemark.v1.Cluster.CompareReplicas:input_type -> tidemark.v1.CompareReplicasRequest
-	4,  // 17: tidemark.v1.Cluster.ChangeMembers:input_type -> tidemark.v1.ChangeMembersRequest
-	2,  // 18: tidemark.v1.Cluster.Scrub:input_type -> tidemark.v1.ScrubRequest
-	23, // 19: tidemark.v1.Cluster.Drain:input_type -> tidemark.v1.DrainRequest
-	25, // 20: tidemark.v1.Cluster.ListConnections:input_type -> tidemark.v1.ListConnectionsRequest
-	29, // 21: tidemark.v1.Cluster.GetDiagnostics:input_type -> tidemark.v1.GetDiagnosticsRequest
-	12, // 22: tidemark.v1.Cluster.GetClusterInfo:output_type -> tidemark.v1.GetClusterInfoResponse
-	14, // 23: tidemark.v1.Cluster.GetNodeState:output_type -> tidemark.v1.GetNodeStateResponse
-	21, // 24: tidemark.v1.Cluster.GetActivity:output_type -> tidemark.v1.GetActivityResponse
-	18, // 25: tidemark.v1.Cluster.CompareReplicas:output_type -> tidemark.v1.CompareReplicasResponse
-	5,  // 26: tidemark.v1.Cluster.ChangeMembers:output_type -> tidemark.v1.ChangeMembersResponse
-	3,  // 27: tidemark.v1.Cluster.Scrub:output_type -> tidemark.v1.ScrubResponse
-	24, // 28: tidemark.v1.Cluster.Drain:output_type -> tidemark.v1.DrainResponse
-	26, // 29: tidemark.v1.Cluster.ListConnections:output_type -> tidemark.v1.ListConnectionsResponse
-	30, // 30: tidemark.v1.Cluster.GetDiagnostics:output_type -> tidemark.v1.GetDiagnosticsResponse
-	22, // [22:31] is the sub-list for method output_type
-	13, // [13:22] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	7,  // 0: tidemark.v1.ChangeMembersRequest.add:type_name -> tidemark.v1.AddMember
+	8,  // 1: tidemark.v1.ChangeMembersRequest.promote:type_name -> tidemark.v1.PromoteMember
+	9,  // 2: tidemark.v1.ChangeMembersRequest.remove:type_name -> tidemark.v1.RemoveMember
+	10, // 3: tidemark.v1.ChangeMembersRequest.replace:type_name -> tidemark.v1.ReplaceMember
+	11, // 4: tidemark.v1.ChangeMembersRequest.transfer:type_name -> tidemark.v1.TransferLeadership
+	16, // 5: tidemark.v1.GetClusterInfoResponse.members:type_name -> tidemark.v1.MemberInfo
+	32, // 6: tidemark.v1.GetClusterInfoResponse.archive:type_name -> tidemark.v1.ArchiveStatus
+	0,  // 7: tidemark.v1.GetNodeStateResponse.state:type_name -> tidemark.v1.NodeState
+	1,  // 8: tidemark.v1.MemberInfo.role:type_name -> tidemark.v1.Role
+	17, // 9: tidemark.v1.MemberInfo.costly_conditions:type_name -> tidemark.v1.CostlyCondition
+	20, // 10: tidemark.v1.CompareReplicasResponse.replicas:type_name -> tidemark.v1.ReplicaDigest
+	23, // 11: tidemark.v1.GetActivityResponse.minutes:type_name -> tidemark.v1.ActivityMinute
+	28, // 12: tidemark.v1.ListConnectionsResponse.connections:type_name -> tidemark.v1.ClientConnection
+	29, // 13: tidemark.v1.ClientConnection.readers:type_name -> tidemark.v1.ConnectedReader
+	2,  // 14: tidemark.v1.ArchiveStatus.state:type_name -> tidemark.v1.ArchiveState
+	33, // 15: tidemark.v1.ArchiveStatus.windows:type_name -> tidemark.v1.ArchiveWindow
+	33, // 16: tidemark.v1.StartArchiveResponse.lost:type_name -> tidemark.v1.ArchiveWindow
+	33, // 17: tidemark.v1.ScrubArchiveResponse.lost:type_name -> tidemark.v1.ArchiveWindow
+	12, // 18: tidemark.v1.Cluster.GetClusterInfo:input_type -> tidemark.v1.GetClusterInfoRequest
+	14, // 19: tidemark.v1.Cluster.GetNodeState:input_type -> tidemark.v1.GetNodeStateRequest
+	21, // 20: tidemark.v1.Cluster.GetActivity:input_type -> tidemark.v1.GetActivityRequest
+	18, // 21: tidemark.v1.Cluster.CompareReplicas:input_type -> tidemark.v1.CompareReplicasRequest
+	5,  // 22: tidemark.v1.Cluster.ChangeMembers:input_type -> tidemark.v1.ChangeMembersRequest
+	3,  // 23: tidemark.v1.Cluster.Scrub:input_type -> tidemark.v1.ScrubRequest
+	24, // 24: tidemark.v1.Cluster.Drain:input_type -> tidemark.v1.DrainRequest
+	26, // 25: tidemark.v1.Cluster.ListConnections:input_type -> tidemark.v1.ListConnectionsRequest
+	30, // 26: tidemark.v1.Cluster.GetDiagnostics:input_type -> tidemark.v1.GetDiagnosticsRequest
+	34, // 27: tidemark.v1.Cluster.StartArchive:input_type -> tidemark.v1.StartArchiveRequest
+	36, // 28: tidemark.v1.Cluster.StopArchive:input_type -> tidemark.v1.StopArchiveRequest
+	38, // 29: tidemark.v1.Cluster.FlushArchive:input_type -> tidemark.v1.FlushArchiveRequest
+	40, // 30: tidemark.v1.Cluster.ScrubArchive:input_type -> tidemark.v1.ScrubArchiveRequest
+	13, // 31: tidemark.v1.Cluster.GetClusterInfo:output_type -> tidemark.v1.GetClusterInfoResponse
+	15, // 32: tidemark.v1.Cluster.GetNodeState:output_type -> tidemark.v1.GetNodeStateResponse
+	22, // 33: tidemark.v1.Cluster.GetActivity:output_type -> tidemark.v1.GetActivityResponse
+	19, // 34: tidemark.v1.Cluster.CompareReplicas:output_type -> tidemark.v1.CompareReplicasResponse
+	6,  // 35: tidemark.v1.Cluster.ChangeMembers:output_type -> tidemark.v1.ChangeMembersResponse
+	4,  // 36: tidemark.v1.Cluster.Scrub:output_type -> tidemark.v1.ScrubResponse
+	25, // 37: tidemark.v1.Cluster.Drain:output_type -> tidemark.v1.DrainResponse
+	27, // 38: tidemark.v1.Cluster.ListConnections:output_type -> tidemark.v1.ListConnectionsResponse
+	31, // 39: tidemark.v1.Cluster.GetDiagnostics:output_type -> tidemark.v1.GetDiagnosticsResponse
+	35, // 40: tidemark.v1.Cluster.StartArchive:output_type -> tidemark.v1.StartArchiveResponse
+	37, // 41: tidemark.v1.Cluster.StopArchive:output_type -> tidemark.v1.StopArchiveResponse
+	39, // 42: tidemark.v1.Cluster.FlushArchive:output_type -> tidemark.v1.FlushArchiveResponse
+	41, // 43: tidemark.v1.Cluster.ScrubArchive:output_type -> tidemark.v1.ScrubArchiveResponse
+	31, // [31:44] is the sub-list for method output_type
+	18, // [18:31] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_cluster_proto_init() }
@@ -2558,8 +3330,8 @@ func file_tidemark_v1_cluster_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_cluster_proto_rawDesc), len(file_tidemark_v1_cluster_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   29,
+			NumEnums:      3,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

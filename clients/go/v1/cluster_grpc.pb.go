@@ -28,6 +28,10 @@ const (
 	Cluster_Drain_FullMethodName           = "/tidemark.v1.Cluster/Drain"
 	Cluster_ListConnections_FullMethodName = "/tidemark.v1.Cluster/ListConnections"
 	Cluster_GetDiagnostics_FullMethodName  = "/tidemark.v1.Cluster/GetDiagnostics"
+	Cluster_StartArchive_FullMethodName    = "/tidemark.v1.Cluster/StartArchive"
+	Cluster_StopArchive_FullMethodName     = "/tidemark.v1.Cluster/StopArchive"
+	Cluster_FlushArchive_FullMethodName    = "/tidemark.v1.Cluster/FlushArchive"
+	Cluster_ScrubArchive_FullMethodName    = "/tidemark.v1.Cluster/ScrubArchive"
 )
 
 // ClusterClient is the client API for Cluster service.
@@ -54,6 +58,14 @@ type ClusterClient interface {
 	ListConnections(ctx context.Context, in *ListConnectionsRequest, opts ...grpc.CallOption) (*ListConnectionsResponse, error)
 	// Returns the configuration, metrics, recent log and threads of one member.
 	GetDiagnostics(ctx context.Context, in *GetDiagnosticsRequest, opts ...grpc.CallOption) (*GetDiagnosticsResponse, error)
+	// Starts continuous backup to the archive that the members are configured with, or changes its policy. Safe to repeat.
+	StartArchive(ctx context.Context, in *StartArchiveRequest, opts ...grpc.CallOption) (*StartArchiveResponse, error)
+	// Stops writing to the archive. Its objects stay, and no longer expire.
+	StopArchive(ctx context.Context, in *StopArchiveRequest, opts ...grpc.CallOption) (*StopArchiveResponse, error)
+	// Waits until everything that was acknowledged before the call can be restored from the archive.
+	FlushArchive(ctx context.Context, in *FlushArchiveRequest, opts ...grpc.CallOption) (*FlushArchiveResponse, error)
+	// As `Scrub`. It also takes a base, and deletes everything older from the archive.
+	ScrubArchive(ctx context.Context, in *ScrubArchiveRequest, opts ...grpc.CallOption) (*ScrubArchiveResponse, error)
 }
 
 type clusterClient struct {
@@ -154,6 +166,46 @@ func (c *clusterClient) GetDiagnostics(ctx context.Context, in *GetDiagnosticsRe
 	return out, nil
 }
 
+func (c *clusterClient) StartArchive(ctx context.Context, in *StartArchiveRequest, opts ...grpc.CallOption) (*StartArchiveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StartArchiveResponse)
+	err := c.cc.Invoke(ctx, Cluster_StartArchive_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) StopArchive(ctx context.Context, in *StopArchiveRequest, opts ...grpc.CallOption) (*StopArchiveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StopArchiveResponse)
+	err := c.cc.Invoke(ctx, Cluster_StopArchive_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) FlushArchive(ctx context.Context, in *FlushArchiveRequest, opts ...grpc.CallOption) (*FlushArchiveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FlushArchiveResponse)
+	err := c.cc.Invoke(ctx, Cluster_FlushArchive_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) ScrubArchive(ctx context.Context, in *ScrubArchiveRequest, opts ...grpc.CallOption) (*ScrubArchiveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ScrubArchiveResponse)
+	err := c.cc.Invoke(ctx, Cluster_ScrubArchive_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ClusterServer is the server API for Cluster service.
 // All implementations must embed UnimplementedClusterServer
 // for forward compatibility.
@@ -178,6 +230,14 @@ type ClusterServer interface {
 	ListConnections(context.Context, *ListConnectionsRequest) (*ListConnectionsResponse, error)
 	// Returns the configuration, metrics, recent log and threads of one member.
 	GetDiagnostics(context.Context, *GetDiagnosticsRequest) (*GetDiagnosticsResponse, error)
+	// Starts continuous backup to the archive that the members are configured with, or changes its policy. Safe to repeat.
+	StartArchive(context.Context, *StartArchiveRequest) (*StartArchiveResponse, error)
+	// Stops writing to the archive. Its objects stay, and no longer expire.
+	StopArchive(context.Context, *StopArchiveRequest) (*StopArchiveResponse, error)
+	// Waits until everything that was acknowledged before the call can be restored from the archive.
+	FlushArchive(context.Context, *FlushArchiveRequest) (*FlushArchiveResponse, error)
+	// As `Scrub`. It also takes a base, and deletes everything older from the archive.
+	ScrubArchive(context.Context, *ScrubArchiveRequest) (*ScrubArchiveResponse, error)
 	mustEmbedUnimplementedClusterServer()
 }
 
@@ -214,6 +274,18 @@ func (UnimplementedClusterServer) ListConnections(context.Context, *ListConnecti
 }
 func (UnimplementedClusterServer) GetDiagnostics(context.Context, *GetDiagnosticsRequest) (*GetDiagnosticsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetDiagnostics not implemented")
+}
+func (UnimplementedClusterServer) StartArchive(context.Context, *StartArchiveRequest) (*StartArchiveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StartArchive not implemented")
+}
+func (UnimplementedClusterServer) StopArchive(context.Context, *StopArchiveRequest) (*StopArchiveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StopArchive not implemented")
+}
+func (UnimplementedClusterServer) FlushArchive(context.Context, *FlushArchiveRequest) (*FlushArchiveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FlushArchive not implemented")
+}
+func (UnimplementedClusterServer) ScrubArchive(context.Context, *ScrubArchiveRequest) (*ScrubArchiveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ScrubArchive not implemented")
 }
 func (UnimplementedClusterServer) mustEmbedUnimplementedClusterServer() {}
 func (UnimplementedClusterServer) testEmbeddedByValue()                 {}
@@ -398,6 +470,78 @@ func _Cluster_GetDiagnostics_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_StartArchive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StartArchiveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).StartArchive(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_StartArchive_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).StartArchive(ctx, req.(*StartArchiveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_StopArchive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StopArchiveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).StopArchive(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_StopArchive_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).StopArchive(ctx, req.(*StopArchiveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_FlushArchive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FlushArchiveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).FlushArchive(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_FlushArchive_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).FlushArchive(ctx, req.(*FlushArchiveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_ScrubArchive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ScrubArchiveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ScrubArchive(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ScrubArchive_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ScrubArchive(ctx, req.(*ScrubArchiveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Cluster_ServiceDesc is the grpc.ServiceDesc for Cluster service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -440,6 +584,22 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetDiagnostics",
 			Handler:    _Cluster_GetDiagnostics_Handler,
+		},
+		{
+			MethodName: "StartArchive",
+			Handler:    _Cluster_StartArchive_Handler,
+		},
+		{
+			MethodName: "StopArchive",
+			Handler:    _Cluster_StopArchive_Handler,
+		},
+		{
+			MethodName: "FlushArchive",
+			Handler:    _Cluster_FlushArchive_Handler,
+		},
+		{
+			MethodName: "ScrubArchive",
+			Handler:    _Cluster_ScrubArchive_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -274,6 +274,10 @@ type Erasure struct {
 	// Pending events that match and compare an erased name in their `fire_if`, or whose `fire_if` would match other events.
 	DroppedEvents uint64 `protobuf:"varint,12,opt,name=dropped_events,json=droppedEvents,proto3" json:"dropped_events,omitempty"`
 	ParkedReasons uint64 `protobuf:"varint,13,opt,name=parked_reasons,json=parkedReasons,proto3" json:"parked_reasons,omitempty"`
+	// The archive still has the values. Only `ListErasures` sets this and the next field.
+	Archived bool `protobuf:"varint,14,opt,name=archived,proto3" json:"archived,omitempty"`
+	// When they are expected to expire there. Absent: never, because the archive is stopped or the erasure is unfinished.
+	ArchivedUntil *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=archived_until,json=archivedUntil,proto3" json:"archived_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -397,6 +401,20 @@ func (x *Erasure) GetParkedReasons() uint64 {
 		return x.ParkedReasons
 	}
 	return 0
+}
+
+func (x *Erasure) GetArchived() bool {
+	if x != nil {
+		return x.Archived
+	}
+	return false
+}
+
+func (x *Erasure) GetArchivedUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ArchivedUntil
+	}
+	return nil
 }
 
 type ErasureReport struct {
@@ -753,7 +771,7 @@ const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	"releaseAll\"s\n" +
 	"\rEraseResponse\x12.\n" +
 	"\aerasure\x18\x01 \x01(\v2\x14.tidemark.v1.ErasureR\aerasure\x122\n" +
-	"\x06report\x18\x02 \x01(\v2\x1a.tidemark.v1.ErasureReportR\x06report\"\xc6\x03\n" +
+	"\x06report\x18\x02 \x01(\v2\x1a.tidemark.v1.ErasureReportR\x06report\"\xa5\x04\n" +
 	"\aErasure\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\bboundary\x18\x02 \x01(\tR\bboundary\x12\x1c\n" +
@@ -770,7 +788,9 @@ const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	" \x01(\x04R\x06events\x12\x1a\n" +
 	"\bcontexts\x18\v \x01(\x04R\bcontexts\x12%\n" +
 	"\x0edropped_events\x18\f \x01(\x04R\rdroppedEvents\x12%\n" +
-	"\x0eparked_reasons\x18\r \x01(\x04R\rparkedReasons\"\xc0\x01\n" +
+	"\x0eparked_reasons\x18\r \x01(\x04R\rparkedReasons\x12\x1a\n" +
+	"\barchived\x18\x0e \x01(\bR\barchived\x12A\n" +
+	"\x0earchived_until\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\rarchivedUntil\"\xc0\x01\n" +
 	"\rErasureReport\x12\x18\n" +
 	"\amatches\x18\x01 \x01(\x04R\amatches\x123\n" +
 	"\aremoved\x18\x02 \x03(\v2\x19.tidemark.v1.RemovedFieldR\aremoved\x12\x12\n" +
@@ -841,19 +861,20 @@ var file_tidemark_v1_erasures_proto_depIdxs = []int32{
 	0,  // 3: tidemark.v1.Erasure.state:type_name -> tidemark.v1.ErasureState
 	10, // 4: tidemark.v1.Erasure.until:type_name -> google.protobuf.Timestamp
 	10, // 5: tidemark.v1.Erasure.finished_at:type_name -> google.protobuf.Timestamp
-	6,  // 6: tidemark.v1.ErasureReport.removed:type_name -> tidemark.v1.RemovedField
-	5,  // 7: tidemark.v1.ErasureReport.changed:type_name -> tidemark.v1.ErasureCounts
-	11, // 8: tidemark.v1.ListErasuresRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	3,  // 9: tidemark.v1.ListErasuresResponse.erasures:type_name -> tidemark.v1.Erasure
-	1,  // 10: tidemark.v1.Erasures.Erase:input_type -> tidemark.v1.EraseRequest
-	7,  // 11: tidemark.v1.Erasures.ListErasures:input_type -> tidemark.v1.ListErasuresRequest
-	2,  // 12: tidemark.v1.Erasures.Erase:output_type -> tidemark.v1.EraseResponse
-	8,  // 13: tidemark.v1.Erasures.ListErasures:output_type -> tidemark.v1.ListErasuresResponse
-	12, // [12:14] is the sub-list for method output_type
-	10, // [10:12] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	10, // 6: tidemark.v1.Erasure.archived_until:type_name -> google.protobuf.Timestamp
+	6,  // 7: tidemark.v1.ErasureReport.removed:type_name -> tidemark.v1.RemovedField
+	5,  // 8: tidemark.v1.ErasureReport.changed:type_name -> tidemark.v1.ErasureCounts
+	11, // 9: tidemark.v1.ListErasuresRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	3,  // 10: tidemark.v1.ListErasuresResponse.erasures:type_name -> tidemark.v1.Erasure
+	1,  // 11: tidemark.v1.Erasures.Erase:input_type -> tidemark.v1.EraseRequest
+	7,  // 12: tidemark.v1.Erasures.ListErasures:input_type -> tidemark.v1.ListErasuresRequest
+	2,  // 13: tidemark.v1.Erasures.Erase:output_type -> tidemark.v1.EraseResponse
+	8,  // 14: tidemark.v1.Erasures.ListErasures:output_type -> tidemark.v1.ListErasuresResponse
+	13, // [13:15] is the sub-list for method output_type
+	11, // [11:13] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_erasures_proto_init() }

@@ -38,13 +38,14 @@ const SECRETS: [&str; 4] = [
 ];
 
 /// Methods that services got after they were published.
-const LATER_METHODS: [&str; 17] = [
+const LATER_METHODS: [&str; 21] = [
     "change_boundary",
     "change_group",
     "change_group_query",
     "count_events",
     "delete_position",
     "drain",
+    "flush_archive",
     "get_activity",
     "get_dependents",
     "get_diagnostics",
@@ -55,7 +56,10 @@ const LATER_METHODS: [&str; 17] = [
     "rewind_group",
     "rewind_position",
     "scrub",
+    "scrub_archive",
     "skip_backlog",
+    "start_archive",
+    "stop_archive",
 ];
 
 const LATER_PEER_METHODS: [&str; 2] = ["administer", "probe"];

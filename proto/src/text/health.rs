@@ -85,6 +85,7 @@ pub fn problems(cluster: &GetClusterInfoResponse, now_ms: u64) -> Vec<Problem> {
     problems.extend(
         [replicated_clock(cluster), held_removal(cluster), unfinished_upgrade(cluster)].into_iter().flatten(),
     );
+    problems.extend(super::archive::problems(cluster));
     problems.sort_by_key(|problem| problem.severity);
     problems
 }

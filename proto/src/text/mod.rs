@@ -1,6 +1,7 @@
 //! How people write and read values of the API, alike in the command and in the console. Queries have
 //! [`query_text`](crate::query_text).
 
+pub mod archive;
 pub mod erasure;
 #[cfg(feature = "event-lines")]
 pub mod event_lines;

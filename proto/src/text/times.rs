@@ -30,6 +30,13 @@ pub fn timestamp(at: &prost_types::Timestamp) -> String {
     format!("{}.{:03}Z", second.trim_matches(['+', 'Z']), at.nanos / 1_000_000)
 }
 
+/// As [`timestamp`], of milliseconds since 1970.
+pub fn moment(ms: u64) -> String {
+    let ms = i64::try_from(ms).unwrap_or(i64::MAX);
+    // Less than a second in nanoseconds.
+    timestamp(&prost_types::Timestamp { seconds: ms / 1_000, nanos: (ms % 1_000) as i32 * 1_000_000 })
+}
+
 /// Whether `query` orders a field of the event by a date with a time of day.
 pub fn orders_by_time(query: &Query) -> bool {
     query.criteria.iter().flat_map(|criterion| &criterion.tags).any(|tag| {

@@ -13,7 +13,7 @@ mod error;
 mod frame;
 pub(crate) mod point;
 mod reader;
-mod restore;
+pub(crate) mod restore;
 #[cfg(test)]
 mod tests;
 
@@ -25,3 +25,6 @@ pub use tidemark_proto::record::BackupHeader as Header;
 
 /// Version of the file's format.
 pub const FORMAT_VERSION: u32 = 1;
+
+/// How long a receiver may take for one piece of a backup, whose view holds the database back meanwhile.
+pub const STALL_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);

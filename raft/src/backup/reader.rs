@@ -58,6 +58,10 @@ impl<R: Read> Reader<R> {
         &self.header
     }
 
+    pub(crate) fn input_mut(&mut self) -> &mut R {
+        &mut self.input
+    }
+
     /// Bytes of the file that were read and found intact.
     pub fn offset(&self) -> u64 {
         self.offset

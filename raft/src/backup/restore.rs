@@ -17,6 +17,7 @@ use openraft::storage::RaftLogStorage;
 use prost::Message;
 use tidemark_state_machine::{Fault, StateDigest, retention, timeline};
 use tidemark_storage::{
+    Direction, EventId,
     contract::{Batch, Db, Durability, Engine},
     tables,
 };
@@ -119,73 +120,100 @@ pub fn restore<R: Read>(
     target: &Target,
     progress: impl Fn(u64),
 ) -> Result<Restored, Error> {
-    let dir = &target.data_dir;
     if !backup.header().boundary.is_empty() {
         return Err(Error::OneBoundary(backup.header().boundary.clone()));
     }
-    require_empty(dir)?;
-    let vfs: Arc<dyn Vfs> = Arc::new(RealVfs);
-    identity::begin_restore(&*vfs, dir)?;
-    let made = make(&mut backup, target, &vfs, &progress);
-    if made.is_err() {
-        clear(&*vfs, dir);
-    }
-    made
-}
-
-fn make<R: Read>(
-    backup: &mut Reader<R>,
-    target: &Target,
-    vfs: &Arc<dyn Vfs>,
-    progress: &dyn Fn(u64),
-) -> Result<Restored, Error> {
-    let dir = &target.data_dir;
-    let databases = Databases::open(Arc::clone(&target.engine), Arc::clone(vfs), &dir.join("kv"))?;
-    let db = databases.current();
-    let age_limits = load(backup, Arc::clone(&db), progress)?;
-    let last_event_id = begin_anew(&*db, target, &backup.header().cluster_id)?;
-
-    let digest = backup.digest();
-    // A founder that an earlier release has restored has other rows, so it must be in another cluster.
-    let timeline = db.get(&tables::timeline_key())?.unwrap_or_default();
-    let state =
-        *blake3::keyed_hash(&digest.hash, &timeline).as_bytes().first_chunk().expect("a hash has 32 bytes");
-    let identity = Identity::restored(&SystemRandom, target.cluster, target.node_id, state);
-    begin_log(&dir.join("log"), target, &identity, vfs)?;
-    identity.finish_restore(&**vfs, dir, state)?;
-    Ok(Restored { identity, digest, last_event_id, age_limits })
-}
-
-/// Loads what survives of the rows, and counts the boundaries with an age limit. Returns only when the whole backup was found intact.
-fn load<R: Read>(backup: &mut Reader<R>, db: Arc<dyn Db>, progress: &dyn Fn(u64)) -> Result<u64, Error> {
-    let (mut load, mut age_limits) = (db.bulk_load()?, 0);
+    let directory = NewDirectory::begin(target)?;
+    let mut load = directory.databases.current().bulk_load()?;
     while let Some(rows) = backup.next_rows()? {
         progress(backup.offset());
-        for (key, value) in rows.into_iter().filter(|(key, _)| survives(key)) {
-            let marked = retention::restored_row(&key, &value)?;
-            age_limits += u64::from(marked.is_some());
-            load.put(key, marked.unwrap_or(value))?;
-        }
+        rows.into_iter().try_for_each(|(key, value)| load.put(key, value))?;
     }
     load.finish()?;
-    Ok(age_limits)
+    directory.finish(&backup.header().cluster_id, 0, backup.digest())
 }
 
-/// Whether a row means the same in another cluster. Leases belong to members that are not there, and the rest is written
-/// anew.
-fn survives(key: &[u8]) -> bool {
-    match key.first() {
-        Some(&tables::LEASES) => false,
-        Some(&tables::METADATA) => {
-            let anew = [tables::lease_time_key(), tables::raft_applied_key(), tables::raft_membership_key()];
-            !anew.iter().any(|own| own == key)
-        }
-        _ => true,
+/// A data directory that is being restored. Unless that is finished, dropping it empties the directory.
+pub(crate) struct NewDirectory<'a> {
+    pub(crate) databases: Databases,
+    unfinished: Unfinished<'a>,
+}
+
+struct Unfinished<'a>(&'a Target);
+
+impl Drop for Unfinished<'_> {
+    fn drop(&mut self) {
+        clear(&RealVfs, &self.0.data_dir);
     }
 }
 
-/// Writes what begins with the new cluster, and returns the id after which new events come.
-fn begin_anew(db: &dyn Db, target: &Target, old_cluster_id: &[u8]) -> Result<u64, Error> {
+impl<'a> NewDirectory<'a> {
+    pub(crate) fn begin(target: &'a Target) -> Result<Self, Error> {
+        require_empty(&target.data_dir)?;
+        identity::begin_restore(&RealVfs, &target.data_dir)?;
+        let unfinished = Unfinished(target);
+        Ok(Self { databases: target.open_databases()?, unfinished })
+    }
+
+    /// Makes the state in the database, which has `digest`, the beginning of a new cluster.
+    pub(crate) fn finish(
+        self,
+        old_cluster_id: &[u8],
+        highest_event_id: u64,
+        digest: StateDigest,
+    ) -> Result<Restored, Error> {
+        let (target, db) = (self.unfinished.0, self.databases.current());
+        let Beginning { batch, last_event_id, age_limits } =
+            begin_anew(&*db, target, old_cluster_id, highest_event_id)?;
+        db.commit(batch, Durability::Flushed)?;
+        // A founder that an earlier release has restored has other rows, so it must be in another cluster.
+        let timeline = db.get(&tables::timeline_key())?.unwrap_or_default();
+        let identity = target.found(short_hash(blake3::keyed_hash(&digest.hash, &timeline)))?;
+        std::mem::forget(self.unfinished);
+        Ok(Restored { identity, digest, last_event_id, age_limits })
+    }
+}
+
+impl Target {
+    pub(crate) fn open_databases(&self) -> Result<Databases, StartError> {
+        Databases::open(Arc::clone(&self.engine), Arc::new(RealVfs), &self.data_dir.join("kv"))
+    }
+
+    /// Writes the log and the identity of a founder. `state` names what its database holds. It can be repeated after a crash.
+    pub(crate) fn found(&self, state: [u8; 16]) -> Result<Identity, Error> {
+        let identity = Identity::restored(&SystemRandom, self.cluster, self.node_id, state);
+        let log = self.data_dir.join("log");
+        remove_directory(&log).map_err(Error::LogBegin)?;
+        begin_log(&log, self, &identity)?;
+        identity.finish_restore(&RealVfs, &self.data_dir, state)?;
+        Ok(identity)
+    }
+}
+
+pub(crate) fn short_hash(hash: blake3::Hash) -> [u8; 16] {
+    *hash.as_bytes().first_chunk().expect("a hash has 32 bytes")
+}
+
+/// The writes that make a state the first of a new cluster. The other fields are those of [`Restored`].
+pub(crate) struct Beginning {
+    pub(crate) batch: Batch,
+    last_event_id: u64,
+    age_limits: u64,
+}
+
+pub(crate) fn delete_table(db: &dyn Db, table: u8, batch: &mut Batch) -> Result<(), Fault> {
+    for row in db.snapshot()?.rows(&tables::table_range(table), Direction::Ascending)? {
+        batch.delete(row?.0);
+    }
+    Ok(())
+}
+
+pub(crate) fn begin_anew(
+    db: &dyn Db,
+    target: &Target,
+    old_cluster_id: &[u8],
+    highest_event_id: u64,
+) -> Result<Beginning, Error> {
     let voters: BTreeSet<NodeId> = target.members.keys().copied().collect();
     // As consensus stores the founders of any cluster.
     let founder = |address: &String| Member { address: address.clone(), ..Member::default() };
@@ -194,16 +222,26 @@ fn begin_anew(db: &dyn Db, target: &Target, old_cluster_id: &[u8]) -> Result<u64
     let membership = convert::membership(vec![voters], members).map_err(Error::Members)?;
     let membership = StoredMembership::new(Some(beginning()), membership);
 
-    let mut batch = Batch::new();
-    let last_event_id = timeline::branch(db, old_cluster_id, &mut batch)?;
+    let (mut batch, mut age_limits) = (Batch::new(), 0);
+    for row in db.snapshot()?.rows(&tables::table_range(tables::BOUNDARIES), Direction::Ascending)? {
+        let (key, value) = row?;
+        if let Some(marked) = retention::restored_row(&key, &value)? {
+            batch.put(key, marked);
+            age_limits += 1;
+        }
+    }
+    let last_event_id =
+        timeline::branch_above(db, old_cluster_id, EventId::new(highest_event_id)?, &mut batch)?.get();
+    // Leases belong to members that are not there.
+    delete_table(db, tables::LEASES, &mut batch)?;
+    batch.delete(tables::lease_time_key());
     batch.delete(tables::cluster_nonce_key());
     batch.put(tables::raft_applied_key(), convert::log_id_to_record(&beginning()).encode_to_vec());
     batch.put(
         tables::raft_membership_key(),
         convert::stored_membership_to_record(&membership).encode_to_vec(),
     );
-    db.commit(batch, Durability::Flushed)?;
-    Ok(last_event_id.get())
+    Ok(Beginning { batch, last_event_id, age_limits })
 }
 
 /// The log id of a restored state.
@@ -211,12 +249,12 @@ fn beginning() -> LogId {
     convert::log_id(0, 1)
 }
 
-fn begin_log(dir: &Path, target: &Target, identity: &Identity, vfs: &Arc<dyn Vfs>) -> Result<(), Error> {
+fn begin_log(dir: &Path, target: &Target, identity: &Identity) -> Result<(), Error> {
     let Identity { cluster_id, node_id, .. } = *identity;
     let identity = LogIdentity { cluster_id, node_id, group_id: target.group_id };
     let options = log::Options {
         segment_bytes: target.segment_bytes,
-        ..log::Options::new(Arc::clone(vfs), dir, identity)
+        ..log::Options::new(Arc::new(RealVfs), dir, identity)
     };
     let mut log = SegmentLog::open(options).map_err(|error| Error::Log(Arc::new(error)))?;
     let handle = log.handle();
@@ -246,11 +284,15 @@ fn require_empty(dir: &Path) -> Result<(), Error> {
 /// Removes what a restore that failed has made, so that it can be repeated. What cannot be removed is refused by the next
 /// one, and by a node that is started there.
 fn clear(vfs: &dyn Vfs, dir: &Path) {
-    let removed = ["kv", "log"].into_iter().try_for_each(|part| match fs::remove_dir_all(dir.join(part)) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    });
+    let removed = ["kv", "log"].into_iter().try_for_each(|part| remove_directory(&dir.join(part)));
     if let Err(error) = removed.and_then(|()| identity::give_restore_up(vfs, dir)) {
         tracing::warn!(dir = %dir.display(), %error, "could not remove the files of a failed restore");
+    }
+}
+
+fn remove_directory(dir: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(dir) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
     }
 }

@@ -59,6 +59,7 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
             recent = applied.map_or(0, |log_id| log_id.index);
             let Some(upto) = self.candidate(&matched).await else { continue };
             let Some(applied) = applied else { continue };
+            let Some(upto) = self.replica.purgeable(upto, &self.space).await else { continue };
             if self.waits(upto).await {
                 continue;
             }

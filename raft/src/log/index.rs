@@ -82,6 +82,15 @@ impl Index {
         None
     }
 
+    /// The length of the entries after `index`.
+    pub(super) fn bytes_after(&self, index: u64) -> u64 {
+        let bytes = self.segments.iter().filter_map(|segment| {
+            let (first, last) = (segment.place(segment.first.max(index + 1))?, segment.places.back()?);
+            Some(u64::from(last.offset + last.bytes - first.offset))
+        });
+        bytes.sum()
+    }
+
     /// Notes an entry in the newest segment.
     pub(super) fn push(&mut self, index: u64, place: Place) {
         let segment = self.segments.back_mut().expect("a log has an active segment");

@@ -11,6 +11,11 @@ impl LogHandle {
         older.map(|segment| segment.last_entry().unwrap_or(state.first())).max()
     }
 
+    /// The size of the entries after `index` on disk.
+    pub(crate) fn bytes_after(&self, index: u64) -> u64 {
+        self.shared().state.lock().index.bytes_after(index)
+    }
+
     /// Index of the last entry that may go so that entries of at least `keep_bytes` remain after it; none when
     /// nothing can go. What purges do with it is another question: they never pass the purge limit.
     pub fn purge_candidate(&self, keep_bytes: u64) -> Option<u64> {

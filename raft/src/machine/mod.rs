@@ -7,6 +7,7 @@
 //!   a database that is ahead of its log after a power cut could not be replayed.
 //! * The log is purged only up to what the database has on stable storage.
 
+pub(crate) mod chunk;
 mod digests;
 mod proposals;
 mod replacement;
@@ -28,8 +29,7 @@ use parking_lot::Mutex;
 use prost::Message;
 use tidemark_proto::record;
 use tidemark_state_machine::{
-    ChunkBuilder, Command, Fault, Outcome, StateMachine, index::backfill::IndexBackfill,
-    schedule::NextMoments,
+    Fault, Outcome, StateMachine, index::backfill::IndexBackfill, schedule::NextMoments,
 };
 use tidemark_storage::{
     Read,
@@ -48,6 +48,7 @@ use replacement::CopyBacklog;
 pub(crate) use replacement::{Replacement, Step};
 
 use crate::{
+    archive::Hold,
     catch_up::CatchUps,
     convert,
     database::Databases,
@@ -66,7 +67,7 @@ type View = (SnapshotMeta, Arc<dyn Snapshot>);
 type RaftSnapshot = openraft::storage::Snapshot<CommittedLeaderId, Membership, SnapshotData>;
 
 /// A chunk ends after this many entries or bytes, so that a batch stays bounded and readers see progress.
-const CHUNK_ENTRIES: usize = 256;
+pub(crate) const CHUNK_ENTRIES: usize = 256;
 const CHUNK_BYTES: usize = 8 * 1024 * 1024;
 
 /// A larger chunk gains more from a core of its own than it loses by changing threads.
@@ -93,6 +94,7 @@ pub(crate) struct Replica {
     pub(crate) wake_ups: Arc<WakeUps>,
     /// For whom the log waits.
     pub(crate) catch_ups: Arc<CatchUps>,
+    pub(crate) archive: Hold,
     pub(crate) proposals: Proposals,
     pub(crate) applying: Stopwatch,
     /// Present while a scrub copies the database.
@@ -133,6 +135,7 @@ impl Replica {
             ended_waits: watch::Sender::new(0),
             wake_ups: Arc::default(),
             catch_ups: Arc::default(),
+            archive: Hold::new(&*databases.current())?,
             proposals: Proposals::default(),
             applying: Stopwatch::default(),
             copy_backlog: Mutex::default(),
@@ -194,23 +197,14 @@ impl Replica {
         let mut entries = entries.into_iter().peekable();
         while entries.peek().is_some() {
             let db = self.databases.current();
-            let mut chunk = machine.begin(&*db)?;
-            let mut last = None;
             let mut digest = None;
-            for entry in entries.by_ref() {
-                last = Some(entry.log_id);
-                let outcome = self.apply_entry(&mut chunk, entry)?;
-                let ends_chunk = outcome.as_ref().is_some_and(Outcome::ends_chunk);
+            let source = chunk::Source { group_id: self.group_id, proposals: Some(&self.proposals) };
+            let (mut chunk, last) = source.apply(machine.begin(&*db)?, &mut entries, |_, outcome| {
                 if let Some(Outcome::Digest { digest_id }) = outcome {
                     digest = Some(digest_id);
                 }
                 applied.push(Applied(outcome));
-                if ends_chunk {
-                    break;
-                }
-            }
-            let last = last.expect("the loop runs only while there are entries");
-            let mut chunk = chunk.finish(encode_log_id(&last))?;
+            })?;
             // Readers page by positions and wait for applied indexes: both may only grow.
             assert!(Some(last) > self.progress.borrow().log_id, "entries are applied once and in order");
             self.commit(&*db, std::mem::take(&mut chunk.batch))?;
@@ -219,6 +213,9 @@ impl Replica {
             }
             if chunk.catalog_changed {
                 self.catalog_changes.send_modify(|count| *count += 1);
+            }
+            if chunk.archive_changed {
+                self.archive.refresh(&*db)?;
             }
             if chunk.passed.left_rows {
                 self.left_rows.send_modify(|count| *count += 1);
@@ -251,24 +248,6 @@ impl Replica {
         Ok(applied)
     }
 
-    fn apply_entry(&self, chunk: &mut ChunkBuilder<'_>, entry: Entry) -> Result<Option<Outcome>, Fault> {
-        Ok(match entry.payload {
-            Payload::Blank => None,
-            Payload::Normal(command) => {
-                let term = convert::log_id_to_record(&entry.log_id).term;
-                Some(match self.proposals.find(&command.0) {
-                    Some(batch) => chunk.apply_proposed(term, &batch)?,
-                    None => chunk.apply(term, &Command::decode(command.0, self.group_id)?)?,
-                })
-            }
-            Payload::Membership(membership) => {
-                let stored = StoredMembership::new(Some(entry.log_id), membership);
-                chunk.set_membership(convert::stored_membership_to_record(&stored).encode_to_vec().into());
-                None
-            }
-        })
-    }
-
     fn view(&self) -> Result<Option<View>, Fault> {
         let snapshot = self.databases.current().snapshot()?;
         // The log id comes from the view itself: meta older than the data would make the receiver apply twice.
@@ -285,6 +264,7 @@ impl Replica {
         let progress = progress.map_err(io::Error::other)?;
         self.switch(received.database, progress.index()).map_err(io::Error::other)?;
         *machine = StateMachine::new();
+        self.archive.refresh(&*self.databases.current()).map_err(io::Error::other)?;
         self.lease_changes.send_modify(|count| *count += 1);
         self.catalog_changes.send_modify(|count| *count += 1);
         self.digests.skip(progress.index());

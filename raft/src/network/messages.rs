@@ -53,7 +53,7 @@ pub(crate) fn append_request<RT: AsyncRuntime>(
     }
 }
 
-fn entry(entry: Entry) -> peer::Entry {
+pub(crate) fn entry(entry: Entry) -> peer::Entry {
     let payload = match entry.payload {
         Payload::Blank => peer::entry::Payload::Blank(peer::Blank {}),
         Payload::Normal(command) => peer::entry::Payload::Command(command.0),
@@ -75,7 +75,7 @@ pub(crate) fn append_request_from<RT: AsyncRuntime>(
     })
 }
 
-fn entry_from(message: peer::Entry) -> Result<Entry, Malformed> {
+pub(crate) fn entry_from(message: peer::Entry) -> Result<Entry, Malformed> {
     let id = log_id(message.log_id).ok_or(Malformed::new("an entry without log id"))?;
     let payload = match message.payload.ok_or(Malformed::new("an entry without payload"))? {
         peer::entry::Payload::Blank(peer::Blank {}) => Payload::Blank,

@@ -121,6 +121,10 @@ needs! {
     "Cluster.ListConnections", v1::ListConnectionsRequest, |_| all(&[Operate], "");
     "Cluster.GetDiagnostics", v1::GetDiagnosticsRequest, |_| all(&[Operate], "");
     "Cluster.Scrub", v1::ScrubRequest, |_| all(&[Operate], "");
+    "Cluster.StartArchive", v1::StartArchiveRequest, |_| all(&[Admin], "");
+    "Cluster.StopArchive", v1::StopArchiveRequest, |_| all(&[Admin], "");
+    "Cluster.FlushArchive", v1::FlushArchiveRequest, |_| all(&[Operate], "");
+    "Cluster.ScrubArchive", v1::ScrubArchiveRequest, |_| all(&[Admin], "");
     "Cluster.ChangeMembers", v1::ChangeMembersRequest, |r| all(&[Operate], "").named(describe(r.change.as_ref())).audited();
 
     "Access.LogIn", v1::LogInRequest, |_| Need::new(Rule::Nothing, "");

@@ -8,10 +8,10 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream::BoxStream};
-use tidemark_proto::{ApiError, LimitKind, v1};
-use tidemark_raft::backup::Encoder;
+use tidemark_proto::{ApiError, v1};
+use tidemark_raft::backup::{Encoder, STALL_TIMEOUT};
 use tokio::{
-    sync::{OwnedRwLockReadGuard, OwnedSemaphorePermit, RwLock, Semaphore, mpsc},
+    sync::{OwnedRwLockReadGuard, mpsc},
     time::Instant,
 };
 
@@ -21,45 +21,14 @@ use crate::convert::errors;
 /// Messages of one backup. An error is the last item.
 pub type BackupStream = BoxStream<'static, Result<v1::TakeBackupResponse, ApiError>>;
 
-/// Backups that a node writes at a time: two, so that a replacement can start before a stalled one times out.
-const BACKUPS_MAX: usize = 2;
-
 /// Bytes of the file in one message; clients in other languages stop at 4 MiB.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
-
-/// How long a receiver may take for one message.
-const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Interval between the empty messages of a backup that waits.
 const WAIT_STEP: Duration = Duration::from_millis(250);
 
 /// Steps that the database gets to catch up after the other backup has ended.
 const CATCH_UP_STEPS: u32 = 40;
-
-/// Room for the backups of a node.
-#[derive(Debug)]
-pub(super) struct Backups {
-    places: Arc<Semaphore>,
-    /// Shared by those that hold a view.
-    reading: Arc<RwLock<()>>,
-}
-
-impl Default for Backups {
-    fn default() -> Self {
-        Self { places: Arc::new(Semaphore::new(BACKUPS_MAX)), reading: Arc::default() }
-    }
-}
-
-impl Backups {
-    fn begin(&self) -> Result<OwnedSemaphorePermit, ApiError> {
-        Arc::clone(&self.places).try_acquire_owned().map_err(|_| ApiError::LimitExceeded {
-            limit: "backups of one node at a time".to_owned(),
-            maximum: BACKUPS_MAX as u64,
-            actual: BACKUPS_MAX as u64 + 1,
-            kind: LimitKind::Queue,
-        })
-    }
-}
 
 /// What the writer hands on.
 enum Part {

@@ -35,9 +35,10 @@ use tidemark_raft::{
 };
 use tokio::{sync::watch, time::Instant};
 
-use self::backup::Backups;
 use crate::{
     access::{AccessControl, Gate, Options as AccessOptions},
+    archive::Archiver,
+    backup_views::Backups,
     catalog::Catalog,
     census::Censuses,
     config::limits::Limits,
@@ -72,6 +73,7 @@ pub struct Api {
     groups: Groups,
     relays: Arc<RelayStates>,
     backups: Backups,
+    archiver: Arc<Archiver>,
     censuses: Arc<Censuses>,
     validator: Validator,
     scrubber: Arc<Scrubber>,
@@ -174,6 +176,17 @@ impl Api {
             Arc::clone(&catalog),
             environment.clone(),
         );
+        let backups = Backups::default();
+        let archiver = Archiver {
+            raft: raft.clone(),
+            environment: environment.clone(),
+            router: Arc::clone(&router),
+            catalog: Arc::clone(&catalog),
+            reads: Arc::clone(&reads),
+            scrubber: Arc::clone(&scrubber),
+            backups: backups.clone(),
+            own: Default::default(),
+        };
         Self {
             censuses: Censuses::new(Arc::clone(&reads), environment.clone()),
             validator: Validator::new(raft.clone(), environment.clone()),
@@ -186,7 +199,8 @@ impl Api {
             subscriptions,
             groups,
             relays,
-            backups: Backups::default(),
+            backups,
+            archiver: Arc::new(archiver),
             scrubber,
             leases,
             erasing: tokio::sync::Mutex::default(),

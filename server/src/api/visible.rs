@@ -124,6 +124,11 @@ impl Api {
                 ..v1::MemberInfo::default()
             },
         );
-        v1::GetClusterInfoResponse { members: members.collect(), max_clock_offset_ms: 0, ..info }
+        v1::GetClusterInfoResponse {
+            members: members.collect(),
+            max_clock_offset_ms: 0,
+            archive: None,
+            ..info
+        }
     }
 }

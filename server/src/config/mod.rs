@@ -3,6 +3,7 @@
 //! **Invariant**: keys, defaults and documentation stand in one table (`settings`); nothing else in the crate
 //! reads the environment or knows a default.
 
+mod archive;
 mod embedded;
 mod error;
 pub mod limits;
@@ -20,10 +21,12 @@ use std::{collections::BTreeMap, fmt, path::PathBuf};
 use tidemark_state_machine::command::FEATURE_LEVEL;
 use toml::Value;
 
+pub use archive::Superseded;
 pub use relay::{MissingStream, RelayMode};
 
 pub use error::ConfigError;
 pub use reference::reference;
+pub(crate) use settings::ArchiveConfig;
 #[cfg(feature = "traces")]
 pub(crate) use settings::TracesConfig;
 pub use settings::{

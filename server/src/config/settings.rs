@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 use toml::Value;
 
 use super::{
-    MissingStream, RelayMode,
+    MissingStream, RelayMode, Superseded,
     embedded::Listen,
     sites::{HostNames, Origins},
     traces::{Collector, Pairs, Ratio},
@@ -173,6 +173,9 @@ settings! {
         /// A node that joins stays without a vote, until `tidemark cluster promote`. Otherwise it votes as soon as it has
         /// caught up.
         learner: bool as Flag = false;
+        /// Follows the archive and serves no clients, until `tidemark archive promote` makes the node a founder of a new
+        /// cluster. A member ignores it.
+        standby: bool as Flag = false;
         /// The newest feature level that this node lets the cluster use. Keep it at the old level during an upgrade to
         /// be able to return to the old release.
         feature_level: Option<u64> as Optional<Count> = None, shown "all that the release supports";
@@ -405,6 +408,29 @@ settings! {
         /// What a relay does when its stream was deleted: `stop`, and say so; or `replay`, which publishes all events again, also
         /// into a stream that was purged.
         missing_stream: MissingStream as Name = MissingStream::Stop;
+    }
+
+    /// Continuous backup; `docs/operations/archive.md` explains it. Changed files take effect without a restart.
+    archive: ArchiveConfig {
+        /// `s3://BUCKET/PREFIX`, or an existing directory that all voters share. S3 needs a build with the feature `s3`;
+        /// packages have it.
+        url: Option<String> as Optional<Text> = None, shown "none";
+        /// The file with the encryption keys, from `tidemark archive key`. The first key encrypts, and all decrypt.
+        key_file: Option<PathBuf> as Optional<Path> = None, shown "none";
+        /// For S3: a file with lines for `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and perhaps `AWS_SESSION_TOKEN`;
+        /// `environment` for these variables; or `instance` for the role of the machine, container or pod.
+        credentials: Option<String> as Optional<Text> = None, shown "none";
+        /// The URL of the S3 server, without the bucket.
+        endpoint: Option<String> as Optional<Text> = None, shown "that of Amazon S3 in the region";
+        /// The region of the bucket.
+        region: String as Text = "us-east-1".to_owned();
+        /// The certificates to trust for an `https` endpoint.
+        ca: Option<PathBuf> as Optional<Path> = None, shown "those of the system";
+        /// How much log the node keeps while the archive lacks it. Beyond that it purges, and the archive gets a gap.
+        max_log_bytes: u64 as Size = 8 << 30;
+        /// What the node does once another cluster owns the archive: `exit`, so that clients move on; or `serve`, to salvage
+        /// events that were not archived.
+        superseded: Superseded as Name = Superseded::Exit;
     }
 
     /// Figures for Prometheus; `docs/reference/metrics.md` lists them.

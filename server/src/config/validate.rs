@@ -39,6 +39,7 @@ impl Config {
         self.check_limits()?;
         self.check_leases()?;
         self.check_nats()?;
+        self.check_archive()?;
         tracing_subscriber::EnvFilter::try_new(&self.log.level)
             .map_err(|source| ConfigError::LogFilter { filter: self.log.level.clone(), source })?;
         Ok(())
@@ -67,7 +68,7 @@ impl Config {
         let (issuer, audience, keys) = (oidc.issuer.is_some(), oidc.audience.is_some(), oidc.keys.is_some());
         let encrypts_spans = self.traces.endpoint.as_ref().is_some_and(|url| url.starts_with("https:"));
         let encrypts_keys = oidc.keys_url()?.is_some_and(|url| url.scheme() == "https");
-        for (key, is_set, needed, is_there) in [
+        check_needs([
             ("tls.certificate", tls.is_on(), "tls.key", tls.key.is_some()),
             ("tls.key", tls.key.is_some(), "tls.certificate", tls.is_on()),
             ("tls.client_ca", tls.client_ca.is_some(), "tls.certificate", tls.is_on()),
@@ -78,12 +79,7 @@ impl Config {
             ("oidc.issuer", issuer, "oidc.audience", audience),
             ("oidc.audience", audience, "oidc.keys", keys),
             ("oidc.keys", keys, "oidc.issuer", issuer),
-        ] {
-            if is_set && !is_there {
-                return Err(ConfigError::Incomplete { key, needed });
-            }
-        }
-        Ok(())
+        ])
     }
 
     fn check_addresses(&self) -> Result<(), ConfigError> {
@@ -264,6 +260,14 @@ impl Config {
             "the queue holds at least one append of limits.max_save_bytes",
         )
     }
+}
+
+/// Each rule has a key, whether it is set, the key that it needs, and whether that is set.
+pub(super) fn check_needs<const N: usize>(
+    rules: [(&'static str, bool, &'static str, bool); N],
+) -> Result<(), ConfigError> {
+    let broken = rules.into_iter().find(|(_, is_set, _, is_there)| *is_set && !is_there);
+    broken.map_or(Ok(()), |(key, _, needed, _)| Err(ConfigError::Incomplete { key, needed }))
 }
 
 fn at_least(key: &'static str, value: u64, minimum: u64, why: &'static str) -> Result<(), ConfigError> {

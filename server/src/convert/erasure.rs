@@ -1,6 +1,7 @@
 //! Erasures and their reports as clients see them.
 
 use tidemark_proto::{ApiError, query_text::name_text, v1};
+use tidemark_state_machine::catalog::archive::{ArchiveRow, ArchiveState};
 use tidemark_state_machine::erasure::{
     Counts, DATA, ErasureRow, ErasureState, METADATA, PlanError, Report, time_of,
 };
@@ -64,7 +65,19 @@ pub(crate) fn to_message(row: ErasureRow, state: Option<ErasureState>) -> v1::Er
         contexts: row.contexts,
         dropped_events: row.dropped_events,
         parked_reasons: row.parked_reasons,
+        ..v1::Erasure::default()
     }
+}
+
+/// The values leave the archive when the first base after the erasure is older than the policy keeps.
+pub(crate) fn to_listed(row: ErasureRow, state: ErasureState, archive: &ArchiveRow) -> v1::Erasure {
+    let finished_ms = row.finished_at.map(|position| position.commit_position.unsigned_abs());
+    let deleted_to_ms = archive.report.as_ref().map_or(0, |report| report.deleted_to_ms);
+    let archived = archive.timeline > 0 && finished_ms.is_none_or(|ms| ms >= deleted_to_ms);
+    let expiring = finished_ms.filter(|_| archived && archive.state() == ArchiveState::Started);
+    let archived_until =
+        expiring.map(|ms| timestamp(archive.started_at_ms.max(ms + archive.base_every_ms) + archive.keep_ms));
+    v1::Erasure { archived, archived_until, ..to_message(row, Some(state)) }
 }
 
 pub(crate) fn to_response(erasure: v1::Erasure, report: &Report) -> v1::EraseResponse {

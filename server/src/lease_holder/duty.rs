@@ -90,7 +90,7 @@ impl LeaseHolder {
 
     /// Waits until the lease looks free here. An idle cluster writes nothing that a contender waits for, so one that
     /// was not renewed for as long as it runs may be free although the state, whose clock stands still, says otherwise.
-    async fn wait_until_free(&self, name: &LeaseName) {
+    pub(crate) async fn wait_until_free(&self, name: &LeaseName) {
         let mut changes = self.inner.raft.lease_changes();
         loop {
             changes.mark_unchanged();

@@ -5,6 +5,7 @@
 //! **Invariant**: labels have a fixed set of values, or one for each member. Only backlogs have names that clients choose,
 //! and their number is capped, so the page does not grow with what is stored.
 
+pub(crate) mod archive;
 mod backlogs;
 mod erasures;
 mod page;

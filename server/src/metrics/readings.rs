@@ -106,7 +106,8 @@ impl Collector for Readings {
         groups(&mut page, self.sources.api.group_stats())?;
         self.relays(&mut page, &stored.deliveries)?;
         stored.backlogs.write(&mut page)?;
-        self.schedule(&mut page, &stored)
+        self.schedule(&mut page, &stored)?;
+        super::archive::write(&mut page, self.sources.api.archiver())
     }
 }
 

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use tidemark_raft::{
     Handle,
     environment::Environment,
@@ -99,12 +100,12 @@ pub(super) fn follow_for_members(
     raft: Handle,
     environment: &Environment,
 ) {
-    follow(config, environment, read_for_members, move |(pem, clients)| {
+    environment.executor.spawn(follow(config, Some(environment), read_for_members, move |(pem, clients)| {
         let own = raft.status().members.into_iter().find(|member| member.node_id == raft.identity().node_id);
         let address = own.and_then(|own| own.peer_address.parse::<Address>().ok());
         certificates
             .reload(&Certificates::distrusting(pem, clients)?, address.as_ref().map(|address| &*address.host))
-    });
+    }));
 }
 
 /// The same for `tls`. The log says what clients will not accept.
@@ -114,7 +115,7 @@ pub(super) fn follow_for_clients(
     advertised: Address,
     environment: &Environment,
 ) {
-    follow(config, environment, read_for_clients, move |pem| {
+    environment.executor.spawn(follow(config, Some(environment), read_for_clients, move |pem| {
         certificate.replace(pem)?;
         if !certificate.is_for(&advertised.host) {
             tracing::warn!(
@@ -123,21 +124,29 @@ pub(super) fn follow_for_clients(
             );
         }
         Ok(())
-    });
+    }));
+}
+
+/// The same on a standby, while the future is polled.
+pub(super) fn follow_for_standby(config: &Config, certificate: ServerCertificate) -> BoxFuture<'static, ()> {
+    follow(config, None, read_for_clients, move |pem| certificate.replace(pem))
 }
 
 fn follow<P: PartialEq + Send + 'static>(
     config: &Config,
-    environment: &Environment,
+    environment: Option<&Environment>,
     read: fn(&Config) -> Result<Option<P>, StartError>,
     replace: impl Fn(&P) -> Result<(), CertificateError> + Send + 'static,
-) {
-    let (config, blocking) = (Arc::new(config.clone()), environment.clone());
-    environment.executor.spawn(Box::pin(async move {
+) -> BoxFuture<'static, ()> {
+    let (config, environment) = (Arc::new(config.clone()), environment.cloned());
+    Box::pin(async move {
         let (mut known, mut is_readable, mut failures) = (None, true, 0_u32);
         loop {
             let config = Arc::clone(&config);
-            let read = blocking.blocking(move || read(&config)).await;
+            let read = match &environment {
+                Some(node) => node.blocking(move || read(&config)).await,
+                None => read(&config),
+            };
             let was_readable = std::mem::replace(&mut is_readable, read.is_ok());
             match read {
                 // A certificate that was refused may only be waiting for its validity to begin.
@@ -146,7 +155,9 @@ fn follow<P: PartialEq + Send + 'static>(
                     let replaced = replace(&pem);
                     failures = if replaced.is_ok() { 0 } else { earlier + 1 };
                     match replaced {
-                        Ok(()) if known.is_some() => tracing::info!("new connections use the new certificates"),
+                        Ok(()) if known.is_some() => {
+                            tracing::info!("new connections use the new certificates")
+                        }
                         // Not at the first read: files are exchanged one after another, and for a moment do not belong together.
                         Err(error) if earlier % READS_PER_ERROR == 1 => {
                             tracing::error!(%error, "cannot use the certificate files: correct them before the next restart");
@@ -160,5 +171,5 @@ fn follow<P: PartialEq + Send + 'static>(
             }
             tokio::time::sleep(READ_EVERY).await;
         }
-    }));
+    })
 }

@@ -49,12 +49,23 @@ pub enum CleanError {
 
 /// A backup in a temporary database, which is removed when this is dropped. All functions block on disk.
 pub struct UnpackedBackup {
-    header: Header,
-    db: Arc<dyn Db>,
+    pub(super) header: Header,
+    pub(super) db: Arc<dyn Db>,
     _directory: TempDir,
 }
 
 impl UnpackedBackup {
+    pub(super) fn empty(parent: &Path, config: &Config) -> Result<Self, CleanError> {
+        let owner_only = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+        let directory = tempfile::Builder::new()
+            .prefix("tidemark-unpacked-")
+            .permissions(owner_only)
+            .tempdir_in(parent)?;
+        let db =
+            engine(config).map_err(Box::new)?.create(&directory.path().join("kv")).map_err(Fault::from)?;
+        Ok(Self { header: Header::default(), db, _directory: directory })
+    }
+
     /// Unpacks `backup` into a new directory below `parent`. `goes_on` is asked between blocks; if not, the result is nothing.
     ///
     /// # Errors
@@ -65,16 +76,8 @@ impl UnpackedBackup {
         parent: &Path,
         goes_on: impl Fn() -> bool,
     ) -> Result<Option<Self>, CleanError> {
-        let owner_only = std::os::unix::fs::PermissionsExt::from_mode(0o700);
-        let directory = tempfile::Builder::new()
-            .prefix("tidemark-unpacked-")
-            .permissions(owner_only)
-            .tempdir_in(parent)?;
-        let db = engine(&Config::default())
-            .map_err(Box::new)?
-            .create(&directory.path().join("kv"))
-            .map_err(Fault::from)?;
-        let mut load = Arc::clone(&db).bulk_load().map_err(Fault::from)?;
+        let unpacked = Self { header: backup.header().clone(), ..Self::empty(parent, &Config::default())? };
+        let mut load = Arc::clone(&unpacked.db).bulk_load().map_err(Fault::from)?;
         while let Some(rows) = backup.next_rows()? {
             if !goes_on() {
                 return Ok(None);
@@ -82,7 +85,7 @@ impl UnpackedBackup {
             rows.into_iter().try_for_each(|(key, value)| load.put(key, value)).map_err(Fault::from)?;
         }
         load.finish().map_err(Fault::from)?;
-        Ok(Some(Self { header: backup.header().clone(), db, _directory: directory }))
+        Ok(Some(unpacked))
     }
 
     /// Erases as a confirmed request that releases all names does. Returns nothing if the backup has no such boundary.
@@ -91,19 +94,7 @@ impl UnpackedBackup {
     ///
     /// [`CleanError`].
     pub fn erase(&self, request: &v1::EraseRequest) -> Result<Option<v1::EraseResponse>, CleanError> {
-        if [ADMIN_BOUNDARY, AUDIT_BOUNDARY].contains(&request.boundary.as_str()) {
-            return Err(ApiError::PermissionDenied { what: format!("changing {}", request.boundary) }.into());
-        }
-        let valid = validate::erasure(
-            &v1::EraseRequest { confirm: true, ..request.clone() },
-            &Limits::from(&Config::default()),
-        )?;
-        Ok(erasure::erase_offline(&*self.db, &request.boundary, valid)?.map(|report| {
-            convert::to_response(
-                convert::to_message(convert::to_row(request, report.counts), Some(ErasureState::Finished)),
-                &report,
-            )
-        }))
+        erase(&*self.db, request)
     }
 
     /// A backup of the same moment, without what was erased.
@@ -118,4 +109,23 @@ impl UnpackedBackup {
             SNAPSHOT_BLOCK_BYTES,
         )?)
     }
+}
+
+pub(super) fn erase(
+    db: &dyn Db,
+    request: &v1::EraseRequest,
+) -> Result<Option<v1::EraseResponse>, CleanError> {
+    if [ADMIN_BOUNDARY, AUDIT_BOUNDARY].contains(&request.boundary.as_str()) {
+        return Err(ApiError::PermissionDenied { what: format!("changing {}", request.boundary) }.into());
+    }
+    let valid = validate::erasure(
+        &v1::EraseRequest { confirm: true, ..request.clone() },
+        &Limits::from(&Config::default()),
+    )?;
+    Ok(erasure::erase_offline(db, &request.boundary, valid)?.map(|report| {
+        convert::to_response(
+            convert::to_message(convert::to_row(request, report.counts), Some(ErasureState::Finished)),
+            &report,
+        )
+    }))
 }

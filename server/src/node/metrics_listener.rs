@@ -38,7 +38,7 @@ pub(super) async fn serve_metrics(
 ) {
     let (ready_health, ready_api) = (health.clone(), api.clone());
     let ready = async move |uri: Uri| {
-        if !uri.query().is_some_and(|query| query.split('&').any(|key| key == "quorum")) {
+        if !asks_for_quorum(&uri) {
             return probed(ready_health.problem());
         }
         match (ready_health.problem_with_quorum(), ready_api.upgrade()) {
@@ -63,13 +63,21 @@ pub(super) async fn serve_metrics(
         .route("/metrics", get(page))
         .route("/livez", get(live))
         .route("/readyz", get(ready));
+    serve(router, listener, port, stop).await;
+}
+
+pub(super) async fn serve(router: axum::Router, listener: Listener, port: Port, stop: CancellationToken) {
     let connections = Connections(port.entrance.accept(listener.incoming(), port.certificate).boxed());
     let served = axum::serve(connections, router.into_make_service_with_connect_info::<Peer>());
     // It ends only when it is told to.
     let _ = served.with_graceful_shutdown(stop.cancelled_owned()).await;
 }
 
-fn probed(problem: Option<&str>) -> (StatusCode, String) {
+pub(super) fn asks_for_quorum(uri: &Uri) -> bool {
+    uri.query().is_some_and(|query| query.split('&').any(|key| key == "quorum"))
+}
+
+pub(super) fn probed(problem: Option<&str>) -> (StatusCode, String) {
     match problem {
         None => (StatusCode::OK, "ok\n".to_owned()),
         Some(problem) => (StatusCode::SERVICE_UNAVAILABLE, format!("{problem}\n")),

@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
-use futures::{StreamExt, stream::FuturesUnordered};
+use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemark_proto::ApiError;
-use tidemark_raft::{Handle, Role, network::tls::Certificates};
+use tidemark_raft::{Handle, Role, environment::Supervisor, network::tls::Certificates};
+use tokio_util::sync::CancellationToken;
 
 use super::join;
 use crate::config::Address;
@@ -16,6 +17,20 @@ const REMOVED: &str = "was removed from this cluster";
 /// Whether this answer to [`join::confirm`] says that the node was removed.
 pub(super) fn says_removed(error: &ApiError) -> bool {
     matches!(error, ApiError::MembersUnchanged { why } if why.contains(REMOVED))
+}
+
+/// A task that ends the node for good once there is a `reason`.
+pub(super) fn exit_after(
+    reason: impl Future<Output = String> + Send + 'static,
+    supervisor: &Supervisor,
+    removed: &CancellationToken,
+) -> BoxFuture<'static, ()> {
+    let (supervisor, removed) = (supervisor.clone(), removed.clone());
+    Box::pin(async move {
+        let why = reason.await;
+        removed.cancel();
+        supervisor.fail(why);
+    })
 }
 
 /// Waits until a member has confirmed with a quorum that this node was removed; gives what its operator has to know.

@@ -40,6 +40,10 @@ pub fn restore<R: Read>(
     config: &Config,
     progress: impl Fn(u64),
 ) -> Result<Restored, RestoreError> {
+    Ok(backup::restore(backup, &target(config)?, progress)?)
+}
+
+pub(super) fn target(config: &Config) -> Result<Target, RestoreError> {
     if config.engine == Engine::Memory {
         return Err(RestoreError::Memory);
     }
@@ -48,7 +52,7 @@ pub fn restore<R: Read>(
         let why = "only initial members are restored; with cluster.rejoin, start this node empty after them";
         return Err(StartError::Group(GroupError::Configuration(why.to_owned())).into());
     }
-    let target = Target {
+    Ok(Target {
         data_dir: config.data_dir.clone(),
         node_id: config.node_id(),
         cluster: cluster_id,
@@ -56,6 +60,5 @@ pub fn restore<R: Read>(
         members,
         engine: engine(config)?,
         segment_bytes: segment_bytes(config),
-    };
-    Ok(backup::restore(backup, &target, progress)?)
+    })
 }

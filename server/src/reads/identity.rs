@@ -17,6 +17,10 @@ impl StateReader {
         ClusterIdentity::new(self.raft.identity().cluster_id, nonce)
     }
 
+    pub(crate) fn has_whole_identity(&self) -> bool {
+        self.cluster_identity() != ClusterIdentity::new(self.raft.identity().cluster_id, None)
+    }
+
     /// Refuses a call that is meant for another cluster.
     pub(crate) async fn check_cluster(
         &self,

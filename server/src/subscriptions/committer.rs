@@ -64,7 +64,7 @@ async fn run(router: Arc<Router>, mut inbox: mpsc::Receiver<Waiting>) {
         waiting.retain(|waiting| !waiting.reply.is_closed());
         let Some(deadline) = waiting.iter().map(|waiting| waiting.deadline).max() else { continue };
         let commits = merged(&waiting);
-        let command = CommitPositions { time_ms: 0, commits: commits.clone() };
+        let command = CommitPositions { time_ms: 0, archive: None, commits: commits.clone() };
         let answer = match router
             .submit(WriteRequest::Single(UnstampedCommand::CommitPositions(command)), deadline)
             .await

@@ -23,6 +23,8 @@ const MODULES: &[(&str, &[&str])] = &[
     ("catalog", &["convert", "write_path", "leader_tasks", "lease_holder"]),
     ("scrub", &["write_path", "lease_holder", "catalog"]),
     ("reads", &["config", "convert", "scan_budget", "telemetry", "catalog"]),
+    ("backup_views", &[]),
+    ("archive", &["convert", "write_path", "lease_holder", "catalog", "scrub", "reads", "backup_views"]),
     ("census", &["convert", "reads"]),
     ("schemas", &["config", "convert"]),
     ("consumer_groups", &["convert", "scan_budget", "telemetry", "write_path", "leader_tasks"]),

@@ -4,6 +4,7 @@ use tidemark_storage::Position;
 
 use crate::{
     boundary::BoundaryState,
+    catalog::archive,
     command::{CommitPositions, PositionAction, PositionCommit, ReportedHealth},
     fault::Fault,
     outcome::{Outcome, PositionOutcome, PositionRejection},
@@ -14,6 +15,9 @@ use crate::{
 
 pub(super) fn apply(state: &mut State<'_>, commit: &CommitPositions) -> Result<Outcome, Fault> {
     let now_ms = state.advance_clock(commit.time_ms)?;
+    if let Some(progress) = &commit.archive {
+        archive::note_progress(state, progress, now_ms)?;
+    }
     let answers = commit.commits.iter().map(|commit| commit_one(state, commit, now_ms));
     Ok(Outcome::CommitPositions(answers.collect::<Result<_, _>>()?))
 }

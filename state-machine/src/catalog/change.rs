@@ -6,6 +6,7 @@ use tidemark_storage::{BoundaryHash, EventId, Position, tables};
 
 use super::{
     ADMIN_BOUNDARY, BoundaryLife, CatalogEvent,
+    archive::ArchiveEvent,
     event::definition_hash,
     schemas::{self, SchemaEvent, SchemasRow},
 };
@@ -34,6 +35,7 @@ pub(crate) enum Change {
     Boundary(CatalogEvent, Option<Box<Boundary>>),
     Access(AccessEvent, Verifier),
     Scrub(ScrubEvent),
+    Archive(ArchiveEvent),
     Erasure(ErasureEvent),
     Schemas(Box<Boundary>, SchemasRow),
 }
@@ -53,6 +55,9 @@ pub(crate) fn admit(
             .fits(&state.overlay)?
             .then_some(Change::Scrub(event))
             .ok_or(CatalogRejection::Outdated));
+    }
+    if let Some(event) = stored.as_ref().and_then(ArchiveEvent::parse) {
+        return Ok(Ok(Change::Archive(event)));
     }
     if let Some(event) = stored.as_ref().and_then(ErasureEvent::parse) {
         return Ok(Ok(Change::Erasure(event)));
@@ -190,6 +195,7 @@ pub(crate) fn take_effect(
     state.cache.catalog_changed = true;
     let (event, before) = match change {
         Change::Boundary(event, before) => (event, before.map(|before| *before)),
+        Change::Archive(event) => return event.take_effect(state, position),
         Change::Erasure(event) => return event.take_effect(state, position),
         Change::Schemas(boundary, row) => {
             schemas::take_effect(state, *boundary, &row, position);

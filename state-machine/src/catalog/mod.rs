@@ -19,6 +19,7 @@
 //! **Invariant**: each life of a boundary has an incarnation, the event id of its `BoundaryCreated`. Whatever names
 //! another one is refused, so nothing of one life reaches the next.
 
+pub mod archive;
 mod change;
 mod event;
 pub mod schemas;

@@ -111,8 +111,11 @@ pub const FEATURE_LEVEL_APPLICATIONS: u32 = 20;
 /// The feature level of schemas.
 pub const FEATURE_LEVEL_SCHEMAS: u32 = 22;
 
+/// The feature level of the archive.
+pub const FEATURE_LEVEL_ARCHIVE: u32 = 23;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_SCHEMAS;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_ARCHIVE;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.

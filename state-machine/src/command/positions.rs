@@ -16,13 +16,18 @@ use crate::{
 };
 
 /// Advances, rewinds or deletes stored positions.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct CommitPositions {
     /// The leader's stamp, milliseconds since 1970; at most [`TIME_MS_MAX`](super::TIME_MS_MAX).
     pub time_ms: u64,
     /// In the order in which they are answered.
     pub commits: Vec<PositionCommit>,
+    /// How far the archive, which reads the whole log, has come.
+    pub archive: Option<Box<record::ArchiveProgress>>,
 }
+
+// prost derives no `Eq` for a message with a list of messages.
+impl Eq for CommitPositions {}
 
 /// How far one reader of one boundary has come.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +69,10 @@ impl CommitPositions {
             PositionAction::Rewind | PositionAction::Delete => FEATURE_LEVEL_RETENTION,
             PositionAction::Advance => FEATURE_LEVEL_POSITIONS,
         });
-        levels.max().unwrap_or(FEATURE_LEVEL_POSITIONS)
+        levels
+            .chain(self.archive.as_ref().map(|_| super::FEATURE_LEVEL_ARCHIVE))
+            .max()
+            .unwrap_or(FEATURE_LEVEL_POSITIONS)
     }
 
     /// The command as it is forwarded and logged.
@@ -72,6 +80,7 @@ impl CommitPositions {
         record::CommitPositions {
             time_ms: self.time_ms,
             commits: self.commits.iter().map(PositionCommit::to_record).collect(),
+            archive: self.archive.as_deref().cloned(),
         }
     }
 
@@ -80,6 +89,7 @@ impl CommitPositions {
         Ok(Self {
             time_ms: checked_time(commit.time_ms)?,
             commits: commit.commits.into_iter().map(PositionCommit::from_record).collect::<Result<_, _>>()?,
+            archive: commit.archive.map(Box::new),
         })
     }
 }

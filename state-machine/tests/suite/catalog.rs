@@ -1,5 +1,6 @@
 //! The catalog from outside: boundaries come, change and go by events of `tidemark_admin`.
 
+mod archive;
 mod erasure;
 mod histories;
 mod imports;

@@ -233,6 +233,7 @@ fn commands() -> Vec<Command> {
         Command::PurgeParked(ParkedRange { time_ms: 3, group: billing(), first: place(1), last: place(2) }),
         Command::CommitPositions(CommitPositions {
             time_ms: 4,
+            archive: None,
             commits: vec![
                 PositionCommit {
                     boundary: BoundaryHash(5),

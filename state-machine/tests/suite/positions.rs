@@ -141,7 +141,7 @@ fn commit(incarnation: EventId, reader: PositionReader, position: Position) -> P
 }
 
 fn apply(replica: &mut Replica, time_ms: u64, commits: Vec<PositionCommit>) -> Vec<PositionOutcome> {
-    match replica.apply(&Command::CommitPositions(CommitPositions { time_ms, commits })) {
+    match replica.apply(&Command::CommitPositions(CommitPositions { time_ms, archive: None, commits })) {
         Outcome::CommitPositions(outcomes) => outcomes,
         other => panic!("{other:?}"),
     }

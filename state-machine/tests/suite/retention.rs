@@ -198,6 +198,7 @@ impl Run {
         };
         self.apply(&Command::CommitPositions(CommitPositions {
             time_ms: self.time_ms,
+            archive: None,
             commits: vec![commit],
         }));
     }

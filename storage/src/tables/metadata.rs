@@ -85,6 +85,16 @@ pub fn timeline_key() -> Bytes {
     metadata_key("timeline")
 }
 
+/// The row of the archive's policy and progress.
+pub fn archive_key() -> Bytes {
+    metadata_key("archive")
+}
+
+/// The row of how far a standby has read the archive.
+pub fn archive_cursor_key() -> Bytes {
+    local_key("archive")
+}
+
 /// The row of the latest request for a scrub.
 pub fn scrub_wanted_key() -> Bytes {
     metadata_key("scrub/wanted")

@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/cluster.proto.
  */
 export const file_tidemark_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("Chl0aWRlbWFyay92MS9jbHVzdGVyLnByb3RvEgt0aWRlbWFyay52MSIOCgxTY3J1YlJlcXVlc3QiIQoNU2NydWJSZXNwb25zZRIQCghzY3J1Yl9pZBgBIAEoBCKHAgoUQ2hhbmdlTWVtYmVyc1JlcXVlc3QSJQoDYWRkGAEgASgLMhYudGlkZW1hcmsudjEuQWRkTWVtYmVySAASLQoHcHJvbW90ZRgCIAEoCzIaLnRpZGVtYXJrLnYxLlByb21vdGVNZW1iZXJIABIrCgZyZW1vdmUYAyABKAsyGS50aWRlbWFyay52MS5SZW1vdmVNZW1iZXJIABItCgdyZXBsYWNlGAQgASgLMhoudGlkZW1hcmsudjEuUmVwbGFjZU1lbWJlckgAEjMKCHRyYW5zZmVyGAUgASgLMh8udGlkZW1hcmsudjEuVHJhbnNmZXJMZWFkZXJzaGlwSABCCAoGY2hhbmdlIigKFUNoYW5nZU1lbWJlcnNSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEIlwKCUFkZE1lbWJlchIUCgxwZWVyX2FkZHJlc3MYASABKAkSEAoIc3RvcmVfaWQYAiABKAwSFQoNc3RheXNfbGVhcm5lchgDIAEoCBIQCghtb3ZlZF9pZBgEIAEoBCIgCg1Qcm9tb3RlTWVtYmVyEg8KB25vZGVfaWQYASABKAQiHwoMUmVtb3ZlTWVtYmVyEg8KB25vZGVfaWQYASABKAQiNgoNUmVwbGFjZU1lbWJlchIPCgdub2RlX2lkGAEgASgEEhQKDHN1Y2Nlc3Nvcl9pZBgCIAEoBCIlChJUcmFuc2ZlckxlYWRlcnNoaXASDwoHbm9kZV9pZBgBIAEoBCIXChVHZXRDbHVzdGVySW5mb1JlcXVlc3QilgIKFkdldENsdXN0ZXJJbmZvUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoDBIQCghncm91cF9pZBgCIAEoDRIPCgdub2RlX2lkGAMgASgEEhEKCWxlYWRlcl9pZBgEIAEoBBIMCgR0ZXJtGAUgASgEEigKB21lbWJlcnMYBiADKAsyFy50aWRlbWFyay52MS5NZW1iZXJJbmZvEhsKE21heF9jbG9ja19vZmZzZXRfbXMYByABKAQSFQoNZmVhdHVyZV9sZXZlbBgIIAEoDRIYChBjbHVzdGVyX2lkZW50aXR5GAkgASgJEhQKDHNjcnViX3dhbnRlZBgKIAEoBBIWCg5zY3J1Yl9maW5pc2hlZBgLIAEoBCItChNHZXROb2RlU3RhdGVSZXF1ZXN0EhYKDmNoZWNrX3NjaGVkdWxlGAEgASgIIrEBChRHZXROb2RlU3RhdGVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEEiUKBXN0YXRlGAIgASgOMhYudGlkZW1hcmsudjEuTm9kZVN0YXRlEh4KEXF1b3J1bV9jb250YWN0X21zGAMgASgESACIAQESFQoNd2FsbF9jbG9ja19tcxgEIAEoBBIUCgx1bmRlY2lkZWRfbXMYBSABKARCFAoSX3F1b3J1bV9jb250YWN0X21zIsYICgpNZW1iZXJJbmZvEg8KB25vZGVfaWQYASABKAQSFAoMcGVlcl9hZGRyZXNzGAIgASgJEhYKDmNsaWVudF9hZGRyZXNzGAMgASgJEg0KBXZvdGVyGAQgASgIEhEKCXJlYWNoYWJsZRgFIAEoCBIPCgdwcm9ibGVtGAYgASgJEh8KBHJvbGUYByABKA4yES50aWRlbWFyay52MS5Sb2xlEg8KB3ZlcnNpb24YCCABKAkSDgoGZW5naW5lGAkgASgJEgwKBHRlcm0YCiABKAQSFgoObGFzdF9sb2dfaW5kZXgYCyABKAQSFwoPY29tbWl0dGVkX2luZGV4GAwgASgEEhUKDWFwcGxpZWRfaW5kZXgYDSABKAQSHQoVZHVyYWJsZV9hcHBsaWVkX2luZGV4GA4gASgEEhcKD2ZpcnN0X2xvZ19pbmRleBgPIAEoBBIRCglsb2dfYnl0ZXMYECABKAQSFgoOZGF0YWJhc2VfYnl0ZXMYESABKAQSFQoNbGFzdF9ldmVudF9pZBgSIAEoBBIQCghjbG9ja19tcxgTIAEoBBIRCgl1cHRpbWVfbXMYFCABKAQSEwoLbGFnX2VudHJpZXMYFSABKAQSFAoMZnN5bmNfcDUwX3VzGBYgASgEEhQKDGZzeW5jX3A5OV91cxgXIAEoBBIUCgxuYXRzX3Byb2JsZW0YGCABKAkSFQoNYmVjb21lc192b3RlchgZIAEoCBIQCghzdG9yZV9pZBgaIAEoDBIcCg9jbG9ja19vZmZzZXRfbXMYGyABKBJIAIgBARIcCg9zdGFtcF9vZmZzZXRfbXMYHCABKBJIAYgBARIVCg1mZWF0dXJlX2xldmVsGB0gASgNEhcKCmZyZWVfYnl0ZXMYHiABKARIAogBARIWCg5taW5fZnJlZV9ieXRlcxgfIAEoBBI3ChFjb3N0bHlfY29uZGl0aW9ucxggIAMoCzIcLnRpZGVtYXJrLnYxLkNvc3RseUNvbmRpdGlvbhISCgpkaXNrX2J5dGVzGCEgASgEEiYKGWNlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMYIiABKARIA4gBARIrCh5wZWVyX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMYIyABKARIBIgBARIUCgxkaXNrX3Byb2JsZW0YJCABKAkSEAoIc2NydWJiZWQYJSABKAQSFgoOc2NydWJfYWN0aXZpdHkYJiABKAkSEAoIZHJhaW5pbmcYJyABKAgSHwoXcmVtb3ZhbF93YWl0c19mb3JfY2xvY2sYKCABKAhCEgoQX2Nsb2NrX29mZnNldF9tc0ISChBfc3RhbXBfb2Zmc2V0X21zQg0KC19mcmVlX2J5dGVzQhwKGl9jZXJ0aWZpY2F0ZV9leHBpcmVzX2F0X21zQiEKH19wZWVyX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMiSwoPQ29zdGx5Q29uZGl0aW9uEhAKCGJvdW5kYXJ5GAEgASgJEg4KBmZpZWxkcxgCIAMoCRIWCg5idWRnZXRfcGVyY2VudBgDIAEoDSIsChZDb21wYXJlUmVwbGljYXNSZXF1ZXN0EhIKCnRpbWVvdXRfbXMYASABKA0iVgoXQ29tcGFyZVJlcGxpY2FzUmVzcG9uc2USDQoFZXF1YWwYASABKAgSLAoIcmVwbGljYXMYAiADKAsyGi50aWRlbWFyay52MS5SZXBsaWNhRGlnZXN0ImsKDVJlcGxpY2FEaWdlc3QSDwoHbm9kZV9pZBgBIAEoBBIOCgZkaWdlc3QYAiABKAwSFQoNYXBwbGllZF9pbmRleBgDIAEoBBIRCglyb3dfY291bnQYBCABKAQSDwoHcHJvYmxlbRgFIAEoCSIUChJHZXRBY3Rpdml0eVJlcXVlc3QiXQoTR2V0QWN0aXZpdHlSZXNwb25zZRIsCgdtaW51dGVzGAEgAygLMhsudGlkZW1hcmsudjEuQWN0aXZpdHlNaW51dGUSGAoQbWlzc2luZ19ub2RlX2lkcxgCIAMoBCJcCg5BY3Rpdml0eU1pbnV0ZRIQCghzdGFydF9tcxgBIAEoBBINCgVzYXZlcxgCIAEoBBIRCgljb25mbGljdHMYAyABKAQSFgoObGF0ZW5jeV9wOTlfdXMYBCABKAQiLQoMRHJhaW5SZXF1ZXN0Eg8KB25vZGVfaWQYASABKAQSDAoEdW5kbxgCIAEoCCIkCg1EcmFpblJlc3BvbnNlEhMKC3dhaXRpbmdfZm9yGAEgASgJIkkKFkxpc3RDb25uZWN0aW9uc1JlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBBIPCgdmcm9tX2lkGAIgASgEEg0KBWNvdW50GAMgASgNIl4KF0xpc3RDb25uZWN0aW9uc1Jlc3BvbnNlEjIKC2Nvbm5lY3Rpb25zGAEgAygLMh0udGlkZW1hcmsudjEuQ2xpZW50Q29ubmVjdGlvbhIPCgduZXh0X2lkGAIgASgEIrIBChBDbGllbnRDb25uZWN0aW9uEgoKAmlkGAEgASgEEg8KB2FkZHJlc3MYAiABKAkSEQoJZW5jcnlwdGVkGAMgASgIEgwKBHVzZXIYBCABKAkSEgoKdXNlcl9hZ2VudBgFIAEoCRIOCgZhZ2VfbXMYBiABKAQSDQoFY2FsbHMYByABKAQSLQoHcmVhZGVycxgIIAMoCzIcLnRpZGVtYXJrLnYxLkNvbm5lY3RlZFJlYWRlciKTAQoPQ29ubmVjdGVkUmVhZGVyEhAKCGJvdW5kYXJ5GAEgASgJEgwKBG5hbWUYAiABKAkSDQoFZ3JvdXAYAyABKAkSFwoPc3Vic2NyaXB0aW9uX2lkGAQgASgEEhIKCmxhZ19ldmVudHMYBSABKAQSDgoGbGFnX21zGAYgASgEEhQKDGxhZ19pc19leGFjdBgHIAEoCCIoChVHZXREaWFnbm9zdGljc1JlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBCJeChZHZXREaWFnbm9zdGljc1Jlc3BvbnNlEhUKDWNvbmZpZ3VyYXRpb24YASABKAkSDwoHbWV0cmljcxgCIAEoCRILCgNsb2cYAyABKAkSDwoHdGhyZWFkcxgEIAEoCSqNAQoJTm9kZVN0YXRlEhoKFk5PREVfU1RBVEVfVU5TUEVDSUZJRUQQABIWChJOT0RFX1NUQVRFX1NFUlZJTkcQARIYChROT0RFX1NUQVRFX05PX0xFQURFUhACEhkKFU5PREVfU1RBVEVfUkVDT1ZFUklORxADEhcKE05PREVfU1RBVEVfU1RPUFBJTkcQBCpmCgRSb2xlEhQKEFJPTEVfVU5TUEVDSUZJRUQQABIPCgtST0xFX0xFQURFUhABEhEKDVJPTEVfRk9MTE9XRVIQAhISCg5ST0xFX0NBTkRJREFURRADEhAKDFJPTEVfTEVBUk5FUhAEMvoFCgdDbHVzdGVyElkKDkdldENsdXN0ZXJJbmZvEiIudGlkZW1hcmsudjEuR2V0Q2x1c3RlckluZm9SZXF1ZXN0GiMudGlkZW1hcmsudjEuR2V0Q2x1c3RlckluZm9SZXNwb25zZRJTCgxHZXROb2RlU3RhdGUSIC50aWRlbWFyay52MS5HZXROb2RlU3RhdGVSZXF1ZXN0GiEudGlkZW1hcmsudjEuR2V0Tm9kZVN0YXRlUmVzcG9uc2USUAoLR2V0QWN0aXZpdHkSHy50aWRlbWFyay52MS5HZXRBY3Rpdml0eVJlcXVlc3QaIC50aWRlbWFyay52MS5HZXRBY3Rpdml0eVJlc3BvbnNlElwKD0NvbXBhcmVSZXBsaWNhcxIjLnRpZGVtYXJrLnYxLkNvbXBhcmVSZXBsaWNhc1JlcXVlc3QaJC50aWRlbWFyay52MS5Db21wYXJlUmVwbGljYXNSZXNwb25zZRJWCg1DaGFuZ2VNZW1iZXJzEiEudGlkZW1hcmsudjEuQ2hhbmdlTWVtYmVyc1JlcXVlc3QaIi50aWRlbWFyay52MS5DaGFuZ2VNZW1iZXJzUmVzcG9uc2USPgoFU2NydWISGS50aWRlbWFyay52MS5TY3J1YlJlcXVlc3QaGi50aWRlbWFyay52MS5TY3J1YlJlc3BvbnNlEj4KBURyYWluEhkudGlkZW1hcmsudjEuRHJhaW5SZXF1ZXN0GhoudGlkZW1hcmsudjEuRHJhaW5SZXNwb25zZRJcCg9MaXN0Q29ubmVjdGlvbnMSIy50aWRlbWFyay52MS5MaXN0Q29ubmVjdGlvbnNSZXF1ZXN0GiQudGlkZW1hcmsudjEuTGlzdENvbm5lY3Rpb25zUmVzcG9uc2USWQoOR2V0RGlhZ25vc3RpY3MSIi50aWRlbWFyay52MS5HZXREaWFnbm9zdGljc1JlcXVlc3QaIy50aWRlbWFyay52MS5HZXREaWFnbm9zdGljc1Jlc3BvbnNlYgZwcm90bzM");
+  fileDesc("Chl0aWRlbWFyay92MS9jbHVzdGVyLnByb3RvEgt0aWRlbWFyay52MSIOCgxTY3J1YlJlcXVlc3QiIQoNU2NydWJSZXNwb25zZRIQCghzY3J1Yl9pZBgBIAEoBCKHAgoUQ2hhbmdlTWVtYmVyc1JlcXVlc3QSJQoDYWRkGAEgASgLMhYudGlkZW1hcmsudjEuQWRkTWVtYmVySAASLQoHcHJvbW90ZRgCIAEoCzIaLnRpZGVtYXJrLnYxLlByb21vdGVNZW1iZXJIABIrCgZyZW1vdmUYAyABKAsyGS50aWRlbWFyay52MS5SZW1vdmVNZW1iZXJIABItCgdyZXBsYWNlGAQgASgLMhoudGlkZW1hcmsudjEuUmVwbGFjZU1lbWJlckgAEjMKCHRyYW5zZmVyGAUgASgLMh8udGlkZW1hcmsudjEuVHJhbnNmZXJMZWFkZXJzaGlwSABCCAoGY2hhbmdlIigKFUNoYW5nZU1lbWJlcnNSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEIlwKCUFkZE1lbWJlchIUCgxwZWVyX2FkZHJlc3MYASABKAkSEAoIc3RvcmVfaWQYAiABKAwSFQoNc3RheXNfbGVhcm5lchgDIAEoCBIQCghtb3ZlZF9pZBgEIAEoBCIgCg1Qcm9tb3RlTWVtYmVyEg8KB25vZGVfaWQYASABKAQiHwoMUmVtb3ZlTWVtYmVyEg8KB25vZGVfaWQYASABKAQiNgoNUmVwbGFjZU1lbWJlchIPCgdub2RlX2lkGAEgASgEEhQKDHN1Y2Nlc3Nvcl9pZBgCIAEoBCIlChJUcmFuc2ZlckxlYWRlcnNoaXASDwoHbm9kZV9pZBgBIAEoBCIXChVHZXRDbHVzdGVySW5mb1JlcXVlc3QiwwIKFkdldENsdXN0ZXJJbmZvUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoDBIQCghncm91cF9pZBgCIAEoDRIPCgdub2RlX2lkGAMgASgEEhEKCWxlYWRlcl9pZBgEIAEoBBIMCgR0ZXJtGAUgASgEEigKB21lbWJlcnMYBiADKAsyFy50aWRlbWFyay52MS5NZW1iZXJJbmZvEhsKE21heF9jbG9ja19vZmZzZXRfbXMYByABKAQSFQoNZmVhdHVyZV9sZXZlbBgIIAEoDRIYChBjbHVzdGVyX2lkZW50aXR5GAkgASgJEhQKDHNjcnViX3dhbnRlZBgKIAEoBBIWCg5zY3J1Yl9maW5pc2hlZBgLIAEoBBIrCgdhcmNoaXZlGAwgASgLMhoudGlkZW1hcmsudjEuQXJjaGl2ZVN0YXR1cyItChNHZXROb2RlU3RhdGVSZXF1ZXN0EhYKDmNoZWNrX3NjaGVkdWxlGAEgASgIIrEBChRHZXROb2RlU3RhdGVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEEiUKBXN0YXRlGAIgASgOMhYudGlkZW1hcmsudjEuTm9kZVN0YXRlEh4KEXF1b3J1bV9jb250YWN0X21zGAMgASgESACIAQESFQoNd2FsbF9jbG9ja19tcxgEIAEoBBIUCgx1bmRlY2lkZWRfbXMYBSABKARCFAoSX3F1b3J1bV9jb250YWN0X21zIpcJCgpNZW1iZXJJbmZvEg8KB25vZGVfaWQYASABKAQSFAoMcGVlcl9hZGRyZXNzGAIgASgJEhYKDmNsaWVudF9hZGRyZXNzGAMgASgJEg0KBXZvdGVyGAQgASgIEhEKCXJlYWNoYWJsZRgFIAEoCBIPCgdwcm9ibGVtGAYgASgJEh8KBHJvbGUYByABKA4yES50aWRlbWFyay52MS5Sb2xlEg8KB3ZlcnNpb24YCCABKAkSDgoGZW5naW5lGAkgASgJEgwKBHRlcm0YCiABKAQSFgoObGFzdF9sb2dfaW5kZXgYCyABKAQSFwoPY29tbWl0dGVkX2luZGV4GAwgASgEEhUKDWFwcGxpZWRfaW5kZXgYDSABKAQSHQoVZHVyYWJsZV9hcHBsaWVkX2luZGV4GA4gASgEEhcKD2ZpcnN0X2xvZ19pbmRleBgPIAEoBBIRCglsb2dfYnl0ZXMYECABKAQSFgoOZGF0YWJhc2VfYnl0ZXMYESABKAQSFQoNbGFzdF9ldmVudF9pZBgSIAEoBBIQCghjbG9ja19tcxgTIAEoBBIRCgl1cHRpbWVfbXMYFCABKAQSEwoLbGFnX2VudHJpZXMYFSABKAQSFAoMZnN5bmNfcDUwX3VzGBYgASgEEhQKDGZzeW5jX3A5OV91cxgXIAEoBBIUCgxuYXRzX3Byb2JsZW0YGCABKAkSFQoNYmVjb21lc192b3RlchgZIAEoCBIQCghzdG9yZV9pZBgaIAEoDBIcCg9jbG9ja19vZmZzZXRfbXMYGyABKBJIAIgBARIcCg9zdGFtcF9vZmZzZXRfbXMYHCABKBJIAYgBARIVCg1mZWF0dXJlX2xldmVsGB0gASgNEhcKCmZyZWVfYnl0ZXMYHiABKARIAogBARIWCg5taW5fZnJlZV9ieXRlcxgfIAEoBBI3ChFjb3N0bHlfY29uZGl0aW9ucxggIAMoCzIcLnRpZGVtYXJrLnYxLkNvc3RseUNvbmRpdGlvbhISCgpkaXNrX2J5dGVzGCEgASgEEiYKGWNlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMYIiABKARIA4gBARIrCh5wZWVyX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMYIyABKARIBIgBARIUCgxkaXNrX3Byb2JsZW0YJCABKAkSEAoIc2NydWJiZWQYJSABKAQSFgoOc2NydWJfYWN0aXZpdHkYJiABKAkSEAoIZHJhaW5pbmcYJyABKAgSHwoXcmVtb3ZhbF93YWl0c19mb3JfY2xvY2sYKCABKAgSGgoSYXJjaGl2ZV9jb25maWd1cmVkGCkgASgIEhcKD2FyY2hpdmVfcHJvYmxlbRgqIAEoCRIaChJhcmNoaXZlX2hlbGRfYnl0ZXMYKyABKARCEgoQX2Nsb2NrX29mZnNldF9tc0ISChBfc3RhbXBfb2Zmc2V0X21zQg0KC19mcmVlX2J5dGVzQhwKGl9jZXJ0aWZpY2F0ZV9leHBpcmVzX2F0X21zQiEKH19wZWVyX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMiSwoPQ29zdGx5Q29uZGl0aW9uEhAKCGJvdW5kYXJ5GAEgASgJEg4KBmZpZWxkcxgCIAMoCRIWCg5idWRnZXRfcGVyY2VudBgDIAEoDSIsChZDb21wYXJlUmVwbGljYXNSZXF1ZXN0EhIKCnRpbWVvdXRfbXMYASABKA0iVgoXQ29tcGFyZVJlcGxpY2FzUmVzcG9uc2USDQoFZXF1YWwYASABKAgSLAoIcmVwbGljYXMYAiADKAsyGi50aWRlbWFyay52MS5SZXBsaWNhRGlnZXN0ImsKDVJlcGxpY2FEaWdlc3QSDwoHbm9kZV9pZBgBIAEoBBIOCgZkaWdlc3QYAiABKAwSFQoNYXBwbGllZF9pbmRleBgDIAEoBBIRCglyb3dfY291bnQYBCABKAQSDwoHcHJvYmxlbRgFIAEoCSIUChJHZXRBY3Rpdml0eVJlcXVlc3QiXQoTR2V0QWN0aXZpdHlSZXNwb25zZRIsCgdtaW51dGVzGAEgAygLMhsudGlkZW1hcmsudjEuQWN0aXZpdHlNaW51dGUSGAoQbWlzc2luZ19ub2RlX2lkcxgCIAMoBCJcCg5BY3Rpdml0eU1pbnV0ZRIQCghzdGFydF9tcxgBIAEoBBINCgVzYXZlcxgCIAEoBBIRCgljb25mbGljdHMYAyABKAQSFgoObGF0ZW5jeV9wOTlfdXMYBCABKAQiLQoMRHJhaW5SZXF1ZXN0Eg8KB25vZGVfaWQYASABKAQSDAoEdW5kbxgCIAEoCCIkCg1EcmFpblJlc3BvbnNlEhMKC3dhaXRpbmdfZm9yGAEgASgJIkkKFkxpc3RDb25uZWN0aW9uc1JlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBBIPCgdmcm9tX2lkGAIgASgEEg0KBWNvdW50GAMgASgNIl4KF0xpc3RDb25uZWN0aW9uc1Jlc3BvbnNlEjIKC2Nvbm5lY3Rpb25zGAEgAygLMh0udGlkZW1hcmsudjEuQ2xpZW50Q29ubmVjdGlvbhIPCgduZXh0X2lkGAIgASgEIrIBChBDbGllbnRDb25uZWN0aW9uEgoKAmlkGAEgASgEEg8KB2FkZHJlc3MYAiABKAkSEQoJZW5jcnlwdGVkGAMgASgIEgwKBHVzZXIYBCABKAkSEgoKdXNlcl9hZ2VudBgFIAEoCRIOCgZhZ2VfbXMYBiABKAQSDQoFY2FsbHMYByABKAQSLQoHcmVhZGVycxgIIAMoCzIcLnRpZGVtYXJrLnYxLkNvbm5lY3RlZFJlYWRlciKTAQoPQ29ubmVjdGVkUmVhZGVyEhAKCGJvdW5kYXJ5GAEgASgJEgwKBG5hbWUYAiABKAkSDQoFZ3JvdXAYAyABKAkSFwoPc3Vic2NyaXB0aW9uX2lkGAQgASgEEhIKCmxhZ19ldmVudHMYBSABKAQSDgoGbGFnX21zGAYgASgEEhQKDGxhZ19pc19leGFjdBgHIAEoCCIoChVHZXREaWFnbm9zdGljc1JlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBCJeChZHZXREaWFnbm9zdGljc1Jlc3BvbnNlEhUKDWNvbmZpZ3VyYXRpb24YASABKAkSDwoHbWV0cmljcxgCIAEoCRILCgNsb2cYAyABKAkSDwoHdGhyZWFkcxgEIAEoCSKMAgoNQXJjaGl2ZVN0YXR1cxIoCgVzdGF0ZRgBIAEoDjIZLnRpZGVtYXJrLnYxLkFyY2hpdmVTdGF0ZRIQCgh0aW1lbGluZRgCIAEoBBIPCgdrZWVwX21zGAMgASgEEhUKDWJhc2VfZXZlcnlfbXMYBCABKAQSEQoJd3JpdGVyX2lkGAUgASgEEg4KBmxhZ19tcxgGIAEoBBIrCgd3aW5kb3dzGAcgAygLMhoudGlkZW1hcmsudjEuQXJjaGl2ZVdpbmRvdxISCgpiYXNlX2F0X21zGAggASgEEhIKCm5lZWRzX2Jhc2UYCSABKAgSDAoEZ2FwcxgKIAEoBBIRCglzY3J1YmJpbmcYCyABKAgiQQoNQXJjaGl2ZVdpbmRvdxIQCgh0aW1lbGluZRgBIAEoBBIPCgdmcm9tX21zGAIgASgEEg0KBXRvX21zGAMgASgEImEKE1N0YXJ0QXJjaGl2ZVJlcXVlc3QSDwoHa2VlcF9tcxgBIAEoBBIVCg1iYXNlX2V2ZXJ5X21zGAIgASgEEhEKCXRha2Vfb3ZlchgDIAEoCBIPCgdjb25maXJtGAQgASgIIqgBChRTdGFydEFyY2hpdmVSZXNwb25zZRIPCgdzdGFydGVkGAEgASgIEhAKCHRpbWVsaW5lGAIgASgEEg8KB2tlZXBfbXMYAyABKAQSFQoNYmFzZV9ldmVyeV9tcxgEIAEoBBIbChNlbmRlZF93cml0dGVuX2F0X21zGAUgASgEEigKBGxvc3QYBiADKAsyGi50aWRlbWFyay52MS5BcmNoaXZlV2luZG93IhQKElN0b3BBcmNoaXZlUmVxdWVzdCIVChNTdG9wQXJjaGl2ZVJlc3BvbnNlIhUKE0ZsdXNoQXJjaGl2ZVJlcXVlc3QiMAoURmx1c2hBcmNoaXZlUmVzcG9uc2USGAoQcmVzdG9yYWJsZV90b19tcxgBIAEoBCImChNTY3J1YkFyY2hpdmVSZXF1ZXN0Eg8KB2NvbmZpcm0YASABKAgiUgoUU2NydWJBcmNoaXZlUmVzcG9uc2USEAoIc2NydWJfaWQYASABKAQSKAoEbG9zdBgCIAMoCzIaLnRpZGVtYXJrLnYxLkFyY2hpdmVXaW5kb3cqjQEKCU5vZGVTdGF0ZRIaChZOT0RFX1NUQVRFX1VOU1BFQ0lGSUVEEAASFgoSTk9ERV9TVEFURV9TRVJWSU5HEAESGAoUTk9ERV9TVEFURV9OT19MRUFERVIQAhIZChVOT0RFX1NUQVRFX1JFQ09WRVJJTkcQAxIXChNOT0RFX1NUQVRFX1NUT1BQSU5HEAQqZgoEUm9sZRIUChBST0xFX1VOU1BFQ0lGSUVEEAASDwoLUk9MRV9MRUFERVIQARIRCg1ST0xFX0ZPTExPV0VSEAISEgoOUk9MRV9DQU5ESURBVEUQAxIQCgxST0xFX0xFQVJORVIQBCqBAQoMQXJjaGl2ZVN0YXRlEh0KGUFSQ0hJVkVfU1RBVEVfVU5TUEVDSUZJRUQQABIZChVBUkNISVZFX1NUQVRFX1NUQVJURUQQARIZChVBUkNISVZFX1NUQVRFX1NUT1BQRUQQAhIcChhBUkNISVZFX1NUQVRFX1NVUEVSU0VERUQQAzLLCAoHQ2x1c3RlchJZCg5HZXRDbHVzdGVySW5mbxIiLnRpZGVtYXJrLnYxLkdldENsdXN0ZXJJbmZvUmVxdWVzdBojLnRpZGVtYXJrLnYxLkdldENsdXN0ZXJJbmZvUmVzcG9uc2USUwoMR2V0Tm9kZVN0YXRlEiAudGlkZW1hcmsudjEuR2V0Tm9kZVN0YXRlUmVxdWVzdBohLnRpZGVtYXJrLnYxLkdldE5vZGVTdGF0ZVJlc3BvbnNlElAKC0dldEFjdGl2aXR5Eh8udGlkZW1hcmsudjEuR2V0QWN0aXZpdHlSZXF1ZXN0GiAudGlkZW1hcmsudjEuR2V0QWN0aXZpdHlSZXNwb25zZRJcCg9Db21wYXJlUmVwbGljYXMSIy50aWRlbWFyay52MS5Db21wYXJlUmVwbGljYXNSZXF1ZXN0GiQudGlkZW1hcmsudjEuQ29tcGFyZVJlcGxpY2FzUmVzcG9uc2USVgoNQ2hhbmdlTWVtYmVycxIhLnRpZGVtYXJrLnYxLkNoYW5nZU1lbWJlcnNSZXF1ZXN0GiIudGlkZW1hcmsudjEuQ2hhbmdlTWVtYmVyc1Jlc3BvbnNlEj4KBVNjcnViEhkudGlkZW1hcmsudjEuU2NydWJSZXF1ZXN0GhoudGlkZW1hcmsudjEuU2NydWJSZXNwb25zZRI+CgVEcmFpbhIZLnRpZGVtYXJrLnYxLkRyYWluUmVxdWVzdBoaLnRpZGVtYXJrLnYxLkRyYWluUmVzcG9uc2USXAoPTGlzdENvbm5lY3Rpb25zEiMudGlkZW1hcmsudjEuTGlzdENvbm5lY3Rpb25zUmVxdWVzdBokLnRpZGVtYXJrLnYxLkxpc3RDb25uZWN0aW9uc1Jlc3BvbnNlElkKDkdldERpYWdub3N0aWNzEiIudGlkZW1hcmsudjEuR2V0RGlhZ25vc3RpY3NSZXF1ZXN0GiMudGlkZW1hcmsudjEuR2V0RGlhZ25vc3RpY3NSZXNwb25zZRJTCgxTdGFydEFyY2hpdmUSIC50aWRlbWFyay52MS5TdGFydEFyY2hpdmVSZXF1ZXN0GiEudGlkZW1hcmsudjEuU3RhcnRBcmNoaXZlUmVzcG9uc2USUAoLU3RvcEFyY2hpdmUSHy50aWRlbWFyay52MS5TdG9wQXJjaGl2ZVJlcXVlc3QaIC50aWRlbWFyay52MS5TdG9wQXJjaGl2ZVJlc3BvbnNlElMKDEZsdXNoQXJjaGl2ZRIgLnRpZGVtYXJrLnYxLkZsdXNoQXJjaGl2ZVJlcXVlc3QaIS50aWRlbWFyay52MS5GbHVzaEFyY2hpdmVSZXNwb25zZRJTCgxTY3J1YkFyY2hpdmUSIC50aWRlbWFyay52MS5TY3J1YkFyY2hpdmVSZXF1ZXN0GiEudGlkZW1hcmsudjEuU2NydWJBcmNoaXZlUmVzcG9uc2ViBnByb3RvMw");
 
 /**
  * @generated from message tidemark.v1.ScrubRequest
@@ -319,6 +319,13 @@ export type GetClusterInfoResponse = Message<"tidemark.v1.GetClusterInfoResponse
    * @generated from field: uint64 scrub_finished = 11;
    */
   scrubFinished: bigint;
+
+  /**
+   * Absent: this cluster has never started an archive.
+   *
+   * @generated from field: tidemark.v1.ArchiveStatus archive = 12;
+   */
+  archive?: ArchiveStatus | undefined;
 };
 
 /**
@@ -634,6 +641,27 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
    * @generated from field: bool removal_waits_for_clock = 40;
    */
   removalWaitsForClock: boolean;
+
+  /**
+   * The member has an `archive.url`.
+   *
+   * @generated from field: bool archive_configured = 41;
+   */
+  archiveConfigured: boolean;
+
+  /**
+   * The member's latest error with the archive; empty once it has succeeded again.
+   *
+   * @generated from field: string archive_problem = 42;
+   */
+  archiveProblem: string;
+
+  /**
+   * The part of its log that it keeps until the archive has it.
+   *
+   * @generated from field: uint64 archive_held_bytes = 43;
+   */
+  archiveHeldBytes: bigint;
 };
 
 /**
@@ -1121,6 +1149,309 @@ export const GetDiagnosticsResponseSchema: GenMessage<GetDiagnosticsResponse> = 
   messageDesc(file_tidemark_v1_cluster, 28);
 
 /**
+ * All times of the archive are milliseconds since 1970.
+ *
+ * @generated from message tidemark.v1.ArchiveStatus
+ */
+export type ArchiveStatus = Message<"tidemark.v1.ArchiveStatus"> & {
+  /**
+   * @generated from field: tidemark.v1.ArchiveState state = 1;
+   */
+  state: ArchiveState;
+
+  /**
+   * @generated from field: uint64 timeline = 2;
+   */
+  timeline: bigint;
+
+  /**
+   * @generated from field: uint64 keep_ms = 3;
+   */
+  keepMs: bigint;
+
+  /**
+   * @generated from field: uint64 base_every_ms = 4;
+   */
+  baseEveryMs: bigint;
+
+  /**
+   * The member that wrote last. 0: none has yet.
+   *
+   * @generated from field: uint64 writer_id = 5;
+   */
+  writerId: bigint;
+
+  /**
+   * Everything that was acknowledged longer ago than this is in the archive.
+   *
+   * @generated from field: uint64 lag_ms = 6;
+   */
+  lagMs: bigint;
+
+  /**
+   * What can be restored, oldest first. There is a gap between two windows of one timeline. A cluster reports the latest 32.
+   *
+   * @generated from field: repeated tidemark.v1.ArchiveWindow windows = 7;
+   */
+  windows: ArchiveWindow[];
+
+  /**
+   * The time of the timeline's newest base. 0: it has none.
+   *
+   * @generated from field: uint64 base_at_ms = 8;
+   */
+  baseAtMs: bigint;
+
+  /**
+   * New appends cannot be restored until a base is complete: the first of the timeline, or the first after a gap.
+   *
+   * @generated from field: bool needs_base = 9;
+   */
+  needsBase: boolean;
+
+  /**
+   * The gaps of this timeline that have not expired.
+   *
+   * @generated from field: uint64 gaps = 10;
+   */
+  gaps: bigint;
+
+  /**
+   * `ScrubArchive` was called, and older objects remain.
+   *
+   * @generated from field: bool scrubbing = 11;
+   */
+  scrubbing: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.ArchiveStatus.
+ * Use `create(ArchiveStatusSchema)` to create a new message.
+ */
+export const ArchiveStatusSchema: GenMessage<ArchiveStatus> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 29);
+
+/**
+ * Every point between these times can be restored.
+ *
+ * @generated from message tidemark.v1.ArchiveWindow
+ */
+export type ArchiveWindow = Message<"tidemark.v1.ArchiveWindow"> & {
+  /**
+   * @generated from field: uint64 timeline = 1;
+   */
+  timeline: bigint;
+
+  /**
+   * @generated from field: uint64 from_ms = 2;
+   */
+  fromMs: bigint;
+
+  /**
+   * @generated from field: uint64 to_ms = 3;
+   */
+  toMs: bigint;
+};
+
+/**
+ * Describes the message tidemark.v1.ArchiveWindow.
+ * Use `create(ArchiveWindowSchema)` to create a new message.
+ */
+export const ArchiveWindowSchema: GenMessage<ArchiveWindow> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 30);
+
+/**
+ * @generated from message tidemark.v1.StartArchiveRequest
+ */
+export type StartArchiveRequest = Message<"tidemark.v1.StartArchiveRequest"> & {
+  /**
+   * How far back restores can reach. 0: as before, or 7 days.
+   *
+   * @generated from field: uint64 keep_ms = 1;
+   */
+  keepMs: bigint;
+
+  /**
+   * The interval between bases. 0: as before, or a day.
+   *
+   * @generated from field: uint64 base_every_ms = 2;
+   */
+  baseEveryMs: bigint;
+
+  /**
+   * Begins a new timeline in an archive that has one. The nodes of the cluster that wrote it exit.
+   *
+   * @generated from field: bool take_over = 3;
+   */
+  takeOver: boolean;
+
+  /**
+   * Without it, a request that would end a timeline or delete restore points only reports that.
+   *
+   * @generated from field: bool confirm = 4;
+   */
+  confirm: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.StartArchiveRequest.
+ * Use `create(StartArchiveRequestSchema)` to create a new message.
+ */
+export const StartArchiveRequestSchema: GenMessage<StartArchiveRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 31);
+
+/**
+ * @generated from message tidemark.v1.StartArchiveResponse
+ */
+export type StartArchiveResponse = Message<"tidemark.v1.StartArchiveResponse"> & {
+  /**
+   * False: nothing has changed, because the request needs `confirm`.
+   *
+   * @generated from field: bool started = 1;
+   */
+  started: boolean;
+
+  /**
+   * @generated from field: uint64 timeline = 2;
+   */
+  timeline: bigint;
+
+  /**
+   * @generated from field: uint64 keep_ms = 3;
+   */
+  keepMs: bigint;
+
+  /**
+   * @generated from field: uint64 base_every_ms = 4;
+   */
+  baseEveryMs: bigint;
+
+  /**
+   * When the timeline that ends was last written. 0: none ends.
+   *
+   * @generated from field: uint64 ended_written_at_ms = 5;
+   */
+  endedWrittenAtMs: bigint;
+
+  /**
+   * The restore points that `keep_ms` lets expire at once.
+   *
+   * @generated from field: repeated tidemark.v1.ArchiveWindow lost = 6;
+   */
+  lost: ArchiveWindow[];
+};
+
+/**
+ * Describes the message tidemark.v1.StartArchiveResponse.
+ * Use `create(StartArchiveResponseSchema)` to create a new message.
+ */
+export const StartArchiveResponseSchema: GenMessage<StartArchiveResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 32);
+
+/**
+ * @generated from message tidemark.v1.StopArchiveRequest
+ */
+export type StopArchiveRequest = Message<"tidemark.v1.StopArchiveRequest"> & {
+};
+
+/**
+ * Describes the message tidemark.v1.StopArchiveRequest.
+ * Use `create(StopArchiveRequestSchema)` to create a new message.
+ */
+export const StopArchiveRequestSchema: GenMessage<StopArchiveRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 33);
+
+/**
+ * @generated from message tidemark.v1.StopArchiveResponse
+ */
+export type StopArchiveResponse = Message<"tidemark.v1.StopArchiveResponse"> & {
+};
+
+/**
+ * Describes the message tidemark.v1.StopArchiveResponse.
+ * Use `create(StopArchiveResponseSchema)` to create a new message.
+ */
+export const StopArchiveResponseSchema: GenMessage<StopArchiveResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 34);
+
+/**
+ * @generated from message tidemark.v1.FlushArchiveRequest
+ */
+export type FlushArchiveRequest = Message<"tidemark.v1.FlushArchiveRequest"> & {
+};
+
+/**
+ * Describes the message tidemark.v1.FlushArchiveRequest.
+ * Use `create(FlushArchiveRequestSchema)` to create a new message.
+ */
+export const FlushArchiveRequestSchema: GenMessage<FlushArchiveRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 35);
+
+/**
+ * @generated from message tidemark.v1.FlushArchiveResponse
+ */
+export type FlushArchiveResponse = Message<"tidemark.v1.FlushArchiveResponse"> & {
+  /**
+   * The latest time that can be restored.
+   *
+   * @generated from field: uint64 restorable_to_ms = 1;
+   */
+  restorableToMs: bigint;
+};
+
+/**
+ * Describes the message tidemark.v1.FlushArchiveResponse.
+ * Use `create(FlushArchiveResponseSchema)` to create a new message.
+ */
+export const FlushArchiveResponseSchema: GenMessage<FlushArchiveResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 36);
+
+/**
+ * @generated from message tidemark.v1.ScrubArchiveRequest
+ */
+export type ScrubArchiveRequest = Message<"tidemark.v1.ScrubArchiveRequest"> & {
+  /**
+   * Without it, the response only reports what would be lost.
+   *
+   * @generated from field: bool confirm = 1;
+   */
+  confirm: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.ScrubArchiveRequest.
+ * Use `create(ScrubArchiveRequestSchema)` to create a new message.
+ */
+export const ScrubArchiveRequestSchema: GenMessage<ScrubArchiveRequest> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 37);
+
+/**
+ * @generated from message tidemark.v1.ScrubArchiveResponse
+ */
+export type ScrubArchiveResponse = Message<"tidemark.v1.ScrubArchiveResponse"> & {
+  /**
+   * As in `ScrubResponse`; 0 without `confirm`.
+   *
+   * @generated from field: uint64 scrub_id = 1;
+   */
+  scrubId: bigint;
+
+  /**
+   * The restore points that are deleted.
+   *
+   * @generated from field: repeated tidemark.v1.ArchiveWindow lost = 2;
+   */
+  lost: ArchiveWindow[];
+};
+
+/**
+ * Describes the message tidemark.v1.ScrubArchiveResponse.
+ * Use `create(ScrubArchiveResponseSchema)` to create a new message.
+ */
+export const ScrubArchiveResponseSchema: GenMessage<ScrubArchiveResponse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 38);
+
+/**
  * @generated from enum tidemark.v1.NodeState
  */
 export enum NodeState {
@@ -1199,6 +1530,41 @@ export enum Role {
  */
 export const RoleSchema: GenEnum<Role> = /*@__PURE__*/
   enumDesc(file_tidemark_v1_cluster, 1);
+
+/**
+ * @generated from enum tidemark.v1.ArchiveState
+ */
+export enum ArchiveState {
+  /**
+   * The status was read from the archive, which does not know.
+   *
+   * @generated from enum value: ARCHIVE_STATE_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * @generated from enum value: ARCHIVE_STATE_STARTED = 1;
+   */
+  STARTED = 1,
+
+  /**
+   * @generated from enum value: ARCHIVE_STATE_STOPPED = 2;
+   */
+  STOPPED = 2,
+
+  /**
+   * Another cluster was promoted, or has taken the archive over.
+   *
+   * @generated from enum value: ARCHIVE_STATE_SUPERSEDED = 3;
+   */
+  SUPERSEDED = 3,
+}
+
+/**
+ * Describes the enum tidemark.v1.ArchiveState.
+ */
+export const ArchiveStateSchema: GenEnum<ArchiveState> = /*@__PURE__*/
+  enumDesc(file_tidemark_v1_cluster, 2);
 
 /**
  * @generated from service tidemark.v1.Cluster
@@ -1295,6 +1661,46 @@ export const Cluster: GenService<{
     methodKind: "unary";
     input: typeof GetDiagnosticsRequestSchema;
     output: typeof GetDiagnosticsResponseSchema;
+  },
+  /**
+   * Starts continuous backup to the archive that the members are configured with, or changes its policy. Safe to repeat.
+   *
+   * @generated from rpc tidemark.v1.Cluster.StartArchive
+   */
+  startArchive: {
+    methodKind: "unary";
+    input: typeof StartArchiveRequestSchema;
+    output: typeof StartArchiveResponseSchema;
+  },
+  /**
+   * Stops writing to the archive. Its objects stay, and no longer expire.
+   *
+   * @generated from rpc tidemark.v1.Cluster.StopArchive
+   */
+  stopArchive: {
+    methodKind: "unary";
+    input: typeof StopArchiveRequestSchema;
+    output: typeof StopArchiveResponseSchema;
+  },
+  /**
+   * Waits until everything that was acknowledged before the call can be restored from the archive.
+   *
+   * @generated from rpc tidemark.v1.Cluster.FlushArchive
+   */
+  flushArchive: {
+    methodKind: "unary";
+    input: typeof FlushArchiveRequestSchema;
+    output: typeof FlushArchiveResponseSchema;
+  },
+  /**
+   * As `Scrub`. It also takes a base, and deletes everything older from the archive.
+   *
+   * @generated from rpc tidemark.v1.Cluster.ScrubArchive
+   */
+  scrubArchive: {
+    methodKind: "unary";
+    input: typeof ScrubArchiveRequestSchema;
+    output: typeof ScrubArchiveResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_tidemark_v1_cluster, 0);

@@ -6844,6 +6844,9 @@ pub struct GetClusterInfoResponse {
     pub scrub_wanted: u64,
     #[prost(uint64, tag = "11")]
     pub scrub_finished: u64,
+    /// Absent: this cluster has never started an archive.
+    #[prost(message, optional, tag = "12")]
+    pub archive: ::core::option::Option<ArchiveStatus>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetNodeStateRequest {
@@ -6970,6 +6973,15 @@ pub struct MemberInfo {
     /// The member leads with a time that nothing has confirmed, so it removes nothing by age.
     #[prost(bool, tag = "40")]
     pub removal_waits_for_clock: bool,
+    /// The member has an `archive.url`.
+    #[prost(bool, tag = "41")]
+    pub archive_configured: bool,
+    /// The member's latest error with the archive; empty once it has succeeded again.
+    #[prost(string, tag = "42")]
+    pub archive_problem: ::prost::alloc::string::String,
+    /// The part of its log that it keeps until the archive has it.
+    #[prost(uint64, tag = "43")]
+    pub archive_held_bytes: u64,
 }
 /// Checks of one boundary's conditions that used more than a tenth of the scan budget. As the boundary grows, such
 /// conditions will be refused.
@@ -7141,6 +7153,109 @@ pub struct GetDiagnosticsResponse {
     #[prost(string, tag = "4")]
     pub threads: ::prost::alloc::string::String,
 }
+/// All times of the archive are milliseconds since 1970.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ArchiveStatus {
+    #[prost(enumeration = "ArchiveState", tag = "1")]
+    pub state: i32,
+    #[prost(uint64, tag = "2")]
+    pub timeline: u64,
+    #[prost(uint64, tag = "3")]
+    pub keep_ms: u64,
+    #[prost(uint64, tag = "4")]
+    pub base_every_ms: u64,
+    /// The member that wrote last. 0: none has yet.
+    #[prost(uint64, tag = "5")]
+    pub writer_id: u64,
+    /// Everything that was acknowledged longer ago than this is in the archive.
+    #[prost(uint64, tag = "6")]
+    pub lag_ms: u64,
+    /// What can be restored, oldest first. There is a gap between two windows of one timeline. A cluster reports the latest 32.
+    #[prost(message, repeated, tag = "7")]
+    pub windows: ::prost::alloc::vec::Vec<ArchiveWindow>,
+    /// The time of the timeline's newest base. 0: it has none.
+    #[prost(uint64, tag = "8")]
+    pub base_at_ms: u64,
+    /// New appends cannot be restored until a base is complete: the first of the timeline, or the first after a gap.
+    #[prost(bool, tag = "9")]
+    pub needs_base: bool,
+    /// The gaps of this timeline that have not expired.
+    #[prost(uint64, tag = "10")]
+    pub gaps: u64,
+    /// `ScrubArchive` was called, and older objects remain.
+    #[prost(bool, tag = "11")]
+    pub scrubbing: bool,
+}
+/// Every point between these times can be restored.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveWindow {
+    #[prost(uint64, tag = "1")]
+    pub timeline: u64,
+    #[prost(uint64, tag = "2")]
+    pub from_ms: u64,
+    #[prost(uint64, tag = "3")]
+    pub to_ms: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StartArchiveRequest {
+    /// How far back restores can reach. 0: as before, or 7 days.
+    #[prost(uint64, tag = "1")]
+    pub keep_ms: u64,
+    /// The interval between bases. 0: as before, or a day.
+    #[prost(uint64, tag = "2")]
+    pub base_every_ms: u64,
+    /// Begins a new timeline in an archive that has one. The nodes of the cluster that wrote it exit.
+    #[prost(bool, tag = "3")]
+    pub take_over: bool,
+    /// Without it, a request that would end a timeline or delete restore points only reports that.
+    #[prost(bool, tag = "4")]
+    pub confirm: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StartArchiveResponse {
+    /// False: nothing has changed, because the request needs `confirm`.
+    #[prost(bool, tag = "1")]
+    pub started: bool,
+    #[prost(uint64, tag = "2")]
+    pub timeline: u64,
+    #[prost(uint64, tag = "3")]
+    pub keep_ms: u64,
+    #[prost(uint64, tag = "4")]
+    pub base_every_ms: u64,
+    /// When the timeline that ends was last written. 0: none ends.
+    #[prost(uint64, tag = "5")]
+    pub ended_written_at_ms: u64,
+    /// The restore points that `keep_ms` lets expire at once.
+    #[prost(message, repeated, tag = "6")]
+    pub lost: ::prost::alloc::vec::Vec<ArchiveWindow>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StopArchiveRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StopArchiveResponse {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FlushArchiveRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FlushArchiveResponse {
+    /// The latest time that can be restored.
+    #[prost(uint64, tag = "1")]
+    pub restorable_to_ms: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScrubArchiveRequest {
+    /// Without it, the response only reports what would be lost.
+    #[prost(bool, tag = "1")]
+    pub confirm: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ScrubArchiveResponse {
+    /// As in `ScrubResponse`; 0 without `confirm`.
+    #[prost(uint64, tag = "1")]
+    pub scrub_id: u64,
+    /// The restore points that are deleted.
+    #[prost(message, repeated, tag = "2")]
+    pub lost: ::prost::alloc::vec::Vec<ArchiveWindow>,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum NodeState {
@@ -7211,6 +7326,40 @@ impl Role {
             "ROLE_FOLLOWER" => Some(Self::Follower),
             "ROLE_CANDIDATE" => Some(Self::Candidate),
             "ROLE_LEARNER" => Some(Self::Learner),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ArchiveState {
+    /// The status was read from the archive, which does not know.
+    Unspecified = 0,
+    Started = 1,
+    Stopped = 2,
+    /// Another cluster was promoted, or has taken the archive over.
+    Superseded = 3,
+}
+impl ArchiveState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ARCHIVE_STATE_UNSPECIFIED",
+            Self::Started => "ARCHIVE_STATE_STARTED",
+            Self::Stopped => "ARCHIVE_STATE_STOPPED",
+            Self::Superseded => "ARCHIVE_STATE_SUPERSEDED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ARCHIVE_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "ARCHIVE_STATE_STARTED" => Some(Self::Started),
+            "ARCHIVE_STATE_STOPPED" => Some(Self::Stopped),
+            "ARCHIVE_STATE_SUPERSEDED" => Some(Self::Superseded),
             _ => None,
         }
     }
@@ -7525,6 +7674,106 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("tidemark.v1.Cluster", "GetDiagnostics"));
             self.inner.unary(req, path, codec).await
         }
+        /// Starts continuous backup to the archive that the members are configured with, or changes its policy. Safe to repeat.
+        pub async fn start_archive(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StartArchiveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StartArchiveResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Cluster/StartArchive",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Cluster", "StartArchive"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stops writing to the archive. Its objects stay, and no longer expire.
+        pub async fn stop_archive(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StopArchiveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StopArchiveResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Cluster/StopArchive",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Cluster", "StopArchive"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Waits until everything that was acknowledged before the call can be restored from the archive.
+        pub async fn flush_archive(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FlushArchiveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FlushArchiveResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Cluster/FlushArchive",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Cluster", "FlushArchive"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// As `Scrub`. It also takes a base, and deletes everything older from the archive.
+        pub async fn scrub_archive(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ScrubArchiveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ScrubArchiveResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Cluster/ScrubArchive",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Cluster", "ScrubArchive"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -7608,6 +7857,38 @@ pub mod cluster_server {
             tonic::Response<super::GetDiagnosticsResponse>,
             tonic::Status,
         > { drop(request); Err(tonic::Status::unimplemented("")) }
+        /// Starts continuous backup to the archive that the members are configured with, or changes its policy. Safe to repeat.
+        async fn start_archive(
+            &self,
+            request: tonic::Request<super::StartArchiveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StartArchiveResponse>,
+            tonic::Status,
+        >;
+        /// Stops writing to the archive. Its objects stay, and no longer expire.
+        async fn stop_archive(
+            &self,
+            request: tonic::Request<super::StopArchiveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StopArchiveResponse>,
+            tonic::Status,
+        >;
+        /// Waits until everything that was acknowledged before the call can be restored from the archive.
+        async fn flush_archive(
+            &self,
+            request: tonic::Request<super::FlushArchiveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FlushArchiveResponse>,
+            tonic::Status,
+        >;
+        /// As `Scrub`. It also takes a base, and deletes everything older from the archive.
+        async fn scrub_archive(
+            &self,
+            request: tonic::Request<super::ScrubArchiveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ScrubArchiveResponse>,
+            tonic::Status,
+        >;
     }
     #[derive(Debug)]
     pub struct ClusterServer<T> {
@@ -8071,6 +8352,186 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetDiagnosticsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Cluster/StartArchive" => {
+                    #[allow(non_camel_case_types)]
+                    struct StartArchiveSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::StartArchiveRequest>
+                    for StartArchiveSvc<T> {
+                        type Response = super::StartArchiveResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StartArchiveRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::start_archive(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StartArchiveSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Cluster/StopArchive" => {
+                    #[allow(non_camel_case_types)]
+                    struct StopArchiveSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::StopArchiveRequest>
+                    for StopArchiveSvc<T> {
+                        type Response = super::StopArchiveResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StopArchiveRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::stop_archive(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StopArchiveSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Cluster/FlushArchive" => {
+                    #[allow(non_camel_case_types)]
+                    struct FlushArchiveSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::FlushArchiveRequest>
+                    for FlushArchiveSvc<T> {
+                        type Response = super::FlushArchiveResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FlushArchiveRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::flush_archive(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FlushArchiveSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Cluster/ScrubArchive" => {
+                    #[allow(non_camel_case_types)]
+                    struct ScrubArchiveSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::ScrubArchiveRequest>
+                    for ScrubArchiveSvc<T> {
+                        type Response = super::ScrubArchiveResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ScrubArchiveRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::scrub_archive(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ScrubArchiveSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -12361,6 +12822,12 @@ pub struct Erasure {
     pub dropped_events: u64,
     #[prost(uint64, tag = "13")]
     pub parked_reasons: u64,
+    /// The archive still has the values. Only `ListErasures` sets this and the next field.
+    #[prost(bool, tag = "14")]
+    pub archived: bool,
+    /// When they are expected to expire there. Absent: never, because the archive is stopped or the erasure is unfinished.
+    #[prost(message, optional, tag = "15")]
+    pub archived_until: ::core::option::Option<::prost_types::Timestamp>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ErasureReport {

@@ -783,6 +783,16 @@ pub struct DescribeResponse {
     /// As in `tidemark.v1.MemberInfo`.
     #[prost(bool, tag = "33")]
     pub removal_waits_for_clock: bool,
+    /// These three as in `tidemark.v1.MemberInfo`.
+    #[prost(bool, tag = "34")]
+    pub archive_configured: bool,
+    #[prost(string, tag = "35")]
+    pub archive_problem: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "36")]
+    pub archive_held_bytes: u64,
+    /// Only from the member that writes the archive. It is newer than the replicated one.
+    #[prost(message, optional, tag = "37")]
+    pub archive_report: ::core::option::Option<crate::record::ArchiveReport>,
 }
 /// As `tidemark.v1.CostlyCondition`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

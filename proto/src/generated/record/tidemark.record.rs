@@ -333,6 +333,9 @@ pub struct CommitPositions {
     pub time_ms: u64,
     #[prost(message, repeated, tag = "2")]
     pub commits: ::prost::alloc::vec::Vec<PositionCommit>,
+    /// Feature level 23.
+    #[prost(message, optional, tag = "3")]
+    pub archive: ::core::option::Option<ArchiveProgress>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PositionCommit {
@@ -1827,6 +1830,293 @@ pub struct SchemaRow {
     pub schema: ::prost::alloc::string::String,
     #[prost(bool, tag = "4")]
     pub retired: bool,
+}
+/// The writer's report, or any member's request for one.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ArchiveProgress {
+    /// The report counts only under the lease `archive`, and for the timeline with this token.
+    #[prost(message, optional, tag = "1")]
+    pub fence: ::core::option::Option<Fence>,
+    #[prost(fixed64, tag = "2")]
+    pub token: u64,
+    #[prost(message, optional, tag = "3")]
+    pub report: ::core::option::Option<ArchiveReport>,
+    /// Asks for the log up to this index to be archived without delay.
+    #[prost(uint64, tag = "4")]
+    pub wanted_index: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ArchiveReport {
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// The number of the newest record, and the index of its last entry. Members may purge their logs up to there.
+    #[prost(uint64, tag = "2")]
+    pub record: u64,
+    #[prost(uint64, tag = "3")]
+    pub index: u64,
+    /// What was acknowledged before this time is archived.
+    #[prost(uint64, tag = "4")]
+    pub current_at_ms: u64,
+    /// These four as in `tidemark.v1.ArchiveStatus`.
+    #[prost(message, repeated, tag = "5")]
+    pub windows: ::prost::alloc::vec::Vec<ArchiveWindow>,
+    #[prost(uint64, tag = "6")]
+    pub base_at_ms: u64,
+    #[prost(bool, tag = "7")]
+    pub needs_base: bool,
+    #[prost(uint64, tag = "8")]
+    pub gaps: u64,
+    /// The latest scrub of the archive whose deletions are finished.
+    #[prost(uint64, tag = "9")]
+    pub scrubbed: u64,
+    /// No object has a state or an entry from before this time.
+    #[prost(uint64, tag = "10")]
+    pub deleted_to_ms: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveWindow {
+    #[prost(uint64, tag = "1")]
+    pub timeline: u64,
+    #[prost(uint64, tag = "2")]
+    pub from_ms: u64,
+    #[prost(uint64, tag = "3")]
+    pub to_ms: u64,
+}
+/// The metadata row `archive`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ArchiveRow {
+    #[prost(enumeration = "archive_row::State", tag = "1")]
+    pub state: i32,
+    #[prost(uint64, tag = "2")]
+    pub timeline: u64,
+    #[prost(fixed64, tag = "3")]
+    pub token: u64,
+    #[prost(uint64, tag = "4")]
+    pub keep_ms: u64,
+    #[prost(uint64, tag = "5")]
+    pub base_every_ms: u64,
+    #[prost(uint64, tag = "6")]
+    pub started_at_ms: u64,
+    /// The event id of the latest `ArchiveScrubRequested`.
+    #[prost(uint64, tag = "7")]
+    pub scrub_wanted: u64,
+    #[prost(uint64, tag = "8")]
+    pub wanted_index: u64,
+    #[prost(message, optional, tag = "9")]
+    pub report: ::core::option::Option<ArchiveReport>,
+}
+/// Nested message and enum types in `ArchiveRow`.
+pub mod archive_row {
+    /// As `tidemark.v1.ArchiveState`.
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum State {
+        Unspecified = 0,
+        Started = 1,
+        Stopped = 2,
+        Superseded = 3,
+    }
+    impl State {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unspecified => "STATE_UNSPECIFIED",
+                Self::Started => "STATE_STARTED",
+                Self::Stopped => "STATE_STOPPED",
+                Self::Superseded => "STATE_SUPERSEDED",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "STATE_UNSPECIFIED" => Some(Self::Unspecified),
+                "STATE_STARTED" => Some(Self::Started),
+                "STATE_STOPPED" => Some(Self::Stopped),
+                "STATE_SUPERSEDED" => Some(Self::Superseded),
+                _ => None,
+            }
+        }
+    }
+}
+/// The content of an object in `log/`: entries, or a manifest.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ArchiveRecord {
+    #[prost(uint64, tag = "1")]
+    pub timeline: u64,
+    /// The writer. A promotion has no cluster, and a timeline's first manifest no node and no epoch.
+    #[prost(string, tag = "2")]
+    pub cluster_identity: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub node_id: u64,
+    #[prost(uint64, tag = "4")]
+    pub epoch: u64,
+    #[prost(uint32, tag = "5")]
+    pub feature_level: u32,
+    /// BLAKE3 of the preceding object, as it is stored.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub previous: ::prost::bytes::Bytes,
+    /// The number of the newest manifest, which may be this record.
+    #[prost(uint64, tag = "7")]
+    pub manifest_number: u64,
+    /// The highest that any writer has known, on any timeline.
+    #[prost(uint64, tag = "8")]
+    pub highest_event_id: u64,
+    /// The writer's wall clock.
+    #[prost(uint64, tag = "9")]
+    pub written_at_ms: u64,
+    /// The next record continues after this entry of the log.
+    #[prost(uint64, tag = "10")]
+    pub index: u64,
+    /// BLAKE3 of that entry as a `tidemark.peer.v1.Entry`; empty if only a base has it.
+    #[prost(bytes = "bytes", tag = "11")]
+    pub entry_hash: ::prost::bytes::Bytes,
+    /// The replicated clock had reached this time at that entry.
+    #[prost(uint64, tag = "12")]
+    pub clock_ms: u64,
+    /// Those that the newest manifest does not list.
+    #[prost(message, repeated, tag = "13")]
+    pub erasures: ::prost::alloc::vec::Vec<ArchivedErasure>,
+    /// One LZ4 block of length-delimited `tidemark.peer.v1.Entry` messages, and its size before compression.
+    #[prost(bytes = "bytes", tag = "14")]
+    pub entries: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "15")]
+    pub entries_bytes: u64,
+    #[prost(message, optional, tag = "16")]
+    pub manifest: ::core::option::Option<ArchiveManifest>,
+}
+/// All lists have the oldest item first.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ArchiveManifest {
+    #[prost(message, repeated, tag = "1")]
+    pub timelines: ::prost::alloc::vec::Vec<ArchiveTimeline>,
+    #[prost(message, repeated, tag = "2")]
+    pub bases: ::prost::alloc::vec::Vec<ArchiveBase>,
+    #[prost(message, repeated, tag = "3")]
+    pub breaks: ::prost::alloc::vec::Vec<ArchiveBreak>,
+    /// Those since the oldest base.
+    #[prost(message, repeated, tag = "4")]
+    pub erasures: ::prost::alloc::vec::Vec<ArchivedErasure>,
+    /// Earlier records are retired, except the first of each timeline.
+    #[prost(uint64, tag = "5")]
+    pub first_record: u64,
+    #[prost(uint64, tag = "6")]
+    pub keep_ms: u64,
+    #[prost(uint64, tag = "7")]
+    pub base_every_ms: u64,
+    /// The latest scrub that the newest timeline has asked for and got.
+    #[prost(uint64, tag = "8")]
+    pub scrubbed: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveTimeline {
+    /// From 1.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// Random. It tells the timelines of different archives and of rival promotions apart.
+    #[prost(fixed64, tag = "2")]
+    pub token: u64,
+    #[prost(uint64, tag = "3")]
+    pub first_record: u64,
+    /// Empty until a promoted cluster has written its first manifest.
+    #[prost(string, tag = "4")]
+    pub cluster_identity: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "5")]
+    pub promotion: ::core::option::Option<ArchivePromotion>,
+}
+/// All that standbys need to found one cluster.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchivePromotion {
+    /// The cluster id that their configuration gives.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub founders: ::prost::bytes::Bytes,
+    /// The state that they begin with.
+    #[prost(uint64, tag = "2")]
+    pub timeline: u64,
+    #[prost(uint64, tag = "3")]
+    pub index: u64,
+    #[prost(uint64, tag = "4")]
+    pub highest_event_id: u64,
+    #[prost(uint64, tag = "5")]
+    pub keep_ms: u64,
+    #[prost(uint64, tag = "6")]
+    pub base_every_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveBase {
+    #[prost(uint64, tag = "1")]
+    pub timeline: u64,
+    /// It has the state after this record, whose object has this hash.
+    #[prost(uint64, tag = "2")]
+    pub record: u64,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub record_hash: ::prost::bytes::Bytes,
+    /// The rest of its name.
+    #[prost(fixed64, tag = "4")]
+    pub random: u64,
+    #[prost(uint64, tag = "5")]
+    pub parts: u64,
+    /// Of the state.
+    #[prost(uint64, tag = "6")]
+    pub index: u64,
+    #[prost(uint64, tag = "7")]
+    pub clock_ms: u64,
+    #[prost(uint64, tag = "8")]
+    pub last_event_id: u64,
+    #[prost(uint32, tag = "9")]
+    pub feature_level: u32,
+}
+/// The last record before a gap, or of a timeline, with its fields of these names. Replay ends there.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveBreak {
+    #[prost(uint64, tag = "1")]
+    pub record: u64,
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+    #[prost(uint64, tag = "3")]
+    pub clock_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchivedErasure {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// Of its latest event in the catalog.
+    #[prost(uint64, tag = "2")]
+    pub timeline: u64,
+    #[prost(uint64, tag = "3")]
+    pub event_id: u64,
+    #[prost(uint64, tag = "4")]
+    pub at_ms: u64,
+}
+/// The row `local/archive` of a standby. The state has all entries of this record, and perhaps some of the next.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveCursor {
+    #[prost(uint64, tag = "1")]
+    pub timeline: u64,
+    #[prost(fixed64, tag = "2")]
+    pub token: u64,
+    #[prost(uint64, tag = "3")]
+    pub record: u64,
+    #[prost(bytes = "bytes", tag = "4")]
+    pub record_hash: ::prost::bytes::Bytes,
+    /// The cluster whose state it is.
+    #[prost(bytes = "bytes", tag = "5")]
+    pub cluster_id: ::prost::bytes::Bytes,
+    /// Set once the state is that of a promoted cluster: the 16 bytes from which its id derives.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub promoted: ::prost::bytes::Bytes,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

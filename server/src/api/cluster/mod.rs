@@ -2,6 +2,7 @@
 
 pub(super) mod activity;
 pub(super) mod administer;
+mod archive;
 mod connections;
 mod drain;
 pub mod join;
@@ -86,6 +87,10 @@ impl Api {
             peer_certificate_expires_at_ms: self.access.peer_certificate_expires_at_ms(),
             draining: self.raft.drain().is_on(),
             removal_waits_for_clock,
+            archive_configured: self.archiver.is_configured(),
+            archive_problem: self.archiver.problem(),
+            archive_held_bytes: self.raft.held_bytes(),
+            archive_report: self.archiver.own_report(),
         }
     }
 
@@ -153,8 +158,9 @@ impl Api {
         let identity = self.raft.identity();
         let mut asked: FuturesUnordered<_> =
             status.members.iter().map(|member| async move { (member, self.ask(member).await) }).collect();
-        let mut members = Vec::new();
+        let (mut members, mut reports) = (Vec::new(), Vec::new());
         while let Some((member, described)) = asked.next().await {
+            reports.extend(described.as_ref().ok().and_then(|described| described.archive_report.clone()));
             members.push(self.member_info(member, described));
         }
         members.sort_by_key(|member| member.node_id);
@@ -187,6 +193,7 @@ impl Api {
             leader_id,
             term,
             members,
+            archive: self.archiver.status(reports),
             scrub_wanted: self.scrubber.scrubs().wanted,
             scrub_finished: self.scrubber.scrubs().finished,
             max_clock_offset_ms: self.write_path().clock_options().offset_max_ms(),
@@ -253,6 +260,9 @@ impl Api {
                 disk_problem: described.disk_problem,
                 draining: described.draining,
                 removal_waits_for_clock: described.removal_waits_for_clock,
+                archive_configured: described.archive_configured,
+                archive_problem: described.archive_problem,
+                archive_held_bytes: described.archive_held_bytes,
                 scrubbed: described.scrubbed,
                 scrub_activity: described.scrub_activity,
                 disk_bytes: described.disk_bytes,

@@ -170,13 +170,14 @@ impl Api {
     ) -> Result<v1::ListErasuresResponse, ApiError> {
         self.reads.fresh_enough(validate::level(request.consistency.as_ref())?, deadline).await?;
         let (db, size) = (self.raft.database(), self.page_size(request.count));
+        let archive = self.archiver.row();
         let listed = self.environment.blocking(move || {
             let (view, mut found) = (db.snapshot()?, Vec::new());
             let scrubs = Scrubs::read(&*view)?;
             erasure::visit_newest(&*view, &request.from_id, |row| {
                 if (request.boundary.is_empty() || request.boundary == row.name) && is_visible(&row.name) {
                     let state = erasure::state_of(&*view, &row, &scrubs)?;
-                    found.push(convert::to_message(row, Some(state)));
+                    found.push(convert::to_listed(row, state, &archive));
                 }
                 Ok(if found.len() > size.count { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
             })?;

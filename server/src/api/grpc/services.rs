@@ -270,6 +270,10 @@ service! {
         get_diagnostics(GetDiagnosticsRequest) -> GetDiagnosticsResponse =
             api.administer(request.node_id, Call::GetDiagnostics, &request, deadline);
         scrub(ScrubRequest) -> ScrubResponse = api.scrub(&request, deadline);
+        start_archive(StartArchiveRequest) -> StartArchiveResponse = api.start_archive(request, deadline);
+        stop_archive(StopArchiveRequest) -> StopArchiveResponse = api.stop_archive(request, deadline);
+        flush_archive(FlushArchiveRequest) -> FlushArchiveResponse = api.flush_archive(request, deadline);
+        scrub_archive(ScrubArchiveRequest) -> ScrubArchiveResponse = api.scrub_archive(request, deadline);
         change_members(ChangeMembersRequest) -> ChangeMembersResponse = api.change_members(request, deadline);
     }
 

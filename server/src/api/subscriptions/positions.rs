@@ -160,8 +160,11 @@ impl Api {
         commit: PositionCommit,
         deadline: Instant,
     ) -> Result<Position, ApiError> {
-        let command =
-            UnstampedCommand::CommitPositions(CommitPositions { time_ms: 0, commits: vec![commit] });
+        let command = UnstampedCommand::CommitPositions(CommitPositions {
+            time_ms: 0,
+            archive: None,
+            commits: vec![commit],
+        });
         match self.router.submit(WriteRequest::Single(command), deadline).await? {
             WriteAnswer::CommitPositions(outcomes) if outcomes.len() == 1 => match outcomes[0] {
                 PositionOutcome::Committed(stored) => Ok(stored),

@@ -100,10 +100,9 @@ impl UnstampedCommand {
             Self::ReleaseLease(release) => {
                 Command::ReleaseLease(ReleaseLease { time_ms: stamp.time_ms(), ..release.clone() })
             }
-            Self::CommitPositions(commit) => Command::CommitPositions(CommitPositions {
-                time_ms: stamp.time_ms(),
-                commits: commit.commits.clone(),
-            }),
+            Self::CommitPositions(commit) => {
+                Command::CommitPositions(CommitPositions { time_ms: stamp.time_ms(), ..commit.clone() })
+            }
             Self::Group(work) => {
                 let time_ms = stamp.time_ms();
                 work.command(time_ms, || stamp.take_ids(1))

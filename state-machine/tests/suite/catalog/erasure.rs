@@ -111,7 +111,11 @@ fn fill(run: &mut Run, lives: &[&BoundaryLife]) {
         (0..30).map(commit).collect::<Vec<_>>()
     };
     let commits = lives.iter().flat_map(subscribers).collect();
-    match run.apply(&Command::CommitPositions(CommitPositions { time_ms: run.time_ms, commits })) {
+    match run.apply(&Command::CommitPositions(CommitPositions {
+        time_ms: run.time_ms,
+        archive: None,
+        commits,
+    })) {
         Outcome::CommitPositions(all) => {
             assert!(all.iter().all(|one| *one == PositionOutcome::Committed(Position::START)), "{all:?}");
         }

@@ -60,7 +60,11 @@ fn what_the_relay_has_not_published_stays() {
         action: Default::default(),
         health: Default::default(),
     };
-    run.apply(&Command::CommitPositions(CommitPositions { time_ms: run.time_ms, commits: vec![commit] }));
+    run.apply(&Command::CommitPositions(CommitPositions {
+        time_ms: run.time_ms,
+        archive: None,
+        commits: vec![commit],
+    }));
     run.remove_settled();
     assert_eq!(count(&run), 5);
 }

@@ -22,6 +22,13 @@ class Role(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ROLE_FOLLOWER: _ClassVar[Role]
     ROLE_CANDIDATE: _ClassVar[Role]
     ROLE_LEARNER: _ClassVar[Role]
+
+class ArchiveState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    ARCHIVE_STATE_UNSPECIFIED: _ClassVar[ArchiveState]
+    ARCHIVE_STATE_STARTED: _ClassVar[ArchiveState]
+    ARCHIVE_STATE_STOPPED: _ClassVar[ArchiveState]
+    ARCHIVE_STATE_SUPERSEDED: _ClassVar[ArchiveState]
 NODE_STATE_UNSPECIFIED: NodeState
 NODE_STATE_SERVING: NodeState
 NODE_STATE_NO_LEADER: NodeState
@@ -32,6 +39,10 @@ ROLE_LEADER: Role
 ROLE_FOLLOWER: Role
 ROLE_CANDIDATE: Role
 ROLE_LEARNER: Role
+ARCHIVE_STATE_UNSPECIFIED: ArchiveState
+ARCHIVE_STATE_STARTED: ArchiveState
+ARCHIVE_STATE_STOPPED: ArchiveState
+ARCHIVE_STATE_SUPERSEDED: ArchiveState
 
 class ScrubRequest(_message.Message):
     __slots__ = ()
@@ -106,7 +117,7 @@ class GetClusterInfoRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class GetClusterInfoResponse(_message.Message):
-    __slots__ = ("cluster_id", "group_id", "node_id", "leader_id", "term", "members", "max_clock_offset_ms", "feature_level", "cluster_identity", "scrub_wanted", "scrub_finished")
+    __slots__ = ("cluster_id", "group_id", "node_id", "leader_id", "term", "members", "max_clock_offset_ms", "feature_level", "cluster_identity", "scrub_wanted", "scrub_finished", "archive")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -118,6 +129,7 @@ class GetClusterInfoResponse(_message.Message):
     CLUSTER_IDENTITY_FIELD_NUMBER: _ClassVar[int]
     SCRUB_WANTED_FIELD_NUMBER: _ClassVar[int]
     SCRUB_FINISHED_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVE_FIELD_NUMBER: _ClassVar[int]
     cluster_id: bytes
     group_id: int
     node_id: int
@@ -129,7 +141,8 @@ class GetClusterInfoResponse(_message.Message):
     cluster_identity: str
     scrub_wanted: int
     scrub_finished: int
-    def __init__(self, cluster_id: _Optional[bytes] = ..., group_id: _Optional[int] = ..., node_id: _Optional[int] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberInfo, _Mapping]]] = ..., max_clock_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., cluster_identity: _Optional[str] = ..., scrub_wanted: _Optional[int] = ..., scrub_finished: _Optional[int] = ...) -> None: ...
+    archive: ArchiveStatus
+    def __init__(self, cluster_id: _Optional[bytes] = ..., group_id: _Optional[int] = ..., node_id: _Optional[int] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberInfo, _Mapping]]] = ..., max_clock_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., cluster_identity: _Optional[str] = ..., scrub_wanted: _Optional[int] = ..., scrub_finished: _Optional[int] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ...) -> None: ...
 
 class GetNodeStateRequest(_message.Message):
     __slots__ = ("check_schedule",)
@@ -152,7 +165,7 @@ class GetNodeStateResponse(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., state: _Optional[_Union[NodeState, str]] = ..., quorum_contact_ms: _Optional[int] = ..., wall_clock_ms: _Optional[int] = ..., undecided_ms: _Optional[int] = ...) -> None: ...
 
 class MemberInfo(_message.Message):
-    __slots__ = ("node_id", "peer_address", "client_address", "voter", "reachable", "problem", "role", "version", "engine", "term", "last_log_index", "committed_index", "applied_index", "durable_applied_index", "first_log_index", "log_bytes", "database_bytes", "last_event_id", "clock_ms", "uptime_ms", "lag_entries", "fsync_p50_us", "fsync_p99_us", "nats_problem", "becomes_voter", "store_id", "clock_offset_ms", "stamp_offset_ms", "feature_level", "free_bytes", "min_free_bytes", "costly_conditions", "disk_bytes", "certificate_expires_at_ms", "peer_certificate_expires_at_ms", "disk_problem", "scrubbed", "scrub_activity", "draining", "removal_waits_for_clock")
+    __slots__ = ("node_id", "peer_address", "client_address", "voter", "reachable", "problem", "role", "version", "engine", "term", "last_log_index", "committed_index", "applied_index", "durable_applied_index", "first_log_index", "log_bytes", "database_bytes", "last_event_id", "clock_ms", "uptime_ms", "lag_entries", "fsync_p50_us", "fsync_p99_us", "nats_problem", "becomes_voter", "store_id", "clock_offset_ms", "stamp_offset_ms", "feature_level", "free_bytes", "min_free_bytes", "costly_conditions", "disk_bytes", "certificate_expires_at_ms", "peer_certificate_expires_at_ms", "disk_problem", "scrubbed", "scrub_activity", "draining", "removal_waits_for_clock", "archive_configured", "archive_problem", "archive_held_bytes")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     CLIENT_ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -193,6 +206,9 @@ class MemberInfo(_message.Message):
     SCRUB_ACTIVITY_FIELD_NUMBER: _ClassVar[int]
     DRAINING_FIELD_NUMBER: _ClassVar[int]
     REMOVAL_WAITS_FOR_CLOCK_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVE_CONFIGURED_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVE_PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVE_HELD_BYTES_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     peer_address: str
     client_address: str
@@ -233,7 +249,10 @@ class MemberInfo(_message.Message):
     scrub_activity: str
     draining: bool
     removal_waits_for_clock: bool
-    def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., voter: bool = ..., reachable: bool = ..., problem: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., version: _Optional[str] = ..., engine: _Optional[str] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., durable_applied_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_bytes: _Optional[int] = ..., database_bytes: _Optional[int] = ..., last_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., uptime_ms: _Optional[int] = ..., lag_entries: _Optional[int] = ..., fsync_p50_us: _Optional[int] = ..., fsync_p99_us: _Optional[int] = ..., nats_problem: _Optional[str] = ..., becomes_voter: bool = ..., store_id: _Optional[bytes] = ..., clock_offset_ms: _Optional[int] = ..., stamp_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., free_bytes: _Optional[int] = ..., min_free_bytes: _Optional[int] = ..., costly_conditions: _Optional[_Iterable[_Union[CostlyCondition, _Mapping]]] = ..., disk_bytes: _Optional[int] = ..., certificate_expires_at_ms: _Optional[int] = ..., peer_certificate_expires_at_ms: _Optional[int] = ..., disk_problem: _Optional[str] = ..., scrubbed: _Optional[int] = ..., scrub_activity: _Optional[str] = ..., draining: bool = ..., removal_waits_for_clock: bool = ...) -> None: ...
+    archive_configured: bool
+    archive_problem: str
+    archive_held_bytes: int
+    def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., voter: bool = ..., reachable: bool = ..., problem: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., version: _Optional[str] = ..., engine: _Optional[str] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., durable_applied_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_bytes: _Optional[int] = ..., database_bytes: _Optional[int] = ..., last_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., uptime_ms: _Optional[int] = ..., lag_entries: _Optional[int] = ..., fsync_p50_us: _Optional[int] = ..., fsync_p99_us: _Optional[int] = ..., nats_problem: _Optional[str] = ..., becomes_voter: bool = ..., store_id: _Optional[bytes] = ..., clock_offset_ms: _Optional[int] = ..., stamp_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., free_bytes: _Optional[int] = ..., min_free_bytes: _Optional[int] = ..., costly_conditions: _Optional[_Iterable[_Union[CostlyCondition, _Mapping]]] = ..., disk_bytes: _Optional[int] = ..., certificate_expires_at_ms: _Optional[int] = ..., peer_certificate_expires_at_ms: _Optional[int] = ..., disk_problem: _Optional[str] = ..., scrubbed: _Optional[int] = ..., scrub_activity: _Optional[str] = ..., draining: bool = ..., removal_waits_for_clock: bool = ..., archive_configured: bool = ..., archive_problem: _Optional[str] = ..., archive_held_bytes: _Optional[int] = ...) -> None: ...
 
 class CostlyCondition(_message.Message):
     __slots__ = ("boundary", "fields", "budget_percent")
@@ -384,3 +403,99 @@ class GetDiagnosticsResponse(_message.Message):
     log: str
     threads: str
     def __init__(self, configuration: _Optional[str] = ..., metrics: _Optional[str] = ..., log: _Optional[str] = ..., threads: _Optional[str] = ...) -> None: ...
+
+class ArchiveStatus(_message.Message):
+    __slots__ = ("state", "timeline", "keep_ms", "base_every_ms", "writer_id", "lag_ms", "windows", "base_at_ms", "needs_base", "gaps", "scrubbing")
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    TIMELINE_FIELD_NUMBER: _ClassVar[int]
+    KEEP_MS_FIELD_NUMBER: _ClassVar[int]
+    BASE_EVERY_MS_FIELD_NUMBER: _ClassVar[int]
+    WRITER_ID_FIELD_NUMBER: _ClassVar[int]
+    LAG_MS_FIELD_NUMBER: _ClassVar[int]
+    WINDOWS_FIELD_NUMBER: _ClassVar[int]
+    BASE_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    NEEDS_BASE_FIELD_NUMBER: _ClassVar[int]
+    GAPS_FIELD_NUMBER: _ClassVar[int]
+    SCRUBBING_FIELD_NUMBER: _ClassVar[int]
+    state: ArchiveState
+    timeline: int
+    keep_ms: int
+    base_every_ms: int
+    writer_id: int
+    lag_ms: int
+    windows: _containers.RepeatedCompositeFieldContainer[ArchiveWindow]
+    base_at_ms: int
+    needs_base: bool
+    gaps: int
+    scrubbing: bool
+    def __init__(self, state: _Optional[_Union[ArchiveState, str]] = ..., timeline: _Optional[int] = ..., keep_ms: _Optional[int] = ..., base_every_ms: _Optional[int] = ..., writer_id: _Optional[int] = ..., lag_ms: _Optional[int] = ..., windows: _Optional[_Iterable[_Union[ArchiveWindow, _Mapping]]] = ..., base_at_ms: _Optional[int] = ..., needs_base: bool = ..., gaps: _Optional[int] = ..., scrubbing: bool = ...) -> None: ...
+
+class ArchiveWindow(_message.Message):
+    __slots__ = ("timeline", "from_ms", "to_ms")
+    TIMELINE_FIELD_NUMBER: _ClassVar[int]
+    FROM_MS_FIELD_NUMBER: _ClassVar[int]
+    TO_MS_FIELD_NUMBER: _ClassVar[int]
+    timeline: int
+    from_ms: int
+    to_ms: int
+    def __init__(self, timeline: _Optional[int] = ..., from_ms: _Optional[int] = ..., to_ms: _Optional[int] = ...) -> None: ...
+
+class StartArchiveRequest(_message.Message):
+    __slots__ = ("keep_ms", "base_every_ms", "take_over", "confirm")
+    KEEP_MS_FIELD_NUMBER: _ClassVar[int]
+    BASE_EVERY_MS_FIELD_NUMBER: _ClassVar[int]
+    TAKE_OVER_FIELD_NUMBER: _ClassVar[int]
+    CONFIRM_FIELD_NUMBER: _ClassVar[int]
+    keep_ms: int
+    base_every_ms: int
+    take_over: bool
+    confirm: bool
+    def __init__(self, keep_ms: _Optional[int] = ..., base_every_ms: _Optional[int] = ..., take_over: bool = ..., confirm: bool = ...) -> None: ...
+
+class StartArchiveResponse(_message.Message):
+    __slots__ = ("started", "timeline", "keep_ms", "base_every_ms", "ended_written_at_ms", "lost")
+    STARTED_FIELD_NUMBER: _ClassVar[int]
+    TIMELINE_FIELD_NUMBER: _ClassVar[int]
+    KEEP_MS_FIELD_NUMBER: _ClassVar[int]
+    BASE_EVERY_MS_FIELD_NUMBER: _ClassVar[int]
+    ENDED_WRITTEN_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    LOST_FIELD_NUMBER: _ClassVar[int]
+    started: bool
+    timeline: int
+    keep_ms: int
+    base_every_ms: int
+    ended_written_at_ms: int
+    lost: _containers.RepeatedCompositeFieldContainer[ArchiveWindow]
+    def __init__(self, started: bool = ..., timeline: _Optional[int] = ..., keep_ms: _Optional[int] = ..., base_every_ms: _Optional[int] = ..., ended_written_at_ms: _Optional[int] = ..., lost: _Optional[_Iterable[_Union[ArchiveWindow, _Mapping]]] = ...) -> None: ...
+
+class StopArchiveRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class StopArchiveResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class FlushArchiveRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class FlushArchiveResponse(_message.Message):
+    __slots__ = ("restorable_to_ms",)
+    RESTORABLE_TO_MS_FIELD_NUMBER: _ClassVar[int]
+    restorable_to_ms: int
+    def __init__(self, restorable_to_ms: _Optional[int] = ...) -> None: ...
+
+class ScrubArchiveRequest(_message.Message):
+    __slots__ = ("confirm",)
+    CONFIRM_FIELD_NUMBER: _ClassVar[int]
+    confirm: bool
+    def __init__(self, confirm: bool = ...) -> None: ...
+
+class ScrubArchiveResponse(_message.Message):
+    __slots__ = ("scrub_id", "lost")
+    SCRUB_ID_FIELD_NUMBER: _ClassVar[int]
+    LOST_FIELD_NUMBER: _ClassVar[int]
+    scrub_id: int
+    lost: _containers.RepeatedCompositeFieldContainer[ArchiveWindow]
+    def __init__(self, scrub_id: _Optional[int] = ..., lost: _Optional[_Iterable[_Union[ArchiveWindow, _Mapping]]] = ...) -> None: ...

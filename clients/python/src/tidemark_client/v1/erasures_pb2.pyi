@@ -59,7 +59,7 @@ class EraseResponse(_message.Message):
     def __init__(self, erasure: _Optional[_Union[Erasure, _Mapping]] = ..., report: _Optional[_Union[ErasureReport, _Mapping]] = ...) -> None: ...
 
 class Erasure(_message.Message):
-    __slots__ = ("id", "boundary", "reference", "fields", "all_except", "release", "state", "until", "finished_at", "events", "contexts", "dropped_events", "parked_reasons")
+    __slots__ = ("id", "boundary", "reference", "fields", "all_except", "release", "state", "until", "finished_at", "events", "contexts", "dropped_events", "parked_reasons", "archived", "archived_until")
     ID_FIELD_NUMBER: _ClassVar[int]
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     REFERENCE_FIELD_NUMBER: _ClassVar[int]
@@ -73,6 +73,8 @@ class Erasure(_message.Message):
     CONTEXTS_FIELD_NUMBER: _ClassVar[int]
     DROPPED_EVENTS_FIELD_NUMBER: _ClassVar[int]
     PARKED_REASONS_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVED_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVED_UNTIL_FIELD_NUMBER: _ClassVar[int]
     id: str
     boundary: str
     reference: str
@@ -86,7 +88,9 @@ class Erasure(_message.Message):
     contexts: int
     dropped_events: int
     parked_reasons: int
-    def __init__(self, id: _Optional[str] = ..., boundary: _Optional[str] = ..., reference: _Optional[str] = ..., fields: _Optional[_Iterable[str]] = ..., all_except: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., state: _Optional[_Union[ErasureState, str]] = ..., until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., finished_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., events: _Optional[int] = ..., contexts: _Optional[int] = ..., dropped_events: _Optional[int] = ..., parked_reasons: _Optional[int] = ...) -> None: ...
+    archived: bool
+    archived_until: _timestamp_pb2.Timestamp
+    def __init__(self, id: _Optional[str] = ..., boundary: _Optional[str] = ..., reference: _Optional[str] = ..., fields: _Optional[_Iterable[str]] = ..., all_except: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., state: _Optional[_Union[ErasureState, str]] = ..., until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., finished_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., events: _Optional[int] = ..., contexts: _Optional[int] = ..., dropped_events: _Optional[int] = ..., parked_reasons: _Optional[int] = ..., archived: bool = ..., archived_until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class ErasureReport(_message.Message):
     __slots__ = ("matches", "removed", "kept", "spared", "changed")

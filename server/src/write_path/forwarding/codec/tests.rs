@@ -85,7 +85,7 @@ fn every_request_that_a_follower_sends_round_trips() {
         }),
         UnstampedCommand::RenewLeases(RenewLeases { time_ms, holder: HOLDER, leases: vec![fence.clone()] }),
         UnstampedCommand::ReleaseLease(ReleaseLease { time_ms, holder: HOLDER, lease: fence }),
-        UnstampedCommand::CommitPositions(CommitPositions { time_ms, commits }),
+        UnstampedCommand::CommitPositions(CommitPositions { time_ms, archive: None, commits }),
         UnstampedCommand::ImportRows(ImportRows {
             time_ms,
             boundary,

@@ -1,0 +1,179 @@
+//! Chooses the base for a restore point, and says what can be restored instead if that point cannot.
+
+use std::{collections::BTreeSet, fmt::Display, sync::Arc, time::Duration};
+
+use tidemark_proto::{
+    record::ArchiveBase,
+    text::{archive as text, times::moment},
+};
+use tidemark_state_machine::command::FEATURE_LEVEL;
+use tidemark_storage::Db;
+
+use super::{Archive, Error, Replay, Result, Stop, Tip};
+use crate::Progress;
+
+/// A short outage must not cost the work of hours.
+pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+
+/// A restore point. The default is the latest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Wanted {
+    /// `None`: the newest.
+    pub timeline: Option<u64>,
+    /// The point on it.
+    pub stop: Stop,
+    /// The number in the name of the base to begin with. `None`: the nearest.
+    pub base: Option<u64>,
+}
+
+/// The way to a restore point.
+pub struct Plan {
+    archive: Archive,
+    tip: Tip,
+    /// Why `tip` is not the real end.
+    damage: Option<Error>,
+    base: ArchiveBase,
+    stop: Stop,
+}
+
+impl Plan {
+    /// Finds the end of the archive, and the base.
+    pub async fn new(archive: &Archive, wanted: Wanted) -> Result<Self> {
+        let (tip, damage) = archive.readable_tip().await?;
+        let (timeline, stop) = (wanted.timeline.unwrap_or(tip.record().timeline), wanted.stop);
+        let newest = tip.manifest.bases.iter().rfind(|base| base.timeline == timeline);
+        let base = tip.manifest.bases.iter().rfind(|base| {
+            let end = tip.end_of(base);
+            let is_within = match stop {
+                Stop::Latest if end.record == tip.record.number => damage.is_none(),
+                Stop::Latest => {
+                    wanted.timeline.is_some() && newest.is_some_and(|newest| newest.record <= end.record)
+                }
+                Stop::Until(ms) => ms <= end.clock_ms,
+                Stop::Before(id) => id <= tip.record().highest_event_id,
+                Stop::Index(index) => index <= end.index,
+            };
+            is_within
+                && base.timeline == timeline
+                && wanted.base.is_none_or(|number| number == base.record)
+                && !stop.is_passed_at(base.index, base.clock_ms, base.last_event_id)
+        });
+        match base.cloned() {
+            Some(base) => Ok(Self { archive: archive.with_patience(PATIENCE), tip, damage, base, stop }),
+            None => Err(tip.lacks(Wanted { timeline: Some(timeline), ..wanted }, damage.as_ref())),
+        }
+    }
+
+    /// The end of the archive.
+    pub fn tip(&self) -> &Tip {
+        &self.tip
+    }
+
+    /// Why the newest records cannot be read. They may list further erasures.
+    pub fn damage(&self) -> Option<&Error> {
+        self.damage.as_ref()
+    }
+
+    /// Whether nothing in the archive comes after the point.
+    pub fn is_latest(&self) -> bool {
+        self.stop == Stop::Latest && self.tip.end_of(&self.base).record == self.tip.record.number
+    }
+
+    /// The ids of the erasures after the point. Without the `replay`, these are only the certain ones.
+    pub fn undone_erasures(&self, replay: Option<&Replay>) -> BTreeSet<&str> {
+        let stop = replay.map_or(self.stop, |replay| Stop::Before(replay.progress().last_event_id + 1));
+        self.tip.erasures_after(self.base.timeline, stop)
+    }
+
+    /// Fills the empty `db` with the state at the point. Blocks on disk.
+    pub async fn run(&self, db: Arc<dyn Db>, report: &(dyn Fn(Progress) + Sync)) -> Result<Replay> {
+        self.run_at_level(db, FEATURE_LEVEL, report).await
+    }
+
+    pub(super) async fn run_at_level(
+        &self,
+        db: Arc<dyn Db>,
+        level_max: u32,
+        report: &(dyn Fn(Progress) + Sync),
+    ) -> Result<Replay> {
+        let Self { archive, tip, base, stop, damage } = self;
+        let loaded = Replay::load(archive, tip, base, db, level_max).await;
+        let mut replay = loaded.map_err(|error| self.advise(error, None))?;
+        let ran = replay.run(archive, tip.end_of(base).record, *stop, report).await;
+        if !ran.map_err(|error| self.advise(error, Some(&replay)))? && matches!(stop, Stop::Before(_)) {
+            return Err(
+                tip.lacks(Wanted { timeline: Some(base.timeline), stop: *stop, base: None }, damage.as_ref())
+            );
+        }
+        Ok(replay)
+    }
+
+    /// Adds the nearest restorable points to the error of an object.
+    fn advise(&self, error: Error, reached: Option<&Replay>) -> Error {
+        if !matches!(error, Error::Object { .. }) {
+            return error;
+        }
+        let at = reached.map_or(self.base.record, |replay| replay.cursor.record);
+        let bases = || self.tip.manifest.bases.iter().filter(|base| base.timeline == self.base.timeline);
+        let until = |ms| format!("--until {}", moment(ms));
+        let before = match reached.map(Replay::progress) {
+            Some(reached) => {
+                let point = text::point(
+                    self.base.timeline,
+                    reached.index(),
+                    self.tip.record().highest_event_id,
+                    false,
+                );
+                Some(format!("--point {point} ({})", moment(reached.clock_ms)))
+            }
+            None => bases().rfind(|base| base.record < at).map(|earlier| match self.tip.end_of(earlier) {
+                end if end.record >= at => {
+                    format!("the same point from an earlier base, with --base {}", earlier.record)
+                }
+                end => until(end.clock_ms),
+            }),
+        };
+        let after = bases().find(|base| base.record > at).map(|later| until(later.clock_ms));
+        let nearest = before.into_iter().chain(after).reduce(|before, after| format!("{before}, or {after}"));
+        Error::Refused(format!(
+            "{error}; nearest restorable points: {}",
+            nearest.as_deref().unwrap_or("none on this timeline")
+        ))
+    }
+}
+
+impl Tip {
+    /// The ids of the erasures that a state at this point lacks.
+    pub fn erasures_after(&self, timeline: u64, stop: Stop) -> BTreeSet<&str> {
+        let later = self.erasures().filter(|erasure| {
+            erasure.timeline > timeline
+                || erasure.timeline == timeline && stop.is_passed_at(0, erasure.at_ms, erasure.event_id)
+        });
+        later.map(|erasure| &*erasure.id).collect()
+    }
+
+    fn lacks(&self, wanted: Wanted, damage: Option<&Error>) -> Error {
+        let point = match wanted.stop {
+            Stop::Latest => "the latest state".to_owned(),
+            Stop::Until(ms) => moment(ms),
+            Stop::Before(id) => format!("the point before event id {id}"),
+            Stop::Index(index) => format!("entry {index}"),
+        };
+        let base = wanted.base.map(|number| format!(" from base {number}")).unwrap_or_default();
+        let why = damage.map(|damage| format!(", and {damage}")).unwrap_or_default();
+        self.unrestorable(format!(
+            "{point} of timeline {} cannot be restored{base}{why}",
+            wanted.timeline.unwrap_or(0)
+        ))
+    }
+
+    /// An error that goes on to say what can be restored.
+    pub fn unrestorable(&self, what: impl Display) -> Error {
+        let windows = Vec::from_iter(self.windows().into_iter().map(|window| text::window(&window.into())));
+        Error::Refused(if windows.is_empty() {
+            format!("{what}: the archive has no complete base")
+        } else {
+            format!("{what}; restorable with --until and --timeline: {}", windows.join(", "))
+        })
+    }
+}

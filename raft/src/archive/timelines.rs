@@ -1,0 +1,131 @@
+//! Begins timelines, and decides which cluster may write.
+
+use bytes::Bytes;
+use tidemark_proto::record::{ArchiveManifest, ArchivePromotion, ArchiveRecord, ArchiveRow, ArchiveTimeline};
+
+use super::{Archive, Error, Result, Tip};
+
+/// A running writer leaves a second between records, unless it is catching up.
+const ATTEMPTS: usize = 100;
+
+/// As in `ArchiveStatus`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Policy {
+    /// How far back restores can reach.
+    pub keep_ms: u64,
+    /// The interval between bases.
+    pub base_every_ms: u64,
+}
+
+impl Archive {
+    /// Ends the timeline of `tip`, if there is one, and begins one for a running cluster.
+    pub async fn take_over(&self, tip: Tip, cluster_identity: &str, policy: Policy) -> Result<Tip> {
+        self.begin_timeline(tip, cluster_identity, policy, &|_| Ok(None)).await
+    }
+
+    /// Ends the timeline of `tip`, and begins one for the standbys whose configuration gives the cluster id `founders`.
+    /// `accept` may refuse the point at which the timeline really ends.
+    pub async fn promote(
+        &self,
+        tip: Tip,
+        founders: [u8; 16],
+        accept: &(dyn Fn(&Tip) -> Result<()> + Sync),
+    ) -> Result<Tip> {
+        let ArchiveManifest { keep_ms, base_every_ms, .. } = tip.manifest;
+        let promotion = |tip: &Tip| accept(tip).and_then(|()| tip.promotion(founders)).map(Some);
+        self.begin_timeline(tip, "", Policy { keep_ms, base_every_ms }, &promotion).await
+    }
+
+    async fn begin_timeline(
+        &self,
+        mut tip: Tip,
+        cluster_identity: &str,
+        Policy { keep_ms, base_every_ms }: Policy,
+        promotion: &(dyn Fn(&Tip) -> Result<Option<ArchivePromotion>> + Sync),
+    ) -> Result<Tip> {
+        // It goes into the JSON of a catalog event, which must survive JavaScript.
+        let (ended, token) = (tip.timeline(), self.random.next_u64() >> 11);
+        for _ in 0..ATTEMPTS {
+            let mut manifest = ArchiveManifest { keep_ms, base_every_ms, scrubbed: 0, ..tip.broken_off() };
+            manifest.first_record = manifest.first_record.max(1);
+            manifest.timelines.push(ArchiveTimeline {
+                id: ended.id + 1,
+                token,
+                first_record: tip.record.number + 1,
+                cluster_identity: cluster_identity.to_owned(),
+                promotion: promotion(&tip)?,
+            });
+            let first = ArchiveRecord {
+                timeline: ended.id + 1,
+                cluster_identity: cluster_identity.to_owned(),
+                feature_level: tip.record().feature_level,
+                highest_event_id: tip.record().highest_event_id,
+                erasures: tip.record().erasures.clone(),
+                manifest: Some(manifest),
+                ..ArchiveRecord::default()
+            };
+            match self.append(&mut tip, first).await {
+                Ok(()) | Err(Error::Overtaken) => {}
+                Err(error) => return Err(error),
+            }
+            // Success proves nothing: after a long pause, the number may have been one that had expired.
+            tip = self.tip(tip.record.number).await?;
+            match tip.timeline() {
+                newest if newest.token == token => return Ok(tip),
+                newest if newest.token == ended.token => {}
+                newest => {
+                    return Err(Error::Refused(format!(
+                        "another promotion or take-over came first, and began timeline {}: see `tidemark archive status`",
+                        newest.id
+                    )));
+                }
+            }
+        }
+        Err(Error::Refused(
+            "the old cluster always adds its next record first: stop it or its clients, or try again closer to the bucket".to_owned(),
+        ))
+    }
+}
+
+impl Tip {
+    /// The latest state that standbys can reach.
+    pub(super) fn promotion(&self, founders: [u8; 16]) -> Result<ArchivePromotion> {
+        let base =
+            self.manifest.bases.last().ok_or_else(|| self.unrestorable("there is nothing to promote"))?;
+        Ok(ArchivePromotion {
+            founders: Bytes::copy_from_slice(&founders),
+            timeline: base.timeline,
+            index: self.end_of(base).index,
+            highest_event_id: self.record().highest_event_id,
+            keep_ms: self.manifest.keep_ms,
+            base_every_ms: self.manifest.base_every_ms,
+        })
+    }
+
+    /// Checks that the cluster with this identity and this row writes the newest timeline.
+    pub fn check_owner(&self, cluster_identity: &str, row: &ArchiveRow) -> Result<()> {
+        let newest = self.timeline();
+        let is_own = |timeline: &ArchiveTimeline| timeline.token == row.token;
+        if is_own(&newest) && ["", cluster_identity].contains(&&*newest.cluster_identity) {
+            Ok(())
+        } else if newest.cluster_identity == cluster_identity {
+            Err(Error::Refused(format!(
+                "timeline {} is not started yet: repeat `tidemark archive start`",
+                newest.id
+            )))
+        } else if self.manifest.timelines.iter().any(is_own) {
+            Err(Error::Superseded(newest.id))
+        } else {
+            Err(self.foreign())
+        }
+    }
+
+    /// The error for a cluster that does not own the archive.
+    pub fn foreign(&self) -> Error {
+        Error::Refused(format!(
+            "timeline {} of the archive belongs to another cluster: choose an empty prefix, or supersede that cluster with \
+             `tidemark archive start --take-over`",
+            self.timeline().id
+        ))
+    }
+}

@@ -1,0 +1,254 @@
+//! The end of the archive: its newest record and manifest, and what they say can be restored.
+
+use std::future::ready;
+
+use bytes::Bytes;
+use futures::TryStreamExt;
+use prost::Message;
+use tidemark_proto::{
+    record::{
+        ArchiveBase, ArchiveBreak, ArchiveManifest, ArchiveRecord, ArchiveReport, ArchiveTimeline,
+        ArchiveWindow, ArchivedErasure,
+    },
+    v1,
+};
+
+use super::{
+    Archive, Damage, Error, Result, base,
+    record::{self, Record},
+};
+
+/// How many damaged records and manifests a reader passes on its way back from the end.
+const DAMAGED_MAX: usize = 64;
+
+/// The newest record, and the manifest that it names. The default is that of an empty archive.
+#[derive(Clone, Debug, Default)]
+pub struct Tip {
+    pub(super) record: Record,
+    pub(super) manifest: ArchiveManifest,
+}
+
+impl Archive {
+    /// Finds the end. The number of a `recent` record shortens the search; 0: none is known.
+    pub async fn tip(&self, recent: u64) -> Result<Tip> {
+        let mut number = self.last_number(recent).await?;
+        loop {
+            let error = match async { self.tip_at(self.record(number).await?).await }.await {
+                Err(error @ Error::Object { damage: Damage::Missing, .. }) => error,
+                found => return found,
+            };
+            // A scrub may have retired it since.
+            let before = std::mem::replace(&mut number, self.last_number(recent).await?);
+            if number == before {
+                return Err(error);
+            }
+        }
+    }
+
+    /// The newest end that can be read, and why that is not the real one.
+    pub async fn readable_tip(&self) -> Result<(Tip, Option<Error>)> {
+        let damage = match self.tip(0).await {
+            Err(damage @ Error::Object { .. }) => damage,
+            found => return Ok((found?, None)),
+        };
+        let (mut number, mut later_erasures) = (self.last_number(0).await?, Vec::new());
+        for _ in 0..DAMAGED_MAX {
+            let found = async {
+                let record = self.record(number).await?;
+                number = record.content.manifest_number;
+                later_erasures.extend_from_slice(&record.content.erasures);
+                self.tip_at(record).await
+            };
+            match found.await {
+                Ok(mut tip) => {
+                    tip.record.content.erasures = later_erasures;
+                    return Ok((tip, Some(damage)));
+                }
+                Err(Error::Object { .. }) if number > 1 => number -= 1,
+                Err(_) => break,
+            }
+        }
+        Err(damage)
+    }
+
+    async fn tip_at(&self, mut record: Record) -> Result<Tip> {
+        let (number, timeline) = (record.content.manifest_number, record.content.timeline);
+        let manifest = match record.content.manifest.take() {
+            None => self.record(number).await?.content.manifest,
+            own => own,
+        };
+        let manifest =
+            manifest.filter(|manifest| manifest.timelines.last().is_some_and(|newest| newest.id == timeline));
+        Ok(Tip { record, manifest: manifest.ok_or_else(|| Damage::Chain.of(record::name(number)))? })
+    }
+
+    async fn last_number(&self, recent: u64) -> Result<u64> {
+        let mut last = if recent > 0 { self.highest(record::FOLDER, recent).await? } else { None };
+        if last.is_none()
+            && let Some(base) = self.highest(base::FOLDER, 0).await?
+        {
+            last = self.highest(record::FOLDER, base).await?;
+        }
+        if last.is_none() {
+            last = self.highest(record::FOLDER, 0).await?;
+        }
+        last.ok_or(Error::Empty)
+    }
+
+    async fn highest(&self, folder: &'static str, from: u64) -> Result<Option<u64>> {
+        let names = self.list(folder, &format!("{folder}/{:020}", from.saturating_sub(1))).await?;
+        let highest = names.try_fold(None, |highest, name| {
+            let found = record::split_name(folder, &name)
+                .filter(|(_, rest)| rest.is_empty() || folder == base::FOLDER);
+            ready(Ok(highest.max(found.map(|(number, _)| number))))
+        });
+        highest.await
+    }
+
+    /// Creates the record after `tip`, and moves `tip` to it.
+    pub(super) async fn append(&self, tip: &mut Tip, mut content: ArchiveRecord) -> Result<()> {
+        let number = tip.record.number + 1;
+        if number > 1 {
+            // A key file that was replaced instead of extended would make an archive that no single file opens.
+            let keys = self.keys.keys().await?;
+            keys.find(tip.record.seal.key_id).map_err(|damage| damage.of(record::name(number - 1)))?;
+        }
+        (content.previous, content.written_at_ms) = (tip.record.seal.hash.clone(), self.clock.wall_ms());
+        if let Some(manifest) = &mut content.manifest {
+            content.manifest_number = number;
+            manifest.erasures.append(&mut content.erasures);
+            let oldest_ms = manifest.bases.first().map_or(0, |base| base.clock_ms);
+            manifest.erasures.retain(|erasure| erasure.at_ms >= oldest_ms);
+        }
+        let copy = content.clone();
+        let seal = self.write(&record::name(number), move || copy.encode_to_vec()).await?;
+        if let Some(manifest) = content.manifest.take() {
+            tip.manifest = manifest;
+        }
+        tip.record = Record { number, seal, content };
+        Ok(())
+    }
+}
+
+impl Tip {
+    /// The newest record. Its manifest, if it has one, is [`manifest`](Self::manifest).
+    pub fn record(&self) -> &ArchiveRecord {
+        &self.record.content
+    }
+
+    /// The newest manifest.
+    pub fn manifest(&self) -> &ArchiveManifest {
+        &self.manifest
+    }
+
+    /// The newest timeline.
+    pub fn timeline(&self) -> ArchiveTimeline {
+        self.manifest.timelines.last().cloned().unwrap_or_default()
+    }
+
+    /// The newest base of the newest timeline.
+    pub fn base(&self) -> Option<&ArchiveBase> {
+        self.manifest.bases.last().filter(|base| base.timeline == self.record().timeline)
+    }
+
+    /// Whether no base leads up to the newest record.
+    pub fn needs_base(&self) -> bool {
+        self.base().is_none_or(|base| self.end_of(base).record != self.record.number)
+    }
+
+    /// How far a replay from `base` can go.
+    pub fn end_of(&self, base: &ArchiveBase) -> ArchiveBreak {
+        self.manifest
+            .breaks
+            .iter()
+            .find(|end| end.record >= base.record)
+            .copied()
+            .unwrap_or_else(|| self.here())
+    }
+
+    fn here(&self) -> ArchiveBreak {
+        ArchiveBreak {
+            record: self.record.number,
+            index: self.record().index,
+            clock_ms: self.record().clock_ms,
+        }
+    }
+
+    /// The bases of each window.
+    pub(super) fn runs(&self) -> impl Iterator<Item = &[ArchiveBase]> {
+        self.manifest.bases.chunk_by(|base, next| next.record <= self.end_of(base).record)
+    }
+
+    /// What can be restored.
+    pub fn windows(&self) -> Vec<ArchiveWindow> {
+        let window = |base: &ArchiveBase| ArchiveWindow {
+            timeline: base.timeline,
+            from_ms: base.clock_ms,
+            to_ms: self.end_of(base).clock_ms,
+        };
+        self.runs().map(|bases| window(&bases[0])).collect()
+    }
+
+    /// The restore points that would expire at once if only those from `keep_from_ms` on had to stay.
+    pub fn expiring(&self, keep_from_ms: u64) -> Vec<ArchiveWindow> {
+        let mut kept = self.manifest.clone();
+        retire(&mut kept, keep_from_ms);
+        let oldest_ms = kept.bases.first().map_or(0, |base| base.clock_ms);
+        let lost = self.windows().into_iter().filter(|window| window.from_ms < oldest_ms);
+        lost.map(|window| ArchiveWindow { to_ms: window.to_ms.min(oldest_ms), ..window }).collect()
+    }
+
+    /// The erasures since the oldest base. One that has begun and finished may be there twice.
+    pub fn erasures(&self) -> impl Iterator<Item = &ArchivedErasure> {
+        self.manifest.erasures.iter().chain(&self.record().erasures)
+    }
+
+    /// The fields of a report that the archive itself knows.
+    pub fn report(&self) -> ArchiveReport {
+        let (windows, needs_base) = (self.windows(), self.needs_base());
+        let own = windows.iter().filter(|window| window.timeline == self.record().timeline).count() as u64;
+        ArchiveReport {
+            node_id: self.record().node_id,
+            record: self.record.number,
+            index: self.record().index,
+            base_at_ms: self.base().map_or(0, |base| base.clock_ms),
+            gaps: own.saturating_sub((!needs_base).into()),
+            windows,
+            needs_base,
+            ..ArchiveReport::default()
+        }
+    }
+
+    /// The status, without a cluster.
+    pub fn status(&self, now_ms: u64) -> v1::ArchiveStatus {
+        v1::ArchiveStatus {
+            timeline: self.record().timeline,
+            keep_ms: self.manifest.keep_ms,
+            base_every_ms: self.manifest.base_every_ms,
+            lag_ms: now_ms.saturating_sub(self.record().written_at_ms),
+            ..self.report().into()
+        }
+    }
+
+    /// A record that continues the newest one, and adds nothing.
+    pub(super) fn next(&self) -> ArchiveRecord {
+        ArchiveRecord { entries: Bytes::new(), entries_bytes: 0, ..self.record().clone() }
+    }
+
+    /// The manifest for a next record that no replay may reach.
+    pub(super) fn broken_off(&self) -> ArchiveManifest {
+        let mut manifest = self.manifest.clone();
+        manifest.breaks.extend((!self.needs_base()).then(|| self.here()));
+        manifest
+    }
+}
+
+/// Keeps the newest base that is not later than `keep_from_ms`, and everything after it.
+pub(super) fn retire(manifest: &mut ArchiveManifest, keep_from_ms: u64) {
+    let old = manifest.bases.iter().take_while(|base| base.clock_ms <= keep_from_ms).count();
+    manifest.bases.drain(..old.saturating_sub(1));
+    if let Some(oldest) = manifest.bases.first() {
+        manifest.first_record = oldest.record + 1;
+        manifest.breaks.retain(|end| end.record >= oldest.record);
+    }
+}

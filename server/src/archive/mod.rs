@@ -1,0 +1,278 @@
+//! Decides when this node writes the archive, and notices when another cluster has taken it over.
+
+mod duty;
+mod policy;
+
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures::{
+    FutureExt,
+    future::{join, join_all},
+};
+use parking_lot::Mutex;
+use tidemark_proto::{
+    ApiError, peer,
+    record::{ArchiveProgress, ArchiveReport},
+    v1,
+};
+use tidemark_raft::{
+    Handle,
+    archive::{Archive, Error, Tip},
+    environment::Environment,
+};
+use tidemark_state_machine::{
+    LeaseName,
+    catalog::archive::{ArchiveEvent, ArchiveRow, ArchiveState, pending_scrub},
+    command::CommitPositions,
+};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    backup_views::Backups,
+    catalog::{Catalog, change},
+    convert::errors,
+    lease_holder::LeaseHolder,
+    reads::StateReader,
+    scrub::Scrubber,
+    write_path::{Router, UnstampedCommand, WriteRequest},
+};
+
+const STEP_TIMEOUT: Duration = Duration::from_secs(2);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How often a member that does not write checks that it could read the archive.
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The archive, as one node takes part in it.
+pub(crate) struct Archiver {
+    pub(crate) raft: Handle,
+    pub(crate) environment: Environment,
+    pub(crate) router: Arc<Router>,
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) reads: Arc<StateReader>,
+    pub(crate) scrubber: Arc<Scrubber>,
+    pub(crate) backups: Backups,
+    pub(crate) own: Own,
+}
+
+/// What is not replicated.
+#[derive(Default)]
+pub(crate) struct Own {
+    archive: OnceLock<Archive>,
+    problem: Mutex<String>,
+    /// Present while this node writes.
+    report: Mutex<Option<ArchiveReport>>,
+    /// The archive says that the cluster is superseded, and there is no quorum to record that.
+    superseded: CancellationToken,
+}
+
+impl Archiver {
+    /// From now on this node contends for the lease while the archive is started. Only the first call counts.
+    pub(crate) fn run(self: &Arc<Self>, archive: Archive, leases: LeaseHolder) {
+        if self.own.archive.set(archive.on(&self.environment)).is_err() {
+            return;
+        }
+        let (this, name) = (Arc::clone(self), LeaseName::duty("archive"));
+        self.environment.executor.spawn(Box::pin(async move {
+            let able = || Arc::clone(&this).wait_for_turn(leases.clone(), name.clone()).boxed();
+            let duty = |lease| duty::run(Arc::clone(&this), lease).boxed();
+            join(leases.hold(name.clone(), able, duty), this.keep_checking()).await;
+        }));
+    }
+
+    pub(crate) fn is_configured(&self) -> bool {
+        self.own.archive.get().is_some()
+    }
+
+    pub(crate) fn row(&self) -> ArchiveRow {
+        self.raft.archive().borrow().clone()
+    }
+
+    /// Empty if there is none.
+    pub(crate) fn problem(&self) -> String {
+        if self.row().state() == ArchiveState::Started {
+            self.own.problem.lock().clone()
+        } else {
+            String::new()
+        }
+    }
+
+    /// Present while this node writes.
+    pub(crate) fn own_report(&self) -> Option<ArchiveReport> {
+        self.own.report.lock().clone()
+    }
+
+    /// By the newest of the replicated report and those of writers.
+    pub(crate) fn status(
+        &self,
+        reports: impl IntoIterator<Item = ArchiveReport>,
+    ) -> Option<v1::ArchiveStatus> {
+        let row = self.row();
+        let scrubbing = pending_scrub(&row) > 0;
+        let report = row.report.into_iter().chain(reports).max_by_key(|report| report.record);
+        let report = report.unwrap_or(ArchiveReport { needs_base: true, ..ArchiveReport::default() });
+        (row.timeline > 0).then(|| v1::ArchiveStatus {
+            state: row.state,
+            timeline: row.timeline,
+            keep_ms: row.keep_ms,
+            base_every_ms: row.base_every_ms,
+            lag_ms: self
+                .environment
+                .clock
+                .wall_ms()
+                .saturating_sub(report.current_at_ms.max(row.started_at_ms)),
+            scrubbing,
+            ..report.into()
+        })
+    }
+
+    /// Asks the archive, for at most `patience`.
+    pub(crate) async fn is_superseded(&self, patience: Duration) -> bool {
+        if self.row().state() == ArchiveState::Started {
+            let _ = timeout(patience, self.survey(&self.row())).await;
+        }
+        self.row().state() == ArchiveState::Superseded || self.own.superseded.is_cancelled()
+    }
+
+    /// Waits until the cluster is superseded.
+    pub(crate) async fn superseded(&self) {
+        let recorded = async {
+            loop {
+                self.row_with(|row| row.state() == ArchiveState::Superseded).await;
+                // The log may go on with a take-over.
+                let _ = self.raft.read_barrier(Instant::now() + STEP_TIMEOUT).await;
+                if self.row().state() == ArchiveState::Superseded {
+                    return;
+                }
+            }
+        };
+        self.own.superseded.run_until_cancelled(recorded).await;
+    }
+
+    async fn row_with(&self, holds: impl FnMut(&ArchiveRow) -> bool) -> ArchiveRow {
+        self.raft.archive().wait_for(holds).await.expect("the handle has the sender").clone()
+    }
+
+    fn archive(&self) -> Result<&Archive, Error> {
+        let node_id = self.raft.identity().node_id;
+        self.own
+            .archive
+            .get()
+            .ok_or_else(|| Error::Refused(format!("node {node_id} has no archive.url: set it on all voters")))
+    }
+
+    fn note(&self, problem: Option<&Error>) {
+        let problem = problem.map(ToString::to_string).unwrap_or_default();
+        if std::mem::replace(&mut *self.own.problem.lock(), problem.clone()) != problem && !problem.is_empty()
+        {
+            tracing::warn!("{problem}");
+        }
+    }
+
+    /// A restored cluster gets its nonce a moment after it starts.
+    async fn identity(&self) -> String {
+        while !self.reads.has_whole_identity() {
+            sleep(RETRY_PAUSE / 20).await;
+        }
+        self.reads.cluster_identity().to_string()
+    }
+
+    /// The end of the archive, if this cluster owns it.
+    async fn survey(&self, row: &ArchiveRow) -> Result<Tip, Error> {
+        let tip = self.archive()?.tip(row.report.as_ref().map_or(0, |report| report.record)).await?;
+        let owned = tip.check_owner(&self.identity().await, row);
+        if let Err(Error::Superseded(_)) = owned {
+            let event = ArchiveEvent::Superseded { token: row.token };
+            if self.record(event, Bytes::new(), Instant::now() + STEP_TIMEOUT).await.is_err() {
+                self.own.superseded.cancel();
+            }
+        }
+        owned.map(|()| tip)
+    }
+
+    /// Nobody records a gap while a voter that could write has the next entry.
+    async fn may_continue(&self, tip: &Tip) -> bool {
+        let index = tip.record().index;
+        if tip.needs_base() || self.raft.has_log_after(index) {
+            return true;
+        }
+        let mut others = self.raft.status().members;
+        others.retain(|member| member.voter && member.node_id != self.raft.identity().node_id);
+        let asked = others.iter().map(async |member| {
+            timeout(STEP_TIMEOUT, self.raft.peer(member).describe(peer::DescribeRequest::default()))
+                .await
+                .ok()?
+                .ok()
+        });
+        let mut answers = join_all(asked).await.into_iter().flatten();
+        !answers.any(|other| {
+            other.archive_configured && !other.draining && (1..=index + 1).contains(&other.first_log_index)
+        })
+    }
+
+    async fn wait_for_turn(self: Arc<Self>, leases: LeaseHolder, name: LeaseName) {
+        // A node that has failed lets the others try first.
+        let mut waits = !self.problem().is_empty();
+        loop {
+            if std::mem::replace(&mut waits, true) {
+                sleep(RETRY_PAUSE).await;
+            }
+            self.row_with(|row| row.state() == ArchiveState::Started).await;
+            leases.wait_until_free(&name).await;
+            let Some(row) = Some(self.row()).filter(|row| row.state() == ArchiveState::Started) else {
+                continue;
+            };
+            match self.survey(&row).await {
+                Ok(tip) if self.may_continue(&tip).await => return,
+                Ok(_) => {}
+                Err(error) => self.note(Some(&error)),
+            }
+        }
+    }
+
+    async fn keep_checking(&self) {
+        let mut checked_at: Option<Instant> = None;
+        loop {
+            let row = self.row_with(|row| row.state() == ArchiveState::Started).await;
+            let is_written = self
+                .status(None)
+                .is_some_and(|status| Duration::from_millis(status.lag_ms) < 2 * REPORT_INTERVAL);
+            let is_due = checked_at.is_none_or(|at| at.elapsed() >= CHECK_INTERVAL);
+            if self.own_report().is_none() && (is_due || !is_written || !self.problem().is_empty()) {
+                checked_at = Some(Instant::now());
+                let problem = self.survey(&row).await.err();
+                // While nobody writes, a read that succeeds must not hide why this node could not write.
+                if problem.is_some() || is_written {
+                    self.note(problem.as_ref());
+                }
+            }
+            sleep(REPORT_INTERVAL).await;
+        }
+    }
+
+    /// Returns when this node has applied the event.
+    pub(crate) async fn record(
+        &self,
+        event: ArchiveEvent,
+        author: Bytes,
+        deadline: Instant,
+    ) -> Result<(), ApiError> {
+        let label = uuid::Builder::from_random_bytes(self.environment.random_id()).into_uuid().to_string();
+        change::record(&self.router, &self.catalog, event.to_event(label, author), None, deadline).await?;
+        self.raft.read_barrier(deadline).await.map_err(errors::barrier)
+    }
+
+    async fn submit(&self, progress: ArchiveProgress, deadline: Instant) -> Result<(), ApiError> {
+        let command = CommitPositions { time_ms: 0, commits: Vec::new(), archive: Some(Box::new(progress)) };
+        self.router
+            .submit(WriteRequest::Single(UnstampedCommand::CommitPositions(command)), deadline)
+            .await
+            .map(drop)
+    }
+}
