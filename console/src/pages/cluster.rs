@@ -1,4 +1,4 @@
-//! The members of the cluster.
+//! The members of the cluster, and its archive.
 
 use maud::{Markup, html};
 use serde_json::json;
@@ -14,7 +14,7 @@ use tidemark_proto::{
 use crate::{
     links,
     parts::{
-        form,
+        archive, form,
         layout::{Answer, Page},
         notice::Change,
         problems,
@@ -51,6 +51,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
             @if let Some(progress) = scrub::progress(&cluster).filter(|_| !health::lacks_permission(&cluster)) { p.notice { "The " (progress) "." } }
             (problems::list(problems::of_cluster(&cluster, visit.node.wall_clock_ms)))
             (MEMBERS.of(cluster.members.iter().map(|member| row(visit, &cluster, member)), "This node knows no members yet."))
+            (archive::section(&cluster, visit.node.wall_clock_ms))
         }
         section.same {
             h2 { "Other changes of members" }

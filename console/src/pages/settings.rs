@@ -141,7 +141,12 @@ async fn erasures(visit: &Visit) -> Markup {
     let rows = listed.erasures.iter().map(|one| {
         cells![
             { @if one.finished_at.is_some() { (time::of(one.finished_at)) } },
-            { (erasure::state(one)) },
+            {
+                (erasure::state(one))
+                @if one.archived {
+                    div.muted { "in the archive " @if one.archived_until.is_some() { "until " (time::of(one.archived_until)) } @else { "indefinitely" } }
+                }
+            },
             { (erasure::fields(one)) },
             { (grouped(one.events)) },
             { (one.reference) },

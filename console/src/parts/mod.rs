@@ -1,6 +1,7 @@
 //! What several pages are made of.
 
 pub(crate) mod activity;
+pub(crate) mod archive;
 pub(crate) mod event_row;
 pub(crate) mod form;
 pub(crate) mod history;

@@ -174,3 +174,27 @@ async fn the_overview_adds_up_the_saves_of_all_members_and_names_those_that_are_
     wait_until("two members count", async || shows(&shop.visitor, "2", "0").await).await;
     shop.visitor.get("/console/").await.says(200, "that node 3 received are missing");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_archive_is_shown_with_its_windows_its_erased_values_and_its_errors() {
+    let shell = support::shell::Shell::new();
+    shell.ok("mkdir bucket; tidemark archive key --to key").await;
+    let _node = shell.server("--archive-url $PWD/bucket --archive-key-file key");
+    shell.logs("serving clients on").await;
+    let visitor = Visitor::of(&format!("{}:7400", shell.host));
+    shell.ok("tidemark boundary create shop; tidemark put shop Joined id=1 email=ann").await;
+    visitor.get("/console/cluster").await.says(200, "An archive is configured, but not started.");
+
+    shell.ok("tidemark archive start --keep 3d; tidemark archive flush").await;
+    let page = visitor.get("/console/cluster").await;
+    page.says(200, "written by node 1").says(200, "Z on timeline 1").says(200, "keeps 3 days");
+
+    shell.ok("tidemark erase shop id=1 --fields email --yes").await;
+    visitor.get("/console/b/shop/settings").await.says(200, "in the archive until 2");
+
+    shell.ok("rm key; tidemark put shop Left").await;
+    wait_until("the member's row has its error", async || {
+        visitor.get("/console/cluster").await.between("Last error", "Other changes").contains("key_file")
+    })
+    .await;
+}
