@@ -82,10 +82,12 @@ spec:
             - { name: data, mountPath: /var/lib/tidemark }
             - { name: configuration, mountPath: /etc/tidemark }
             - { name: tls, mountPath: /etc/tidemark-tls }
+            - { name: archive, mountPath: /etc/tidemark-archive }
             - { name: tmp, mountPath: /tmp }
       volumes:
         - { name: configuration, configMap: { name: tidemark } }
         - { name: tls, secret: { secretName: tidemark-tls } }
+        - { name: archive, secret: { secretName: tidemark-archive, optional: true } }
         - { name: tmp, emptyDir: {} }
   volumeClaimTemplates:
     - metadata:

@@ -62,6 +62,21 @@ def check_backups(node: Container) -> None:
     require(time.time() - int(metric.split()[-1]) < 600, "another account can read the time of the last backup")
 
 
+def check_archive(machine: Container) -> None:
+    machine.output(r"""
+        install -d -o tidemark /srv/tidemark-archive/single
+        tidemark archive key --to /etc/tidemark/archive.key; chown tidemark /etc/tidemark/archive.key
+        sed -Ei 's/^# (\[archive|key_file)/\1/; s|^# url = .*|url = "/srv/tidemark-archive/single"|' /etc/tidemark/tidemark.toml
+        systemctl restart tidemark
+        tidemark archive start; tidemark archive flush
+        systemctl stop tidemark; rm -r /var/lib/tidemark/*
+        sed -Ei 's/^# (\[cluster)/\1/; s/^# standby = false/standby = true/' /etc/tidemark/tidemark.toml
+        systemctl start tidemark
+        runuser -u tidemark -- tidemark archive promote --config /etc/tidemark/tidemark.toml --yes""")
+    wait_until_ready(machine)
+    require(machine.output("tidemark count b") == "1", "the unit writes an archive, and runs a standby of it")
+
+
 def check_single_node(machine: Container) -> None:
     untouched = '! systemctl is-enabled tidemark && test -z "$(ls /var/lib/tidemark)"'
     require(machine.succeeds(untouched), "the installation neither starts nor enables a node")
@@ -95,6 +110,7 @@ def main() -> None:
         check_backups(db3)
         check_service(operator, db1)
         check_single_node(operator)
+        check_archive(operator)
 
 
 if __name__ == "__main__":

@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """Runs the pods of the Kubernetes manifests without Kubernetes, with the `tidemark` commands of docs/operations/kubernetes.md.
 
-It founds a cluster, takes a backup, loses a volume, adds a pod and restores the backup. Needs root.
+It founds a cluster, takes a backup, loses a volume, adds a pod and restores the backup. Then it starts an archive, promotes
+standbys, and restores an earlier time. Needs root.
 """
 
 import argparse
+import copy
 import json
 import os
 import re
@@ -52,12 +54,58 @@ def voters(pod: Pod) -> list[int]:
     return [member["node_id"] for member in json.loads(pod.tidemark("cluster status --json"))["members"] if member["voter"]]
 
 
+def uncomment(pod: Pod, keys: str) -> None:
+    file = pod.root / "etc/tidemark/tidemark.toml"
+    text = re.sub(rf"^# ({keys})", r"\1", file.read_text(), flags=re.MULTILINE)
+    file.write_text(re.sub(r"s3://[\w/]+", "/bucket", text))
+
+
+def check_archive(pods: list[Pod], bucket: Path, at_end: ExitStack) -> None:
+    first, second, third = pods
+    run("install", "-d", "-o", str(USER), bucket)
+    for pod in pods:
+        run("mount", "--bind", "--mkdir", bucket, pod.root / "bucket")
+        at_end.callback(run, "umount", "--lazy", pod.root / "bucket")
+        uncomment(pod, r"\[archive|url|key_file")
+    running = start(pods, at_end)
+    for line in printed("archive start"), "put b Archived", printed("archive flush"):
+        first.tidemark(line)
+
+    stop(running)
+    for pod in pods:
+        shutil.rmtree(pod.root / DATA)
+        uncomment(pod, "id_token|standby")
+    running = [pod.start(at_end) for pod in pods]
+    for pod in pods:
+        live = copy.copy(pod)
+        live.container = pod.container | {"readinessProbe": pod.container["livenessProbe"]}
+        wait_until(f"the standby {pod.name} is live", live.passes_probes)
+        require(not pod.passes_probes(), "it gets no clients")
+    first.tidemark(printed("archive promote"))
+    wait_until("the promoted pods are ready", lambda: all(pod.passes_probes() for pod in pods))
+    require(second.tidemark("count b") == "2\n", "a standby site is promoted")
+
+    time = json.loads(first.tidemark("archive flush --json"))["restorable_to"]
+    for line in "put b Mistake", "archive flush":
+        first.tidemark(line)
+    stop(running)
+    for pod in pods:
+        shutil.rmtree(pod.root / DATA)
+    point = json.loads(first.tidemark(f"restore --archive --until {time} --json"))["point"]
+    for pod in second, third:
+        pod.tidemark(f"restore --archive --point {point}")
+    start(pods, at_end)
+    require(third.tidemark("count b") == "2\n", "an earlier time is restored")
+
+
 def check(program: Path, objects: list[Json], directory: Path, at_end: ExitStack) -> None:
     write_image(program, directory / "image", network([*NODES, "backup"], directory.name, at_end))
-    subprocess.run([program, *shlex.split(printed("cert"))], cwd=directory, check=True)
+    for line in printed("cert"), printed("archive key"):
+        subprocess.run([program, *shlex.split(line)], cwd=directory, check=True)
     files = {one["metadata"]["name"]: one["data"] for one in objects if one["kind"] == "ConfigMap"}
     sources = re.findall(r"--from-file=(\S+)=(certificates/\S+)", PAGE)
     files["tidemark-tls"] = {key: (directory / path).read_text() for key, path in sources}
+    files["tidemark-archive"] = {"archive.key": (directory / "archive.key").read_text()}
     specs = {one["kind"]: one.get("spec", {}) for one in objects}
     *founders, further = [Pod(name, specs["StatefulSet"]["template"]["spec"], directory, files) for name in NODES]
     first, second, _ = founders
@@ -92,8 +140,10 @@ def check(program: Path, objects: list[Json], directory: Path, at_end: ExitStack
         shutil.rmtree(pod.root / DATA)
         os.chown(shutil.copy(backup, pod.root / "tmp/backup"), USER, USER)
         pod.tidemark(printed("restore"))
-    start(founders, at_end)
+    running = start(founders, at_end)
     require(second.tidemark("count b") == "1\n", "the backup is restored")
+    stop(running)
+    check_archive(founders, directory / "bucket", at_end)
 
 
 def main() -> None:
