@@ -63,6 +63,8 @@ nav:
       - operations/upgrades.md
       - operations/upgrading-development-builds.md
       - operations/backups.md
+      - operations/archive.md
+      - operations/disaster-recovery.md
       - operations/retention.md
       - operations/erasure.md
       - operations/data-directory.md
@@ -84,6 +86,7 @@ nav:
       - internals/leases.md
       - internals/consumer-groups.md
       - internals/replication.md
+      - internals/archive.md
       - internals/cpu-profile.md
       - internals/on-disk-format.md
       - internals/testing.md

@@ -4,7 +4,7 @@
 Each page gets its own directory, shell and ports, and a node unless it starts its own. By language, a block is:
 
   console     commands after `$ `, each followed by its output, if the page shows any. A command must succeed,
-              unless the next one is `echo $?`
+              unless the next one is `echo $?`. A node replaces an earlier one with the same `--listen`
   sh          a script that must succeed
   bash        commands that other tests run
   rust        an excerpt of client/examples/guides.rs, whose binary is in $RUST_EXAMPLES
@@ -45,7 +45,8 @@ TUTORIALS = sorted(ROOT.glob("docs/guides/tutorial*.md"))
 # The program of the first is a crate in examples/. The others show only the forms of commands.
 NOT_RUN = {ROOT / f"docs/guides/{name}.md" for name in ["embedding", "importing", "orisun"]}
 GUIDES = sorted(set(ROOT.glob("docs/guides/*.md")) - NOT_RUN - set(TUTORIALS))
-PAGES = [ROOT / "docs/getting-started.md", ROOT / "README.md", *ROOT.glob("docs/concepts/*.md"), *GUIDES]
+RECOVERY = ROOT / "docs/operations/disaster-recovery.md"
+PAGES = [RECOVERY, ROOT / "docs/getting-started.md", ROOT / "README.md", *ROOT.glob("docs/concepts/*.md"), *GUIDES]
 RUST_PROGRAM = Path(os.environ.get("RUST_EXAMPLES", TARGET / "debug/examples")).resolve() / "guides"
 CLIENTS = {"python": "python", "ts": "typescript"}
 DEFAULT_ADDRESS = "127.0.0.1:7400"
@@ -93,6 +94,7 @@ class Shell:
         self.directory = directory
         self.ports: dict[str, str] = defaultdict(lambda: free_addresses(1)[0].partition(":")[2])
         self.starting: list[str] = []
+        self.pids: dict[str, str] = {}
         (directory / "examples").symlink_to(ROOT / "examples")
         (programs := directory / "bin").mkdir()
         (programs / "tidemark").symlink_to(tidemark.resolve())
@@ -137,9 +139,13 @@ class Shell:
         return int(status), output.read_text()
 
     def start_server(self, command: str) -> None:
-        self.execute(f"{{ {command}\n}} &>>servers.log &")
-        if command.startswith("tidemark"):
-            self.starting += re.findall(r"--listen (\S+)", command) or [DEFAULT_ADDRESS]
+        addresses = re.findall(r"--listen (\S+)", command)
+        for address in self.pids.keys() & addresses:
+            self.expect(f"kill {self.pids[address]} && wait {self.pids[address]}")
+        _, pid = self.execute(f"{{ exec {command}\n}} &>>servers.log & echo $!")
+        self.pids |= dict.fromkeys(addresses, pid.strip())
+        if command.startswith("tidemark") and "--standby" not in command:
+            self.starting += addresses or [DEFAULT_ADDRESS]
 
     def expect(self, command: str, shown: str = "", may_fail: bool = False) -> str:
         # Only now: a member of a cluster does not serve before the others have started.
