@@ -92,7 +92,7 @@ impl Archive {
         self.delete(&name).await?;
         match second {
             Err(Error::Overtaken) => Ok(()),
-            Ok(_) if seeded!(OverwritesRecord) || seeded!(CollisionIsSuccess) => Ok(()),
+            Ok(_) if [seeded!(OverwritesRecord), seeded!(CollisionIsSuccess)].contains(&true) => Ok(()),
             Ok(_) => Err(Error::Refused(
                 "the archive's server ignores conditional puts (If-None-Match), so writers could overwrite each other: use another server".to_owned(),
             )),

@@ -7864,7 +7864,7 @@ pub mod cluster_server {
         ) -> std::result::Result<
             tonic::Response<super::StartArchiveResponse>,
             tonic::Status,
-        >;
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
         /// Stops writing to the archive. Its objects stay, and no longer expire.
         async fn stop_archive(
             &self,
@@ -7872,7 +7872,7 @@ pub mod cluster_server {
         ) -> std::result::Result<
             tonic::Response<super::StopArchiveResponse>,
             tonic::Status,
-        >;
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
         /// Waits until everything that was acknowledged before the call can be restored from the archive.
         async fn flush_archive(
             &self,
@@ -7880,7 +7880,7 @@ pub mod cluster_server {
         ) -> std::result::Result<
             tonic::Response<super::FlushArchiveResponse>,
             tonic::Status,
-        >;
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
         /// As `Scrub`. It also takes a base, and deletes everything older from the archive.
         async fn scrub_archive(
             &self,
@@ -7888,7 +7888,7 @@ pub mod cluster_server {
         ) -> std::result::Result<
             tonic::Response<super::ScrubArchiveResponse>,
             tonic::Status,
-        >;
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
     }
     #[derive(Debug)]
     pub struct ClusterServer<T> {

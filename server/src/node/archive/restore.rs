@@ -62,6 +62,9 @@ impl<'a> Restore<'a> {
     ) -> Result<Self, Error> {
         let restore =
             Self { plan: Plan::new(&open(config).await?, request.wanted).await?, config, request, report };
+        if restore.highest_event_id() > restore.plan.tip().record().highest_event_id {
+            return Err(refused("this --point is mistyped, or is from another archive"));
+        }
         restore.undone_erasures(None).map(|_| restore)
     }
 
