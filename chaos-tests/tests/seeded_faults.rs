@@ -325,3 +325,37 @@ fn a_node_with_earlier_schemas_lets_an_old_release_append() {
 fn a_refusal_without_the_key_denies_a_stored_append() {
     caught(4, &["schemas-before-key"], &["repeats_outlast_schemas"]);
 }
+
+fn archive(seed: u64) -> Result<Run, Failure> {
+    simulation::archive_alone(3, seed)
+}
+
+#[test]
+fn a_writer_that_ships_unapplied_entries_is_found() {
+    caught_by(archive, 0, &["ships-unapplied"], &["only_applied_shipped"]);
+}
+
+#[test]
+fn a_writer_without_conditional_puts_replaces_a_rivals_record() {
+    caught_by(archive, 2, &["overwrites-record"], &["records_never_replaced"]);
+}
+
+#[test]
+fn a_writer_that_ignores_a_collision_breaks_the_chain() {
+    caught_by(archive, 2, &["collision-is-success"], &["records_form_a_chain"]);
+}
+
+#[test]
+fn a_writer_that_deletes_too_much_loses_restore_points() {
+    caught_by(archive, 0, &["deletes-unretired"], &["only_retired_deleted"]);
+}
+
+#[test]
+fn a_member_that_purges_unshipped_entries_is_found() {
+    caught_by(archive, 9, &["purges-unshipped"], &["unshipped_are_held"]);
+}
+
+#[test]
+fn a_restore_that_skips_a_record_has_another_digest() {
+    caught_by(archive, 0, &["skips-record"], &["restores_exact_or_fail"]);
+}

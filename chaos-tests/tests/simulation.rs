@@ -236,3 +236,22 @@ fn a_follower_that_needs_purged_entries_catches_up_through_a_snapshot() {
 fn a_scrub_right_after_a_restart_purges_the_log() {
     simulation::run(2_000_293).unwrap_or_else(|failure| panic!("{failure}"));
 }
+
+#[test]
+fn restores_from_the_archive_equal_the_replicas_under_all_workloads() {
+    let run = simulation::run_with_archive(3, 1).unwrap_or_else(|failure| panic!("{failure}"));
+    assert!(!run.history.archive.restores.is_empty());
+}
+
+#[test]
+fn an_archive_survives_faults_and_take_overs_and_its_seeds_repeat() {
+    let run =
+        |seed| simulation::archive_alone(3, seed).unwrap_or_else(|failure| panic!("seed {seed}: {failure}"));
+    let runs = [0, 1, 2].map(run);
+    let archives = || runs.iter().map(|run| &run.history.archive);
+    assert!(archives().flat_map(|archive| &archive.restores).count() > 15);
+    assert!(archives().flat_map(|archive| &archive.records).any(|record| record.timeline > 2));
+    let again = run(1);
+    assert_eq!(again.hash(), runs[1].hash());
+    assert_eq!(again.history, runs[1].history);
+}

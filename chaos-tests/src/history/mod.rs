@@ -3,6 +3,7 @@
 //! Times are since the start of the run, on one clock that all clients share.
 
 mod access;
+mod archive;
 mod catalog;
 mod consumer_groups;
 mod events;
@@ -20,6 +21,7 @@ use tidemark_storage::Position;
 
 pub use self::{
     access::{Standing, TokenUse},
+    archive::{Archived, Expiry, Flush, HeldLog, Restore, Shipment, StoredRecord},
     catalog::{CatalogEntry, ChurnStep, Churned, catalog_entry},
     consumer_groups::{Answer, Consumed, Delivered, Handled, Said, Word},
     events::{Facts, Observation, PADDING, Query, SeenEvent, TYPE_KEY, Tag, position, seen},
@@ -87,6 +89,8 @@ pub struct History {
     pub stored_addresses: BTreeSet<String>,
     /// The appends to boundaries whose schemas change.
     pub judged: Vec<Judged>,
+    /// The archive of a simulated run.
+    pub archive: Archived,
 }
 
 impl History {

@@ -2,6 +2,7 @@
 //! function of the history.
 
 mod access;
+pub(crate) mod archive;
 mod catalog;
 mod consensus;
 mod consumer_groups;
@@ -64,7 +65,7 @@ pub type Verdict = Result<(), String>;
 /// Judges a history.
 pub type Check = fn(&History) -> Verdict;
 
-/// All invariants.
+/// All invariants, except those of the archive.
 pub const ALL: &[(&str, Check)] = &[
     ("election_safety", election_safety::check),
     ("log_matching", log_matching::check),
@@ -123,10 +124,14 @@ pub const ALL: &[(&str, Check)] = &[
 
 /// Every violation, one per invariant.
 pub fn violations(history: &History) -> Vec<Violation> {
+    violations_of(&[ALL, archive::ALL].concat(), history)
+}
+
+pub(crate) fn violations_of(invariants: &[(&'static str, Check)], history: &History) -> Vec<Violation> {
     let violated = |(invariant, check): &(&'static str, Check)| {
         check(history).err().map(|evidence| Violation { invariant, evidence })
     };
-    ALL.iter().filter_map(violated).collect()
+    invariants.iter().filter_map(violated).collect()
 }
 
 /// The places of every event id in the final log.
@@ -157,7 +162,7 @@ mod tests {
             .map(|path| path.file_stem().unwrap().to_string_lossy().into_owned())
             .filter(|name| name != "mod")
             .collect();
-        let mut names: Vec<&str> = ALL.iter().map(|(name, _)| *name).collect();
+        let mut names: Vec<&str> = ALL.iter().chain(archive::ALL).map(|(name, _)| *name).collect();
         files.sort_unstable();
         names.sort_unstable();
         assert_eq!(files, names);

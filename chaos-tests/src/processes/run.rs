@@ -1,6 +1,7 @@
 //! `chaos run`: runs workloads on real processes under faults. Each round injects faults, repairs them, waits for the
 //! clients, and checks their history with the invariants of the simulation.
 
+mod archive;
 mod export;
 mod fault_injector;
 mod hosts;
@@ -73,6 +74,9 @@ pub struct Args {
     /// Nodes and clients encrypt, access is enforced, and all clients show a token.
     #[arg(long, required_if_eq("workload", "revocations"))]
     secure: bool,
+    /// The nodes write an archive to a directory. It is flushed and replayed after each round.
+    #[arg(long)]
+    archive: bool,
     /// Nodes of the cluster.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(3..=9))]
     nodes: u64,
@@ -112,6 +116,10 @@ async fn run(mut args: Args, seed: u64) -> Result<Vec<String>, Error> {
     let certificates = Scratch::new(None, "certificates", Keep::Remove)?;
     let securing = security::arguments(certificates.path());
     arguments.extend(securing.iter().map(String::as_str).filter(|_| args.secure));
+    let archive_dir = Scratch::new(None, "archive", Keep::Remove)?;
+    let archiving =
+        if args.archive { archive::prepare(&args.servers, archive_dir.path()).await? } else { Vec::new() };
+    arguments.extend(archiving.iter().map(String::as_str));
     let (mut cluster, scratch) = args.servers.prepare(args.nodes, &arguments)?;
     cluster.alternate_threads();
     let hosts = needs_hosts.then(|| Hosts::new(args.nodes)).transpose()?;
@@ -135,9 +143,12 @@ async fn run(mut args: Args, seed: u64) -> Result<Vec<String>, Error> {
         security::enforce(&cluster, certificates.path()).await?;
     }
     let client = client_of_all(&cluster).await?;
+    if args.archive {
+        archive::start(&client).await?;
+    }
     let (nemeses, seed_of_faults) = (args.nemesis.clone(), random.random());
     let mut injector = FaultInjector::new(nemeses, seed_of_faults, hosts, disks, clock, client.clone());
-    let rounds = rounds(&args, random, &mut cluster, &client, &mut injector).await;
+    let rounds = rounds(&args, &archiving, random, &mut cluster, &client, &mut injector).await;
     cluster.kill_all().await?;
     let report = rounds.map(|rounds| Report::new(&args, seed, rounds));
     if let Some(directory) = &args.report {
@@ -160,6 +171,7 @@ async fn run(mut args: Args, seed: u64) -> Result<Vec<String>, Error> {
 /// New rounds as long as there is time and nothing is wrong.
 async fn rounds(
     args: &Args,
+    archiving: &[String],
     mut random: SmallRng,
     cluster: &mut Cluster,
     client: &Client,
@@ -168,7 +180,13 @@ async fn rounds(
     let (until, mut rounds) = (Instant::now() + Duration::from_secs(args.time), Vec::new());
     while rounds.is_empty() || Instant::now() < until {
         let number = rounds.len() + 1;
-        let round = Round::run(number, &args.workload, random.random(), cluster, client, injector).await?;
+        let mut round =
+            Round::run(number, &args.workload, random.random(), cluster, client, injector).await?;
+        if args.archive
+            && let Err(error) = archive::verify(&args.servers, client, archiving).await
+        {
+            round.problems.push(error.to_string());
+        }
         say(&format!("round {number}: {}", round.shown()));
         let is_good = round.problems.is_empty();
         rounds.push(round);

@@ -5,6 +5,7 @@
 //!
 //! **Invariant**: nothing in a simulation reads a real clock, draws an unseeded number or starts a thread.
 
+mod archive;
 pub mod clocks;
 mod cluster;
 mod consumer;
@@ -33,7 +34,8 @@ mod stub;
 pub mod sweep;
 pub(crate) mod trace;
 
+pub use archive::alone::archive_alone;
 pub(crate) use node::CLOCKS;
-pub use run::{Failure, Run, Summary, run, run_on};
+pub use run::{Failure, Run, Summary, run, run_on, run_with_archive};
 pub use snapshot::{slow_snapshot, snapshot_catch_up};
 pub use trace::{Step, TraceHash, What};

@@ -31,6 +31,7 @@ use tidemark_storage::model::{ModelDisk, ModelEngine};
 use tokio::sync::watch;
 
 use super::{
+    archive::SimulatedStore,
     consumer,
     duty::{Duty, LEASES},
     environment::{SimulatedClock, SimulatedRandom},
@@ -114,6 +115,7 @@ struct Inner {
     life: Mutex<Life>,
     /// Its disk is full, so that it will stop by itself.
     is_full: AtomicBool,
+    archive: Mutex<Option<SimulatedStore>>,
 }
 
 /// A node. Clones are the same one.
@@ -145,6 +147,7 @@ impl Node {
             random: Mutex::new(random),
             life: Mutex::new(Life::Down),
             is_full: AtomicBool::new(false),
+            archive: Mutex::default(),
         };
         Self { inner: Arc::new(inner) }
     }
@@ -160,6 +163,11 @@ impl Node {
     #[cfg(test)]
     pub(super) fn disk(&self) -> &SimulatedDisk {
         &self.inner.disk
+    }
+
+    /// Takes effect at the next start.
+    pub(super) fn use_archive(&self, store: SimulatedStore) {
+        *self.inner.archive.lock() = Some(store);
     }
 
     /// Its id.
@@ -285,6 +293,9 @@ impl Node {
         let mut access = access::Options::default();
         access.admin_token = Some(ADMIN_TOKEN.clone());
         let api = Arc::new(Api::with_access(parts, access));
+        if let Some(store) = &*self.inner.archive.lock() {
+            store.attach(&raft, &api);
+        }
         let (node, trace) = (self.inner.id, self.inner.trace.clone());
         raft.set_peer_handler(Arc::new(NodePeerHandler::with_consume(
             &api,

@@ -13,6 +13,7 @@ use tokio::{
 };
 
 use super::{
+    archive::{self, Archiving},
     cluster::{Cluster, NODES},
     contender::Contender,
     duty::DUTIES,
@@ -79,7 +80,7 @@ const SCRUBS_EVERY: u64 = 3;
 const SCHEMAS_EVERY: u64 = 5;
 
 /// How long things break, in simulated time.
-const SAFETY_PHASE: Duration = Duration::from_secs(25);
+pub(super) const SAFETY_PHASE: Duration = Duration::from_secs(25);
 
 /// Everything must have converged within this time after the last repair, in simulated time.
 const CONVERGES_WITHIN: Duration = Duration::from_secs(30);
@@ -232,7 +233,16 @@ pub fn run(seed: u64) -> Result<Run, Failure> {
 ///
 /// [`Failure`].
 pub fn run_on(nodes: u64, seed: u64) -> Result<Run, Failure> {
-    in_simulated_time(seed, simulate(nodes, seed))
+    in_simulated_time(seed, simulate(nodes, seed, archive::is_in(seed)))
+}
+
+/// As [`run_on`], with an archive whatever the seed is.
+///
+/// # Errors
+///
+/// [`Failure`].
+pub fn run_with_archive(nodes: u64, seed: u64) -> Result<Run, Failure> {
+    in_simulated_time(seed, simulate(nodes, seed, true))
 }
 
 /// Runs a simulation on a runtime whose every decision follows from `seed`.
@@ -279,7 +289,7 @@ async fn first_panic() -> String {
 }
 
 /// The network and its nodes refer to each other, so a run that left them attached would keep all its memory.
-struct DetachOnDrop(Cluster);
+pub(super) struct DetachOnDrop(pub(super) Cluster);
 
 impl Drop for DetachOnDrop {
     fn drop(&mut self) {
@@ -287,11 +297,12 @@ impl Drop for DetachOnDrop {
     }
 }
 
-async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
+async fn simulate(nodes: u64, seed: u64, archives: bool) -> Result<Run, Failure> {
     let mut random = SmallRng::seed_from_u64(seed);
     let trace = Trace::begin();
     let cluster = Cluster::new(nodes, random.random(), &profile(&mut random), &trace);
     let _detach = DetachOnDrop(cluster.clone());
+    let mut archive = archives.then(|| Archiving::new(random.random(), &cluster));
     cluster.start_all();
     create_boundary(&cluster, BOUNDARY, BUCKETS_MS[random.random_range(0..BUCKETS_MS.len())]).await?;
     create_boundary(&cluster, DUTIES, 1).await?;
@@ -307,6 +318,9 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
         create_boundary(&cluster, GUARDED, 1).await?;
     }
 
+    if let Some(archive) = &mut archive {
+        archive.start(SAFETY_PHASE, seed % SCRUBS_EVERY == 1).await?;
+    }
     if !seed.is_multiple_of(UNINDEXED_EVERY) {
         tokio::spawn(create_indexes(cluster.clone(), Duration::from_secs(seed % 5)));
     }
@@ -378,6 +392,9 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
     while Instant::now() < until {
         tokio::time::sleep(LOG_CHECK_INTERVAL).await;
         compare_logs(&cluster, &history).await?;
+        if let Some(archive) = &mut archive {
+            archive.inspect().await?;
+        }
     }
     nemesis.await.map_err(|error| Failure::Panicked(error.to_string()))?;
 
@@ -387,6 +404,9 @@ async fn simulate(nodes: u64, seed: u64) -> Result<Run, Failure> {
         client.await.map_err(|error| Failure::Panicked(error.to_string()))?;
     }
     converge(&cluster).await?;
+    if let Some(archive) = archive {
+        history.lock().archive = archive.finish().await?;
+    }
     if let Some(scrubs) = scrubs {
         let before_request = scrubs.await.map_err(|error| Failure::Panicked(error.to_string()))?;
         let scrubbed = scrub::finished(&cluster, before_request).await?;
@@ -476,7 +496,7 @@ async fn compare_logs(cluster: &Cluster, history: &Mutex<History>) -> Result<(),
     Ok(())
 }
 
-fn repair(cluster: &Cluster) {
+pub(super) fn repair(cluster: &Cluster) {
     cluster.trace.note(What::Fault("everything is repaired".to_owned()));
     cluster.network.heal();
     cluster.network.set_quality(Quality::GOOD);

@@ -18,9 +18,10 @@ use tidemark_state_machine::seeded_faults::SeededFault;
 
 use super::{
     cluster::NODES,
-    run::{Failure, Run, Summary, run_on},
+    run::{Failure, Run, Summary, run_on, run_with_archive},
     trace::TraceHash,
 };
+use crate::history::Archived;
 
 /// What to simulate.
 #[derive(clap::Args, Clone, Debug)]
@@ -34,10 +35,29 @@ pub struct Args {
     /// Seeds that run at the same time, each in one thread [default: as many as there are processors].
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
+    /// Gives every seed an archive, instead of one in seven.
+    #[arg(long)]
+    archive: bool,
+    /// The same with one client instead of all workloads, which is much faster.
+    #[arg(long, conflicts_with = "archive")]
+    archive_alone: bool,
     /// A rule to break first, by its name; may be given several times.
     #[cfg(feature = "seeded-faults")]
     #[arg(long = "fault", value_name = "NAME", value_parser = crate::seeded_fault::parse)]
     faults: Vec<SeededFault>,
+}
+
+type Simulation = fn(u64, u64) -> Result<Run, Failure>;
+
+impl Args {
+    /// What to run, and the flag that chose it.
+    fn simulation(&self) -> (Simulation, &'static str) {
+        match (self.archive, self.archive_alone) {
+            (true, _) => (run_with_archive, " --archive"),
+            (_, true) => (super::archive_alone, " --archive-alone"),
+            _ => (run_on, ""),
+        }
+    }
 }
 
 fn seeds(text: &str) -> Result<Range<u64>, String> {
@@ -58,15 +78,26 @@ struct Clean {
     steps: usize,
     simulated: Duration,
     summary: Summary,
+    /// The end of the seed's line, if it has an archive.
+    archive: String,
 }
 
 impl Clean {
     fn of(run: &Run) -> Self {
+        let Archived { records, restores, flushes, .. } = &run.history.archive;
+        let archive = records.last().map(|last| {
+            let (restores, flushes) = (restores.len(), flushes.len());
+            format!(
+                ", {} records on {} timelines, {restores} restores, {flushes} flushes",
+                last.number, last.timeline
+            )
+        });
         Self {
             trace: run.hash(),
             steps: run.steps.len(),
             simulated: run.steps.last().map_or(Duration::ZERO, |step| step.at),
             summary: run.summary(),
+            archive: archive.unwrap_or_default(),
         }
     }
 }
@@ -88,7 +119,8 @@ fn sweep(args: &Args, mut tell: impl FnMut(u64, Result<Clean, Failure>)) {
                     if !args.seeds.contains(&seed) {
                         return;
                     }
-                    let result = run_on(args.nodes, seed).map(|run| Clean::of(&run));
+                    let (run, _) = args.simulation();
+                    let result = run(args.nodes, seed).map(|run| Clean::of(&run));
                     sender.send((seed, result)).expect("the receiver lives until all threads have ended");
                 }
             });
@@ -108,7 +140,7 @@ fn sweep(args: &Args, mut tell: impl FnMut(u64, Result<Clean, Failure>)) {
 /// Runs the command, and gives the exit code.
 #[expect(clippy::print_stdout, reason = "the report of a command")]
 pub fn main(args: &Args) -> ExitCode {
-    let nodes = args.nodes;
+    let (nodes, (_, flag)) = (args.nodes, args.simulation());
     let (mut failed, mut total) = (0_u64, Summary::default());
     let mut simulated = Duration::ZERO;
     sweep(args, |seed, result| match result {
@@ -128,8 +160,8 @@ pub fn main(args: &Args) -> ExitCode {
             println!(
                 "seed {seed}: trace {}, {} steps, {acknowledged} appends acknowledged ({conditional} conditional), \
                  {rejected} refused, {conflicts} conflicts, {racers} racers, {unknown} unknown, {reads} reads, \
-                 {elections} leaderships, {faults} faults",
-                clean.trace, clean.steps
+                 {elections} leaderships, {faults} faults{}",
+                clean.trace, clean.steps, clean.archive
             );
             simulated += clean.simulated;
             total.acknowledged += acknowledged;
@@ -142,7 +174,7 @@ pub fn main(args: &Args) -> ExitCode {
         }
         Err(failure) => {
             println!("seed {seed}: {failure}");
-            println!("REPRODUCE: chaos sim --nodes {nodes} --seeds {seed}..{}", seed + 1);
+            println!("REPRODUCE: chaos sim{flag} --nodes {nodes} --seeds {seed}..{}", seed + 1);
             failed += 1;
         }
     });
@@ -182,6 +214,8 @@ mod tests {
                 seeds: 1..4,
                 nodes: NODES,
                 jobs: NonZeroUsize::new(jobs),
+                archive: false,
+                archive_alone: false,
                 #[cfg(feature = "seeded-faults")]
                 faults: Vec::new(),
             };

@@ -120,6 +120,19 @@ impl Trace {
         self.steps.lock().iter().rev().find(|step| step.what == *wanted).map(|step| step.at)
     }
 
+    /// The last entry that any node had applied when `node` last received a part of a snapshot; 0 if it never has.
+    pub(super) fn applied_before_snapshot(&self, node: u64) -> u64 {
+        let (mut applied, mut before_snapshot) = (0, 0);
+        for step in &*self.steps.lock() {
+            if let What::Applied(entry) = step.what {
+                applied = entry.index.max(applied);
+            } else if matches!(step.what, What::Delivered { kind: "snapshot", to, .. } if to == node) {
+                before_snapshot = applied;
+            }
+        }
+        before_snapshot
+    }
+
     /// All steps so far.
     pub fn steps(&self) -> Vec<Step> {
         self.steps.lock().clone()

@@ -86,7 +86,9 @@ pub(crate) async fn catalog(nodes: &impl Nodes, node: u64) -> Result<Vec<Catalog
     let events = all_events(nodes, node, ADMIN_BOUNDARY).await?;
     let is_about_boundary = |event: &&v1::Event| {
         event.attributes.iter().all(|attribute| attribute.key != SUBJECT_ATTRIBUTE)
-            && !["Scrub", "Erasure", "Schema"].iter().any(|kind| event.event_type.starts_with(kind))
+            && !["Scrub", "Erasure", "Schema", "Archive"]
+                .iter()
+                .any(|kind| event.event_type.starts_with(kind))
     };
     Ok(events.iter().filter(is_about_boundary).map(history::catalog_entry).collect())
 }
