@@ -79,6 +79,13 @@ recovery: ## Adds and replaces nodes, fills their disks, restores backups; needs
 	$(call build,release,$(engine))
 	$(target_dir)/release/chaos recovery --engine $(engine) $(ARGS)
 
+archive: ## Loses sites and buckets, restores, erases and promotes standbys; needs micromamba (ARGS="--only s3 outage erasure promotion")
+	@scripts/system-packages.sh http
+	@scripts/system-packages.sh clients
+	clients/python/tasks build
+	scripts/with-rocksdb.sh cargo build --locked $(targets_program) --features full
+	scripts/check/check-archive.py $(target_dir)/debug/tidemark --full --engine $(engine) $(ARGS)
+
 lost-volumes: ## Takes the volume of one node five times under load, without an operator
 	$(MAKE) recovery ARGS="--part volumes $(ARGS)"
 

@@ -50,17 +50,18 @@ skip() {
 
 # Runs two functions that wait more than they compute: `side_by_side one with arguments -- another with arguments`.
 side_by_side() {
-    local one=() failed=0
+    local one=() failed=0 printed
+    printed=$(mktemp -p "$built")
     while [ "$1" != -- ]; do
         one+=("$1")
         shift
     done
     shift
-    "$@" >"$built/printed" 2>&1 &
+    "$@" >"$printed" 2>&1 &
     local other=$!
     "${one[@]}" || failed=1
     wait "$other" || failed=1
-    cat "$built/printed"
+    cat "$printed"
     return "$failed"
 }
 
@@ -283,14 +284,17 @@ rust_courses() {
         grep "Pottery has 0 free seats"
 }
 manual() { RUST_EXAMPLES=$built scripts/check/check-docs.py "$built/tidemark"; }
+archive() { nice -n 5 scripts/check/check-archive.py "$built/tidemark" --jobs 3 "${drills[@]}"; }
 
 tier_test-clients() {
-    local languages line
+    local languages line drills=()
     install_nats
     scripts/system-packages.sh http
     scripts/system-packages.sh clients || skip "the clients need Python with venv, and git"
     scripts/system-packages.sh postgres || skip "the projections into PostgreSQL need its server"
+    scripts/setup/s3-servers.sh >/dev/null || { skip "the drill of the archive on S3 needs micromamba"; drills=(--skip s3); }
     mapfile -t languages < <(scripts/clients.sh usable)
+    [[ " ${languages[*]} " == *" python "* ]] || drills+=(--skip promotion)
     while read -r line; do skip "${line#SKIPPED }"; done < <(scripts/clients.sh skipped)
     build
     step "clients in other languages build" scripts/clients.sh build
@@ -301,7 +305,8 @@ tier_test-clients() {
         step "the program of the README for Rust, and projections that are killed, while leaders die" \
             side_by_side rust_readme -- projections
         step "the course example in Rust, and the API references" side_by_side rust_courses -- scripts/clients.sh docs "$built/docs"
-        step "the commands and programs of the README and the manual, and cached models against a full fold" side_by_side manual -- models
+        step "the commands and programs of the README and the manual, cached models against a full fold, and drills of the archive" \
+            side_by_side manual -- side_by_side models -- archive
     fi
     step "conformance of the clients" suite sqlite --language rust "${languages[@]/#/--language=}"
     step "seeded faults of a client are caught" client_faults

@@ -2,13 +2,16 @@
 
 import json
 import os
+import re
 import socket
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterable
+from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
+from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Self
 
@@ -81,12 +84,32 @@ def free_addresses(count: int) -> list[str]:
     return [f"127.0.0.1:{held.getsockname()[1]}" for held in sockets]
 
 
-def wait_until(what: str, holds: Callable[[], bool]) -> None:
-    give_up = time.monotonic() + PATIENCE_SECONDS
+def wait_until(what: str, holds: Callable[[], bool], patience: int = PATIENCE_SECONDS, pause: float = 0.02) -> None:
+    give_up = time.monotonic() + patience
     while not holds():
         if time.monotonic() > give_up:
-            sys.exit(f"waited {PATIENCE_SECONDS} s in vain until {what}")
-        time.sleep(0.02)
+            sys.exit(f"waited {patience} s in vain until {what}")
+        time.sleep(pause)
+
+
+def request(address: str, path: str, message: object = None) -> tuple[int, str]:
+    """Gets `path`, or posts `message` as JSON. The status is 0 if there is no response."""
+    with closing(HTTPConnection(address, timeout=PATIENCE_SECONDS)) as connection:
+        try:
+            if message is None:
+                connection.request("GET", path)
+            else:
+                connection.request("POST", path, json.dumps(message), {"Content-Type": "application/json"})
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+        except (OSError, HTTPException) as error:
+            return 0, str(error)
+
+
+def metric(address: str, name: str) -> float:
+    """The value of `tidemark_NAME`, or NaN if the node has none or does not respond."""
+    found = re.search(rf"^tidemark_{name} (\S+)$", request(address, "/metrics")[1], re.MULTILINE)
+    return float(found[1] if found else "nan")
 
 
 def stop(processes: Iterable[subprocess.Popen[bytes]]) -> None:
