@@ -21,7 +21,7 @@ from client_folders import TARGET
 from tables.figures import Settings, progress
 
 ALL = ["peers", "failover", "conditions", "growth", "reads", "delivery", "operations", "traces"]
-OTHERS = ["builds", "counts", "schemas", "profile", "console", "clients", "rush", "projections", "models", "retention", "soak"]
+OTHERS = ["builds", "counts", "schemas", "profile", "console", "clients", "rush", "projections", "models", "retention", "archive", "soak"]
 RELEASE = TARGET / "dist/tidemark"
 SECONDS_MIN = 3
 

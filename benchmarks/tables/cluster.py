@@ -9,9 +9,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from local_nodes import Nodes, Program, stop, wait_until
+from usage import wait_until_quiet
 
 from .figures import Run, Settings, observe, progress
-from .usage import wait_until_quiet
 
 CA = "certificates/ca.pem"
 TLS = ["--tls-certificate=certificates/127.0.0.1.pem", "--tls-key=certificates/127.0.0.1.key"]

@@ -13,7 +13,7 @@ from pathlib import Path
 from statistics import mean, median
 from typing import Any, Self
 
-from .usage import cpu_seconds
+from usage import cpu_seconds
 
 SAMPLE_SECONDS = 0.05
 

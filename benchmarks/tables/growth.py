@@ -5,9 +5,10 @@ import time
 from contextlib import ExitStack
 from statistics import median
 
+from usage import disk_bytes, memory_mib
+
 from .cluster import Cluster
 from .figures import Runs, Settings, event_count, print_table, progress
-from .usage import disk_bytes, memory_mib
 
 CLIENTS = 64
 WORKS = {"decide": "decisions", "conditional": "conditional appends", "update": "appends on ten old events"}

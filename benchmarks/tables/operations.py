@@ -10,10 +10,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from local_nodes import free_addresses
+from usage import wait_until_quiet
 
 from .cluster import Cluster
 from .figures import Runs, Settings, event_count, print_table, progress
-from .usage import wait_until_quiet
 
 BACKUP = "all.backup"
 IDLE = "nothing"

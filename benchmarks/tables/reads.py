@@ -11,11 +11,11 @@ from functools import partial
 from pathlib import Path
 
 from local_nodes import stop
+from usage import cpu_seconds
 
 from .builds import Build, build
 from .cluster import Cluster
 from .figures import Runs, Settings, event_count, print_table
-from .usage import cpu_seconds
 
 SMALL_CACHE = "--storage-block-cache-bytes=64MiB"
 WARM_UP_READS = 15_000

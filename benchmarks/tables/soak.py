@@ -7,11 +7,11 @@ import time
 from contextlib import ExitStack
 
 from local_nodes import free_addresses
+from usage import MIB, descriptors, disk_bytes, memory_mib
 
 from .cluster import Cluster
 from .delay import start_proxies
 from .figures import Settings, print_table, progress
-from .usage import MIB, descriptors, disk_bytes, memory_mib
 
 PARTS = 8
 SAMPLE_SECONDS = 10
