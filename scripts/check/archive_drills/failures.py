@@ -135,6 +135,9 @@ def upkeep(drill: Drill) -> None:
     assert wanted.hex() == new_id
     fence, *old = drill.objects("log") + drill.objects("base")
     primary.take_base()
+    # A new writer looks for objects to delete, and must spare those between the bases.
+    primary.kill()
+    primary.start().flush()
     assert primary.verify()["replayed"] >= 1
     verify_with_new_key = ["archive", "verify", "--config=n1.toml", f"--archive-key-file={drill.directory}/new.key"]
     primary.fails(*verify_with_new_key, saying=drill.key_id)
