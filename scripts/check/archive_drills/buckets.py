@@ -51,12 +51,14 @@ class SeaweedFs:
                 {"name": user, "credentials": [{"accessKey": user, "secretKey": key}], "actions": USERS[user]}
             )
         (drill.directory / "users.json").write_text(json.dumps({"identities": identities}))
-        names = [f"{part}.port{kind}" for part in PARTS for kind in ("", ".grpc")]
+        names = [f"{part}.port{kind}" for part in PARTS for kind in ("", ".grpc")] + ["s3.port.https"]
         addresses = dict(zip(names, free_addresses(len(names)), strict=True))
         flags = [f"-{name}={address.partition(':')[2]}" for name, address in addresses.items()]
         flags += ["-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.peers=none"]
         flags += ["-s3", "-s3.config=../users.json", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock"]
         flags += ["-filer.localSocket=filer.sock", "-dir=.", "-volume.max=100", "-master.volumeSizeLimitMB=64"]
+        Program(drill.tidemark, drill.directory).output("cert", "127.0.0.1")
+        flags += ["-s3.cert.file=../certificates/127.0.0.1.pem", "-s3.key.file=../certificates/127.0.0.1.key"]
         # No flag moves these sockets.
         for part in PARTS:
             port = addresses[f"{part}.port.grpc"].partition(":")[2]
@@ -69,7 +71,8 @@ class SeaweedFs:
         until("the bucket takes objects", lambda: subprocess.call(put) == 0)
         drill.settings |= {
             "archive.url": f"s3://{BUCKET}/orders",
-            "archive.endpoint": f"http://{addresses['s3.port']}",
+            "archive.endpoint": f"https://{addresses['s3.port.https']}",
+            "archive.ca": drill.directory / "certificates/ca.pem",
             "archive.credentials": drill.directory / "first.env",
         }
 

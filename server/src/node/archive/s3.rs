@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::{StreamExt, stream::BoxStream};
 use object_store::{
     ClientOptions, Error, ObjectStore, ObjectStoreExt, PutMode, RetryConfig,
-    aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key},
+    aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum},
     client::{ClientConfigKey, HttpClient, HttpConnector},
     path::Path,
     prefix::PrefixStore,
@@ -54,6 +54,11 @@ impl Bucket {
     pub(super) async fn open(settings: ArchiveConfig, bytes_max: u64) -> io::Result<Self> {
         let bucket = Self { settings, bytes_max, client: Mutex::default() };
         bucket.client().await.map(|_| bucket)
+    }
+
+    fn cause(&self) -> impl Fn(Error) -> io::Error + use<> {
+        let url = self.settings.url.clone().unwrap_or_default();
+        move |error| cause(&url, error)
     }
 
     async fn client(&self) -> io::Result<Client> {
@@ -114,6 +119,8 @@ fn connect(settings: ArchiveConfig, credentials: Credentials) -> Result<Client, 
         .with_bucket_name(bucket)
         .with_region(&settings.region)
         .with_allow_http(is_plain)
+        // A bucket with object lock refuses puts without a checksum.
+        .with_checksum_algorithm(Checksum::SHA256)
         .with_disable_bulk_delete(true)
         // For the pages of a list. The archive repeats whole requests itself.
         .with_retry(RetryConfig { max_retries: 2, retry_timeout: CONNECT_TIMEOUT, ..RetryConfig::default() })
@@ -147,17 +154,17 @@ impl Store for Bucket {
     async fn create(&self, name: &str, content: Bytes) -> io::Result<bool> {
         match self.client().await?.put_opts(&name.into(), content.into(), PutMode::Create.into()).await {
             Err(Error::AlreadyExists { .. }) => Ok(false),
-            put => put.map(|_| true).map_err(cause),
+            put => put.map(|_| true).map_err(self.cause()),
         }
     }
 
     async fn get(&self, name: &str) -> io::Result<Option<Bytes>> {
         let object = match timeout(RESPONSE_TIMEOUT, self.client().await?.get(&name.into())).await? {
             Err(Error::NotFound { .. }) => return Ok(None),
-            got => got.map_err(cause)?,
+            got => got.map_err(self.cause())?,
         };
         check_size(object.meta.size, self.bytes_max)?;
-        object.bytes().await.map(Some).map_err(cause)
+        object.bytes().await.map(Some).map_err(self.cause())
     }
 
     async fn list(&self, folder: &str, after: &str) -> io::Result<BoxStream<'static, io::Result<String>>> {
@@ -167,20 +174,21 @@ impl Store for Bucket {
         } else {
             client.list_with_offset(Some(&folder), &after.into())
         };
-        Ok(objects.map(|object| object.map(|object| object.location.into()).map_err(cause)).boxed())
+        let cause = self.cause();
+        Ok(objects.map(move |object| object.map(|object| object.location.into()).map_err(&cause)).boxed())
     }
 
     async fn delete(&self, name: &str) -> io::Result<()> {
         match self.client().await?.delete(&Path::parse(name).map_err(invalid)?).await {
             Err(Error::NotFound { .. }) => Ok(()),
-            deleted => deleted.map_err(cause),
+            deleted => deleted.map_err(self.cause()),
         }
     }
 }
 
-fn cause(error: Error) -> io::Error {
+fn cause(url: &str, error: Error) -> io::Error {
     let innermost = std::iter::successors(Some(&error as &dyn StdError), |error| (*error).source()).last();
-    let text = without_body(&innermost.unwrap_or(&error).to_string());
+    let text = format!("{url}: {}", without_body(&innermost.unwrap_or(&error).to_string()));
     let is_denied = matches!(error, Error::PermissionDenied { .. } | Error::Unauthenticated { .. });
     io::Error::new(if is_denied { io::ErrorKind::PermissionDenied } else { io::ErrorKind::Other }, text)
 }
