@@ -8,6 +8,7 @@ const NODES: &str = include_str!("../../../deploy/grafana/alerts.yaml");
 const BACKUPS: &str = include_str!("../../../deploy/grafana/backup-alerts.yaml");
 const JOBS: &str = include_str!("../../../deploy/grafana/kubernetes-alerts.yaml");
 const STANDBYS: &str = include_str!("../../../deploy/grafana/standby-alerts.yaml");
+const RULE_START: &str = "      - alert: Tidemark";
 
 /// The alert, a series, and its value per minute on the healthy and on the sick node: a constant, a start and a step, or `_` for none.
 const CASES: &str = r#"
@@ -88,16 +89,19 @@ fn scenario(alert: &str, fires: bool) -> Value {
 #[tokio::test]
 async fn each_rule_fires_for_its_problem_and_is_silent_without_it() {
     let shell = Shell::new();
-    let files = [("nodes", NODES), ("backups", BACKUPS), ("jobs", JOBS), ("standbys", STANDBYS)];
-    let rules = files.map(|(_, rules)| rules).concat();
-    let alerts = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: Tidemark"));
-    let tests = Vec::from_iter(alerts.flat_map(|alert| [scenario(alert, false), scenario(alert, true)]));
-    assert_eq!(tests.len(), 2 * rules.matches("expr:").count());
-    let file =
-        json!({"rule_files": files.map(|(name, _)| name), "evaluation_interval": "30s", "tests": tests});
-    for (name, rules) in files {
-        std::fs::write(shell.dir.path().join(name), rules).unwrap();
+    let write = |name: String, text: &str| std::fs::write(shell.dir.path().join(name), text).unwrap();
+    for (number, file) in [NODES, BACKUPS, JOBS, STANDBYS].into_iter().enumerate() {
+        write(format!("{number}.yaml"), file);
+        let rules = Vec::from_iter(file.split(RULE_START).skip(1));
+        assert_eq!(rules.len(), file.matches("expr:").count());
+        // A scenario evaluates all rules that it is given, so each rule gets a file of its own.
+        for rule in rules {
+            let alert = rule.lines().next().unwrap();
+            write(alert.to_owned(), &format!("groups:\n  - name: alone\n    rules:\n{RULE_START}{rule}"));
+            let tests = [scenario(alert, false), scenario(alert, true)];
+            let test = json!({"rule_files": [alert], "evaluation_interval": "30s", "tests": tests});
+            write(format!("{alert}.test"), &test.to_string());
+        }
     }
-    std::fs::write(shell.dir.path().join("tests"), file.to_string()).unwrap();
-    shell.ok("promtool test rules tests").await;
+    shell.ok("promtool check rules *.yaml && promtool test rules *.test").await;
 }
