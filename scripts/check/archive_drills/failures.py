@@ -153,6 +153,13 @@ def upkeep(drill: Drill) -> None:
     assert fence in drill.objects()
     primary.run(*verify_with_new_key)
     drill.site("expired").restore_fails(f"--until={first.time()}", saying="restorable")
+
+    primary.kill()
+    [base] = drill.bases()
+    (drill.archive / drill.objects("base")[-1]).unlink()
+    primary.start()
+    until("a new base replaces the lost one", lambda: max(drill.bases(), default=0) > base)
+    primary.flush()
     with drill.restored("latest") as site:
         load.compare(site)
 
